@@ -156,11 +156,11 @@ test('the editor installs a later version under a published trigger, which conti
     from: 'Agent Swarm Trigger',
     to: 'Agent Swarm Trigger Of Tomorrow',
   };
-  registry.publish(await packALaterVersion('1.1.0', change));
+  registry.publish(await packALaterVersion('99.0.0', change));
   const listed = () => n8n.api.rest<InstalledPackage[]>('GET', '/community-packages');
   expect(await listed()).toEqual([]);
   const { installedVersion, installedNodes } = await install();
-  expect([installedVersion, installedNodes.length]).toEqual(['1.1.0', Object.keys(NODES).length]);
+  expect([installedVersion, installedNodes.length]).toEqual(['99.0.0', Object.keys(NODES).length]);
   expect(await listed()).toMatchObject([{ packageName: NAME, installedVersion }]);
   expect(await knownNodes()).toContain(change.to);
   const packages = await packagesIn(join(nodesFolder(), NAME, 'node_modules'));
