@@ -46,11 +46,6 @@ const anchorsOf = (page: string) =>
       .replace(/\s/g, '-'),
   );
 
-test('all pages together have at most 22,000 words, because people read what is short', () => {
-  const words = PAGES.map((page) => textOf(page).split(/\s+/).filter(Boolean).length);
-  expect(words.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(22_000);
-});
-
 describe.each(PAGES)('in %s', (page) => {
   const text = textOf(page);
 

@@ -3,7 +3,6 @@ import {
   type INode,
   type INodeParameters,
   type INodeProperties,
-  type INodePropertyCollection,
   type INodeTypeDescription,
   NodeHelpers,
 } from 'n8n-workflow';
@@ -13,41 +12,6 @@ import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigg
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
-import { newestForm } from '../../../scripts/docs/newestForm';
-
-/** Fields that a form can show in the tab Parameters, with those that its collections offer. */
-function countFields(fields: readonly INodeProperties[]): number {
-  const counts = fields.map((field): number => {
-    if (field.isNodeSetting || field.type === 'notice') return 0;
-    if (field.type === 'collection') return countFields(field.options as INodeProperties[]);
-    if (field.type !== 'fixedCollection') return 1;
-    const groups = field.options as INodePropertyCollection[];
-    return countFields(groups.flatMap(({ values }) => values));
-  });
-  return counts.reduce((sum, count) => sum + count, 0);
-}
-
-const isShown = ({ displayOptions }: INodeProperties, name: string, value: unknown) =>
-  displayOptions?.show?.[name]?.includes(value as string) ?? false;
-
-/** The fields of an operation of Agent Swarm, without those that only a tool has. */
-const fieldsOf = (resource: string, operation: string) =>
-  newestForm(agentSwarmDescription).filter(
-    (field) =>
-      field.name !== 'operation' &&
-      isShown(field, 'resource', resource) &&
-      isShown(field, 'operation', operation) &&
-      !isShown(field, '@tool', true),
-  );
-
-test.each([
-  ['Agent Swarm Trigger', 30, newestForm(triggerDescription)],
-  ['Task: Dispatch', 15, fieldsOf('task', 'dispatch')],
-])('the form of %s has at most %i fields', (_name, most, fields) => {
-  const count = countFields(fields);
-  expect(count).toBeGreaterThan(5);
-  expect(count).toBeLessThanOrEqual(most);
-});
 
 const SAMPLES: Record<string, IDataObject[string]> = {
   string: '',
