@@ -13,9 +13,10 @@ import { endWith, runTool } from './setup/tool.mjs';
  * Builds the package of a release from Git, with its example workflows, for tests of later versions.
  *
  * @param commit tag or commit of the release
+ * @param version the released version, if the package.json of that commit has another one
  * @returns its version
  */
-async function packRelease(commit) {
+async function packRelease(commit, version) {
   await dependencies(repository);
   const folder = mkdtempSync(join(tmpdir(), 'agent-swarm-release-'));
   try {
@@ -24,6 +25,7 @@ async function packRelease(commit) {
     symlinkSync(join(repository, 'node_modules'), join(folder, 'node_modules'));
     const manifest = join(folder, 'package.json');
     const release = JSON.parse(readFileSync(manifest, 'utf8'));
+    release.version = version ?? release.version;
     await step(`Building version ${release.version}`, () => buildPack(folder));
     release.files.push('examples/*.json');
     writeFileSync(manifest, JSON.stringify(release, null, 2));
@@ -38,9 +40,9 @@ async function packRelease(commit) {
   }
 }
 
-async function main([commit]) {
-  if (!commit) throw new Error('Name the release: npm run fixtures -- <tag or commit>');
-  return await runTool('fixtures/write.ts', [await packRelease(commit)], 'smoke');
+async function main([commit, version]) {
+  if (!commit) throw new Error('Name the release: npm run fixtures -- <tag or commit> [version]');
+  return await runTool('fixtures/write.ts', [await packRelease(commit, version)], 'smoke');
 }
 
 await endWith(main(process.argv.slice(2)));
