@@ -92,11 +92,11 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.{ts,tsx}'],
-    ignores: ['src/rabbitmq/**', 'src/consumer/settle.ts', 'src/deadLetters/**'],
+    ignores: ['src/rabbitmq/**', 'src/consumer/settlement/settle.ts', 'src/deadLetters/**'],
     rules: {
       'no-restricted-syntax': [
         'error',
-        calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settle.ts.'),
+        calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settlement/settle.ts.'),
         calls(
           '/^(nack|nackAll)$/',
           'A nack counts toward the delivery limit and requeues at once.',

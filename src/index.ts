@@ -12,16 +12,21 @@ import {
 } from './groups/fanOut';
 
 export { type CallbackSettings, readCallbackSettings } from './callbacks/addresses';
-export { classifyError } from './consumer/retryPolicy';
+export { classifyError } from './domain/failures';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export * from './costs/budgets';
 export { formatDollars } from './costs/format';
 export * from './costs/prices';
 export { dayOf, type PaidCall, recordCosts } from './costs/recordCosts';
-export { DOLLAR } from './costs/usage';
+export { DOLLAR } from './domain/usage';
 export { itemOfJson, peekDelivery, peekTestItem, testItemOfJson } from './consumer/testDelivery';
 export { parseJson } from './messages/body';
-export { ALERT_TYPES, type MonitorEvent, monitorSchema, type MonitorSettings } from './core/alerts';
+export {
+  ALERT_TYPES,
+  type MonitorEvent,
+  monitorSchema,
+  type MonitorSettings,
+} from './monitoring/settings';
 export {
   formatError,
   isAgentSwarmError,
@@ -29,11 +34,11 @@ export {
   RejectedError,
   ValidationError,
 } from './core/errors';
-export { type GroupOptions, groupSchema } from './core/groups';
-export { readTraceparent } from './messages/message';
-export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './core/names';
-export { askSchema, rateLimitSchema, usageSchema } from './core/rateLimits';
-export type * from './core/rateLimits';
+export { type GroupOptions, groupSchema } from './domain/groups';
+export { readTraceparent } from './domain/message';
+export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
+export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
+export type * from './domain/rateLimits';
 export { sleep } from './core/retryWhileUnavailable';
 export {
   brokerSchema,
@@ -46,30 +51,33 @@ export {
   EXCHANGE_TYPES,
   MAX_DELAY_MS,
   payloadSchema,
-  readSettings,
   redisSchema,
   type RedisSettings,
   triggerSchema,
   type TriggerSettings,
-} from './core/settings';
-export { type ProviderLimits } from './core/providerLimits';
-export { readRefusal, type Refusal } from './core/refusal';
+} from './domain/settings';
+export { readSettings } from './core/validation';
+export type { ProviderLimits } from './domain/reportedLimits';
+export { readRefusal, type Refusal } from './domain/refusal';
 export { watchForShutdown } from './core/shutdown';
 export { waitInFields, waitInHeaders, waitInText } from './rateLimiter/providerHeaders';
-export { type Json, sha256 } from './messages/reference';
+export { type Json, sha256 } from './core/json';
 export { currentTime } from './core/time';
-export type * from './core/types';
+export type * from './domain/task';
+export type * from './domain/events';
+export type * from './domain/host';
+export type { RunEnd, RunResult, TaskOutcome, TaskOutcomeKind } from './domain/outcome';
 export { readCosts, readDay } from './costs/report';
 export { logAct } from './deadLetters/actLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
-export { type DeadLetter, type DeadLetterQueue } from './deadLetters/deadLetter';
+export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
 export { discard } from './deadLetters/discard';
 export { replay, type ReplayOptions } from './deadLetters/replay';
-export { type DispatchResult } from './dispatch/dispatch';
+export type { DispatchResult } from './dispatch/dispatch';
 export { type DispatchRequest, MAX_ROUNDS, type Origin } from './dispatch/request';
-export { type ChildRequest } from './groups/children';
+export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
-export { type Continuation, type FanOutWork } from './groups/fanOut';
+export type { Continuation, FanOutWork } from './groups/fanOut';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';
 export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
@@ -79,7 +87,7 @@ export { checkBroker, checkManagement } from './rabbitmq/check';
 export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
 export { publisherOf, withPublisher } from './rabbitmq/publisher';
 export { outputOnArrival, readProviderLimits } from './rateLimiter/providerHeaders';
-export { type BlockReason } from './rateLimiter/rateLimits';
+export type { BlockReason } from './rateLimiter/rateLimits';
 export { beginCall, rateLimiterFor, waitForReservation } from './rateLimiter/waitForCapacity';
 export type * from './rateLimiter/waitForCapacity';
 export { reportUsage, type Used, type UsedResult } from './rateLimiter/reportUsage';
@@ -93,26 +101,26 @@ export {
   forgetSimilarPrompts,
   readAnswer,
   storeAnswer,
-} from './tasks/answers';
+} from './costs/answers';
 export { createdBy, type CreatedItem, rememberCreated } from './tasks/created';
-export { checkToken, type DeliveryToken, type LiveToken, readToken } from './outcomes/token';
-export { errorTypeOf, type RunError } from './outcomes/outcome';
-export { fittingResult } from './outcomes/result';
-export { extendLease, followExecution, MAX_LEASE_MS } from './outcomes/runningExecution';
-export type * from './outcomes/runningExecution';
+export { checkToken, readToken } from './tasks/token';
+export { errorTypeOf, type RunError } from './domain/outcome';
+export { fittingResult } from './tasks/result';
+export { extendLease, followExecution, MAX_LEASE_MS } from './tasks/runningExecution';
+export type * from './tasks/runningExecution';
 export {
   cancelTask,
   type NodeOutcome,
   reportExecutionEnd,
   reportOutcomeWithRetry,
   stopTask,
-} from './outcomes/reportOutcome';
+} from './tasks/reportOutcome';
 export { KnownTasks } from './tasks/knownTasks';
-export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './tasks/queues';
-export { describeSharing, otherWorkflows } from './tasks/queueWorkflows';
-export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './tasks/rights';
+export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/queues';
+export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
+export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/rights';
 export { watchForStop } from './tasks/stops';
-export { getTask } from './tasks/task';
+export { getTask } from './tasks/getTask';
 export { readPercent, reportProgress } from './tasks/taskProgress';
 export { type ChatCall, ChatSpan } from './telemetry/chatSpan';
 export { startExecutionSpan } from './telemetry/executionSpan';

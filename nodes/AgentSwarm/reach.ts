@@ -14,7 +14,7 @@ import {
 import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
 import { field } from '../shared/fields';
 import { isTool } from '../executions/hostExecution';
-import { nameOfCaller, nameOfExecution } from '../shared/origin';
+import { nameOfCaller, nameOfExecution } from '../executions/origin';
 import { requireRedis } from './credentials';
 
 export const reachOption = field.choice(

@@ -11,7 +11,7 @@ import { testBrokerCredential, testRedisCredential } from '../shared/credentials
 import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { triggerDescription } from './description';
-import { beginExecution } from '../executions/executionStart';
+import { beginExecution } from './executionStart';
 import { consumeQueue, readTestItem } from './trigger';
 
 export class AgentSwarmTrigger implements INodeType {

@@ -23,7 +23,7 @@ import { nodeErrorOf } from '../shared/errors';
 import { endedBefore, refusalError } from '../shared/rateLimitErrors';
 import { DAY_MS } from '../shared/parameters';
 import { readRunError } from '../executions/runError';
-import { traceOfDelivery } from '../shared/origin';
+import { traceOfDelivery } from '../executions/origin';
 import { type Answer, observeCall, type ObservedCall, observedCall } from './answerHeaders';
 import { type CallCosts, dollarsOf, type Spending } from './callCosts';
 import {

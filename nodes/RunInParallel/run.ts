@@ -23,7 +23,7 @@ import { followResumed } from '../executions/executionEnd';
 import { isTest, recordOf } from '../executions/hostExecution';
 import { brokerOf } from '../shared/credentials';
 import { nodeError } from '../shared/errors';
-import { nameOfExecution, placeOf } from '../shared/origin';
+import { nameOfExecution, placeOf } from '../executions/origin';
 import { form } from './description';
 
 type ParallelRun = Run<typeof form>;

@@ -5,7 +5,7 @@ import {
   RETURN_EXCHANGE,
   returnQueueOf,
   UNDELIVERABLE,
-} from '../../src/core/names';
+} from '../../src/domain/names';
 import { connectPlainRedis } from '../../test/support/plainRedis';
 import { connectBroker, type DemoBroker } from './broker';
 import type { Closing } from './closing';

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { delayQueueName } from '../../src/core/names';
+
+import { delayQueueName } from '../../src/domain/names';
 import { delayLevel } from '../../src/rabbitmq/delayQueues';
 import { counted } from '../../src/server/page/layout';
 import type { Progress } from './progress';

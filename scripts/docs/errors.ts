@@ -1,4 +1,4 @@
-import { type Refusal, REFUSAL_RULES } from '../../src/core/refusal';
+import { type Refusal, REFUSAL_RULES } from '../../src/domain/refusal';
 import { withGenerated } from './generatedPart';
 
 const TITLES: Readonly<Record<Refusal, string>> = {

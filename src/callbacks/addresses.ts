@@ -1,6 +1,4 @@
 import { ValidationError } from '../core/errors';
-import { HEADER } from '../core/names';
-import type { Headers } from '../messages/message';
 
 /** Where senders may be called back, and what signs the calls. */
 export interface CallbackSettings {
@@ -86,11 +84,6 @@ export function readCallbackUrl(given: unknown, allowed: readonly string[]): str
     `is at ${url.origin}, which the trigger of this queue may not call`,
     `Who operates n8n can allow it: set ${ADDRESSES}=${url.origin}/ where the trigger runs, and restart n8n.`,
   );
-}
-
-/** Who is called when a task has ended: each as `<address> <task_id>`. */
-export function callbacksIn({ [HEADER.callbacks]: header }: Headers): readonly string[] {
-  return Array.isArray(header) ? header.map(String) : [];
 }
 
 /** Who is called back, as messages and Redis name it: the address, and the id by which it knows the task. */

@@ -2,24 +2,18 @@ import { createHmac } from 'node:crypto';
 
 import { mask, messageOf } from '../core/errors';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import { DAY_MS, HOUR_MS } from '../core/settings';
-import { currentTime } from '../core/time';
-import type { DeadLetterCause, EmitEvent, Task } from '../core/types';
-import { reportUsageIn } from '../costs/usage';
-import { resultOf } from '../groups/progress';
-import type { Headers } from '../messages/message';
-import { sha256 } from '../messages/reference';
+import { DAY_MS, HOUR_MS, currentTime } from '../core/time';
+import type { DeadLetterCause, Task } from '../domain/task';
+import type { EmitEvent } from '../domain/events';
+import { reportUsageIn } from '../domain/usage';
+import { resultOf } from '../domain/outcome';
+import type { Headers } from '../domain/message';
+import { sha256 } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { DueSet, scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
-import {
-  CALLED,
-  callbacksIn,
-  type CallbackSettings,
-  GIVEN_UP,
-  isAllowed,
-  readRecipient,
-} from './addresses';
+import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } from './addresses';
+import { callbacksIn } from '../messages/decode';
 
 /** A call that is due. Beside these it has the fields of the task's hash at its end. */
 type Call = Readonly<Record<string, string | undefined>> & {
@@ -186,6 +180,6 @@ function endOf({ state, ended, reason, error, result, ...used }: Call) {
   };
 }
 
-const expectCallbacksScript = luaScript('expectCallbacks');
+const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks');
 
-const noteCallbackScript = luaScript('noteCallback');
+const noteCallbackScript = luaScript(__dirname, 'noteCallback');

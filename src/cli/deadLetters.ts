@@ -2,8 +2,8 @@ import { type Command, InvalidArgumentError } from 'commander';
 
 import { parseJson } from '../messages/body';
 import { formatError, messageOf, ValidationError } from '../core/errors';
-import { deadQueueOf } from '../core/names';
-import type { JsonObject } from '../messages/reference';
+import { deadQueueOf } from '../domain/names';
+import type { JsonObject } from '../core/json';
 import { formatUsage } from '../costs/format';
 import { logAct } from '../deadLetters/actLog';
 import {

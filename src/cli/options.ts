@@ -4,11 +4,11 @@ import { ValidationError } from '../core/errors';
 import {
   brokerSchema,
   type BrokerSettings,
-  millisecondsIn,
-  readSettings,
   redisSchema,
   type RedisSettings,
-} from '../core/settings';
+} from '../domain/settings';
+import { millisecondsIn } from '../core/time';
+import { readSettings } from '../core/validation';
 import type { Price } from '../monitoring/metrics';
 import { readManagementUrl } from '../rabbitmq/managementApi';
 

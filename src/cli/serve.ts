@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 
 import { type Command, InvalidArgumentError } from 'commander';
+import type * as ServerModule from '../server/server';
 
 import { notJson, parseBody, readTextFile } from '../messages/body';
 import { ValidationError } from '../core/errors';
-import type { Json } from '../messages/reference';
+import type { Json } from '../core/json';
 import type { SignIn } from '../server/page/session';
-import type * as ServerModule from '../server/server';
 import type { ListenAddress } from '../server/server';
 import {
   formatJson,

@@ -1,13 +1,14 @@
 import { type Command, Option } from 'commander';
 
 import { ValidationError } from '../core/errors';
-import { type BrokerSettings, DAY_MS } from '../core/settings';
+import type { BrokerSettings } from '../domain/settings';
+import { DAY_MS } from '../core/time';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import { delayQueueTopology } from '../rabbitmq/delayQueues';
 import { type RedisClient, withRedis } from '../redis/client';
 import { findKeys } from '../redis/sampleKeys';
 import { MIN_OVERLAP_MS, signerOf } from '../redis/signingKeys';
-import { queuesOf, registeredQueues, type RegisteredQueue } from '../tasks/queues';
+import { queuesOf, registeredQueues, type RegisteredQueue } from '../queues/queues';
 import {
   brokerSettings,
   type Cell,

@@ -3,11 +3,11 @@ import type { Command } from 'commander';
 import { ValidationError } from '../core/errors';
 import { formatUsage } from '../costs/format';
 import { logAct } from '../deadLetters/actLog';
-import { cancelTask, stopTask } from '../outcomes/reportOutcome';
+import { cancelTask, stopTask } from '../tasks/reportOutcome';
 import { type RedisClient, withRedis } from '../redis/client';
-import { type RegisteredQueue, tasksNamed } from '../tasks/queues';
+import { type RegisteredQueue, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
-import { getTask, type HistoryEvent, type TaskReport } from '../tasks/task';
+import { getTask, type HistoryEvent, type TaskReport } from '../tasks/getTask';
 import { WAITS } from '../tasks/waits';
 import {
   type Exit,

@@ -2,12 +2,13 @@ import { type Command, Option } from 'commander';
 import { canonicalize } from 'json-canonicalize';
 
 import { ValidationError } from '../core/errors';
-import type { Delays } from '../core/names';
-import { consumerSchema, readSettings, type TopologySettings } from '../core/settings';
-import { sha256 } from '../messages/reference';
+import type { Delays } from '../domain/names';
+import { consumerSchema, type TopologySettings } from '../domain/settings';
+import { readSettings } from '../core/validation';
+import { sha256 } from '../core/json';
 import { lanePlan, plan } from '../rabbitmq/topology';
 import { withRedis } from '../redis/client';
-import { currentQueues, registeredQueues } from '../tasks/queues';
+import { currentQueues, registeredQueues } from '../queues/queues';
 import {
   formatJson,
   parseCount,

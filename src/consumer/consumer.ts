@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 
 import { type AgentSwarmError, formatError, UnavailableError } from '../core/errors';
-import type { Delays } from '../core/names';
+import type { Delays } from '../domain/names';
 import {
   ClosedError,
   closeWithTimeout,
@@ -18,16 +18,16 @@ import { delayRoute, formerDelayRoute } from '../rabbitmq/delayQueues';
 import { deadQueue } from '../rabbitmq/topology';
 import type { RedisClient } from '../redis/client';
 import { queueIdOf } from '../redis/keys';
-import { rememberCluster } from '../tasks/clusters';
-import { QueueSharing } from '../tasks/queueWorkflows';
-import { QueueReporter } from '../tasks/queues';
+import { rememberCluster } from '../queues/clusters';
+import { QueueSharing } from '../queues/queueWorkflows';
+import { QueueReporter } from '../queues/queues';
 import { type ConsumerContext, type ConsumerStart, createConsumerContext } from './context';
-import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './declareQueues';
-import { tenantRouterFor } from './fairQueues';
-import { removeOldBindings } from './oldBindings';
-import { consumerTimeout, toRegisteredSettings } from './registeredSettings';
+import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './setup/declareQueues';
+import { tenantRouterFor } from './prefetch/fairQueues';
+import { removeOldBindings } from './setup/oldBindings';
+import { consumerTimeout, toRegisteredSettings } from './setup/registeredSettings';
 import { type ConsumerSession, openSession } from './session';
-import { shareBroker, shareRedis } from './sharedConnections';
+import { shareBroker, shareRedis } from './setup/sharedConnections';
 
 /** Longest pause between two sessions, ms. */
 const MAX_PAUSE_MS = 2000;

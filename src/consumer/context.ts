@@ -7,8 +7,10 @@ import type {
   ConsumerSettings,
   ConversationSettings,
   RedisSettings,
-} from '../core/settings';
-import type { EmitEvent, RunHost, SettleResult, WorkflowName } from '../core/types';
+} from '../domain/settings';
+import type { EmitEvent } from '../domain/events';
+import type { RunHost } from '../domain/host';
+import type { SettleResult, WorkflowName } from '../domain/task';
 import { currentTime } from '../core/time';
 import { DeadLetterIndex } from '../deadLetters/deadLetterIndex';
 import { executionResumer, installationId, sharedDispatcher } from '../groups/continuation';
@@ -18,27 +20,30 @@ import { roundDelay } from '../rabbitmq/delayQueues';
 import { type ConfirmingPublisher, withPublisher } from '../rabbitmq/publisher';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { reservationRenewer } from '../rateLimiter/waitForCapacity';
-import type { RedisClient } from '../redis/client';
+import type { RedisClient, WaitForRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import { subscribeToOutcomes } from '../outcomes/reportOutcome';
-import { AutoPrefetch } from './autoPrefetch';
+import { subscribeToOutcomes } from '../tasks/reportOutcome';
+import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { Conversations } from './conversations';
-import { QueueCounters } from './counters';
-import { TaskLeases } from './leases';
-import { movedAsTask } from './movedDeadLetters';
-import { OutageGate } from './outageGate';
-import { TaskPayloads } from './taskPayloads';
-import { RateLimitGate } from './rateLimitGate';
-import { decideNextState } from './retryPolicy';
+import { QueueCounters } from '../queues/counters';
+import { TaskLeases } from '../tasks/leases';
+import { movedAsTask } from '../deadLetters/movedDeadLetters';
+import { OutageGate } from './admission/outageGate';
+import { TaskPayloads } from '../payloads/taskPayloads';
+import { RateLimitGate } from './admission/rateLimitGate';
+import { decideNextState } from './settlement/retryPolicy';
 import { RunBatcher, startRuns } from './runs';
-import { Settlement } from './settle';
-import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
-import { TaskStateStore, type WaitForRedis } from './taskState';
+import { Settlement } from './settlement/settle';
+import {
+  SettlementPublisher,
+  type SettlementPublisherOptions,
+} from './settlement/settlementPublisher';
+import { TaskStateStore } from '../tasks/taskState';
 import { Deliveries, type DeliveriesContext } from './deliveries';
 import type { SessionContext } from './session';
-import { WaitingRoom } from './waitingRoom';
-import { PendingOutcomes } from '../outcomes/pendingOutcomes';
-import { WaitingTasks } from '../outcomes/waitingTasks';
+import { WaitingRoom } from './admission/waitingRoom';
+import { PendingOutcomes } from '../tasks/pendingOutcomes';
+import { WaitingTasks } from '../tasks/waitingTasks';
 
 export interface ConsumerStart {
   readonly settings: ConsumerSettings;

@@ -1,7 +1,7 @@
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { ConsumerSettings, ConversationSettings } from '../core/settings';
+import type { ConsumerSettings, ConversationSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
-import type { SettleResult, Task } from '../core/types';
+import type { SettleResult, Task } from '../domain/task';
 import {
   conversationDelivery,
   conversationOf,
@@ -12,15 +12,14 @@ import {
   nameOfLine,
 } from '../messages/conversation';
 import { decode } from '../messages/decode';
-import type { Delivery } from '../messages/message';
-import type { RedisClient } from '../redis/client';
+import type { Delivery } from '../domain/message';
+import type { RedisClient, WaitForRedis } from '../redis/client';
 import type { Deliveries, SessionChannel } from './deliveries';
-import type { TaskLeases } from './leases';
-import { memoryOf } from './lines';
-import { ackEach } from './settle';
-import type { TaskPayloads } from './taskPayloads';
-import type { WaitForRedis } from './taskState';
-import type { WaitingRoom } from './waitingRoom';
+import type { TaskLeases } from '../tasks/leases';
+import { memoryOf } from './admission/lines';
+import { ackEach } from './settlement/settle';
+import type { TaskPayloads } from '../payloads/taskPayloads';
+import type { WaitingRoom } from './admission/waitingRoom';
 
 export interface ConversationsContext {
   readonly settings: ConsumerSettings;

@@ -1,8 +1,9 @@
 import { messageOf } from '../core/errors';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
-import type { EmitEvent, SettleResult, Task } from '../core/types';
+import type { EmitEvent } from '../domain/events';
+import type { SettleResult, Task } from '../domain/task';
 import { decode } from '../messages/decode';
-import type { Delivery } from '../messages/message';
+import type { Delivery } from '../domain/message';
 import { withoutOwnHeaders } from '../messages/signature';
 import { inConsumerSpan } from '../telemetry/consumerSpan';
 import { type DeliveryChannel, type DeliveryContext, processDelivery } from './processDelivery';

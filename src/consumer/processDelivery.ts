@@ -1,25 +1,25 @@
 import type { Callbacks } from '../callbacks/callbacks';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { ConsumerSettings } from '../core/settings';
+import type { ConsumerSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
-import type { SettleResult, Task } from '../core/types';
+import type { SettleResult, Task } from '../domain/task';
 import type { GroupProgress } from '../groups/progress';
 import { linesIn } from '../messages/conversation';
 import { decode } from '../messages/decode';
-import type { Ack, Delivery } from '../messages/message';
-import type { RunResult } from '../outcomes/outcome';
+import type { Ack, Delivery } from '../domain/message';
+import type { RunResult } from '../domain/outcome';
 import type { RateLimitedCall } from '../rateLimiter/waitForCapacity';
 import type { ConsumerSpan } from '../telemetry/consumerSpan';
-import type { Slot } from './lines';
-import type { EndTrial, OutageGate } from './outageGate';
-import type { TaskPayloads } from './taskPayloads';
-import type { RateLimitGate } from './rateLimitGate';
-import { deadLetter, type NextState } from './retryPolicy';
+import type { Slot } from './admission/lines';
+import type { EndTrial, OutageGate } from './admission/outageGate';
+import type { TaskPayloads } from '../payloads/taskPayloads';
+import type { RateLimitGate } from './admission/rateLimitGate';
+import { deadLetter, type NextState } from './settlement/retryPolicy';
 import { LeasedRun, type Run, type RunContext } from './runs';
-import type { LeasedTask, Settlement } from './settle';
-import type { WaitForRedis } from './taskState';
-import type { TenantSlot } from './tenantLimits';
-import { holdTimeLeft, REQUEUE_DELAY_MS, type WaitingRoom } from './waitingRoom';
+import type { LeasedTask, Settlement } from './settlement/settle';
+import type { WaitForRedis } from '../redis/client';
+import type { TenantSlot } from './admission/tenantLimits';
+import { holdTimeLeft, REQUEUE_DELAY_MS, type WaitingRoom } from './admission/waitingRoom';
 
 /** The channel on which a delivery came. `signal` aborts when the channel ends or the consumer closes. */
 export interface DeliveryChannel {

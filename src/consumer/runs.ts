@@ -1,15 +1,17 @@
 import { messageOf } from '../core/errors';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { ConsumerSettings } from '../core/settings';
-import type { DeliveryItem, EmitEvent, Loaded, RunHost, Task } from '../core/types';
+import type { ConsumerSettings } from '../domain/settings';
+import type { DeliveryItem, RunHost } from '../domain/host';
+import type { EmitEvent } from '../domain/events';
+import type { Loaded, Task } from '../domain/task';
 import { itemOf } from '../messages/decode';
-import type { RunEnd, RunResult, TaskOutcome } from '../outcomes/outcome';
-import { writeToken } from '../outcomes/token';
+import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
+import { writeToken } from '../tasks/token';
 import type { Signer } from '../redis/signingKeys';
-import { rightsOf } from '../tasks/rights';
-import type { TaskLeases } from './leases';
-import type { LeasedTask } from './settle';
-import { holdTimeLeft } from './waitingRoom';
+import { rightsOf } from '../messages/rights';
+import type { TaskLeases } from '../tasks/leases';
+import type { LeasedTask } from './settlement/settle';
+import { holdTimeLeft } from './admission/waitingRoom';
 
 /**
  * One delivery's part in an execution. `result` is whatever comes first: an outcome that a node reports, the end of the

@@ -1,17 +1,17 @@
 import { setMaxListeners } from 'node:events';
 
-import type { Delivery } from '../messages/message';
-import { laneOf } from '../core/names';
+import type { Delivery } from '../domain/message';
+import { laneOf } from '../domain/names';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { ConsumerSettings } from '../core/settings';
-import type { Task } from '../core/types';
+import type { ConsumerSettings } from '../domain/settings';
+import type { Task } from '../domain/task';
 import type { Model } from '../rabbitmq/connection';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
-import type { AutoPrefetch } from './autoPrefetch';
+import type { AutoPrefetch } from './prefetch/autoPrefetch';
 import type { Conversations } from './conversations';
 import type { Deliveries, SessionChannel } from './deliveries';
-import { LanePoller, type TenantRouter } from './fairQueues';
-import type { WaitingRoom } from './waitingRoom';
+import { LanePoller, type TenantRouter } from './prefetch/fairQueues';
+import type { WaitingRoom } from './admission/waitingRoom';
 
 /** Deliveries that are moved at once: from the queue to its lanes, and back from a lane that is no longer used. */
 const PREFETCH_TO_LANES = 200;

@@ -2,23 +2,24 @@ import { BrokerConnection } from '../rabbitmq/connection';
 import { brokerCause } from '../rabbitmq/errors';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import { ValidationError, UnavailableError } from '../core/errors';
-import type { Delivery } from '../messages/message';
-import type { DeliveryItem, Loaded, Task } from '../core/types';
+import type { Delivery } from '../domain/message';
+import type { DeliveryItem } from '../domain/host';
+import type { Loaded, Task } from '../domain/task';
 import type {
   BrokerSettings,
   ConsumerSettings,
   RedisSettings,
   TriggerSettings,
-} from '../core/settings';
-import { laneOf } from '../core/names';
+} from '../domain/settings';
+import { laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import { TEST_TOKEN } from '../outcomes/token';
+import { TEST_TOKEN } from '../tasks/token';
 import { conversationDelivery, conversationOf, linesIn } from '../messages/conversation';
 import { decode, itemOf } from '../messages/decode';
-import type { Reference } from '../messages/reference';
-import { maxLanes } from './fairQueues';
-import { checkLoaded, loadClaims } from './taskPayloads';
+import type { Reference } from '../domain/reference';
+import { maxLanes } from './prefetch/fairQueues';
+import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 
 /**
  * Waits for one message of a queue or of its lanes, returns it as an item, and leaves it in the queue: the channel

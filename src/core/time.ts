@@ -1,3 +1,5 @@
+import ms, { type StringValue } from 'ms';
+
 /** How much Redis is ahead of the clock of this host, ms. */
 let aheadMs = 0;
 /** A smaller difference is the time that the answer took. */
@@ -19,4 +21,19 @@ export function learnTime(now: number, askedAt: number): void {
  */
 export function currentTime(): number {
   return Date.now() + aheadMs;
+}
+
+export const HOUR_MS = 3_600_000;
+
+export const DAY_MS = 24 * HOUR_MS;
+
+/** Parses a duration such as 30s, 15m or 7d, in ms. Undefined when it is invalid or has no unit. */
+export function millisecondsIn(text: string): number | undefined {
+  const read = /[a-z]$/i.test(text) ? (ms(text as StringValue) as number | undefined) : undefined;
+  return Number.isFinite(read) ? read : undefined;
+}
+
+/** @param ms since 1970 */
+export function isoTime(ms: string | number | undefined): string | undefined {
+  return ms === undefined ? undefined : new Date(Number(ms)).toISOString();
 }

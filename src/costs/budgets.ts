@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
 import { ClosedError, retryWhileUnavailable, sleep } from '../core/retryWhileUnavailable';
-import type { TaskName } from '../core/types';
+import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { dayOf, KEEP_MS } from './recordCosts';
-import { USED } from './usage';
+import { USED } from '../domain/usage';
 
 /** A limit in money, in billionths of a dollar. */
 export interface Budget {
@@ -112,5 +112,5 @@ export async function releaseBudgets(
   });
 }
 
-const reserveBudgetsScript = luaScript('reserveBudgets');
-const endReservationScript = luaScript('endReservation');
+const reserveBudgetsScript = luaScript(__dirname, 'reserveBudgets');
+const endReservationScript = luaScript(__dirname, 'endReservation');

@@ -1,4 +1,4 @@
-import type { UsageReport } from './usage';
+import type { UsageReport } from '../domain/usage';
 
 const dollarFormat = new Intl.NumberFormat('en', {
   style: 'currency',

@@ -1,6 +1,6 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
-import { DOLLAR } from './usage';
+import { DOLLAR } from '../domain/usage';
 
 /** Tokens of one call. */
 export interface PricedTokens {

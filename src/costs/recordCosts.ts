@@ -1,11 +1,10 @@
-import { parseMembership } from '../core/groups';
+import { parseMembership } from '../domain/groups';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
-import { DAY_MS } from '../core/settings';
-import { currentTime } from '../core/time';
-import type { LiveToken } from '../outcomes/token';
+import { DAY_MS, currentTime } from '../core/time';
+import type { LiveToken } from '../domain/task';
 import type { RedisClient, ScriptArgument, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { type Usage, USAGE_FIELDS, USED } from './usage';
+import { type Usage, USAGE_FIELDS, USED } from '../domain/usage';
 
 /** One call of a model, and for whom it was made. */
 export interface PaidCall {
@@ -111,5 +110,5 @@ async function countForDay(
   );
 }
 
-const addUsageScript = luaScript('addUsage');
-const recordCostsScript = luaScript('recordCosts');
+const addUsageScript = luaScript(__dirname, 'addUsage');
+const recordCostsScript = luaScript(__dirname, 'recordCosts');

@@ -11,7 +11,7 @@ import {
   USAGE_FIELDS,
   usageIn,
   type UsageReport,
-} from './usage';
+} from '../domain/usage';
 
 /** What calls of models cost on one day. In each list the dearest come first. */
 export interface CostReport {
@@ -147,7 +147,7 @@ export async function readBudgets(
     .sort((one, other) => +other.isUsedUp - +one.isUsedUp || other.share - one.share);
 }
 
-const readBudgetsScript = luaScript('readBudgets');
+const readBudgetsScript = luaScript(__dirname, 'readBudgets');
 
 /** The usages in a hash whose fields are a name, a line break, and a field of `Usage`. */
 export function usagesIn(found: Readonly<Record<string, string>>): Map<string, Usage> {

@@ -1,4 +1,4 @@
-import { isObject } from '../messages/reference';
+import { isObject } from '../core/json';
 import type { RedisClient } from '../redis/client';
 
 /** What somebody did to dead letters: on the page, at the command line, or in a workflow. */

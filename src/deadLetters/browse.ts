@@ -1,9 +1,9 @@
 import { z } from 'zod/v4';
 
 import { UnavailableError } from '../core/errors';
-import type { Delivery } from '../messages/message';
+import type { Delivery } from '../domain/message';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
-import { readSettings } from '../core/settings';
+import { readSettings } from '../core/validation';
 import { currentTime } from '../core/time';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import {

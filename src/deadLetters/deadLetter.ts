@@ -2,18 +2,11 @@ import { z } from 'zod/v4';
 
 import { parseBody, readText } from '../messages/body';
 import { decode, readNames } from '../messages/decode';
-import type { Delivery } from '../messages/message';
-import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../core/names';
-import { type BrokerSettings, messageSchema } from '../core/settings';
-import {
-  isDeep,
-  isObject,
-  type Json,
-  type JsonObject,
-  MAX_KEY,
-  normalize,
-  sha256,
-} from '../messages/reference';
+import type { Delivery } from '../domain/message';
+import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../domain/names';
+import { type BrokerSettings, messageSchema } from '../domain/settings';
+import { isDeep, MAX_KEY, normalize } from '../domain/reference';
+import { isObject, type Json, type JsonObject, sha256 } from '../core/json';
 import type { WithRedis } from '../redis/client';
 
 export interface DeadLetterQueue {

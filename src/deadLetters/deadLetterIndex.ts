@@ -4,7 +4,7 @@ import { unpackBody } from '../messages/body';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { type Keys, queueIdOf } from '../redis/keys';
 import { luaScript } from '../redis/script';
-import { clusterOf, knownClusters } from '../tasks/clusters';
+import { clusterOf, knownClusters } from '../queues/clusters';
 import {
   type DeadLetter,
   type DeadLetterMessage,
@@ -177,5 +177,5 @@ export class DeadLetterIndex {
   }
 }
 
-const indexDeadLetterScript = luaScript('indexDeadLetter');
-const readDeadLettersScript = luaScript('readDeadLetters');
+const indexDeadLetterScript = luaScript(__dirname, 'indexDeadLetter');
+const readDeadLettersScript = luaScript(__dirname, 'readDeadLetters');

@@ -1,6 +1,6 @@
 import type { z } from 'zod/v4';
 
-import { readSettings } from '../core/settings';
+import { readSettings } from '../core/validation';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import {
   type DeadLetter,

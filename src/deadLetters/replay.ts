@@ -8,21 +8,22 @@ import {
   RejectedError,
   ValidationError,
 } from '../core/errors';
-import { HEADER } from '../core/names';
+import { HEADER } from '../domain/names';
 import { sleep } from '../core/retryWhileUnavailable';
-import { amqpName, type MessageSettings, payloadSchema, readSettings } from '../core/settings';
+import { amqpName, type MessageSettings, payloadSchema } from '../domain/settings';
+import { readSettings } from '../core/validation';
 import { currentTime } from '../core/time';
 import { replayMessage } from '../messages/encode';
-import type { Delivery, Publisher } from '../messages/message';
-import type { Json } from '../messages/reference';
-import { claimsIn } from '../payloads/claims';
+import type { Delivery, Publisher } from '../domain/message';
+import type { Json } from '../core/json';
+import { claimsIn } from '../messages/claims';
 import { extendPayloads } from '../payloads/payloads';
 import { Window } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
-import { currentQueues, queuesBehind, registeredQueues } from '../tasks/queues';
-import { withRightsAgain } from '../tasks/rights';
+import { currentQueues, queuesBehind, registeredQueues } from '../queues/queues';
+import { withRightsAgain } from '../messages/rights';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import {
   deadLetterFingerprint,

@@ -1,5 +1,5 @@
 import { type AgentSwarmError, UnavailableError } from '../core/errors';
-import type { Delivery } from '../messages/message';
+import type { Delivery } from '../domain/message';
 import { BrokerConnection } from '../rabbitmq/connection';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import { brokerCause, lossCause } from '../rabbitmq/errors';

@@ -2,11 +2,12 @@ import { randomUUID } from 'node:crypto';
 
 import { readCallbackUrl, recipientOf } from '../callbacks/addresses';
 import { ValidationError } from '../core/errors';
-import { type DispatchOptions, dispatchSchema, readSettings } from '../core/settings';
-import { sha256 } from '../messages/reference';
+import { type DispatchOptions, dispatchSchema } from '../domain/settings';
+import { readSettings } from '../core/validation';
+import { sha256 } from '../core/json';
 import { currentTime } from '../core/time';
 import { Turns } from '../core/turns';
-import { claimsNamed } from '../payloads/claims';
+import { claimsNamed } from '../messages/claims';
 import {
   BrokerAvailability,
   type CheckingPublisher,
@@ -16,7 +17,7 @@ import {
 } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
-import type { PassOn } from '../tasks/rights';
+import type { PassOn } from '../messages/rights';
 import {
   checkRound,
   type DispatchRequest,

@@ -2,19 +2,12 @@ import { randomUUID } from 'node:crypto';
 import { z } from 'zod/v4';
 
 import { messageOf, ValidationError } from '../core/errors';
-import { MAX_TEXT, TRACEPARENT } from '../messages/message';
-import { amqpName, MAX_DELAY_MS, shortString } from '../core/settings';
+import { MAX_TEXT, TRACEPARENT } from '../domain/message';
+import { amqpName, MAX_DELAY_MS, shortString } from '../domain/settings';
 import { currentTime } from '../core/time';
-import {
-  describeIssue,
-  fingerprint,
-  type Identity,
-  isObject,
-  isTooEarly,
-  type JsonObject,
-  type Reference,
-  sha256,
-} from '../messages/reference';
+import { describeIssue } from '../core/validation';
+import { fingerprint, type Identity, isTooEarly, type Reference } from '../domain/reference';
+import { isObject, type JsonObject, sha256 } from '../core/json';
 import { roundDelay } from '../rabbitmq/delayQueues';
 
 /** What makes two dispatches the same task, see {@link idempotencyKey}. */

@@ -1,11 +1,12 @@
 import { RejectedError, ValidationError, wasNotSent } from '../core/errors';
-import { MAX_REFERENCE_BYTES } from '../core/names';
-import { type DispatchSettings, messageSchema } from '../core/settings';
-import { checkData, type DataSchema } from '../messages/dataSchema';
+import { MAX_REFERENCE_BYTES } from '../domain/names';
+import { type DispatchSettings, messageSchema } from '../domain/settings';
+import { checkData, type DataSchema } from '../domain/dataSchema';
 import { type TaskDetails, taskMessage } from '../messages/encode';
-import type { Outgoing, Publisher } from '../messages/message';
-import type { JsonObject, Reference } from '../messages/reference';
-import { claimsIn } from '../payloads/claims';
+import type { Outgoing, Publisher } from '../domain/message';
+import type { JsonObject } from '../core/json';
+import type { Reference } from '../domain/reference';
+import { claimsIn } from '../messages/claims';
 import {
   deletePayload,
   extendPayloads,
@@ -14,9 +15,10 @@ import {
   storePayload,
 } from '../payloads/payloads';
 import type { RedisClient, WithRedis } from '../redis/client';
+import { delayRoute } from '../rabbitmq/delayQueues';
 import type { Signer } from '../redis/signingKeys';
-import { type RegisteredQueue, registeredQueues } from '../tasks/queues';
-import { passedOn, type PassOn, rightsHeader } from '../tasks/rights';
+import { type RegisteredQueue, registeredQueues } from '../queues/queues';
+import { passedOn, type PassOn, rightsHeader } from '../messages/rights';
 import { fingerprintRequest, type ReadRequest } from './request';
 
 /** A validated request of which nothing is stored or sent yet. */
@@ -209,7 +211,9 @@ export async function messageFor(
   const { request, fingerprint, body, offload } = prepared;
   const rights = rightsHeader(await passedOn(body, passOn));
   const stored = offload && (await withRedis?.((redis) => offloadData(prepared, settings, redis)));
-  return taskMessage(request, { fingerprint, body, ...details, ...stored, rights });
+  const message = taskMessage(request, { fingerprint, body, ...details, ...stored, rights });
+  const { delayMs, routingKey, priority } = request;
+  return delayMs > 0 ? { ...message, ...delayRoute(delayMs, routingKey, priority) } : message;
 }
 
 /**

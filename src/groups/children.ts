@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 
 import { messageOf, RejectedError, ValidationError } from '../core/errors';
-import { GROUP_LIFE_MS, type GroupSettings, parseMembership } from '../core/groups';
-import { HEADER } from '../core/names';
-import type { DispatchSettings } from '../core/settings';
+import { GROUP_LIFE_MS, type GroupSettings, parseMembership } from '../domain/groups';
+import { HEADER } from '../domain/names';
+import type { DispatchSettings } from '../domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
 import { prepare, type Prepared, publishSigned } from '../dispatch/sendTask';
 import type { JoinCondition, JoinSpec } from '../messages/encode';
-import type { Outgoing } from '../messages/message';
+import type { Outgoing } from '../domain/message';
 import {
   BrokerAvailability,
   type CheckingPublisher,
@@ -233,11 +233,11 @@ async function* storedMessages(
   }
 }
 
-const openGroupScript = luaScript('openGroup');
+const openGroupScript = luaScript(__dirname, 'openGroup');
 
-const addChildrenScript = luaScript('addChildren');
+const addChildrenScript = luaScript(__dirname, 'addChildren');
 
-const sealGroupScript = luaScript('sealGroup');
+const sealGroupScript = luaScript(__dirname, 'sealGroup');
 
 /** The form in which Redis keeps a message until it is published. */
 export function packMessage({ body, ...rest }: Outgoing): string {

@@ -1,8 +1,8 @@
 import { messageOf } from '../core/errors';
 import { currentTime } from '../core/time';
-import type { RunHost, WaitingExecution } from '../core/types';
+import type { RunHost, WaitingExecution } from '../domain/host';
 import type { JoinSpec } from '../messages/encode';
-import type { RunEnd } from '../outcomes/outcome';
+import type { RunEnd } from '../domain/outcome';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { type Deliver, JoinDispatcher, type JoinDispatcherOptions } from './joins';
@@ -30,7 +30,7 @@ export async function takeGroup(
   return plan === '' ? undefined : (JSON.parse(plan) as JoinSpec);
 }
 
-const takeGroupScript = luaScript('takeGroup');
+const takeGroupScript = luaScript(__dirname, 'takeGroup');
 
 const MIN_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 60_000;

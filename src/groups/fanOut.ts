@@ -6,21 +6,17 @@ import {
   type GroupOptions,
   groupSchema,
   type GroupSettings,
-} from '../core/groups';
-import {
-  DAY_MS,
-  type DispatchOptions,
-  dispatchSchema,
-  MAX_DELAY_MS,
-  readSettings,
-} from '../core/settings';
+} from '../domain/groups';
+import { DAY_MS } from '../core/time';
+import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../domain/settings';
+import { readSettings } from '../core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
 import { messageFor } from '../dispatch/sendTask';
 import type { JoinSpec } from '../messages/encode';
-import { type JsonObject, sha256 } from '../messages/reference';
+import { type JsonObject, sha256 } from '../core/json';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
-import { passedOn, type PassOn } from '../tasks/rights';
+import { passedOn, type PassOn } from '../messages/rights';
 import {
   type ChildRequest,
   publishChildren,

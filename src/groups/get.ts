@@ -1,10 +1,11 @@
 import { ValidationError } from '../core/errors';
-import type { ChildEnd, ClosedBy, GroupCounts } from '../core/groups';
-import { reportUsageIn, type UsageReport } from '../costs/usage';
+import type { ChildEnd, ClosedBy, GroupCounts } from '../domain/groups';
+import { reportUsageIn, type UsageReport } from '../domain/usage';
 import type { JoinCondition } from '../messages/encode';
-import type { Json } from '../messages/reference';
+import type { Json } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import type { ChildCompletion } from './progress';
+import { isoTime } from '../core/time';
 
 /** Times are ISO. */
 export interface GroupReport extends GroupCounts {
@@ -135,9 +136,4 @@ function parseEnd(
     ...(claims && { claims }),
     ...(usage && { usage }),
   };
-}
-
-/** @param ms since 1970 */
-export function isoTime(ms: string | number | undefined): string | undefined {
-  return ms === undefined ? undefined : new Date(Number(ms)).toISOString();
 }

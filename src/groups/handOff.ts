@@ -1,12 +1,14 @@
 import { RejectedError, ValidationError } from '../core/errors';
-import { dispatchSchema, readSettings } from '../core/settings';
-import { type Hop, type JsonObject, sha256 } from '../messages/reference';
+import { dispatchSchema } from '../domain/settings';
+import { readSettings } from '../core/validation';
+import type { Hop } from '../domain/reference';
+import { type JsonObject, sha256 } from '../core/json';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare, sendTask } from '../dispatch/sendTask';
 import type { WithRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import type { PassOn } from '../tasks/rights';
+import type { PassOn } from '../messages/rights';
 import { delegate, type Parent, readParentTask } from './parent';
 
 export interface HandOffWork {

@@ -1,8 +1,8 @@
-import { GROUP_LIFE_MS } from '../core/groups';
-import type { WaitingExecution } from '../core/types';
-import { reportUsed, USED_FIELDS, type UsageReport } from '../costs/usage';
+import { GROUP_LIFE_MS } from '../domain/groups';
+import type { WaitingExecution } from '../domain/host';
+import { reportUsed, USED_FIELDS, type UsageReport } from '../domain/usage';
 import { type JoinCondition, joinMessage, type JoinSpec } from '../messages/encode';
-import type { Outgoing } from '../messages/message';
+import type { Outgoing } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
@@ -87,6 +87,6 @@ export class JoinDispatcher extends DueSet {
   }
 }
 
-const closeGroupScript = luaScript('closeGroup');
+const closeGroupScript = luaScript(__dirname, 'closeGroup');
 
-const markJoinedScript = luaScript('markJoined');
+const markJoinedScript = luaScript(__dirname, 'markJoined');

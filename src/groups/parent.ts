@@ -1,6 +1,6 @@
 import { ValidationError } from '../core/errors';
-import { type GroupMembership, parseMembership } from '../core/groups';
-import type { TaskName } from '../core/types';
+import { type GroupMembership, parseMembership } from '../domain/groups';
+import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 
@@ -22,9 +22,9 @@ interface ParentTask {
   readonly callbacks: readonly string[];
 }
 
-const readParentScript = luaScript('readParent');
+const readParentScript = luaScript(__dirname, 'readParent');
 
-const delegateTaskScript = luaScript('delegateTask');
+const delegateTaskScript = luaScript(__dirname, 'delegateTask');
 
 /** The lease is extended to at least this time for the fan-out, ms. */
 const LEASE_MS = 30_000;

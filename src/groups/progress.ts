@@ -1,15 +1,20 @@
-import { type ChildEnd, GROUP_LIFE_MS, type GroupMembership, type GroupName } from '../core/groups';
+import {
+  type ChildEnd,
+  GROUP_LIFE_MS,
+  type GroupMembership,
+  type GroupName,
+} from '../domain/groups';
 import {
   retryWhileUnavailable,
   type RetryWhileUnavailableOptions,
 } from '../core/retryWhileUnavailable';
-import { reportUsed, USED_FIELDS, type UsageReport } from '../costs/usage';
-import type { Json } from '../messages/reference';
-import type { TaskName } from '../core/types';
-import type { TaskOutcome } from '../outcomes/outcome';
+import { reportUsed, USED_FIELDS, type UsageReport } from '../domain/usage';
+import type { Json } from '../core/json';
+import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { resultOf } from '../domain/outcome';
 
 /** The end of a child, as its group stores it. */
 export interface ChildCompletion {
@@ -125,27 +130,6 @@ export class GroupProgress {
   }
 }
 
-/** How version 1.0 stores a result: as the first field of an object. */
-const WRAPPED = '{"result":';
+export const endChildScript = luaScript(__dirname, 'endChild');
 
-/** What Complete reported. @param stored the field of the task's hash, in either form */
-export function resultOf(
-  stored: string | null | undefined,
-): Omit<Extract<TaskOutcome, { kind: 'complete' }>, 'kind'> {
-  if (!stored) return {};
-  const value = JSON.parse(stored) as Json;
-  return stored.startsWith(WRAPPED) ? (value as ReturnType<typeof resultOf>) : { result: value };
-}
-
-/**
- * The form of a result that comes after the end of its task: the plain JSON of an object, which is simpler to read.
- * Version 1.0 takes it for no result. It dropped such results anyway, so only they have this form as yet.
- */
-export function plainResult(wrapped: string): string {
-  const json = wrapped.slice(WRAPPED.length, -1);
-  return json.startsWith('{') && !json.includes('"result":') ? json : wrapped;
-}
-
-export const endChildScript = luaScript('endChild');
-
-const endJoinScript = luaScript('endJoin');
+const endJoinScript = luaScript(__dirname, 'endJoin');

@@ -3,8 +3,8 @@ import { TextDecoder } from 'node:util';
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
 
 import { messageOf, ValidationError } from '../core/errors';
-import type { Delivery } from './message';
-import type { Json } from './reference';
+import type { Delivery } from '../domain/message';
+import type { Json } from '../core/json';
 
 type Body = Pick<Delivery, 'body' | 'properties'>;
 

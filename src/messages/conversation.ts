@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto';
 
-import { callbacksIn } from '../callbacks/addresses';
-import { HEADER, isOwnHeader, WIRE_VERSION } from '../core/names';
-import type { ConversationSettings } from '../core/settings';
-import type { Task } from '../core/types';
-import { claimsIn } from '../payloads/claims';
-import { claimsWithin, joinedGroup, rightsHeader, rightsOf } from '../tasks/rights';
-import { originOf, valueAt } from './decode';
-import type { Delivery } from './message';
-import { MAX_KEY, type Reference, sha256 } from './reference';
+import { callbacksIn, originOf, valueAt } from './decode';
+import { HEADER, isOwnHeader, WIRE_VERSION } from '../domain/names';
+import type { ConversationSettings } from '../domain/settings';
+import type { Task } from '../domain/task';
+import { claimsIn } from './claims';
+import { claimsWithin, joinedGroup, rightsHeader, rightsOf } from './rights';
+import type { Delivery } from '../domain/message';
+import { MAX_KEY, type Reference } from '../domain/reference';
+import { sha256 } from '../core/json';
 
 /*
  * Messages that belong together become one task. Its key is the name of the conversation, and a header names its

@@ -1,29 +1,21 @@
-import { parseMembership } from '../core/groups';
-import { HEADER, isOwnHeader, MAX_BODY_BYTES, travels } from '../core/names';
-import { type ConsumerSettings, messageSchema, type MessageSettings } from '../core/settings';
+import { parseMembership } from '../domain/groups';
+import { HEADER, isOwnHeader, MAX_BODY_BYTES, travels } from '../domain/names';
+import { type ConsumerSettings, messageSchema, type MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
-import type {
-  DecodeResult,
-  DeliveryItem,
-  Loaded,
-  MessageInfo,
-  Reason,
-  Unreadable,
-} from '../core/types';
+import type { DecodeResult, Loaded, Reason, Unreadable } from '../domain/task';
+import type { DeliveryItem, MessageInfo } from '../domain/host';
 import { decodeText, parseBody, unpackBody } from './body';
-import { type Delivery, type Headers, readTraceparent } from './message';
+import { type Delivery, type Headers, readTraceparent } from '../domain/message';
 import {
   fingerprint,
-  firstProblem,
-  isObject,
-  type JsonObject,
   MAX_KEY,
   readHops,
   readReference,
   type Reference,
   secondsToMs,
-  sha256,
-} from './reference';
+} from '../domain/reference';
+import { firstProblem } from '../core/validation';
+import { isObject, type JsonObject, sha256 } from '../core/json';
 
 type TenantFrom = ConsumerSettings['tenantFrom'];
 
@@ -320,4 +312,9 @@ function foreignHeaders(headers: Headers): [string, string | number | boolean][]
     left -= length;
     return true;
   });
+}
+
+/** Who is called when a task has ended: each as `<address> <task_id>`. */
+export function callbacksIn({ [HEADER.callbacks]: header }: Headers): readonly string[] {
+  return Array.isArray(header) ? header.map(String) : [];
 }

@@ -6,19 +6,18 @@ import {
   type GroupMembership,
   joinKey,
   serializeMembership,
-} from '../core/groups';
-import type { UsageReport } from '../costs/usage';
-import { HEADER, isOwnHeader, travels, WIRE_VERSION } from '../core/names';
-import type { MessageSettings } from '../core/settings';
+} from '../domain/groups';
+import type { UsageReport } from '../domain/usage';
+import { HEADER, isOwnHeader, travels, WIRE_VERSION } from '../domain/names';
+import type { MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
-import type { DeadLetterRecord, RetryMessage, Task } from '../core/types';
-import type { ReadRequest } from '../dispatch/request';
-import { claimsIn, claimsNamed } from '../payloads/claims';
-import { delayRoute } from '../rabbitmq/delayQueues';
-import { claimsWithin, ENDED, rightsHeader, withRights } from '../tasks/rights';
-import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from './message';
+import type { DeadLetterRecord, RetryMessage, Task } from '../domain/task';
+import { claimsIn, claimsNamed } from './claims';
+import { claimsWithin, ENDED, rightsHeader, withRights } from './rights';
+import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
-import { fingerprint, type Hop, type JsonObject, type Reference, sha256 } from './reference';
+import { fingerprint, type Hop, type Reference } from '../domain/reference';
+import { type JsonObject, sha256 } from '../core/json';
 
 /*
  * Every message that this package publishes is built here, with its body, properties and headers. All are signed before
@@ -33,6 +32,19 @@ import { fingerprint, type Hop, type JsonObject, type Reference, sha256 } from '
  * | `deadLetterMessage` | a dead letter |
  * | `replayMessage` | the task of a dead letter, again |
  */
+
+/** A validated task and its destination. */
+export interface NewTask {
+  /** Empty when the task goes directly to a queue, which is then the routing key. */
+  readonly exchange: string;
+  readonly routingKey: string;
+  readonly reference: Reference;
+  /** 0: no delay. The sender routes a delayed task through the delay queues. */
+  readonly delayMs: number;
+  readonly headers: Headers;
+  readonly priority?: number | undefined;
+  readonly traceparent?: string | undefined;
+}
 
 /** What a new task has beyond its request. */
 export interface TaskDetails {
@@ -64,16 +76,14 @@ export interface TaskDetails {
  * Never sets `expiration`: RabbitMQ would drop an expired task silently, while a task past its deadline is
  * dead-lettered.
  */
-export function taskMessage(
-  request: Omit<ReadRequest, 'deduplicateBy' | 'customKey'>,
-  details: TaskDetails,
-): Outgoing {
+export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
   const { reference, delayMs, exchange, routingKey, priority, traceparent } = request;
   const { messageId = randomUUID(), now = currentTime(), child, parent, round = 0, hops } = details;
   const { callbacks = [] } = details;
   const claims = claimsNamed({ ref: reference.ref, data_claim: details.claim });
   return {
-    ...(delayMs > 0 ? delayRoute(delayMs, routingKey, priority) : { exchange, routingKey }),
+    exchange,
+    routingKey,
     body: details.body,
     messageId,
     properties: {
@@ -112,7 +122,7 @@ export function taskMessage(
 export interface JoinSpec
   extends
     Pick<TaskDetails, 'parent' | 'round' | 'callbacks'>,
-    Pick<ReadRequest, 'priority' | 'traceparent'> {
+    Pick<NewTask, 'priority' | 'traceparent'> {
   /** Set when the group is registered. */
   readonly nonce?: string | undefined;
   readonly intent: string;

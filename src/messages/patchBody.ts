@@ -1,12 +1,14 @@
 import { randomUUID } from 'node:crypto';
 
 import { ValidationError } from '../core/errors';
-import { MAX_BODY_BYTES } from '../core/names';
-import { messageSchema, type MessageSettings } from '../core/settings';
+import { MAX_BODY_BYTES } from '../domain/names';
+import { messageSchema, type MessageSettings } from '../domain/settings';
 import { isRounded, parseBody, readText, replaceNumbers } from './body';
 import { isForeign } from './decode';
-import type { Delivery } from './message';
-import { firstProblem, isObject, type Json, type JsonObject, readReference } from './reference';
+import type { Delivery } from '../domain/message';
+import { firstProblem } from '../core/validation';
+import { isObject, type Json, type JsonObject } from '../core/json';
+import { readReference } from '../domain/reference';
 
 /**
  * Applies a JSON Merge Patch (RFC 7396) to the body of a dead letter. A body that is not a JSON object is replaced.

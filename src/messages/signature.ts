@@ -1,7 +1,7 @@
 import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
 
-import type { Delivery, Headers, Outgoing } from './message';
-import { HEADER, OWN_PREFIX } from '../core/names';
+import type { Delivery, Headers, Outgoing } from '../domain/message';
+import { HEADER, OWN_PREFIX } from '../domain/names';
 
 /** Writes a value as an opaque text that can be passed through a workflow. */
 export function encodeToken(value: unknown): string {

@@ -3,10 +3,10 @@ import {
   DEFAULT_BEGIN_MS,
   type MonitorEvent,
   type MonitorSettings,
-} from '../core/alerts';
+} from './settings';
 import { formatDollars } from '../costs/format';
 import { type BudgetUse, splitAt } from '../costs/report';
-import { howToMove } from '../tasks/queues';
+import { howToMove } from '../queues/queues';
 import {
   BUDGET_SHARE,
   modelOf,

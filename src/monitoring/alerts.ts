@@ -1,7 +1,7 @@
 import ms from 'ms';
 
-import type { MonitorEvent, MonitorSettings } from '../core/alerts';
-import type { RedisSettings } from '../core/settings';
+import type { MonitorEvent, MonitorSettings } from './settings';
+import type { RedisSettings } from '../domain/settings';
 import { withRedis } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
 import { type AlertCheck, checkRules, type Condition, deletedCheck, isWatched } from './alertRules';
@@ -118,7 +118,7 @@ export function toEvent(check: AlertCheck, firingSince: number, resolvedAt?: num
   };
 }
 
-const exchangeAlertsScript = luaScript('exchangeAlerts');
+const exchangeAlertsScript = luaScript(__dirname, 'exchangeAlerts');
 
 /** How long the state of a monitor that no longer runs is kept, ms. */
 const TTL_MS = 30 * 24 * 3_600_000;

@@ -1,5 +1,5 @@
-import { DOLLAR } from '../costs/usage';
-import { TIME_BOUNDS_MS } from '../core/types';
+import { DOLLAR } from '../domain/usage';
+import { TIME_BOUNDS_MS } from '../domain/task';
 import {
   type Counts,
   modelOf,

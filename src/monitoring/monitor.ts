@@ -1,7 +1,7 @@
-import type { MonitorEvent, MonitorSettings } from '../core/alerts';
+import type { MonitorEvent, MonitorSettings } from './settings';
 import { formatError } from '../core/errors';
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
-import type { BrokerSettings, RedisSettings } from '../core/settings';
+import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { alertIdOf, checkRules } from './alertRules';
 import { type AlertChange, AlertEvaluator, type AlertState, AlertStore, toEvent } from './alerts';
 import { answerOf, collectSnapshot, type Snapshot } from './snapshot';

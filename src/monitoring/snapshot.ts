@@ -1,8 +1,8 @@
 import { isAgentSwarmError, UnavailableError, formatError } from '../core/errors';
-import type { RateLimitLimits, RateLimitState } from '../core/rateLimits';
+import type { RateLimitLimits, RateLimitState } from '../domain/rateLimits';
 import { withTimeout } from '../core/retryWhileUnavailable';
-import type { BrokerSettings, RedisSettings } from '../core/settings';
-import type { WorkflowName } from '../core/types';
+import type { BrokerSettings, RedisSettings } from '../domain/settings';
+import type { WorkflowName } from '../domain/task';
 import {
   type BudgetUse,
   type ModelName,
@@ -12,12 +12,12 @@ import {
   splitAt,
   usagesIn,
 } from '../costs/report';
-import type { Usage, UsageReport } from '../costs/usage';
+import type { Usage, UsageReport } from '../domain/usage';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import { ManagementApi } from '../rabbitmq/managementApi';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { type RedisClient, withRedis } from '../redis/client';
-import { type KnownClusters, knownClusters } from '../tasks/clusters';
+import { type KnownClusters, knownClusters } from '../queues/clusters';
 import {
   currentQueues,
   type KnownOutage,
@@ -26,9 +26,9 @@ import {
   registeredQueues,
   type RegisteredQueue,
   readOutage,
-} from '../tasks/queues';
-import { type QueueState, readQueueState } from '../tasks/queueState';
-import { workflowsOf } from '../tasks/queueWorkflows';
+} from '../queues/queues';
+import { type QueueState, readQueueState } from '../queues/queueState';
+import { workflowsOf } from '../queues/queueWorkflows';
 
 /** Counters of a queue or rate limit since its first use, by the names that the Lua scripts use. */
 export type Counts = Readonly<Record<string, number>>;

@@ -1,11 +1,12 @@
 import { messageOf, RejectedError, UnavailableError, ValidationError } from '../core/errors';
-import { type PayloadOptions, payloadSchema, readSettings } from '../core/settings';
-import type { Json } from '../messages/reference';
+import { type PayloadOptions, payloadSchema } from '../domain/settings';
+import { readSettings } from '../core/validation';
+import type { Json } from '../core/json';
 import { currentTime } from '../core/time';
 import { readServerInfoOfEach, type ServerInfo } from '../redis/check';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { claimId, isClaim, newClaim } from './claims';
+import { claimId, isClaim, newClaim } from '../messages/claims';
 
 /** Largest payload, in bytes. Redis keeps all payloads in memory. */
 export const MAX_PAYLOAD_BYTES = 1024 * 1024;
@@ -51,8 +52,8 @@ export interface LoadedPayload {
   readonly leftMs: number;
 }
 
-const storePayloadScript = luaScript('storePayload');
-const extendPayloadTtlScript = luaScript('extendPayloadTtl');
+const storePayloadScript = luaScript(__dirname, 'storePayload');
+const extendPayloadTtlScript = luaScript(__dirname, 'extendPayloadTtl');
 
 /**
  * Stores a payload under a new claim, as a hash that Redis deletes after its time to live.

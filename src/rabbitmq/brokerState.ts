@@ -1,7 +1,7 @@
 import type { Channel, ChannelModel } from 'amqplib';
 
 import { closeWithTimeout } from '../core/retryWhileUnavailable';
-import type { BrokerSettings } from '../core/settings';
+import type { BrokerSettings } from '../domain/settings';
 import { type BrokerConnection, type BrokerIdentity, openChannel } from './connection';
 import { brokerCause } from './errors';
 import { withPublisher } from './publisher';

@@ -1,5 +1,5 @@
 import { RejectedError, UnavailableError, ValidationError, wasNotSent } from '../core/errors';
-import type { Publisher } from '../messages/message';
+import type { Publisher } from '../domain/message';
 
 /** A publisher that can also check and prepare the destination. */
 export interface CheckingPublisher extends Publisher {

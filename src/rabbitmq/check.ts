@@ -1,5 +1,5 @@
 import { type AgentSwarmError, RejectedError, ValidationError } from '../core/errors';
-import type { BrokerSettings } from '../core/settings';
+import type { BrokerSettings } from '../domain/settings';
 import { BrokerConnection, type BrokerIdentity } from './connection';
 import { brokerCause } from './errors';
 import { ManagementApi } from './managementApi';

@@ -10,7 +10,7 @@ import {
 import { CredentialRefresher } from '../core/credentialRefresher';
 import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
 import { ClosedError, closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
-import { type BrokerSettings, tlsOptions } from '../core/settings';
+import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { tolerateDeepHeaders } from './consumerChannel';
 import { brokerCause, lossCause } from './errors';
 

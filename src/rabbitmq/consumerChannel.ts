@@ -1,9 +1,9 @@
 import type { Channel, ChannelModel, ConsumeMessage, Message } from 'amqplib';
 
 import { messageOf } from '../core/errors';
-import { type Ack, type Delivery, type Headers, MAX_TEXT } from '../messages/message';
+import { type Ack, type Delivery, type Headers, MAX_TEXT } from '../domain/message';
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
-import { sha256 } from '../messages/reference';
+import { sha256 } from '../core/json';
 
 /**
  * Acks of one channel. All acks of one turn of the event loop are sent together: one frame for everything below the

@@ -2,7 +2,7 @@ import type { Channel, ChannelModel } from 'amqplib';
 
 import { messageOf, RejectedError } from '../core/errors';
 import { closeWithTimeout } from '../core/retryWhileUnavailable';
-import type { BrokerSettings, TopologySettings } from '../core/settings';
+import type { BrokerSettings, TopologySettings } from '../domain/settings';
 import { openChannel } from './connection';
 import { brokerCause } from './errors';
 

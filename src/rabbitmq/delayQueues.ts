@@ -5,8 +5,8 @@ import {
   RETURN_EXCHANGE,
   returnQueueOf,
   UNDELIVERABLE,
-} from '../core/names';
-import { sha256 } from '../messages/reference';
+} from '../domain/names';
+import { sha256 } from '../core/json';
 import type { Declaration } from './declare';
 
 /**

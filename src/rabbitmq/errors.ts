@@ -5,8 +5,8 @@ import {
   RejectedError,
   UnavailableError,
 } from '../core/errors';
-import type { Outgoing } from '../messages/message';
-import type { BrokerSettings } from '../core/settings';
+import type { Outgoing } from '../domain/message';
+import type { BrokerSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 
 const PORTS = 'RabbitMQ takes AMQP on 5672, or on 5671 with TLS; 15672 is its management page.';

@@ -11,7 +11,7 @@ import {
   UnavailableError,
   ValidationError,
 } from '../core/errors';
-import { type BrokerSettings, tlsOptions } from '../core/settings';
+import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 import type { BrokerIdentity } from './connection';
 

@@ -7,12 +7,12 @@ import {
 } from 'amqplib';
 
 import { type AgentSwarmError, messageOf, RejectedError, UnavailableError } from '../core/errors';
-import type { Outgoing, Publisher } from '../messages/message';
-import { delayQueueName, HEADER, laneOf, readDelayQueue, RETURN_EXCHANGE } from '../core/names';
+import type { Outgoing, Publisher } from '../domain/message';
+import { delayQueueName, HEADER, laneOf, readDelayQueue, RETURN_EXCHANGE } from '../domain/names';
 import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
-import type { BrokerSettings } from '../core/settings';
+import type { BrokerSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
-import { sha256 } from '../messages/reference';
+import { sha256 } from '../core/json';
 import { Turns } from '../core/turns';
 import { inProducerSpan } from '../telemetry/producerSpan';
 import { BrokerConnection, openChannel } from './connection';

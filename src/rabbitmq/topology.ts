@@ -1,7 +1,7 @@
 import { canonicalize } from 'json-canonicalize';
 
-import { deadQueueOf, type Delays, laneOf, markOf, UNDELIVERABLE } from '../core/names';
-import type { TopologySettings } from '../core/settings';
+import { deadQueueOf, type Delays, laneOf, markOf, UNDELIVERABLE } from '../domain/names';
+import type { TopologySettings } from '../domain/settings';
 import type { Declaration } from './declare';
 import { bind, delayQueueTopology, deliveryTopology, QUORUM, returnTopology } from './delayQueues';
 

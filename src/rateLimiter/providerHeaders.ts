@@ -1,5 +1,5 @@
-import type { LimitedAmount, ProviderLimit, ProviderLimits } from '../core/providerLimits';
-import { millisecondsIn } from '../core/settings';
+import type { LimitedAmount, ProviderLimit, ProviderLimits } from '../domain/reportedLimits';
+import { millisecondsIn } from '../core/time';
 
 /** How a provider counts, and how it names its headers. */
 interface Convention extends Pick<ProviderLimits, 'refill' | 'counts'> {

@@ -18,10 +18,10 @@ import {
   type ReserveResult,
   type UsageOptions,
   usageSchema,
-} from '../core/rateLimits';
+} from '../domain/rateLimits';
 import { mask } from '../core/errors';
-import type { ProviderLimits } from '../core/providerLimits';
-import { readSettings } from '../core/settings';
+import type { ProviderLimits } from '../domain/reportedLimits';
+import { readSettings } from '../core/validation';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
@@ -399,15 +399,15 @@ export class RateLimits {
   }
 }
 
-const blockRateLimitScript = luaScript('blockRateLimit');
-const createRateLimitScript = luaScript('createRateLimit');
-const reportUsageScript = luaScript('reportUsage');
-const readRateLimitScript = luaScript('readRateLimit');
-const pauseRateLimitScript = luaScript('pauseRateLimit');
-const extendReservationScript = luaScript('extendReservation');
-export const reconcileReservationScript = luaScript('reconcileReservation');
-const releaseReservationScript = luaScript('releaseReservation');
-export const reserveScript = luaScript('reserve');
+const blockRateLimitScript = luaScript(__dirname, 'blockRateLimit');
+const createRateLimitScript = luaScript(__dirname, 'createRateLimit');
+const reportUsageScript = luaScript(__dirname, 'reportUsage');
+const readRateLimitScript = luaScript(__dirname, 'readRateLimit');
+const pauseRateLimitScript = luaScript(__dirname, 'pauseRateLimit');
+const extendReservationScript = luaScript(__dirname, 'extendReservation');
+export const reconcileReservationScript = luaScript(__dirname, 'reconcileReservation');
+const releaseReservationScript = luaScript(__dirname, 'releaseReservation');
+export const reserveScript = luaScript(__dirname, 'reserve');
 
 /** Creates the hash in which the scripts of a rate limit count, if it does not exist. */
 async function openCounts(redis: Pick<RedisClient, 'ask'>, key: string): Promise<void> {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
-import type { UsageOptions } from '../core/rateLimits';
-import type { Lease } from '../core/types';
+import type { UsageOptions } from '../domain/rateLimits';
+import type { Lease } from '../domain/task';
 import type { RateLimits } from './rateLimits';
 import { type Reservation, reservationIdOf } from './reservation';
 

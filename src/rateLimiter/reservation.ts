@@ -1,10 +1,10 @@
 import { z } from 'zod/v4';
 
 import { ValidationError } from '../core/errors';
-import { type Amount, type Ask, rateLimitNameSchema } from '../core/rateLimits';
+import { type Amount, type Ask, rateLimitNameSchema } from '../domain/rateLimits';
 import { decodeToken, encodeToken } from '../messages/signature';
-import { sha256 } from '../messages/reference';
-import type { Lease } from '../core/types';
+import { sha256 } from '../core/json';
+import type { Lease } from '../domain/task';
 
 const count = z.number().int().nonnegative();
 const amountSchema = z.object({ requests: count, input: count, output: count });

@@ -7,10 +7,11 @@ import {
   type RateLimitOptions,
   type ReserveResult,
   type UsageOptions,
-} from '../core/rateLimits';
+} from '../domain/rateLimits';
 import { ClosedError, retryWhileUnavailable, sleep } from '../core/retryWhileUnavailable';
-import { readSettings, type RedisSettings } from '../core/settings';
-import { sha256 } from '../messages/reference';
+import { readSettings } from '../core/validation';
+import type { RedisSettings } from '../domain/settings';
+import { sha256 } from '../core/json';
 import { withRedis } from '../redis/client';
 import { Keys } from '../redis/keys';
 import { Renewer } from '../redis/renewer';

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { Redis } from 'ioredis';
 
 import { RejectedError } from '../core/errors';
-import type { RedisSettings } from '../core/settings';
+import type { RedisSettings } from '../domain/settings';
 import { RedisClient } from './client';
 import { nodesOf, primariesOf, type RedisConnection } from './connection';
 import { diagnoseConnection } from './diagnoseConnection';
@@ -82,7 +82,7 @@ async function readMode(redis: RedisClient): Promise<unknown> {
   return Array.isArray(answer) ? answer[answer.indexOf('mode') + 1] : undefined;
 }
 
-const checkPermissionsScript = luaScript('checkPermissions');
+const checkPermissionsScript = luaScript(__dirname, 'checkPermissions');
 
 async function checkPermissions(redis: RedisClient, settings: RedisSettings): Promise<void> {
   const id = `check-${randomUUID()}`;

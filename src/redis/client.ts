@@ -2,10 +2,10 @@ import { Cluster, Redis } from 'ioredis';
 
 import { CredentialRefresher } from '../core/credentialRefresher';
 import type { AgentSwarmError } from '../core/errors';
-import { ClosedError, sleep } from '../core/retryWhileUnavailable';
-import type { RedisSettings } from '../core/settings';
+import { ClosedError, sleep, withTimeout } from '../core/retryWhileUnavailable';
+import type { RedisSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
-import { sha256 } from '../messages/reference';
+import { sha256 } from '../core/json';
 import {
   ANSWER_WAIT_MS,
   ConnectionState,
@@ -299,4 +299,16 @@ class Subscriber {
       if (timedOut(error)) this.client.disconnect(true);
     }
   }
+}
+
+/** Repeats a command until Redis accepts it. @throws ClosedError when the signal aborts */
+export type WaitForRedis = <T>(act: () => Promise<T>, signal?: AbortSignal) => Promise<T>;
+
+/** Undefined when Redis has not answered within a second. */
+export async function ask<T>(
+  withRedis: WithRedis,
+  act: (redis: RedisClient) => Promise<T>,
+): Promise<T | undefined> {
+  const late = () => new Error('Redis did not answer in time');
+  return await withTimeout(1000, withRedis(act), late).catch(() => undefined);
 }

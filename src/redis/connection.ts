@@ -2,7 +2,7 @@ import type { EventEmitter } from 'node:events';
 import { Cluster, Redis, type RedisOptions } from 'ioredis';
 
 import { sleep } from '../core/retryWhileUnavailable';
-import { type RedisSettings, tlsOptions } from '../core/settings';
+import { type RedisSettings, tlsOptions } from '../domain/settings';
 import { type Asked, type Endpoint, hasNoReason } from './errors';
 
 /** Longest wait for an answer, ms: a half-open socket must not hold a delivery forever. */

@@ -2,7 +2,7 @@ import { connect } from 'node:net';
 import type { Redis } from 'ioredis';
 
 import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
-import type { RedisSettings } from '../core/settings';
+import type { RedisSettings } from '../domain/settings';
 import { openSingleClient } from './connection';
 import { type Asked, type Endpoint, redisCause } from './errors';
 

@@ -103,7 +103,7 @@ export class DueSet extends Sweeper {
 }
 
 /** Sets when a member of such a set is due next. */
-export const scheduleCheckScript = luaScript('scheduleCheck');
+export const scheduleCheckScript = luaScript(__dirname, 'scheduleCheck');
 
 /** Takes the members that are due. */
-export const takeDueScript = luaScript('takeDue');
+export const takeDueScript = luaScript(__dirname, 'takeDue');

@@ -4,7 +4,7 @@ import {
   messageOf,
   UnavailableError,
 } from '../core/errors';
-import type { RedisSettings } from '../core/settings';
+import type { RedisSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 
 export interface Endpoint {

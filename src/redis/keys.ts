@@ -1,7 +1,6 @@
-import { WIRE_VERSION } from '../core/names';
-import { HOUR_MS } from '../core/settings';
-import { sha256 } from '../messages/reference';
-import { currentTime } from '../core/time';
+import { WIRE_VERSION } from '../domain/names';
+import { HOUR_MS, currentTime } from '../core/time';
+import { sha256 } from '../core/json';
 
 /**
  * All keys and channels in Redis: `<prefix>:<version>:{<tag>}:<what>`. Redis Cluster keeps keys with the same tag on

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** A Lua script in `scripts/`. Its file begins with a description of its keys, arguments and answer. */
+/** A Lua script in `lua/` beside the module that runs it. Its file begins with a description of its keys, arguments and answer. */
 export interface Script {
   /** The name of its file, for people and tests. Redis identifies a script by its text. */
   readonly name: string;
@@ -13,15 +13,19 @@ export interface Script {
   readonly each?: boolean | undefined;
 }
 
-const INCLUDE = /^-- include (.+)$/gm;
+const INCLUDE = /^-- include (\w+)\/(\w+)$/gm;
 
 /**
- * Reads a script. A line `-- include shared/clock` is replaced by that file, once in a script.
+ * Reads a script. A line `-- include redis/clock` is replaced by `redis/lua/shared/clock.lua`, once in a script.
  *
  * Called when a module is loaded, not later: an upgrade of the package replaces its files while old code still runs.
  */
-export function luaScript(name: string, { each }: Pick<Script, 'each'> = {}): Script {
-  return { name, each, lua: readScript(name, new Set()) };
+export function luaScript(
+  folder: string,
+  name: string,
+  { each }: Pick<Script, 'each'> = {},
+): Script {
+  return { name, each, lua: readScript(join(folder, 'lua', `${name}.lua`), new Set()) };
 }
 
 /** Scripts answer a map as a flat list. */
@@ -31,9 +35,10 @@ export function pairsOf(answer: readonly string[]): [string, string][] {
   );
 }
 
-function readScript(name: string, included: Set<string>): string {
-  if (included.has(name)) return '';
-  included.add(name);
-  const text = readFileSync(join(__dirname, 'scripts', `${name}.lua`), 'utf8');
-  return text.replace(INCLUDE, (_line, file: string) => readScript(file, included));
+function readScript(file: string, included: Set<string>): string {
+  if (included.has(file)) return '';
+  included.add(file);
+  return readFileSync(file, 'utf8').replace(INCLUDE, (_line, folder: string, name: string) =>
+    readScript(join(__dirname, '..', folder, 'lua', 'shared', `${name}.lua`), included),
+  );
 }

@@ -1,6 +1,6 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 
-import type { Delivery, Outgoing } from '../messages/message';
+import type { Delivery, Outgoing } from '../domain/message';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import {
   isSignedText,
@@ -15,7 +15,7 @@ import { currentTime, learnTime } from '../core/time';
 import type { RedisClient } from './client';
 import { luaScript, pairsOf } from './script';
 
-const signingKeysScript = luaScript('signingKeys');
+const signingKeysScript = luaScript(__dirname, 'signingKeys');
 
 /** How often every process reads the secrets again, ms. */
 const REFRESH_MS = 5000;

@@ -1,6 +1,6 @@
 import { readTextFile } from '../messages/body';
 import { messageOf, ValidationError } from '../core/errors';
-import { sha256 } from '../messages/reference';
+import { sha256 } from '../core/json';
 import { type IntakeSettings, keyPrefix } from './intake';
 
 export interface Client {

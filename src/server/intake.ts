@@ -4,31 +4,21 @@ import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod/v4';
 
 import { readCallbackUrl, recipientOf } from '../callbacks/addresses';
-import { checkData, dataSchema } from '../messages/dataSchema';
+import { checkData, dataSchema } from '../domain/dataSchema';
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
-import { MAX_TEXT } from '../messages/message';
+import { MAX_TEXT } from '../domain/message';
 import { sleep } from '../core/retryWhileUnavailable';
 import {
   amqpName,
   type BrokerSettings,
   dispatchSchema,
-  integer,
-  millisecondsIn,
-  readFields,
   type RedisSettings,
-} from '../core/settings';
+} from '../domain/settings';
+import { integer, readFields, firstProblem, spellingsOf } from '../core/validation';
+import { millisecondsIn } from '../core/time';
 import { decodeToken, encodeToken } from '../messages/signature';
-import {
-  firstProblem,
-  isObject,
-  isTooEarly,
-  type Json,
-  type JsonObject,
-  MAX_KEY,
-  readReference,
-  spellingsOf,
-  TASK_FIELDS,
-} from '../messages/reference';
+import { isObject, type Json, type JsonObject } from '../core/json';
+import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../domain/reference';
 import { readDelay, type ReadRequest } from '../dispatch/request';
 import {
   callbackUrlsOf,
@@ -37,13 +27,13 @@ import {
   type SendingContext,
   sendTask,
 } from '../dispatch/sendTask';
-import { claimsNamed } from '../payloads/claims';
+import { claimsNamed } from '../messages/claims';
 import { BrokerConnection } from '../rabbitmq/connection';
 import { ConfirmingPublisher } from '../rabbitmq/publisher';
 import { RedisClient } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import { queueIdOfQueue } from '../tasks/queues';
-import { getTask, type TaskReport } from '../tasks/task';
+import { queueIdOfQueue } from '../queues/queues';
+import { getTask, type TaskReport } from '../tasks/getTask';
 
 /** Refuses a field that it does not know, and names the one that was meant. */
 function only<Shape extends z.ZodRawShape>(shape: Shape) {

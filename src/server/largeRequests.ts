@@ -8,7 +8,7 @@ import {
   workerData,
 } from 'node:worker_threads';
 
-import type { BrokerSettings, RedisSettings } from '../core/settings';
+import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { Intake, type IntakeSettings } from './intake';
 import { type Answer, answerTasks, type TaskRequest, unavailable } from './taskRequests';
 

@@ -1,5 +1,5 @@
-import { checkData, type DataSchema } from '../messages/dataSchema';
-import { isObject, type JsonObject } from '../messages/reference';
+import { checkData, type DataSchema } from '../domain/dataSchema';
+import { isObject, type JsonObject } from '../core/json';
 import type { IntakeSettings } from './intake';
 
 const text = (description: string, maxLength: number) => ({

@@ -4,7 +4,8 @@ import { createAdaptorServer } from '@hono/node-server';
 import { Hono } from 'hono';
 
 import { messageOf, RejectedError, ValidationError } from '../core/errors';
-import { type BrokerSettings, readFields, type RedisSettings } from '../core/settings';
+import type { BrokerSettings, RedisSettings } from '../domain/settings';
+import { readFields } from '../core/validation';
 import { metricsText, type Price, unusedPrices } from '../monitoring/metrics';
 import { collectSnapshot } from '../monitoring/snapshot';
 import { ApiKeys } from './apiKeys';

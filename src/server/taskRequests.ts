@@ -1,7 +1,7 @@
 import { decodeText, notJson, parseBody } from '../messages/body';
 import { isAgentSwarmError, messageOf, ValidationError } from '../core/errors';
-import { readTraceparent } from '../messages/message';
-import type { Json } from '../messages/reference';
+import { readTraceparent } from '../domain/message';
+import type { Json } from '../core/json';
 import { type AcceptedTask, type Intake, MAX_TASKS } from './intake';
 
 /** A request with tasks, whose client and queue were checked. Threads can pass it on. */

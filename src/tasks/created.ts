@@ -1,7 +1,7 @@
-import { readJoinKey } from '../core/groups';
-import { DAY_MS } from '../core/settings';
+import { readJoinKey } from '../domain/groups';
+import { DAY_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
-import { registeredQueues } from './queues';
+import { registeredQueues } from '../queues/queues';
 
 /** A task by its key, a group by its id, or a stored payload by its claim. */
 export interface CreatedItem {

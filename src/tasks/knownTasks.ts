@@ -1,6 +1,6 @@
 import { currentTime } from '../core/time';
 import type { WithRedis } from '../redis/client';
-import { currentQueues, type RegisteredQueue, registeredQueues } from './queues';
+import { currentQueues, type RegisteredQueue, registeredQueues } from '../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
 

@@ -1,4 +1,4 @@
-import type { TaskName } from '../core/types';
+import type { TaskName } from '../domain/task';
 import type { WithRedis } from '../redis/client';
 
 /** How often the state of the task is read, ms: a message may be lost while a connection is down. */

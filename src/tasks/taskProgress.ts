@@ -1,9 +1,8 @@
 import { mask, ValidationError } from '../core/errors';
-import { isoTime } from '../groups/get';
-import type { LiveToken } from '../outcomes/token';
-import type { WithRedis } from '../redis/client';
+import { isoTime } from '../core/time';
+import type { LiveToken } from '../domain/task';
+import { type WithRedis, ask } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { ask } from './answers';
 
 /** How far the current or last run has come, as its workflow reported it. */
 export interface TaskProgress {
@@ -66,4 +65,4 @@ export function formatProgress({ percent, message }: TaskProgress): string {
   return [percent === undefined ? [] : `${percent} %`, message ?? []].flat().join(', ');
 }
 
-const reportProgressScript = luaScript('reportProgress');
+const reportProgressScript = luaScript(__dirname, 'reportProgress');

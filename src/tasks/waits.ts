@@ -1,7 +1,7 @@
-import type { TaskName } from '../core/types';
+import type { TaskName } from '../domain/task';
 import { reservationIdOf } from '../rateLimiter/reservation';
 import type { RedisClient } from '../redis/client';
-import { registeredQueues } from './queues';
+import { registeredQueues } from '../queues/queues';
 
 /** What a task waits for before its execution begins, and how people are told. */
 export const WAITS = {

@@ -1,9 +1,9 @@
 import { SpanKind, SpanStatusCode, type Attributes, type Span } from '@opentelemetry/api';
 
-import { errorTypeOf, type RunError, type RunResult } from '../outcomes/outcome';
-import type { Delivery } from '../messages/message';
-import type { AcquireLeaseResult, SettleResult, Task } from '../core/types';
-import { HEADER } from '../core/names';
+import { errorTypeOf, type RunError, type RunResult } from '../domain/outcome';
+import type { Delivery } from '../domain/message';
+import type { AcquireLeaseResult, SettleResult, Task } from '../domain/task';
+import { HEADER } from '../domain/names';
 import { ATTRIBUTE, OWN } from './attributes';
 import { instruments } from './instruments';
 import { contextOf, headersIn, tracer } from './traceContext';

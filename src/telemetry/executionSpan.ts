@@ -1,6 +1,6 @@
 import { SpanStatusCode } from '@opentelemetry/api';
 
-import { errorTypeOf, type RunEnd } from '../outcomes/outcome';
+import { errorTypeOf, type RunEnd } from '../domain/outcome';
 import { ATTRIBUTE, OWN } from './attributes';
 import { contextOf, readSpanContext, tracer } from './traceContext';
 

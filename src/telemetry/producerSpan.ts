@@ -1,8 +1,8 @@
 import { context, SpanKind, SpanStatusCode, type Attributes } from '@opentelemetry/api';
 
 import { isAgentSwarmError } from '../core/errors';
-import type { Outgoing } from '../messages/message';
-import { HEADER, isDelayQueue } from '../core/names';
+import type { Outgoing } from '../domain/message';
+import { HEADER, isDelayQueue } from '../domain/names';
 import { ATTRIBUTE } from './attributes';
 import { instruments } from './instruments';
 import { contextOf, headersIn, tracer } from './traceContext';

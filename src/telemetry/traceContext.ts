@@ -8,8 +8,8 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 
-import { type Headers, TRACEPARENT } from '../messages/message';
-import { HEADER } from '../core/names';
+import { type Headers, TRACEPARENT } from '../domain/message';
+import { HEADER } from '../domain/names';
 
 /** Instrumentation scope of the spans and metrics of this package. */
 export const SCOPE = 'n8n-nodes-agent-swarm';

@@ -10,7 +10,7 @@
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { DeliveryItem } from '../../src/core/types';
+import type { DeliveryItem } from '../../src/domain/host';
 import { quantile } from '../support/quantile';
 import { startRabbitMq } from '../support/rabbitMq';
 import { startRedis } from '../support/redis';

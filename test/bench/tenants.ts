@@ -16,7 +16,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from 'amqplib';
 
 import type * as engineFace from '../../src';
-import type { ConsumerOptions } from '../../src/core/settings';
+
+import type { ConsumerOptions } from '../../src/domain/settings';
 import { median } from '../support/median';
 import { startRabbitMq } from '../support/rabbitMq';
 import { startRedis } from '../support/redis';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { readToken } from '../../src/outcomes/token';
+import { readToken } from '../../src/tasks/token';
 import { listenOnLoopback, readBody, sendJson } from '../support/loopback';
 import { Watchers } from '../support/watchers';
 import type { PlannedTask } from './plan';

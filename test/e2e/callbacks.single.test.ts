@@ -1,9 +1,9 @@
 import { personalise, readExample } from '../../scripts/demo/workflows';
-import { brokerSchema } from '../../src/core/settings';
-import { cancelTask } from '../../src/outcomes/reportOutcome';
+import { brokerSchema } from '../../src/domain/settings';
+import { cancelTask } from '../../src/tasks/reportOutcome';
 import { withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
-import { queueIdOfQueue } from '../../src/tasks/queues';
+import { queueIdOfQueue } from '../../src/queues/queues';
 import type { N8nHost } from '../support/n8n';
 import { type Receiver, startReceiver } from '../support/receiver';
 import { startN8nWorld } from '../support/sharedWorld';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-import { brokerSchema, redisSchema } from '../../src/core/settings';
+import { brokerSchema, redisSchema } from '../../src/domain/settings';
 import { startForked, type Forked } from '../support/forked';
 import { CHAT_MODELS } from '../support/limitedModels';
 import { startOwning, type Resources } from '../support/owned';

@@ -1,4 +1,4 @@
-import { reportUsageIn } from '../../src/costs/usage';
+import { reportUsageIn } from '../../src/domain/usage';
 import { draft, inTurn, publish } from '../support/workflowNodes';
 import {
   agentRoot,

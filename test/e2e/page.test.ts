@@ -1,7 +1,7 @@
 import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 
-import { brokerSchema, type BrokerSettings } from '../../src/core/settings';
+import { brokerSchema, type BrokerSettings } from '../../src/domain/settings';
 import { startServer, type Server } from '../../src/server/server';
 import { askBudget, payFor } from '../support/costs';
 import { launchBrowser } from '../support/editor';

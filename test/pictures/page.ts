@@ -1,11 +1,10 @@
 import { join } from 'node:path';
 
-import { brokerSchema } from '../../src/core/settings';
+import { brokerSchema } from '../../src/domain/settings';
 import { RateLimits } from '../../src/rateLimiter/rateLimits';
-import type { RedisClient } from '../../src/redis/client';
-import { withRedis } from '../../src/redis/client';
+import { type RedisClient, withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
-import { registeredQueues } from '../../src/tasks/queues';
+import { registeredQueues } from '../../src/queues/queues';
 import { launchBrowser } from '../support/editor';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { startConsumer, TestHost } from '../support/world';

@@ -1,8 +1,8 @@
 import { reserveBudgets } from '../../src/costs/budgets';
 import { dayOf, recordCosts } from '../../src/costs/recordCosts';
-import { DOLLAR } from '../../src/costs/usage';
-import type { RedisSettings } from '../../src/core/settings';
-import type { LiveToken } from '../../src/outcomes/token';
+import { DOLLAR } from '../../src/domain/usage';
+import type { RedisSettings } from '../../src/domain/settings';
+import type { LiveToken } from '../../src/domain/task';
 import { withRedisOf } from '../../src/redis/client';
 
 export interface Paid {

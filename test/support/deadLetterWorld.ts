@@ -1,4 +1,4 @@
-import type { DeliveryItem } from '../../src/core/types';
+import type { DeliveryItem } from '../../src/domain/host';
 import { replay, type Replayed, type ReplayOptions } from '../../src/deadLetters/replay';
 import type { DeadLetterQueue } from '../../src/deadLetters/deadLetter';
 import { withPublisher } from '../../src/rabbitmq/publisher';

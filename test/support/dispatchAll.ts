@@ -1,5 +1,5 @@
 import { withPublisher } from '../../src/rabbitmq/publisher';
-import type { BrokerSettings } from '../../src/core/settings';
+import type { BrokerSettings } from '../../src/domain/settings';
 import { dispatch, type DispatchResult } from '../../src/dispatch/dispatch';
 import type { DispatchRequest } from '../../src/dispatch/request';
 import type { WithRedis } from '../../src/redis/client';

@@ -1,4 +1,4 @@
-import { redisSchema, type RedisSettings } from '../../src/core/settings';
+import { redisSchema, type RedisSettings } from '../../src/domain/settings';
 import { newVhost, rabbitMqCtl, type RabbitMqNode } from './rabbitMqNode';
 import type { RedisAddress } from './redisAddress';
 

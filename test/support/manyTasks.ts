@@ -1,4 +1,5 @@
-import type { DeliveryItem, RunEnd } from '../../src/core/types';
+import type { DeliveryItem } from '../../src/domain/host';
+import type { RunEnd } from '../../src/domain/outcome';
 import { failure } from './failingRuns';
 import type { PlainBroker } from './plainRabbitmq';
 import { TestHost, type RunningConsumer } from './world';

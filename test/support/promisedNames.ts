@@ -2,6 +2,7 @@ import { join } from 'node:path';
 
 import type { ICredentialType, INodeProperties, INodePropertyCollection } from 'n8n-workflow';
 import ts from 'typescript';
+import * as names from '../../src/domain/names';
 
 import { AgentSwarmRabbitMqApi } from '../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../credentials/AgentSwarmRedisApi.credentials';
@@ -22,21 +23,22 @@ import {
 } from '../../nodes/RunInParallel/description';
 import { propertiesOf } from '../../nodes/shared/fields';
 import { agentSwarm } from '../../src/cli/program';
-import { ALERT_TYPES, monitorSchema } from '../../src/core/alerts';
+import { ALERT_TYPES, monitorSchema } from '../../src/monitoring/settings';
 import type { AgentSwarmError } from '../../src/core/errors';
-import { groupSchema } from '../../src/core/groups';
-import * as names from '../../src/core/names';
+import { groupSchema } from '../../src/domain/groups';
 import {
   brokerSchema,
   consumerSchema,
   dispatchSchema,
   payloadSchema,
   redisSchema,
-} from '../../src/core/settings';
-import type { DeliveryItem, EventName, Reason } from '../../src/core/types';
+} from '../../src/domain/settings';
+import type { DeliveryItem } from '../../src/domain/host';
+import type { EventName } from '../../src/domain/events';
+import type { Reason } from '../../src/domain/task';
 import type { ChildReport } from '../../src/groups/get';
 import { Keys } from '../../src/redis/keys';
-import type { HistoryEvent, TaskReport } from '../../src/tasks/task';
+import type { HistoryEvent, TaskReport } from '../../src/tasks/getTask';
 import { OWN } from '../../src/telemetry/attributes';
 import { textOf } from './pages';
 

@@ -1,6 +1,6 @@
 import { connect, type ChannelModel } from 'amqplib';
 
-import type { Delays } from '../../src/core/names';
+import type { Delays } from '../../src/domain/names';
 import { declare } from '../../src/rabbitmq/declare';
 import { delayRoute, delayLevel } from '../../src/rabbitmq/delayQueues';
 import { plan } from '../../src/rabbitmq/topology';
@@ -9,7 +9,7 @@ import {
   topologySchema,
   type BrokerSettings,
   type TopologySettings,
-} from '../../src/core/settings';
+} from '../../src/domain/settings';
 
 /** A requested delay and the time it took, both in ms. */
 export interface Delayed {

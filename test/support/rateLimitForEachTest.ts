@@ -1,5 +1,5 @@
-import type { RateLimitOptions } from '../../src/core/rateLimits';
-import type { ConsumerOptions } from '../../src/core/settings';
+import type { RateLimitOptions } from '../../src/domain/rateLimits';
+import type { ConsumerOptions } from '../../src/domain/settings';
 import { RateLimits } from '../../src/rateLimiter/rateLimits';
 import { RedisClient } from '../../src/redis/client';
 import { until } from './until';

@@ -1,6 +1,5 @@
-import type { AskOptions } from '../../src/core/rateLimits';
-import type { ProviderLimits } from '../../src/core/providerLimits';
-import { askSchema } from '../../src/core/rateLimits';
+import { type AskOptions, askSchema } from '../../src/domain/rateLimits';
+import type { ProviderLimits } from '../../src/domain/reportedLimits';
 import type { RateLimits } from '../../src/rateLimiter/rateLimits';
 import { reservationOf, type Reservation } from '../../src/rateLimiter/reservation';
 import { pauseAfter } from '../../src/rateLimiter/waitForCapacity';

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
-import type { RedisSettings } from '../../src/core/settings';
-import { readToken } from '../../src/outcomes/token';
-import { reportOutcomeWithRetry } from '../../src/outcomes/reportOutcome';
+import type { RedisSettings } from '../../src/domain/settings';
+import { readToken } from '../../src/tasks/token';
+import { reportOutcomeWithRetry } from '../../src/tasks/reportOutcome';
 import { RedisClient } from '../../src/redis/client';
 import type { Script } from '../../src/redis/script';
 import { startConsumer, TestHost, type RunningConsumer, type World } from './world';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import type { Refusal } from '../../src/core/refusal';
+import type { Refusal } from '../../src/domain/refusal';
 
 /** An answer of a provider or another service, and what it means. */
 export interface RefusalCase {

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { RateLimits, type RateLimitRedis } from '../../src/rateLimiter/rateLimits';
 import type { Script } from '../../src/redis/script';
 import { RedisClient, type ScriptArgument } from '../../src/redis/client';
-import { redisSchema } from '../../src/core/settings';
+import { redisSchema } from '../../src/domain/settings';
 import { integrationServers } from './integrationServers';
 import type { RedisAddress } from './redisAddress';
 import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 
-import { readSettings, redisSchema, type RedisSettings } from '../../src/core/settings';
+import { readSettings } from '../../src/core/validation';
+import { redisSchema, type RedisSettings } from '../../src/domain/settings';
 import { startN8n, type N8nHost, type N8nOptions, type RunningN8n } from './n8n';
 import type { CredentialDraft, CredentialReference, WorkflowDraft } from './n8nRecords';
 import { startOwning, type Resources } from './owned';

@@ -2,9 +2,9 @@ import type { IRun, ISupplyDataFunctions } from 'n8n-workflow';
 
 import { supplyModel } from '../../nodes/RateLimitedChatModel/supplyModel';
 import { type LiveToken, messageOf, readToken, stopTask, withRedis } from '../../src';
-import type { BrokerSettings, RedisSettings } from '../../src/core/settings';
-import type { DeliveryItem } from '../../src/core/types';
-import { usageIn } from '../../src/costs/usage';
+import type { BrokerSettings, RedisSettings } from '../../src/domain/settings';
+import type { DeliveryItem } from '../../src/domain/host';
+import { usageIn } from '../../src/domain/usage';
 import { dispatchAll } from './dispatchAll';
 import { serve } from './forked';
 import { type ChatModel, makeChatModel, startLimitedServer } from './limitedModels';

@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto';
 import { closeIdlePublishers, withPublisher } from '../../src/rabbitmq/publisher';
 import { Consumer } from '../../src/consumer/consumer';
 import type { ConsumerStart } from '../../src/consumer/context';
-import type { ConsumerEvents, EventName } from '../../src/core/types';
-import type { Headers } from '../../src/messages/message';
-import type { DeliveryItem, RunHost } from '../../src/core/types';
+import type { ConsumerEvents, EventName } from '../../src/domain/events';
+import type { Headers } from '../../src/domain/message';
+import type { DeliveryItem, RunHost } from '../../src/domain/host';
 import {
   brokerSchema,
   consumerSchema,
@@ -16,8 +16,8 @@ import {
   type ConsumerOptions,
   type ConsumerSettings,
   type RedisSettings,
-} from '../../src/core/settings';
-import type { RunEnd } from '../../src/core/types';
+} from '../../src/domain/settings';
+import type { RunEnd } from '../../src/domain/outcome';
 import { closeIdleRedisClients, withRedis } from '../../src/redis/client';
 import { signerOf, type Signer } from '../../src/redis/signingKeys';
 import { integrationServers } from './integrationServers';

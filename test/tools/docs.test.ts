@@ -4,8 +4,8 @@ import { dirname, join, resolve } from 'node:path';
 import { readMeasured } from '../../scripts/docs/benchmarks';
 import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
-import { ALERT_TYPES } from '../../src/core/alerts';
-import { referenceSchema } from '../../src/messages/reference';
+import { ALERT_TYPES } from '../../src/monitoring/settings';
+import { referenceSchema } from '../../src/domain/reference';
 import { fencedBlocks } from '../support/markdown';
 import { PAGES, textOf } from '../support/pages';
 import { metricNames } from '../support/promisedNames';
@@ -122,7 +122,7 @@ test.each(['src', 'nodes', 'credentials', 'scripts', 'examples', 'test'])(
   },
 );
 
-const [, reasons = ''] = /export type Reason =([^;]+);/.exec(textOf('src/core/types.ts')) ?? [];
+const [, reasons = ''] = /export type Reason =([^;]+);/.exec(textOf('src/domain/task.ts')) ?? [];
 const doctor = readdirSync(join(ROOT, 'src/cli/doctor'))
   .map((file) => textOf(`src/cli/doctor/${file}`))
   .join('\n');

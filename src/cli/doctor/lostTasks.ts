@@ -1,10 +1,10 @@
 import { RejectedError } from '../../core/errors';
-import type { BrokerSettings } from '../../core/settings';
+import type { BrokerSettings } from '../../domain/settings';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
 import type { RedisClient } from '../../redis/client';
 import { findKeys } from '../../redis/sampleKeys';
-import { queuesOf, type RegisteredQueue } from '../../tasks/queues';
-import { readQueueState } from '../../tasks/queueState';
+import { queuesOf, type RegisteredQueue } from '../../queues/queues';
+import { readQueueState } from '../../queues/queueState';
 import { type Finding, Findings } from './findings';
 
 /** A message that is due for so long and does not wait in its queue does not exist, ms. */

@@ -1,14 +1,14 @@
 import { canonicalize } from 'json-canonicalize';
 
-import { consumerTimeout } from '../../consumer/registeredSettings';
+import { consumerTimeout } from '../../consumer/setup/registeredSettings';
 import { formatError, ValidationError } from '../../core/errors';
-import { UNDELIVERABLE } from '../../core/names';
-import type { BrokerSettings } from '../../core/settings';
+import { UNDELIVERABLE } from '../../domain/names';
+import type { BrokerSettings } from '../../domain/settings';
 import { type BrokerSnapshot, readQueueSnapshots } from '../../rabbitmq/brokerState';
 import { checkManagement } from '../../rabbitmq/check';
 import { ManagementApi, type QueueSettings, type Topology } from '../../rabbitmq/managementApi';
-import type { KnownClusters } from '../../tasks/clusters';
-import { howToMove, queuesOf, queuesOfCluster, type RegisteredQueue } from '../../tasks/queues';
+import type { KnownClusters } from '../../queues/clusters';
+import { howToMove, queuesOf, queuesOfCluster, type RegisteredQueue } from '../../queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
 import { type Finding, Findings, type Level } from './findings';

@@ -1,14 +1,15 @@
 import { RejectedError } from '../../core/errors';
-import { deadQueueOf } from '../../core/names';
-import { type BrokerSettings, DAY_MS } from '../../core/settings';
+import { deadQueueOf } from '../../domain/names';
+import type { BrokerSettings } from '../../domain/settings';
+import { DAY_MS } from '../../core/time';
 import { browseWhole } from '../../deadLetters/browse';
 import type { DeadLetter, DeadLetterQueue } from '../../deadLetters/deadLetter';
-import { claimId, claimsIn, isClaim } from '../../payloads/claims';
+import { claimId, claimsIn, isClaim } from '../../messages/claims';
 import { MAX_SHARE } from '../../payloads/payloads';
 import { readServerInfoOfEach, type ServerInfo } from '../../redis/check';
 import type { RedisClient } from '../../redis/client';
 import { sampleKeys } from '../../redis/sampleKeys';
-import { queuesOf, type RegisteredQueue, readOutage } from '../../tasks/queues';
+import { queuesOf, type RegisteredQueue, readOutage } from '../../queues/queues';
 import { type Finding, Findings } from './findings';
 
 /** Settings of Redis or Valkey that break a guarantee. */

@@ -1,8 +1,8 @@
-import type { BrokerSettings } from '../../core/settings';
+import type { BrokerSettings } from '../../domain/settings';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
 import type { RedisClient } from '../../redis/client';
-import type { RegisteredQueue } from '../../tasks/queues';
-import { earlierWorkflowsOf, SHARED_HINT, workflowsOf } from '../../tasks/queueWorkflows';
+import type { RegisteredQueue } from '../../queues/queues';
+import { earlierWorkflowsOf, SHARED_HINT, workflowsOf } from '../../queues/queueWorkflows';
 import { type Finding, Findings } from './findings';
 
 /** Queues that several workflows consume, so that each gets a part of the tasks. */

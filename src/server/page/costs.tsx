@@ -2,8 +2,8 @@ import type { Child } from 'hono/jsx';
 
 import { formatCost, formatDollars, formatUsage } from '../../costs/format';
 import type { BudgetUse, CostReport } from '../../costs/report';
-import type { UsageReport } from '../../costs/usage';
-import { DAY_MS } from '../../core/settings';
+import type { UsageReport } from '../../domain/usage';
+import { DAY_MS } from '../../core/time';
 import { BUDGET_SHARE } from '../../monitoring/snapshot';
 import { selectionLink } from './deadLetters';
 import { figure, Live, Table } from './layout';

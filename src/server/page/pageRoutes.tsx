@@ -11,12 +11,12 @@ import type { Child } from 'hono/jsx';
 import { secureHeaders } from 'hono/secure-headers';
 
 import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
-import type { BrokerSettings, RedisSettings } from '../../core/settings';
+import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readCosts, readDay } from '../../costs/report';
 import { readActs } from '../../deadLetters/actLog';
 import { browse, browseForPeople, browseWhole } from '../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
-import { cancelTask, stopTask } from '../../outcomes/reportOutcome';
+import { cancelTask, stopTask } from '../../tasks/reportOutcome';
 import { withRedisOf } from '../../redis/client';
 import {
   currentQueues,
@@ -24,8 +24,8 @@ import {
   queueIdOfQueue,
   registeredQueue,
   registeredQueues,
-} from '../../tasks/queues';
-import { getTask } from '../../tasks/task';
+} from '../../queues/queues';
+import { getTask } from '../../tasks/getTask';
 import { type ActKind, Acts, filterOf, type Selection } from './acts';
 import { Costs, MOST } from './costs';
 import {

@@ -6,7 +6,7 @@ import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
 import { ValidationError } from '../../core/errors';
-import { sha256 } from '../../messages/reference';
+import { sha256 } from '../../core/json';
 
 /** Somebody who has logged in. */
 export interface Person {

@@ -1,13 +1,13 @@
 import type { FC } from 'hono/jsx';
 
-import type { BrokerSettings } from '../../core/settings';
+import type { BrokerSettings } from '../../domain/settings';
 import { formatUsage } from '../../costs/format';
 import { browse } from '../../deadLetters/browse';
 import type { DeadLetter } from '../../deadLetters/deadLetter';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
 import type { WithRedis } from '../../redis/client';
-import { currentQueues, deadQueueBehind, registeredQueues, tasksNamed } from '../../tasks/queues';
-import { eventOf, type HistoryEvent, type TaskReport } from '../../tasks/task';
+import { currentQueues, deadQueueBehind, registeredQueues, tasksNamed } from '../../queues/queues';
+import { eventOf, type HistoryEvent, type TaskReport } from '../../tasks/getTask';
 import { WAITS } from '../../tasks/waits';
 import { formatProgress } from '../../tasks/taskProgress';
 import { actLinks, selectionLink } from './deadLetters';

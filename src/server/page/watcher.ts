@@ -1,6 +1,6 @@
-import { ALERT_TYPES, monitorSchema } from '../../core/alerts';
-import { type BrokerSettings, HOUR_MS, type RedisSettings } from '../../core/settings';
-import { currentTime } from '../../core/time';
+import { ALERT_TYPES, monitorSchema } from '../../monitoring/settings';
+import type { BrokerSettings, RedisSettings } from '../../domain/settings';
+import { HOUR_MS, currentTime } from '../../core/time';
 import { browse, type CauseCount } from '../../deadLetters/browse';
 import { type AlertCheck, checkRules } from '../../monitoring/alertRules';
 import { collectSnapshot, type QueueSnapshot, type Snapshot } from '../../monitoring/snapshot';

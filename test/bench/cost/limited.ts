@@ -1,5 +1,5 @@
-import { deadQueueOf } from '../../../src/core/names';
-import { brokerSchema } from '../../../src/core/settings';
+import { deadQueueOf } from '../../../src/domain/names';
+import { brokerSchema } from '../../../src/domain/settings';
 import { replay } from '../../../src/deadLetters/replay';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedis, type WithRedis } from '../../../src/redis/client';

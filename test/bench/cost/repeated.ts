@@ -1,4 +1,4 @@
-import { usageIn } from '../../../src/costs/usage';
+import { usageIn } from '../../../src/domain/usage';
 import { agentRoot, calculator, MODEL_LINKS, TOOL_LINK } from '../../e2e/agentWorld';
 import { draft, inTurn, publish } from '../../support/workflowNodes';
 import { rounded } from '../shared/benchmark';

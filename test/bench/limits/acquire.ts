@@ -4,8 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { reservationOf } from '../../../src/rateLimiter/reservation';
-import { askSchema } from '../../../src/core/rateLimits';
-import type { RedisSettings } from '../../../src/core/settings';
+import { askSchema } from '../../../src/domain/rateLimits';
+import type { RedisSettings } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { maxInAMinute } from '../../support/llmCalls';
 import { quantile } from '../../support/quantile';

@@ -1,4 +1,4 @@
-import type { ProviderLimits } from '../../../src/core/providerLimits';
+import type { ProviderLimits } from '../../../src/domain/reportedLimits';
 import { readProviderLimits, waitInHeaders } from '../../../src/rateLimiter/providerHeaders';
 import type { LlmScenario } from '../../support/llmScenarios';
 

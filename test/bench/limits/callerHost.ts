@@ -1,7 +1,6 @@
-import { beginCall } from '../../../src/rateLimiter/waitForCapacity';
-import { rateLimiterFor } from '../../../src/rateLimiter/waitForCapacity';
+import { beginCall, rateLimiterFor } from '../../../src/rateLimiter/waitForCapacity';
 import { sleep } from '../../../src/core/retryWhileUnavailable';
-import type { RedisSettings } from '../../../src/core/settings';
+import type { RedisSettings } from '../../../src/domain/settings';
 import { serve } from '../../support/forked';
 
 export interface Callers {

@@ -4,8 +4,8 @@ import {
   consumerSchema,
   type BrokerSettings,
   type RedisSettings,
-} from '../../../src/core/settings';
-import type { RunHost } from '../../../src/core/types';
+} from '../../../src/domain/settings';
+import type { RunHost } from '../../../src/domain/host';
 import {
   beginCall,
   rateLimiterFor,

@@ -1,5 +1,5 @@
 import { beginCall, rateLimiterFor } from '../../../src/rateLimiter/waitForCapacity';
-import type { RedisSettings } from '../../../src/core/settings';
+import type { RedisSettings } from '../../../src/domain/settings';
 import { askOf, type LlmScenario } from '../../support/llmScenarios';
 import { serve } from '../../support/forked';
 import { callLlm } from './callLlm';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-import type { RedisSettings } from '../../../src/core/settings';
+import type { RedisSettings } from '../../../src/domain/settings';
 import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import type { llmFigures, LlmScenario } from '../../support/llmScenarios';
 import type { Resources } from '../../support/owned';

@@ -1,4 +1,4 @@
-import type { RateLimitOptions } from '../../../src/core/rateLimits';
+import type { RateLimitOptions } from '../../../src/domain/rateLimits';
 import { longTailed } from '../../support/llmCalls';
 import { MINUTE_MS, TOKENS_PER_MINUTE } from '../../support/llmScenarios';
 import { seededChance } from '../../support/provider/chance';

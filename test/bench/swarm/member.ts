@@ -2,7 +2,7 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
-import type { BrokerSettings, RedisSettings } from '../../../src/core/settings';
+import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
 
 /** What a process of the bench is. */
 export interface Member {

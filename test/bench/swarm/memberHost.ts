@@ -2,10 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 
 import { Consumer } from '../../../src/consumer/consumer';
-import { consumerSchema } from '../../../src/core/settings';
-import type { DeliveryItem, RunEnd } from '../../../src/core/types';
+import { consumerSchema } from '../../../src/domain/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
 import { fanOut } from '../../../src/groups/fanOut';
-import { readToken } from '../../../src/outcomes/token';
+import { readToken } from '../../../src/tasks/token';
 import type { CheckingPublisher } from '../../../src/rabbitmq/bulkPublishing';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedis } from '../../../src/redis/client';

@@ -1,6 +1,6 @@
 import { withPublisher } from '../../../src/rabbitmq/publisher';
-import { redisSchema, type BrokerSettings } from '../../../src/core/settings';
-import { monitorSchema } from '../../../src/core/alerts';
+import { redisSchema, type BrokerSettings } from '../../../src/domain/settings';
+import { monitorSchema } from '../../../src/monitoring/settings';
 import { dispatch } from '../../../src/dispatch/dispatch';
 import { checkAlertsNow } from '../../../src/monitoring/monitor';
 import { runCli } from '../../support/cli';

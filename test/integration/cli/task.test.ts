@@ -1,5 +1,5 @@
 import type { FoundTask } from '../../../src/cli/task';
-import type { RunEnd } from '../../../src/core/types';
+import type { RunEnd } from '../../../src/domain/outcome';
 import { readActs } from '../../../src/deadLetters/actLog';
 import { withRedis } from '../../../src/redis/client';
 import { redisOf, runCli } from '../../support/cli';

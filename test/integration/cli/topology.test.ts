@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 import type { Finding } from '../../../src/cli/doctor/findings';
-import { brokerSchema, type BrokerSettings } from '../../../src/core/settings';
+import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
 import { redisOf, runCli } from '../../support/cli';
 import { listenOnLoopback, sendJson } from '../../support/loopback';
 import { connectPlainBroker, type PlainBroker } from '../../support/plainRabbitmq';

@@ -1,8 +1,9 @@
-import { conversationSchema } from '../../../src/core/settings';
-import type { DeliveryItem } from '../../../src/core/types';
-import { type LiveToken, readToken } from '../../../src/outcomes/token';
+import { conversationSchema } from '../../../src/domain/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { LiveToken } from '../../../src/domain/task';
+import { readToken } from '../../../src/tasks/token';
 import { type WithRedis, withRedis } from '../../../src/redis/client';
-import { readAnswer } from '../../../src/tasks/answers';
+import { readAnswer } from '../../../src/costs/answers';
 import { watchForStop } from '../../../src/tasks/stops';
 import { dispatchAll } from '../../support/dispatchAll';
 import { replayed } from '../../support/deadLetterWorld';

@@ -1,6 +1,6 @@
 import { sleep } from '../../../src/core/retryWhileUnavailable';
-import { HEADER } from '../../../src/core/names';
-import type { DeliveryItem } from '../../../src/core/types';
+import { HEADER } from '../../../src/domain/names';
+import type { DeliveryItem } from '../../../src/domain/host';
 import { until } from '../../support/until';
 import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
 

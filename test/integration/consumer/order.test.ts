@@ -1,8 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { laneForTenant } from '../../../src/consumer/fairQueues';
-import type { ConsumerOptions } from '../../../src/core/settings';
-import type { DeliveryItem, RunEnd } from '../../../src/core/types';
+import { laneForTenant } from '../../../src/consumer/prefetch/fairQueues';
+import type { ConsumerOptions } from '../../../src/domain/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
 import { failure, SOON } from '../../support/failingRuns';
 import { TestHost, worldForEachTest } from '../../support/world';
 

@@ -1,6 +1,7 @@
 import { messageOf } from '../../../src/core/errors';
-import type { ConsumerOptions } from '../../../src/core/settings';
-import type { DeliveryItem, RunEnd } from '../../../src/core/types';
+import type { ConsumerOptions } from '../../../src/domain/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { failure } from '../../support/failingRuns';
 import { listenOnLoopback, type Loopback } from '../../support/loopback';

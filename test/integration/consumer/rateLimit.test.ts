@@ -1,4 +1,4 @@
-import type { RateLimitOptions } from '../../../src/core/rateLimits';
+import type { RateLimitOptions } from '../../../src/domain/rateLimits';
 import { beginCall, rateLimiterFor } from '../../../src/rateLimiter/waitForCapacity';
 import { RATE_LIMIT, rateLimitForEachTest, reserving } from '../../support/rateLimitForEachTest';
 import { until } from '../../support/until';

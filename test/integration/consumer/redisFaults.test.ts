@@ -1,5 +1,5 @@
-import { readToken } from '../../../src/outcomes/token';
-import { reportOutcomeWithRetry } from '../../../src/outcomes/reportOutcome';
+import { readToken } from '../../../src/tasks/token';
+import { reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';
 import { startRedis, type RedisServer } from '../../support/redis';

@@ -1,4 +1,4 @@
-import { delayQueueName } from '../../../src/core/names';
+import { delayQueueName } from '../../../src/domain/names';
 import { delayLevel } from '../../../src/rabbitmq/delayQueues';
 import { withRedis } from '../../../src/redis/client';
 import { signerOf } from '../../../src/redis/signingKeys';

@@ -1,4 +1,4 @@
-import { brokerSchema, redisSchema } from '../../../src/core/settings';
+import { brokerSchema, redisSchema } from '../../../src/domain/settings';
 import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
 import { closeIdleRedisClients } from '../../../src/redis/client';
 import { connectPlainBroker } from '../../support/plainRabbitmq';

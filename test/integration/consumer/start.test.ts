@@ -1,7 +1,7 @@
 import type { ConsumerStart } from '../../../src/consumer/context';
 import { peekDelivery } from '../../../src/consumer/testDelivery';
-import { consumerSchema } from '../../../src/core/settings';
-import { howToMove } from '../../../src/tasks/queues';
+import { consumerSchema } from '../../../src/domain/settings';
+import { howToMove } from '../../../src/queues/queues';
 import { redisOf, runCli } from '../../support/cli';
 import { failure } from '../../support/failingRuns';
 import { TestHost, worldForEachTest } from '../../support/world';

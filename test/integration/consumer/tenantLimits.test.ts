@@ -1,11 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { Lines, Slots } from '../../../src/consumer/lines';
-import { TenantLimits, type TenantSlot } from '../../../src/consumer/tenantLimits';
-import type { ConsumerOptions } from '../../../src/core/settings';
-import type { DeliveryItem, RunEnd, Task } from '../../../src/core/types';
+import { Lines, Slots } from '../../../src/consumer/admission/lines';
+import { TenantLimits, type TenantSlot } from '../../../src/consumer/admission/tenantLimits';
+import type { ConsumerOptions } from '../../../src/domain/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
+import type { Task } from '../../../src/domain/task';
 import { withRedis } from '../../../src/redis/client';
-import { getTask } from '../../../src/tasks/task';
+import { getTask } from '../../../src/tasks/getTask';
 import { until } from '../../support/until';
 import { settingsOf, TestHost, worldForEachTest } from '../../support/world';
 import { startKillableProcess } from './crashes/killableProcess';

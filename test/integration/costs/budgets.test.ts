@@ -1,8 +1,8 @@
 import type { CallCostsOptions } from '../../../nodes/RateLimitedChatModel/callCosts';
 import { type Budget, type BudgetReservation, reserveBudgets } from '../../../src/costs/budgets';
 import { dayOf, recordCosts } from '../../../src/costs/recordCosts';
-import { DOLLAR } from '../../../src/costs/usage';
-import type { DeliveryItem } from '../../../src/core/types';
+import { DOLLAR } from '../../../src/domain/usage';
+import type { DeliveryItem } from '../../../src/domain/host';
 import { readBudgets } from '../../../src/costs/report';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';

@@ -1,5 +1,5 @@
-import { ALERT_TYPES, monitorSchema } from '../../../src/core/alerts';
-import type { DeliveryItem } from '../../../src/core/types';
+import { ALERT_TYPES, monitorSchema } from '../../../src/monitoring/settings';
+import type { DeliveryItem } from '../../../src/domain/host';
 import { checkAlertsNow } from '../../../src/monitoring/monitor';
 import { startServer } from '../../../src/server/server';
 import { redisOf, runCli } from '../../support/cli';

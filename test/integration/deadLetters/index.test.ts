@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { browse, browseWhole, getDeadLetter } from '../../../src/deadLetters/browse';
 import { discard } from '../../../src/deadLetters/discard';
 import type { DeadLetterQueue } from '../../../src/deadLetters/deadLetter';

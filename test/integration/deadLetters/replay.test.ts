@@ -1,4 +1,4 @@
-import { HEADER } from '../../../src/core/names';
+import { HEADER } from '../../../src/domain/names';
 import { browse, browseWhole, getDeadLetter } from '../../../src/deadLetters/browse';
 import { discard } from '../../../src/deadLetters/discard';
 import type { DeadLetter } from '../../../src/deadLetters/deadLetter';

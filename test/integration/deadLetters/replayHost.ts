@@ -1,6 +1,6 @@
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { replay } from '../../../src/deadLetters/replay';
-import type { RedisSettings } from '../../../src/core/settings';
+import type { RedisSettings } from '../../../src/domain/settings';
 import type { DeadLetterQueue } from '../../../src/deadLetters/deadLetter';
 import { withRedisOf } from '../../../src/redis/client';
 

@@ -1,10 +1,9 @@
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { dispatch, type DispatchResult } from '../../../src/dispatch/dispatch';
 import type { DispatchRequest } from '../../../src/dispatch/request';
-import { redisSchema, type DispatchOptions } from '../../../src/core/settings';
+import { redisSchema, type DispatchOptions } from '../../../src/domain/settings';
 import { loadPayload } from '../../../src/payloads/payloads';
-import { withRedisOf } from '../../../src/redis/client';
-import { RedisClient } from '../../../src/redis/client';
+import { withRedisOf, RedisClient } from '../../../src/redis/client';
 import { KnownTasks } from '../../../src/tasks/knownTasks';
 import { freePort } from '../../support/freePort';
 import { newWorld, type World } from '../../support/world';

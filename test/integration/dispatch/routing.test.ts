@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import type { ExchangeType } from '../../../src/core/settings';
+import type { ExchangeType } from '../../../src/domain/settings';
 import { dispatchAll } from '../../support/dispatchAll';
 import { integrationCtl } from '../../support/integrationServers';
 import { type RunningConsumer, TestHost, worldForEachTest } from '../../support/world';

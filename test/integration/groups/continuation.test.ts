@@ -1,9 +1,8 @@
-import type { RunHost, WaitingExecution } from '../../../src/core/types';
+import type { RunHost, WaitingExecution, DeliveryItem } from '../../../src/domain/host';
 import { installationId, takeGroup } from '../../../src/groups/continuation';
 import { fanOut } from '../../../src/groups/fanOut';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedis } from '../../../src/redis/client';
-import type { DeliveryItem } from '../../../src/core/types';
 import { loadRelease } from '../../support/release';
 import {
   CHILDREN,

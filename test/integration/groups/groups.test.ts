@@ -1,10 +1,10 @@
-import type { DeliveryItem } from '../../../src/core/types';
+import type { DeliveryItem } from '../../../src/domain/host';
 import { scheduleCheckScript } from '../../../src/redis/dueSet';
 import { Keys } from '../../../src/redis/keys';
 import { withRedis } from '../../../src/redis/client';
-import { reportExecutionEnd, reportOutcomeScript } from '../../../src/outcomes/reportOutcome';
+import { reportExecutionEnd, reportOutcomeScript } from '../../../src/tasks/reportOutcome';
 import type { Origin } from '../../../src/dispatch/request';
-import { queueIdOfQueue } from '../../../src/tasks/queues';
+import { queueIdOfQueue } from '../../../src/queues/queues';
 import { TestHost, type World } from '../../support/world';
 import {
   child,

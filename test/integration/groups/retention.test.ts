@@ -1,5 +1,5 @@
-import type { DeliveryItem } from '../../../src/core/types';
-import type { RunEnd } from '../../../src/core/types';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
 import { Keys } from '../../../src/redis/keys';
 import type { World } from '../../support/world';
 import { queueOf, replayed } from '../../support/deadLetterWorld';

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import fc from 'fast-check';
 
-import type { MonitorEvent } from '../../../src/core/alerts';
+import type { MonitorEvent } from '../../../src/monitoring/settings';
 import { AlertStore, type AlertChange } from '../../../src/monitoring/alerts';
 import { newWorld, type World } from '../../support/world';
 

@@ -1,7 +1,7 @@
 import { readQueueMinutes, readRateLimitMinutes } from '../../../src/server/page/watcher';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';
-import { registeredQueues } from '../../../src/tasks/queues';
+import { registeredQueues } from '../../../src/queues/queues';
 import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
 
 const world = worldForEachTest();

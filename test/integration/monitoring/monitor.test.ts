@@ -1,5 +1,9 @@
-import { monitorSchema, type MonitorEvent, type MonitorSettings } from '../../../src/core/alerts';
-import { redisSchema, type BrokerSettings, type RedisSettings } from '../../../src/core/settings';
+import {
+  monitorSchema,
+  type MonitorEvent,
+  type MonitorSettings,
+} from '../../../src/monitoring/settings';
+import { redisSchema, type BrokerSettings, type RedisSettings } from '../../../src/domain/settings';
 import { Monitor, type MonitorStart, type OutageState } from '../../../src/monitoring/monitor';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';

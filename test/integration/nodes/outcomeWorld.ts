@@ -1,8 +1,8 @@
 import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 
-import type { ConsumerEvents } from '../../../src/core/types';
-import type { ConsumerOptions } from '../../../src/core/settings';
-import { TEST_TOKEN } from '../../../src/outcomes/token';
+import type { ConsumerEvents } from '../../../src/domain/events';
+import type { ConsumerOptions } from '../../../src/domain/settings';
+import { TEST_TOKEN } from '../../../src/tasks/token';
 import type { Ran, Task } from '../../support/engine';
 import { startEngineProcess } from '../../support/engineProcess';
 import { redisForm } from '../../support/redisAddress';

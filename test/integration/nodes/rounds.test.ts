@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { DeliveryItem } from '../../../src/core/types';
+import type { DeliveryItem } from '../../../src/domain/host';
 import type { Ran, Task } from '../../support/engine';
 import { engineWorld } from '../../support/engineProcess';
 import { TestHost } from '../../support/world';

@@ -4,7 +4,7 @@ import { fanOut } from '../../../src/groups/fanOut';
 import { storePayload } from '../../../src/payloads/payloads';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedisOf } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/tasks/queues';
+import { queueIdOfQueue } from '../../../src/queues/queues';
 import type { Task } from '../../support/engine';
 import { engineWorld } from '../../support/engineProcess';
 import { NO_RETRY, TestHost } from '../../support/world';

@@ -1,6 +1,7 @@
-import type { RunEnd } from '../../../src/core/types';
-import { readToken, type LiveToken } from '../../../src/outcomes/token';
-import { followExecution, type FollowedExecution } from '../../../src/outcomes/runningExecution';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { readToken } from '../../../src/tasks/token';
+import type { LiveToken } from '../../../src/domain/task';
+import { followExecution, type FollowedExecution } from '../../../src/tasks/runningExecution';
 import { withRedisOf } from '../../../src/redis/client';
 import { failure } from '../../support/failingRuns';
 import { until } from '../../support/until';

@@ -1,18 +1,18 @@
-import { MAX_DELAY_MS } from '../../../src/core/settings';
-import type { RunEnd, TaskOutcome } from '../../../src/core/types';
-import { readToken, type LiveToken } from '../../../src/outcomes/token';
-import { extendLease } from '../../../src/outcomes/runningExecution';
-import { serializeOutcome } from '../../../src/outcomes/outcome';
+import { MAX_DELAY_MS } from '../../../src/domain/settings';
+import { type RunEnd, type TaskOutcome, serializeOutcome } from '../../../src/domain/outcome';
+import { readToken } from '../../../src/tasks/token';
+import type { LiveToken } from '../../../src/domain/task';
+import { extendLease } from '../../../src/tasks/runningExecution';
 import {
   reportExecutionEnd,
   reportOutcome,
   type NodeOutcome,
   type ReportResult,
-} from '../../../src/outcomes/reportOutcome';
+  cancelTask,
+} from '../../../src/tasks/reportOutcome';
 import { withRedis, type WithRedis } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/tasks/queues';
-import { cancelTask } from '../../../src/outcomes/reportOutcome';
-import { getTask } from '../../../src/tasks/task';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { getTask } from '../../../src/tasks/getTask';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest, type RunningConsumer } from '../../support/world';

@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 
-import { claimId, newClaim } from '../../../src/payloads/claims';
+import { claimId, newClaim } from '../../../src/messages/claims';
 import {
   deletePayload,
   extendPayloads,

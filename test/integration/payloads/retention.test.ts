@@ -1,4 +1,4 @@
-import { maxLife } from '../../../src/consumer/registeredSettings';
+import { maxLife } from '../../../src/domain/settings';
 import { replay } from '../../../src/deadLetters/replay';
 import { loadPayload, storePayload } from '../../../src/payloads/payloads';
 import { withPublisher } from '../../../src/rabbitmq/publisher';

@@ -1,11 +1,12 @@
 import { NO_CALLBACKS, readCallbackSettings } from '../../../src/callbacks/addresses';
-import type { RunEnd } from '../../../src/outcomes/outcome';
-import { cancelTask, reportOutcomeWithRetry } from '../../../src/outcomes/reportOutcome';
-import { type LiveToken, readToken } from '../../../src/outcomes/token';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { cancelTask, reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
+import type { LiveToken } from '../../../src/domain/task';
+import { readToken } from '../../../src/tasks/token';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer } from '../../../src/server/server';
-import { queueIdOfQueue } from '../../../src/tasks/queues';
-import { getTask } from '../../../src/tasks/task';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { getTask } from '../../../src/tasks/getTask';
 import { replayed } from '../../support/deadLetterWorld';
 import { dispatchAll } from '../../support/dispatchAll';
 import { failure } from '../../support/failingRuns';

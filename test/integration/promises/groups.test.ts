@@ -1,6 +1,6 @@
 import { withRedis } from '../../../src/redis/client';
-import { queueIdOfQueue } from '../../../src/tasks/queues';
-import { cancelTask } from '../../../src/outcomes/reportOutcome';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { cancelTask } from '../../../src/tasks/reportOutcome';
 import type { World } from '../../support/world';
 import {
   child,

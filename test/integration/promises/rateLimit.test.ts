@@ -1,4 +1,4 @@
-import type { SettleResult } from '../../../src/core/types';
+import type { SettleResult } from '../../../src/domain/task';
 import { beginCall, reservationRenewer } from '../../../src/rateLimiter/waitForCapacity';
 import { failure } from '../../support/failingRuns';
 import { RATE_LIMIT, rateLimitForEachTest, reserving } from '../../support/rateLimitForEachTest';

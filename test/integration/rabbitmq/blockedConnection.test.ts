@@ -1,11 +1,10 @@
 import { randomUUID } from 'node:crypto';
 
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
-import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { ConfirmingPublisher } from '../../../src/rabbitmq/publisher';
+import { closeIdlePublishers, ConfirmingPublisher } from '../../../src/rabbitmq/publisher';
 import type { AgentSwarmError } from '../../../src/core/errors';
-import type { Outgoing } from '../../../src/messages/message';
-import { brokerSchema, type BrokerSettings } from '../../../src/core/settings';
+import type { Outgoing } from '../../../src/domain/message';
+import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
 import { dispatch } from '../../../src/dispatch/dispatch';
 import { integrationServers, integrationRedis } from '../../support/integrationServers';
 import { connectPlainBroker, type PlainBroker } from '../../support/plainRabbitmq';

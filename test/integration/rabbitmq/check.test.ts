@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import { brokerSchema, type BrokerSettings } from '../../../src/core/settings';
+import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
 import { checkBroker } from '../../../src/rabbitmq/check';
 import { freePort } from '../../support/freePort';
 import { integrationCtl, integrationServers } from '../../support/integrationServers';

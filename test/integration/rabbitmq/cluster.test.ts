@@ -1,8 +1,8 @@
 import { checkBroker } from '../../../src/rabbitmq/check';
 import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema } from '../../../src/core/settings';
+import { brokerSchema } from '../../../src/domain/settings';
 import { closeIdleRedisClients, withRedis } from '../../../src/redis/client';
-import { registeredQueues } from '../../../src/tasks/queues';
+import { registeredQueues } from '../../../src/queues/queues';
 import { dispatchAll } from '../../support/dispatchAll';
 import { integrationServers, integrationRedis } from '../../support/integrationServers';
 import { connectPlainBroker } from '../../support/plainRabbitmq';

@@ -2,7 +2,7 @@ import { EventEmitter, once } from 'node:events';
 
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
 import { ConsumerChannel } from '../../../src/rabbitmq/consumerChannel';
-import type { Delivery } from '../../../src/messages/message';
+import type { Delivery } from '../../../src/domain/message';
 import { startFaultProxy } from '../../support/faultProxy';
 import { worldForEachTest } from '../../support/world';
 

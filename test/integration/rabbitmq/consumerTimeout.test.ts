@@ -1,5 +1,5 @@
 import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema } from '../../../src/core/settings';
+import { brokerSchema } from '../../../src/domain/settings';
 import { integrationServers, integrationRedis } from '../../support/integrationServers';
 import { connectPlainBroker } from '../../support/plainRabbitmq';
 import { connectPlainRedisAt } from '../../support/plainRedis';
@@ -12,8 +12,8 @@ const TIMEOUT_MS = 1500;
 
 // RabbitMQ 4.3 takes the timeout that the consumer asks for, which leaves a margin of minutes; older versions take
 // their configuration.
-jest.mock('../../../src/consumer/registeredSettings', () => ({
-  ...jest.requireActual<object>('../../../src/consumer/registeredSettings'),
+jest.mock('../../../src/consumer/setup/registeredSettings', () => ({
+  ...jest.requireActual<object>('../../../src/consumer/setup/registeredSettings'),
   consumerTimeout: () => 1500,
 }));
 

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 
-import type { BrokerSettings } from '../../../src/core/settings';
-import type { Outgoing } from '../../../src/messages/message';
+import type { BrokerSettings } from '../../../src/domain/settings';
+import type { Outgoing } from '../../../src/domain/message';
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { integrationCtl } from '../../support/integrationServers';

@@ -1,7 +1,7 @@
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
 import { ConsumerChannel } from '../../../src/rabbitmq/consumerChannel';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
-import type { BrokerSettings } from '../../../src/core/settings';
+import type { BrokerSettings } from '../../../src/domain/settings';
 import { startNewerRabbitMq, type NewerRabbitMq, type Refusal } from '../../support/newerRabbitMq';
 import { worldForEachTest } from '../../support/world';
 

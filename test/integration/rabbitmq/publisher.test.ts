@@ -3,8 +3,8 @@ import { once } from 'node:events';
 
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
 import { ConfirmingPublisher } from '../../../src/rabbitmq/publisher';
-import type { Outgoing } from '../../../src/messages/message';
-import type { BrokerSettings } from '../../../src/core/settings';
+import type { Outgoing } from '../../../src/domain/message';
+import type { BrokerSettings } from '../../../src/domain/settings';
 import { startFaultProxy } from '../../support/faultProxy';
 import { integrationCtl } from '../../support/integrationServers';
 import { worldForEachTest } from '../../support/world';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
-import type { BrokerSettings } from '../../../src/core/settings';
+import type { BrokerSettings } from '../../../src/domain/settings';
 import { BrokerConnection } from '../../../src/rabbitmq/connection';
 import { startFaultProxy, type FaultProxy } from '../../support/faultProxy';
 import {

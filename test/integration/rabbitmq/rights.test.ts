@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
-import type { BrokerSettings, RedisSettings } from '../../../src/core/settings';
+import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
 import { redisFindings } from '../../../src/cli/doctor/redis';
 import { browse } from '../../../src/deadLetters/browse';
 import { discard } from '../../../src/deadLetters/discard';
@@ -13,7 +13,7 @@ import { dispatchAll } from '../../support/dispatchAll';
 import { failure } from '../../support/failingRuns';
 import { integrationCtl } from '../../support/integrationServers';
 import { startRedis, type RedisServer } from '../../support/redis';
-import { registeredQueues } from '../../../src/tasks/queues';
+import { registeredQueues } from '../../../src/queues/queues';
 import { newWorld, NO_RETRY, startConsumer, TestHost, type World } from '../../support/world';
 
 jest.setTimeout(60_000);

@@ -7,7 +7,7 @@ import {
   type Amount,
   type Ask,
   type RateLimitOptions,
-} from '../../../src/core/rateLimits';
+} from '../../../src/domain/rateLimits';
 import { SimulatedTime } from '../../support/simulatedTime';
 
 /**

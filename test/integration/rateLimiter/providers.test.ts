@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import type { RateLimitOptions } from '../../../src/core/rateLimits';
+import type { RateLimitOptions } from '../../../src/domain/rateLimits';
 import { maxInAMinute } from '../../support/llmCalls';
 import {
   askOf,

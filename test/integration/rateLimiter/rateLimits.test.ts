@@ -1,4 +1,4 @@
-import { askSchema, type AskOptions, type RateLimitOptions } from '../../../src/core/rateLimits';
+import { askSchema, type AskOptions, type RateLimitOptions } from '../../../src/domain/rateLimits';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { reportUsage } from '../../../src/rateLimiter/reportUsage';
 import {

@@ -1,4 +1,4 @@
-import { redisSchema, type RedisSettings } from '../../../src/core/settings';
+import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { startFaultProxy, type FaultProxy } from '../../support/faultProxy';
 import { connectPlainRedis, type PlainRedis } from '../../support/plainRedis';

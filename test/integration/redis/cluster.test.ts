@@ -1,5 +1,5 @@
 import { retryWhileUnavailable } from '../../../src/core/retryWhileUnavailable';
-import { redisSchema, type RedisSettings } from '../../../src/core/settings';
+import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
 import { loadPayload, storePayload } from '../../../src/payloads/payloads';
 import { SlotMigratingError } from '../../../src/redis/errors';
 import { RedisClient } from '../../../src/redis/client';

@@ -2,7 +2,7 @@ import { EventEmitter, once } from 'node:events';
 import { Redis } from 'ioredis';
 
 import { retryWhileUnavailable } from '../../../src/core/retryWhileUnavailable';
-import { redisSchema, type RedisSettings } from '../../../src/core/settings';
+import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { startRedisCluster } from '../../support/redisCluster';
 import { startSentinelSet } from '../../support/redisSentinel';

@@ -1,5 +1,5 @@
 import { ClosedError } from '../../../src/core/retryWhileUnavailable';
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { startFaultProxy, type FaultProxy } from '../../support/faultProxy';
 import { startRedis, type RedisServer } from '../../support/redis';

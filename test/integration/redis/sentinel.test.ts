@@ -1,4 +1,4 @@
-import { redisSchema, type RedisSettings } from '../../../src/core/settings';
+import { redisSchema, type RedisSettings } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { startFaultProxy } from '../../support/faultProxy';
 import { startSentinelSet, type SentinelSet } from '../../support/redisSentinel';

@@ -3,8 +3,7 @@ import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 
 import { closeIdlePublishers } from '../../../src/rabbitmq/publisher';
-import { brokerSchema, redisSchema } from '../../../src/core/settings';
-
+import { brokerSchema, redisSchema } from '../../../src/domain/settings';
 import {
   connectRaw,
   int64,

@@ -7,8 +7,9 @@ import { gzipSync } from 'node:zlib';
 
 import Ajv2020 from 'ajv/dist/2020';
 
-import { brokerSchema } from '../../../src/core/settings';
-import { type LiveToken, readToken } from '../../../src/outcomes/token';
+import { brokerSchema } from '../../../src/domain/settings';
+import type { LiveToken } from '../../../src/domain/task';
+import { readToken } from '../../../src/tasks/token';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer, type Server } from '../../../src/server/server';
 import { reportProgress } from '../../../src/tasks/taskProgress';

@@ -1,10 +1,11 @@
 import { type IncomingMessage, request } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
 
-import { redisSchema } from '../../../src/core/settings';
-import type { RunEnd } from '../../../src/outcomes/outcome';
-import { reportOutcome } from '../../../src/outcomes/reportOutcome';
-import { type LiveToken, readToken } from '../../../src/outcomes/token';
+import { redisSchema } from '../../../src/domain/settings';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { reportOutcome } from '../../../src/tasks/reportOutcome';
+import type { LiveToken } from '../../../src/domain/task';
+import { readToken } from '../../../src/tasks/token';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { startServer, type Server, type ServerOptions } from '../../../src/server/server';

@@ -1,5 +1,6 @@
-import { cancelTask, reportOutcome, stopTask } from '../../../src/outcomes/reportOutcome';
-import { readToken, type LiveToken } from '../../../src/outcomes/token';
+import { cancelTask, reportOutcome, stopTask } from '../../../src/tasks/reportOutcome';
+import { readToken } from '../../../src/tasks/token';
+import type { LiveToken } from '../../../src/domain/task';
 import { withRedis, type WithRedis } from '../../../src/redis/client';
 import {
   type CallNames,
@@ -7,7 +8,7 @@ import {
   forgetSimilarPrompts,
   readAnswer,
   storeAnswer,
-} from '../../../src/tasks/answers';
+} from '../../../src/costs/answers';
 import { watchForStop } from '../../../src/tasks/stops';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';

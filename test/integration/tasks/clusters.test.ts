@@ -2,10 +2,10 @@ import { randomUUID } from 'node:crypto';
 
 import fc from 'fast-check';
 
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
-import { clusterOf, knownClusters, rememberCluster } from '../../../src/tasks/clusters';
-import { rememberLanes } from '../../../src/tasks/queues';
+import { clusterOf, knownClusters, rememberCluster } from '../../../src/queues/clusters';
+import { rememberLanes } from '../../../src/queues/queues';
 import { integrationServers } from '../../support/integrationServers';
 
 const at = (...names: string[]) => names.map((host) => ({ host, port: 5672 }));

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 import { queueIdOf } from '../../../src/redis/keys';
 import { KnownTasks } from '../../../src/tasks/knownTasks';
-import { queueIdOfQueue, QueueReporter } from '../../../src/tasks/queues';
-import { getTask } from '../../../src/tasks/task';
+import { queueIdOfQueue, QueueReporter } from '../../../src/queues/queues';
+import { getTask } from '../../../src/tasks/getTask';
 import { integrationServers } from '../../support/integrationServers';
 
 let redis: RedisClient;

@@ -2,7 +2,7 @@ import type {
   LimitedAmount,
   ProviderLimit,
   ProviderLimits,
-} from '../../../src/core/providerLimits';
+} from '../../../src/domain/reportedLimits';
 import type { CountsAs } from './limits';
 
 /** The rate limit headers of an answer, in the format of the provider. */

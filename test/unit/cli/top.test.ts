@@ -1,5 +1,5 @@
 import { parallelTasks } from '../../../src/cli/top';
-import { rateLimitSchema } from '../../../src/core/rateLimits';
+import { rateLimitSchema } from '../../../src/domain/rateLimits';
 import type { QueueSnapshot, RateLimitSnapshot } from '../../../src/monitoring/snapshot';
 
 /** 100 tasks that ran for 30 s each, with two calls, 1,000 input tokens and 200 output tokens. */

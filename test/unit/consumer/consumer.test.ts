@@ -3,21 +3,21 @@ import { EventEmitter } from 'node:events';
 import { Consumer } from '../../../src/consumer/consumer';
 import type { ConsumerStart } from '../../../src/consumer/context';
 import { RejectedError } from '../../../src/core/errors';
-import { brokerSchema, consumerSchema, redisSchema } from '../../../src/core/settings';
+import { brokerSchema, consumerSchema, redisSchema } from '../../../src/domain/settings';
 import { Keys } from '../../../src/redis/keys';
 import type { Script } from '../../../src/redis/script';
 
 const mockRefusal = new RejectedError('permission_denied', 'no right to read', 'Grant it.');
 const mockShared = { broker: {}, redis: {} };
 
-jest.mock('../../../src/consumer/sharedConnections', () => ({
+jest.mock('../../../src/consumer/setup/sharedConnections', () => ({
   shareBroker: () => Promise.resolve({ resource: mockShared.broker, release: jest.fn() }),
   shareRedis: () => Promise.resolve({ resource: mockShared.redis, release: jest.fn() }),
 }));
-jest.mock('../../../src/consumer/declareQueues', () => ({
+jest.mock('../../../src/consumer/setup/declareQueues', () => ({
   declareQueues: () => Promise.resolve({ delays: 'ordinary', oldLanes: [] }),
 }));
-jest.mock('../../../src/consumer/oldBindings', () => ({
+jest.mock('../../../src/consumer/setup/oldBindings', () => ({
   removeOldBindings: () => Promise.resolve([]),
 }));
 jest.mock('../../../src/consumer/context', () => ({

@@ -1,4 +1,4 @@
-import { QueueCounters } from '../../../src/consumer/counters';
+import { QueueCounters } from '../../../src/queues/counters';
 import { UnavailableError } from '../../../src/core/errors';
 import { ClosedError } from '../../../src/core/retryWhileUnavailable';
 import type { RedisClient } from '../../../src/redis/client';

@@ -1,7 +1,7 @@
 import { Deliveries, type DeliveriesContext } from '../../../src/consumer/deliveries';
 import { ClosedError } from '../../../src/core/retryWhileUnavailable';
-import { consumerSchema } from '../../../src/core/settings';
-import type { Delivery } from '../../../src/messages/message';
+import { consumerSchema } from '../../../src/domain/settings';
+import type { Delivery } from '../../../src/domain/message';
 
 const delivery: Delivery = {
   body: Buffer.from('{"task_id":"a","intent":"x"}'),

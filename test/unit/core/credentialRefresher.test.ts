@@ -1,6 +1,6 @@
 import { CredentialRefresher } from '../../../src/core/credentialRefresher';
 import { RejectedError, UnavailableError, type RejectedCode } from '../../../src/core/errors';
-import { brokerSchema, type BrokerSettings } from '../../../src/core/settings';
+import { brokerSchema, type BrokerSettings } from '../../../src/domain/settings';
 
 const settingsOf = (more: object): BrokerSettings =>
   brokerSchema.parse({ hosts: [{ host: 'a', port: 1 }], ...more });

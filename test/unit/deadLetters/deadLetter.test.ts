@@ -3,11 +3,11 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 
 import { ValidationError } from '../../../src/core/errors';
-import { HEADER } from '../../../src/core/names';
+import { HEADER } from '../../../src/domain/names';
 import { DeadLetterCounts } from '../../../src/deadLetters/browse';
 import { causeOf, readDeadLetter, readWholeDeadLetter } from '../../../src/deadLetters/deadLetter';
 import { patchBody } from '../../../src/messages/patchBody';
-import type { Delivery } from '../../../src/messages/message';
+import type { Delivery } from '../../../src/domain/message';
 import { Keys } from '../../../src/redis/keys';
 
 const delivery = (over: Partial<Delivery> = {}): Delivery => ({

@@ -9,7 +9,8 @@ import {
   type DispatchRequest,
   type Origin,
 } from '../../../src/dispatch/request';
-import { fingerprint, type Identity, type JsonObject } from '../../../src/messages/reference';
+import { fingerprint, type Identity } from '../../../src/domain/reference';
+import type { JsonObject } from '../../../src/core/json';
 
 const keyOf = (given: Partial<DispatchRequest>, origin: Origin = 'event', place = '0'): string => {
   const request = readRequest({ to: { kind: 'queue', queue: 'q' }, intent: 'x', ...given });

@@ -1,5 +1,5 @@
 import { ValidationError } from '../../../src/core/errors';
-import { referenceSchema } from '../../../src/messages/reference';
+import { referenceSchema } from '../../../src/domain/reference';
 import { readRequest, type DispatchRequest } from '../../../src/dispatch/request';
 
 const good: DispatchRequest = { to: { kind: 'queue', queue: 'work' }, intent: 'extract' };

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import { MAX_REFERENCE_BYTES } from '../../../src/core/names';
+import { MAX_REFERENCE_BYTES } from '../../../src/domain/names';
 import { type DispatchRequest, readRequest } from '../../../src/dispatch/request';
 import { encodeBody, encodeWithoutData } from '../../../src/dispatch/sendTask';
 

@@ -1,4 +1,5 @@
-import { brokerSchema, DAY_MS } from '../../../src/core/settings';
+import { brokerSchema } from '../../../src/domain/settings';
+import { DAY_MS } from '../../../src/core/time';
 import { executionResumer } from '../../../src/groups/continuation';
 import { fanOut } from '../../../src/groups/fanOut';
 import type { ClosedGroup } from '../../../src/groups/joins';

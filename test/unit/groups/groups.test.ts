@@ -5,10 +5,11 @@ import {
   parseMembership,
   readJoinKey,
   serializeMembership,
-} from '../../../src/core/groups';
-import { plainResult, resultOf } from '../../../src/groups/progress';
+} from '../../../src/domain/groups';
+import { plainResult, resultOf } from '../../../src/domain/outcome';
 import { type JoinCondition, joinMessage } from '../../../src/messages/encode';
-import { fingerprint, type Json, type Reference } from '../../../src/messages/reference';
+import { fingerprint, type Reference } from '../../../src/domain/reference';
+import type { Json } from '../../../src/core/json';
 
 const groupId = fc.string({ minLength: 1, maxLength: 60 });
 const nonce = fc.stringMatching(/^[0-9a-f]{8}$/);

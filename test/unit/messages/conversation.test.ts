@@ -1,10 +1,10 @@
 import { testItemOfJson } from '../../../src/consumer/testDelivery';
-import { HEADER } from '../../../src/core/names';
-import { triggerSchema } from '../../../src/core/settings';
-import type { Task } from '../../../src/core/types';
+import { HEADER } from '../../../src/domain/names';
+import { triggerSchema } from '../../../src/domain/settings';
+import type { Task } from '../../../src/domain/task';
 import { conversationDelivery, conversationOf } from '../../../src/messages/conversation';
 import { decode } from '../../../src/messages/decode';
-import type { Headers } from '../../../src/messages/message';
+import type { Headers } from '../../../src/domain/message';
 
 const settingsOf = (more = {}) => {
   const conversation = { from: 'data.chat' };

@@ -1,4 +1,4 @@
-import { checkData, dataSchema } from '../../../src/messages/dataSchema';
+import { checkData, dataSchema } from '../../../src/domain/dataSchema';
 
 const check = (schema: object, data: unknown, clean = false) =>
   checkData(data, dataSchema.parse({ schema, clean }));

@@ -1,6 +1,6 @@
 import { decode } from '../../../src/messages/decode';
-import type { Delivery, Headers } from '../../../src/messages/message';
-import type { Task } from '../../../src/core/types';
+import type { Delivery, Headers } from '../../../src/domain/message';
+import type { Task } from '../../../src/domain/task';
 import { requeuedMessage } from '../../../src/messages/encode';
 
 const NOW = Date.parse('2026-01-01T00:00:00Z');

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { canonicalize } from 'json-canonicalize';
 
-import { fingerprint } from '../../../src/messages/reference';
+import { fingerprint } from '../../../src/domain/reference';
 
 /** Includes halves of surrogate pairs, which JSON can write and UTF-8 cannot. */
 const text = fc.oneof(

@@ -1,7 +1,11 @@
 import fc from 'fast-check';
 
-import { monitorSchema, type AlertType, type MonitorOptions } from '../../../src/core/alerts';
-import { rateLimitSchema, type RateLimitOptions } from '../../../src/core/rateLimits';
+import {
+  monitorSchema,
+  type AlertType,
+  type MonitorOptions,
+} from '../../../src/monitoring/settings';
+import { rateLimitSchema, type RateLimitOptions } from '../../../src/domain/rateLimits';
 import {
   alertIdOf,
   checkRules,

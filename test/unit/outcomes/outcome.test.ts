@@ -1,5 +1,4 @@
-import type { RunError } from '../../../src/core/types';
-import { errorTypeOf, parseOutcome } from '../../../src/outcomes/outcome';
+import { type RunError, errorTypeOf, parseOutcome } from '../../../src/domain/outcome';
 
 test('a dead letter with a reason of a newer version stays one', () => {
   const text = '{"message":"unfit","reason":"of_tomorrow"}';

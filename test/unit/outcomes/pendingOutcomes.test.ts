@@ -1,5 +1,5 @@
 import { decode } from '../../../src/messages/decode';
-import { parseWaitingTask, serializeWaitingTask } from '../../../src/outcomes/pendingOutcomes';
+import { parseWaitingTask, serializeWaitingTask } from '../../../src/tasks/pendingOutcomes';
 
 test('a task that waited at a Wait node has its message unchanged, byte for byte', () => {
   const body = Buffer.from('{ "task_id": "ä", "intent":"x",\n"data": {"n": 1e2}, "more": [null] }');

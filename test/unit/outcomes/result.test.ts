@@ -1,4 +1,4 @@
-import { fittingResult } from '../../../src/outcomes/result';
+import { fittingResult } from '../../../src/tasks/result';
 
 test('a result that can be read in several ways is the one that the schema describes', () => {
   expect(fittingResult([42, '42'], { type: 'string' })).toBe('42');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import { readToken, writeToken } from '../../../src/outcomes/token';
+import { readToken, writeToken } from '../../../src/tasks/token';
 
 test('a delivery token contains queue, key, fence and fingerprint, whatever characters they have', () => {
   fc.assert(

@@ -2,7 +2,7 @@ import { IllegalOperationError } from 'amqplib';
 
 import { UnavailableError } from '../../../src/core/errors';
 import { ClosedError } from '../../../src/core/retryWhileUnavailable';
-import { brokerSchema } from '../../../src/core/settings';
+import { brokerSchema } from '../../../src/domain/settings';
 import { brokerCause, lossCause } from '../../../src/rabbitmq/errors';
 
 const settings = brokerSchema.parse({ hosts: [{ host: 'rabbit-1', port: 5672 }] });

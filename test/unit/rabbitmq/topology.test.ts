@@ -1,4 +1,4 @@
-import { topologySchema } from '../../../src/core/settings';
+import { topologySchema } from '../../../src/domain/settings';
 import { plan } from '../../../src/rabbitmq/topology';
 
 const DECLARED = plan(topologySchema.parse({ queue: 'work' }), 3);

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const SCRIPTS = join(__dirname, '../../../src/redis/scripts');
-const CHECK = 'checkPermissions.lua';
+const SCRIPTS = join(__dirname, '../../../src');
+const CHECK = join('redis', 'lua', 'checkPermissions.lua');
 const read = (name: string) => readFileSync(join(SCRIPTS, name), 'utf8');
 
 test('the test of a Redis credential tries every command that the scripts need', () => {

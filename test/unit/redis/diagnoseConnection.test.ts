@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { RedisClient } from '../../../src/redis/client';
 
 test.each([

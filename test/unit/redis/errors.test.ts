@@ -1,4 +1,4 @@
-import { redisSchema } from '../../../src/core/settings';
+import { redisSchema } from '../../../src/domain/settings';
 import { redisCause, SlotMigratingError } from '../../../src/redis/errors';
 
 const at = (port: number) => ({ host: 'h', port });

@@ -1,4 +1,4 @@
-import { readFields } from '../../../src/core/settings';
+import { readFields } from '../../../src/core/validation';
 import { ApiKeys } from '../../../src/server/apiKeys';
 import { intakeSchema } from '../../../src/server/intake';
 

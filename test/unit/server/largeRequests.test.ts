@@ -1,4 +1,4 @@
-import type { BrokerSettings, RedisSettings } from '../../../src/core/settings';
+import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
 import { LargeRequests } from '../../../src/server/largeRequests';
 
 test('a large request whose thread ends before it answers is refused with 503', async () => {

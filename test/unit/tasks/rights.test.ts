@@ -1,4 +1,4 @@
-import { withoutRights, withRightsAgain } from '../../../src/tasks/rights';
+import { withoutRights, withRightsAgain } from '../../../src/messages/rights';
 
 const RIGHTS = {
   'x-swarm-claims': 'claim:a',

@@ -22,7 +22,7 @@ import {
 } from '../../../shared/fields';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
-import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../shared/origin';
+import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';

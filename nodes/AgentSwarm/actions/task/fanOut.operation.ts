@@ -25,7 +25,7 @@ import {
 } from '../../../shared/fields';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS, splitList } from '../../../shared/parameters';
-import { originOfExecution, readTrace } from '../../../shared/origin';
+import { originOfExecution, readTrace } from '../../../executions/origin';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';

@@ -10,7 +10,7 @@ import {
 } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
 import { field } from '../../../shared/fields';
-import { readTrace } from '../../../shared/origin';
+import { readTrace } from '../../../executions/origin';
 import { fileWatcher } from '../../files';
 import { fromAi } from '../../tools';
 import { destinationFields, destinationOf, taskField, unlessEmpty } from './fields';

@@ -1,5 +1,6 @@
-import type { DeliveryItem, RunEnd } from '../../../../src/core/types';
-import type { NodeOutcome } from '../../../../src/outcomes/reportOutcome';
+import type { DeliveryItem } from '../../../../src/domain/host';
+import type { RunEnd } from '../../../../src/domain/outcome';
+import type { NodeOutcome } from '../../../../src/tasks/reportOutcome';
 import type { TriggerOptions } from '../../../support/world';
 
 /** One way in which a delivery ends, and the steps on this way that RabbitMQ or Redis see, up to the last ack. */

@@ -1,14 +1,14 @@
-import { acquireLeaseScript } from '../../../../src/consumer/leases';
+import { acquireLeaseScript } from '../../../../src/tasks/leases';
 import {
   finishTasksScript,
   markDeadLetterPublishedScript,
   markRetryPublishedScript,
   recordDeadLetterScript,
   scheduleRetryScript,
-} from '../../../../src/consumer/taskState';
+} from '../../../../src/tasks/taskState';
 import { scheduleCheckScript } from '../../../../src/redis/dueSet';
 import { endChildScript } from '../../../../src/groups/progress';
-import { takePendingOutcomeScript } from '../../../../src/outcomes/pendingOutcomes';
+import { takePendingOutcomeScript } from '../../../../src/tasks/pendingOutcomes';
 import { sha1 } from '../../../support/respPieces';
 
 const SCRIPTS = [

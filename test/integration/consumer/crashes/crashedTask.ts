@@ -1,17 +1,16 @@
 import { ValidationError } from '../../../../src/core/errors';
-import { groupSchema, serializeMembership } from '../../../../src/core/groups';
-import { HEADER } from '../../../../src/core/names';
+import { groupSchema, serializeMembership } from '../../../../src/domain/groups';
+import { HEADER } from '../../../../src/domain/names';
 import {
   brokerSchema,
   consumerSchema,
   conversationSchema,
   dispatchSchema,
   redisSchema,
-} from '../../../../src/core/settings';
-import { readChild } from '../../../../src/groups/children';
-import { register } from '../../../../src/groups/children';
-import { fingerprint } from '../../../../src/messages/reference';
-import { reportOutcome } from '../../../../src/outcomes/reportOutcome';
+} from '../../../../src/domain/settings';
+import { readChild, register } from '../../../../src/groups/children';
+import { fingerprint } from '../../../../src/domain/reference';
+import { reportOutcome } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
 import { splitAmqp } from '../../../support/amqpPieces';
 import { splitResp } from '../../../support/respPieces';

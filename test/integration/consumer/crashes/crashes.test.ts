@@ -1,4 +1,4 @@
-import { redisSchema } from '../../../../src/core/settings';
+import { redisSchema } from '../../../../src/domain/settings';
 import { RedisClient } from '../../../../src/redis/client';
 import { integrationCtl } from '../../../support/integrationServers';
 import { startRedis, type RedisServer } from '../../../support/redis';

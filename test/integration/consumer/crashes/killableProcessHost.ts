@@ -1,6 +1,6 @@
 import { Consumer } from '../../../../src/consumer/consumer';
-import { type ConsumerStart } from '../../../../src/consumer/context';
-import type { RunEnd } from '../../../../src/core/types';
+import type { ConsumerStart } from '../../../../src/consumer/context';
+import type { RunEnd } from '../../../../src/domain/outcome';
 import { endOf } from './cases';
 
 /** How a consumer is started, as it is sent to another process. */

@@ -1,4 +1,4 @@
-import type { RunEnd } from '../../../../src/core/types';
+import type { RunEnd } from '../../../../src/domain/outcome';
 import { settled } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 

@@ -1,11 +1,10 @@
 import * as fc from 'fast-check';
 
 import { ValidationError } from '../../../../src/core/errors';
-import { HEADER } from '../../../../src/core/names';
-import type { RunEnd } from '../../../../src/core/types';
-import { extendLease } from '../../../../src/outcomes/runningExecution';
-import { reportOutcome, type NodeOutcome } from '../../../../src/outcomes/reportOutcome';
-import { cancelTask } from '../../../../src/outcomes/reportOutcome';
+import { HEADER } from '../../../../src/domain/names';
+import type { RunEnd } from '../../../../src/domain/outcome';
+import { extendLease } from '../../../../src/tasks/runningExecution';
+import { reportOutcome, type NodeOutcome, cancelTask } from '../../../../src/tasks/reportOutcome';
 import { settled, type CallEnd } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 

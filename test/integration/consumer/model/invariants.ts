@@ -2,14 +2,14 @@ import {
   acquireLeaseScript,
   releaseLeaseScript,
   renewLeasesScript,
-} from '../../../../src/consumer/leases';
+} from '../../../../src/tasks/leases';
 import {
   finishTasksScript,
   recordDeadLetterScript,
   scheduleRetryScript,
-} from '../../../../src/consumer/taskState';
-import { takePendingOutcomeScript } from '../../../../src/outcomes/pendingOutcomes';
-import { reportOutcomeScript } from '../../../../src/outcomes/reportOutcome';
+} from '../../../../src/tasks/taskState';
+import { takePendingOutcomeScript } from '../../../../src/tasks/pendingOutcomes';
+import { reportOutcomeScript } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
 import type { RealRedis } from './redis';
 

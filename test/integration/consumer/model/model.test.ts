@@ -2,8 +2,8 @@ import { randomInt } from 'node:crypto';
 
 import * as fc from 'fast-check';
 
-import type { RunEnd } from '../../../../src/core/types';
-import { reportOutcome, type NodeOutcome } from '../../../../src/outcomes/reportOutcome';
+import type { RunEnd } from '../../../../src/domain/outcome';
+import { reportOutcome, type NodeOutcome } from '../../../../src/tasks/reportOutcome';
 import { complete, findFaults } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';

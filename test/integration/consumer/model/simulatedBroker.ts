@@ -1,6 +1,6 @@
 import { RejectedError } from '../../../../src/core/errors';
-import { DEAD_EXCHANGE, HEADER, isDelayQueue } from '../../../../src/core/names';
-import type { Delivery, Outgoing } from '../../../../src/messages/message';
+import { DEAD_EXCHANGE, HEADER, isDelayQueue } from '../../../../src/domain/names';
+import type { Delivery, Outgoing } from '../../../../src/domain/message';
 
 /** The only work queue of the simulation. */
 export const QUEUE = 'work';

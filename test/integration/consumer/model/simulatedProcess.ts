@@ -2,9 +2,10 @@ import { createConsumerContext, type ConsumerContext } from '../../../../src/con
 import { processDelivery } from '../../../../src/consumer/processDelivery';
 import { UnavailableError } from '../../../../src/core/errors';
 import { ClosedError } from '../../../../src/core/retryWhileUnavailable';
-import { brokerSchema, type ConsumerSettings } from '../../../../src/core/settings';
-import type { RunHost, SettleResult } from '../../../../src/core/types';
-import type { Outgoing, Publisher } from '../../../../src/messages/message';
+import { brokerSchema, type ConsumerSettings } from '../../../../src/domain/settings';
+import type { RunHost } from '../../../../src/domain/host';
+import type { SettleResult } from '../../../../src/domain/task';
+import type { Outgoing, Publisher } from '../../../../src/domain/message';
 import { delayRoute } from '../../../../src/rabbitmq/delayQueues';
 import type { RedisClient } from '../../../../src/redis/client';
 import type { Notification } from './redis';

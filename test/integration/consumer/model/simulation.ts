@@ -2,10 +2,12 @@ import { randomUUID } from 'node:crypto';
 
 import type { Cluster, Redis } from 'ioredis';
 
-import { consumerSchema } from '../../../../src/core/settings';
-import type { DeliveryItem, RunEnd } from '../../../../src/core/types';
-import { fingerprint } from '../../../../src/messages/reference';
-import { readToken, type LiveToken } from '../../../../src/outcomes/token';
+import { consumerSchema } from '../../../../src/domain/settings';
+import type { DeliveryItem } from '../../../../src/domain/host';
+import type { RunEnd } from '../../../../src/domain/outcome';
+import { fingerprint } from '../../../../src/domain/reference';
+import { readToken } from '../../../../src/tasks/token';
+import type { LiveToken } from '../../../../src/domain/task';
 import type { RedisClient } from '../../../../src/redis/client';
 import { Invariants, type Hash } from './invariants';
 import type { RealRedis } from './redis';

@@ -5,7 +5,7 @@ import type {
   IWorkflowSettings,
 } from 'n8n-workflow';
 
-import { beginExecution } from '../../../../nodes/executions/executionStart';
+import { beginExecution } from '../../../../nodes/AgentSwarmTrigger/executionStart';
 import { n8nRuns } from '../../../../nodes/executions/runHost';
 
 /** The end of an execution according to the data that n8n saved. */

@@ -1,8 +1,8 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import type { DeliveryFinder } from '../../../../nodes/executions/deliveryFinder';
-import { readOrigin } from '../../../../nodes/shared/origin';
-import { writeToken } from '../../../../src/outcomes/token';
+import { readOrigin } from '../../../../nodes/executions/origin';
+import { writeToken } from '../../../../src/tasks/token';
 
 const TOKEN = writeToken('queue', { key: 'parent', fence: 7, since: 5 }, 'f'.repeat(64));
 

@@ -3,7 +3,7 @@ import { NodeOperationError } from 'n8n-workflow';
 import { readRunError } from '../../../../nodes/executions/runError';
 import { refusalError, type Refusal } from '../../../../nodes/shared/rateLimitErrors';
 import { classifyError, rateLimitSchema } from '../../../../src';
-import { NON_RETRYABLE_STATUSES } from '../../../../src/core/settings';
+import { NON_RETRYABLE_STATUSES } from '../../../../src/domain/settings';
 import { node } from '../../../support/rateLimitCallback';
 
 const limits = rateLimitSchema.parse({ minute: { requests: 60 }, tenantShare: 0.25 });

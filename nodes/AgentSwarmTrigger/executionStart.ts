@@ -1,0 +1,119 @@
+import type { IDataObject, IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
+
+import {
+  describeSharing,
+  type DeliveryItem,
+  type FollowedExecution,
+  followExecution,
+  otherWorkflows,
+  type RunEnd,
+  startExecutionSpan,
+  withRedis,
+  type WithRedis,
+} from '../../src';
+import { redisOf } from '../shared/credentials';
+import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
+import { onExecutionEnd } from '../executions/executionEnd';
+import { hostExecution } from '../executions/hostExecution';
+import { takeOwnNodes } from '../executions/ownNodes';
+import { keepConnections } from '../executions/runHost';
+import { MINUTE_MS, toMs } from '../shared/parameters';
+import { traceOfDelivery } from '../executions/origin';
+import { DEFAULTS, readOptions } from './options';
+
+/**
+ * The start of each execution, in the process that runs it: n8n calls a trigger's `execute` before any other node. From
+ * here on this process renews the leases and records the end, so that a task survives the n8n process that consumes its
+ * queue. Never throws.
+ *
+ * @returns the items whose lease is still held. An execution that waited too long in n8n's own queue may have lost some
+ */
+export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
+  const items = context.getInputData();
+  // A manual retry must run although its task was dead-lettered. Without hooks nothing would ever stop the renewal of
+  // the leases.
+  const { hooks } = hostExecution(context);
+  if (context.getMode() !== 'trigger' || !hooks?.addHandler) return items;
+  keepConnections(context);
+  takeOwnNodes(context);
+  warnOfDetached(context, hooks.workflowData?.nodes ?? []);
+  const endSpans = startSpans(context, items);
+  const hinting = hintAtSharing(context, items).catch(() => undefined);
+  const following = follow(context, items);
+  onExecutionEnd(context, async (end) => {
+    endSpans(end);
+    await (await following).ended(end);
+  });
+  try {
+    const { own } = await following;
+    await hinting;
+    return items.filter((_item, at) => own[at]);
+  } catch {
+    return items;
+  }
+}
+
+/** A sub-workflow that nobody waits for can fail after its task is done, and only its own execution shows that. */
+function warnOfDetached(context: IExecuteFunctions, nodes: readonly INode[]): void {
+  const isDetached = ({ type, disabled, parameters }: INode) =>
+    type.endsWith('.executeWorkflow') &&
+    !disabled &&
+    (parameters.options as IDataObject | undefined)?.waitForSubWorkflow === false;
+  const names = nodes.filter(isDetached).map(({ name }) => `"${name}"`);
+  if (names.length === 0) return;
+  context.addExecutionHints?.({
+    message: `${names.join(', ')} does not wait for its sub-workflow: the task is done when this execution ends, and a later failure there does not change that. Switch on Wait For Sub-Workflow Completion to have such failures retried.`,
+    location: 'outputPane',
+    type: 'warning',
+  });
+}
+
+/** People look for missing tasks in the executions of a workflow, and another one may have them. */
+async function hintAtSharing(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): Promise<void> {
+  const { swarm } = (items[0]?.json ?? {}) as unknown as Partial<DeliveryItem>;
+  const token = swarm && liveTokenOf(swarm.delivery);
+  if (!token) return;
+  const settings = await redisOf(context);
+  const withSettings: WithRedis = (act) => withRedis(settings, act);
+  const others = await otherWorkflows(withSettings, token.queueId, context.getWorkflow().id);
+  if (others.length === 0) return;
+  const message = describeSharing(swarm.queue, others);
+  context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
+}
+
+/** Starts a span for each task, linked to n8n's own span of the execution. @returns a function that ends them */
+function startSpans(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): (end: RunEnd) => void {
+  const execution = context.getExecutionId();
+  const headers: Record<string, string> = {};
+  hostExecution(context).otel?.injectTraceHeaders(execution, context.getNode().name, headers);
+  const spans = items.map(({ json }) => {
+    const { task_id: taskId, swarm } = json as unknown as DeliveryItem;
+    return startExecutionSpan({
+      execution,
+      taskId,
+      traceparent: traceOfDelivery(swarm),
+      hostTraceparent: headers.traceparent,
+    });
+  });
+  return (end) => spans.forEach((endSpan) => endSpan(end));
+}
+
+async function follow(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): Promise<FollowedExecution> {
+  const tokens = items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
+  const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
+  const settings = await redisOf(context);
+  return await followExecution((act) => withRedis(settings, act), tokens, {
+    execution: context.getExecutionId(),
+    leaseMs: toMs(options.leaseDurationSeconds, 1000) ?? DEFAULTS.leaseMs,
+    taskTimeoutMs: toMs(options.taskTimeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,
+  });
+}

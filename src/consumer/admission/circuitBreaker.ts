@@ -1,0 +1,100 @@
+import type { ServerSign } from '../../domain/failures';
+
+/** Executions begun one after the other that must all fail before an outage is assumed. */
+const MIN_FAILURES = 10;
+/** Different tasks among them: fewer may be at fault themselves. */
+const MIN_TASKS = 3;
+
+interface Outage {
+  /** How many tries have failed. */
+  tries: number;
+  /** When the next execution may begin, ms; Infinity while one runs. */
+  nextAt: number;
+  execution?: number;
+}
+
+/**
+ * A circuit breaker (M. Nygard, Release It!): it opens when the executions of a queue fail in a row because a server is
+ * unavailable. Then single executions are tried, with growing pauses, until one succeeds. No I/O.
+ *
+ * "In a row" is by their beginning, not by their end. When 100 tasks start together and 30 fail at once, these 30 end
+ * before the first success.
+ *
+ * All times are ms of one clock.
+ */
+export class CircuitBreaker {
+  private begun = 0;
+  /** Keys of the tasks that failed, by the number of their execution. */
+  private readonly failures = new Map<number, string>();
+  /** The latest execution that speaks against an outage: what began before it says nothing any more. */
+  private latestOther = 0;
+  private current: Outage | undefined;
+
+  /** @param pauseMs the pause after so many failed tries, from 1 on */
+  constructor(private readonly pauseMs: (tries: number) => number) {}
+
+  get isOpen(): boolean {
+    return this.current !== undefined;
+  }
+
+  /** How long the next execution has to wait, ms; Infinity while a single one is tried. */
+  waitMs(now: number): number {
+    return Math.max(0, (this.current?.nextAt ?? 0) - now);
+  }
+
+  /** Call it only when `waitMs` is 0. @returns the number of the execution */
+  begin(): number {
+    this.begun += 1;
+    if (this.current) Object.assign(this.current, { nextAt: Infinity, execution: this.begun });
+    return this.begun;
+  }
+
+  /**
+   * Call it once for each execution.
+   *
+   * @param sign undefined when the task did not run after all
+   */
+  end(execution: number, task: string, sign: ServerSign | undefined, now: number): void {
+    if (this.current) this.tried(this.current, execution, sign, now);
+    else if (!sign || execution <= this.latestOther) return;
+    else if (sign !== 'unavailable') this.forgetUpTo(execution);
+    else {
+      this.failures.set(execution, task);
+      const row = this.rowAround(execution);
+      if (row.length < MIN_FAILURES || new Set(row).size < MIN_TASKS) return;
+      this.current = { tries: 1, nextAt: now + this.pauseMs(1) };
+    }
+  }
+
+  private tried(
+    outage: Outage,
+    execution: number,
+    sign: ServerSign | undefined,
+    now: number,
+  ): void {
+    // Others began before the outage: their servers may have answered then.
+    if (execution !== outage.execution) return;
+    if (sign === 'available') {
+      this.current = undefined;
+      this.forgetUpTo(this.begun);
+      return;
+    }
+    if (sign === 'unavailable') outage.tries += 1;
+    outage.nextAt = sign ? now + this.pauseMs(outage.tries) : now;
+  }
+
+  private forgetUpTo(execution: number): void {
+    this.latestOther = execution;
+    for (const known of this.failures.keys()) if (known <= execution) this.failures.delete(known);
+  }
+
+  /** The tasks of all executions that failed without a gap before and after this one. */
+  private rowAround(execution: number): string[] {
+    const { failures } = this;
+    let first = execution;
+    while (failures.has(first - 1)) first -= 1;
+    const row: string[] = [];
+    for (let at = first; failures.has(at); at += 1) row.push(failures.get(at) ?? '');
+    return row;
+  }
+}

@@ -1,0 +1,107 @@
+import { mask } from '../../core/errors';
+import { ClosedError, sleep } from '../../core/retryWhileUnavailable';
+import { type RetryPolicy, maxBackoff } from '../../domain/settings';
+import { Sweeper } from '../../core/sweeper';
+import type { EmitEvent } from '../../domain/events';
+import type { Task } from '../../domain/task';
+import type { RunResult } from '../../domain/outcome';
+import type { RedisClient } from '../../redis/client';
+import type { KnownOutage } from '../../queues/queues';
+import { CircuitBreaker } from './circuitBreaker';
+import { errorOf, signOf } from '../../domain/failures';
+
+/** The pauses between two tries grow from a second to a minute. Each costs only one execution. */
+const PAUSES = { baseMs: 1000, factor: 4, capMs: 60_000 };
+/** Longest that a delivery waits here, ms: longer than a pause, so that the next task to try is always in hand. */
+const MAX_HOLD_MS = 90_000;
+/** How often a waiting delivery checks whether it may run, ms. */
+const CHECK_EVERY_MS = 500;
+/** How often the outage is written to Redis, ms. */
+const SAVE_EVERY_MS = 60_000;
+const MAX_ERROR = 300;
+
+export interface OutageGateOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  /** The pauses grow no faster than its delays. */
+  readonly retry: RetryPolicy;
+  readonly emit: EmitEvent;
+}
+
+/** Call it once, when the execution has a result; without one when the task did not run after all. */
+export type EndTrial = (result?: RunResult) => void;
+
+/** Lets only single tasks run while executions fail in a row because a server is unavailable. */
+export class OutageGate {
+  private readonly breaker: CircuitBreaker;
+  private readonly sweeper: Sweeper;
+  private outage: KnownOutage | undefined;
+
+  constructor(private readonly options: OutageGateOptions) {
+    this.breaker = new CircuitBreaker((tries) =>
+      Math.max(
+        Math.min(maxBackoff(options.retry, tries), maxBackoff(PAUSES, tries)),
+        PAUSES.baseMs,
+      ),
+    );
+    // When Redis is unavailable, too, the next sweep writes it.
+    const ignore = () => undefined;
+    this.sweeper = new Sweeper(SAVE_EVERY_MS, () => this.save(), ignore);
+  }
+
+  get isOutage(): boolean {
+    return this.breaker.isOpen;
+  }
+
+  stop(): void {
+    this.sweeper.stop();
+  }
+
+  /**
+   * Waits until the task may run.
+   *
+   * @returns undefined when it would wait for too long
+   * @throws ClosedError when the signal aborts
+   */
+  async enter({ key, arrivedAt }: Task, signal: AbortSignal): Promise<EndTrial | undefined> {
+    for (;;) {
+      const now = performance.now();
+      const waitMs = this.breaker.waitMs(now);
+      if (waitMs === 0) {
+        const execution = this.breaker.begin();
+        return (result) => this.end(execution, key, result);
+      }
+      if (now > arrivedAt + MAX_HOLD_MS) return undefined;
+      await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
+      if (signal.aborted) throw new ClosedError('closed');
+    }
+  }
+
+  private end(execution: number, key: string, result: RunResult | undefined): void {
+    const { breaker, outage } = this;
+    const { emit } = this.options;
+    breaker.end(execution, key, result && signOf(result), performance.now());
+    if (breaker.isOpen === (outage !== undefined)) return;
+    if (outage) {
+      this.outage = undefined;
+      emit('outage_ended', outage);
+    } else {
+      const { message = '', node } = (result && errorOf(result)) ?? {};
+      const error = mask(message).slice(0, MAX_ERROR) + (node ? ` (node "${node}")` : '');
+      this.outage = { since: new Date().toISOString(), error };
+      emit('outage_began', this.outage);
+    }
+    this.sweeper.request();
+  }
+
+  /** For monitors. It expires, in case this process ends before the outage. */
+  private async save(): Promise<void> {
+    const { redis, queueId } = this.options;
+    const { outage } = this;
+    const key = redis.keys.outage(queueId);
+    await redis.ask(async (client) => {
+      if (outage) await client.set(key, JSON.stringify(outage), 'PX', 3 * SAVE_EVERY_MS);
+      else await client.del(key);
+    });
+  }
+}

@@ -1,0 +1,114 @@
+import { hostname } from 'node:os';
+
+import { mask } from '../../core/errors';
+import type { UsageReport } from '../../domain/usage';
+import type { Delivery } from '../../domain/message';
+import { HEADER, MAX_FAILURE_BYTES } from '../../domain/names';
+import { currentTime } from '../../core/time';
+import {
+  type Attempt,
+  attemptsOf,
+  type FailureContext,
+  type Reason,
+  type Task,
+  type WorkflowName,
+} from '../../domain/task';
+import { originOf } from '../../messages/decode';
+import type { RunError } from '../../domain/outcome';
+
+export interface FailureSource {
+  readonly reason: Reason;
+  readonly message: string;
+  readonly error?: RunError | undefined;
+  /** Earlier attempts, as JSON objects separated by commas. */
+  readonly history?: string | undefined;
+  /** Id of the last execution that worked on the task. */
+  readonly execution?: string | undefined;
+  /** What its calls of models used. */
+  readonly usage?: UsageReport | undefined;
+  /** Whether the task ran: this end is its last attempt then. */
+  readonly ran: boolean;
+  readonly queue: string;
+  readonly workflow?: WorkflowName | undefined;
+  readonly delivery: Delivery;
+  readonly task?: Task | undefined;
+}
+
+const MAX_MESSAGE = 500;
+const MAX_STACK = 2000;
+const MAX_NAME = 300;
+const MAX_ATTEMPT = 120;
+/** The last ones are kept. */
+const MAX_ATTEMPTS = 10;
+
+/**
+ * The failure context as JSON of at most 6 KiB. When it is longer, the stack is left out first, then older attempts,
+ * then the message is cut.
+ */
+export function failureContext(source: FailureSource, now: number = currentTime()): string {
+  const { delivery, task, error } = source;
+  const failedAt = new Date(now).toISOString();
+  const message = cut(mask(source.message), MAX_MESSAGE);
+  const context: FailureContext = {
+    reason: source.reason,
+    message,
+    error: error && cut(error.name, MAX_NAME),
+    http_status: error?.httpStatus,
+    node: error?.node && cut(error.node, MAX_NAME),
+    workflow: source.workflow && cut(source.workflow.name, MAX_NAME),
+    workflow_id: source.workflow?.id,
+    execution: source.execution ?? error?.execution,
+    host: hostname(),
+    usage: source.usage,
+    attempts: [
+      ...attemptsOf(source.history),
+      ...(source.ran ? [{ at: failedAt, error: cut(message, MAX_ATTEMPT) }] : []),
+    ].slice(-MAX_ATTEMPTS),
+    first_seen: new Date(task?.firstSeen ?? now).toISOString(),
+    failed_at: failedAt,
+    exchange: originOf(delivery, HEADER.originExchange, delivery.exchange),
+    routing_key: originOf(delivery, HEADER.originKey, delivery.routingKey),
+    queue: source.queue,
+    stack: error?.stack && cut(mask(error.stack), MAX_STACK),
+  };
+  return fit(context);
+}
+
+/** An entry of a task's history: an attempt that is followed by another. Redis adds the execution if the error has none. */
+export function attemptEntry(
+  { message, execution }: Pick<RunError, 'message' | 'execution'>,
+  delayMs: number,
+  counts: boolean,
+  now = currentTime(),
+): string {
+  const at = new Date(now).toISOString();
+  const entry: Attempt = {
+    at,
+    error: cut(mask(message), MAX_ATTEMPT),
+    delay_ms: delayMs,
+    counts,
+    execution,
+  };
+  return JSON.stringify(entry);
+}
+
+function fit(context: FailureContext): string {
+  const whole = JSON.stringify(context);
+  if (Buffer.byteLength(whole) <= MAX_FAILURE_BYTES) return whole;
+  const bare = { ...context, stack: undefined };
+  for (const attempts of [context.attempts, context.attempts.slice(-3)]) {
+    const text = JSON.stringify({ ...bare, attempts });
+    if (Buffer.byteLength(text) <= MAX_FAILURE_BYTES) return text;
+  }
+  // What is left is always short enough.
+  return JSON.stringify({
+    ...bare,
+    node: undefined,
+    message: cut(context.message, 100),
+    attempts: [],
+  });
+}
+
+function cut(text: string, most: number): string {
+  return text.length <= most ? text : `${text.slice(0, most - 1)}…`;
+}

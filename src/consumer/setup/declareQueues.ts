@@ -1,0 +1,110 @@
+import { RejectedError } from '../../core/errors';
+import { type Delays, laneOf } from '../../domain/names';
+import type { BrokerSettings, ConsumerSettings } from '../../domain/settings';
+import { readQueues } from '../../rabbitmq/brokerState';
+import type { BrokerConnection, Model } from '../../rabbitmq/connection';
+import { ConsumerChannel } from '../../rabbitmq/consumerChannel';
+import { declare } from '../../rabbitmq/declare';
+import { clusterMark, lanePlan, plan } from '../../rabbitmq/topology';
+import type { RedisClient } from '../../redis/client';
+import { isNodeName } from '../../queues/clusters';
+import { rememberLanes } from '../../queues/queues';
+import { maxDelayLevel } from './registeredSettings';
+
+/** A queue that a consumer is about to consume, and its servers. */
+export interface QueueToConsume {
+  /** Declares what is missing. An error may end it, so nothing is consumed on it. */
+  readonly model: Model;
+  /** Consumes the queue. */
+  readonly connection: BrokerConnection;
+  readonly broker: BrokerSettings;
+  readonly redis: RedisClient;
+  readonly settings: ConsumerSettings;
+  readonly cluster: string;
+  readonly queueId: string;
+}
+
+export interface DeclaredQueues {
+  /** The delay queues through which its messages can return. */
+  readonly delays: Delays;
+  /** Lanes beyond their number that still exist: they may hold tasks since it was lowered. */
+  readonly oldLanes: readonly string[];
+}
+
+/** Declares everything that a queue with so many lanes needs. */
+export async function declareQueues(to: QueueToConsume, lanes: number): Promise<DeclaredQueues> {
+  const { model, connection, broker, redis, cluster, queueId } = to;
+  const { topology } = to.settings;
+  const delays = await declareWithDelays(to);
+  if (isNodeName(connection.identity.cluster) && topology.mode !== 'verify') {
+    // A user without the permission can consume all the same.
+    await declare(model, [clusterMark(cluster)], 'declare', broker).catch(() => undefined);
+  }
+  await declare(model, lanePlan(topology, lanes), topology.mode, broker);
+  // When Redis is unavailable, earlier lanes are emptied in a later session.
+  const all = await rememberLanes(redis, queueId, lanes).catch(() => lanes);
+  const old = Array.from({ length: all - lanes }, (_, at) => laneOf(topology.queue, lanes + at));
+  return { delays, oldLanes: [...(await readQueues(connection, old)).queues.keys()] };
+}
+
+/** By connection: up to which level the ordinary delay queues were declared since it is up. */
+const delayLevels = new WeakMap<Model, number>();
+
+/**
+ * Declares the queue with its delay queues. Where somebody else declares them, maybe for version 1.0 of this package,
+ * those that exist are used: urgent or full queues may then hold up the retries of others.
+ */
+async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
+  const { model, connection, broker, settings } = to;
+  const { topology } = settings;
+  const level = maxDelayLevel(settings);
+  // Declared once for all triggers on a connection.
+  const { live = model } = connection;
+  const isDeclared = topology.mode !== 'verify' && (delayLevels.get(live) ?? -1) >= level;
+  let refusal: unknown;
+  for (const delays of ['all', 'ordinary', 'former'] as const) {
+    if (delays === 'all' && topology.mode !== 'verify') continue;
+    try {
+      const wanted = plan(topology, isDeclared ? -1 : level, delays);
+      await declare(model, wanted, topology.mode, broker);
+      if (!isDeclared && delays === 'ordinary') delayLevels.set(live, level);
+      return delays;
+    } catch (error) {
+      refusal ??= error;
+      if (!(error instanceof RejectedError)) break;
+    }
+  }
+  throw refusal;
+}
+
+/** Whether this RabbitMQ has the mark that triggers leave in a cluster without a name. */
+export async function hasMark(
+  model: Model,
+  cluster: string,
+  broker: BrokerSettings,
+): Promise<boolean> {
+  try {
+    await declare(model, [clusterMark(cluster)], 'verify', broker);
+    return true;
+  } catch (error) {
+    if (error instanceof RejectedError) return false;
+    throw error;
+  }
+}
+
+/** Consumes for a moment: what arrives goes back to its queue. */
+export async function tryToConsume(model: Model, queue: string, lanes: number): Promise<void> {
+  const ignore = () => undefined;
+  const names = [queue, ...Array.from({ length: lanes }, (_, lane) => laneOf(queue, lane))];
+  for (const name of names) {
+    const consumerChannel = await ConsumerChannel.start(model, {
+      queue: name,
+      prefetch: 1,
+      consumerTimeoutMs: undefined,
+      onDelivery: ignore,
+      onCanceled: ignore,
+      onLost: ignore,
+    });
+    await consumerChannel.close();
+  }
+}

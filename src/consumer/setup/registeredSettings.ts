@@ -1,0 +1,71 @@
+import { ValidationError } from '../../core/errors';
+import { type ConsumerSettings, maxLife } from '../../domain/settings';
+import { delayLevel } from '../../rabbitmq/delayQueues';
+import { deadQueue } from '../../rabbitmq/topology';
+import type { RegisteredConsumerSettings } from '../../queues/queues';
+
+/**
+ * Delay queues are declared at the start for delays up to the maximum backoff, and at least so many ms. Longer ones
+ * follow when they are needed.
+ */
+const MIN_DELAY_MS = 60_000;
+
+export const maxDelayLevel = ({ retry }: ConsumerSettings): number =>
+  delayLevel(Math.max(retry.capMs, MIN_DELAY_MS));
+
+/** For `doctor`, `top` and task lookups. */
+export function toRegisteredSettings(
+  settings: ConsumerSettings,
+  now: Date,
+): RegisteredConsumerSettings {
+  const { topology, message, prefetch, taskTimeoutMs, brokerTimeoutMs } = settings;
+  const { lanes, deduplicationMs, deadLetterPayloadMs, rateLimit } = settings;
+  return {
+    topology: { ...topology, deadQueue: deadQueue(topology) },
+    maxDelayLevel: maxDelayLevel(settings),
+    message,
+    rateLimit: rateLimit?.name,
+    prefetch,
+    taskTimeoutMs,
+    brokerTimeoutMs,
+    lanes,
+    deduplicationMs,
+    deadLetterPayloadMs,
+    maxLifeMs: maxLife(settings),
+    startedAt: now.toISOString(),
+  };
+}
+
+/** Time between the task timeout and RabbitMQ's consumer timeout, for settling. */
+const MARGIN_MS = 5 * 60_000;
+
+/**
+ * How long RabbitMQ lets a delivery of this consumer stay unacked before it closes the channel and delivers everything
+ * on it again.
+ *
+ * From 4.3 on a consumer of a quorum queue asks for its own timeout. Older versions ignore the argument (measured on
+ * 4.0): there the server's `consumer_timeout` holds, 30 minutes by default. It also holds on every version for lanes,
+ * because they are read by `basic.get`, which has no arguments.
+ *
+ * @returns the timeout to ask for, ms; undefined where asking has no effect
+ * @throws ValidationError when the task timeout does not fit into the server's timeout
+ */
+export function consumerTimeout(
+  {
+    taskTimeoutMs,
+    brokerTimeoutMs,
+    lanes,
+  }: Pick<ConsumerSettings, 'taskTimeoutMs' | 'brokerTimeoutMs' | 'lanes'>,
+  version: string,
+): number | undefined {
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  const canAsk = major > 4 || (major === 4 && minor >= 3);
+  if (canAsk && lanes === 0) return taskTimeoutMs + MARGIN_MS;
+  if (taskTimeoutMs + MARGIN_MS <= brokerTimeoutMs) return undefined;
+  const minutes = (ms: number) => ms / 60_000;
+  throw new ValidationError(
+    'Task Timeout',
+    `is ${minutes(taskTimeoutMs)} minutes, but RabbitMQ ${version} takes a delivery back after ${minutes(brokerTimeoutMs)}`,
+    `Set it to ${minutes(brokerTimeoutMs - MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canAsk ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
+  );
+}

@@ -1,0 +1,87 @@
+import { z } from 'zod/v4';
+
+import { ValidationError } from './errors';
+
+/** An integer from `min` to `max`. */
+export const integer = (min: number, max: number) => z.int().min(min).max(max);
+
+/** @throws ValidationError naming the first invalid field */
+export function readSettings<S extends z.ZodType>(schema: S, given: unknown): z.output<S> {
+  return readFields(schema, given, (field) => `Give ${field} a value inside its range.`);
+}
+
+/**
+ * @param whole names what is read, for a problem of no single field
+ * @throws ValidationError naming the first invalid field
+ */
+export function readFields<S extends z.ZodType>(
+  schema: S,
+  given: unknown,
+  hint: (field: string) => string,
+  whole?: string,
+): z.output<S> {
+  const result = schema.safeParse(given, { error: describeIssue });
+  if (result.success) return result.data;
+  const { field, problem } = firstProblem(result.error, whole);
+  throw new ValidationError(field, problem, hint(field));
+}
+
+/** Finds the known name that somebody wrote in another way, such as `maxLength` or `"task_id "`. */
+export function spellingsOf(known: readonly string[]): (written: string) => string | undefined {
+  const plain = (name: string) => name.toLowerCase().replace(/[^a-z\d]/g, '');
+  const names = new Map(known.map((name) => [plain(name), name]));
+  return (written) => {
+    const name = names.get(plain(written));
+    return name === written ? undefined : name;
+  };
+}
+
+const TYPES: Readonly<Record<string, string>> = {
+  string: 'a text',
+  number: 'a number',
+  int: 'a whole number',
+  boolean: 'true or false',
+  array: 'a list',
+  object: 'a JSON object',
+  record: 'a JSON object',
+};
+
+const PARTS_OF: Readonly<Record<string, string>> = { string: 'characters', array: 'entries' };
+
+/** The text of an issue whose schema has none. It follows the name of the field, as in "intent is missing". */
+export const describeIssue: z.core.$ZodErrorMap = (issue) => {
+  if (issue.input === undefined) return 'is missing';
+  // The field of a form may have another unit than the setting that it fills in.
+  const unit = String(issue.path?.at(-1)).endsWith('Ms') ? ' ms' : '';
+  switch (issue.code) {
+    case 'invalid_type':
+      return `is not ${TYPES[issue.expected] ?? issue.expected}`;
+    case 'invalid_value':
+      return `is not one of ${issue.values.map(String).join(', ')}`;
+    case 'unrecognized_keys':
+      return `has an unknown field "${issue.keys[0]}"`;
+    case 'too_small': {
+      const parts = PARTS_OF[issue.origin];
+      if (parts !== undefined) return `has fewer than ${issue.minimum} ${parts}`;
+      return `is ${issue.inclusive === false ? 'not above' : 'below'} ${issue.minimum}${unit}`;
+    }
+    case 'too_big': {
+      const parts = PARTS_OF[issue.origin];
+      return parts === undefined
+        ? `is above ${issue.maximum}${unit}`
+        : `has more than ${issue.maximum} ${parts}`;
+    }
+    default:
+      return 'is not valid';
+  }
+};
+
+/** The first problem that a schema found. `field` is its path in the message or settings. */
+export function firstProblem(
+  error: z.core.$ZodError,
+  whole = 'message',
+): { field: string; problem: string } {
+  const issue = error.issues[0];
+  if (!issue) return { field: whole, problem: 'is not valid' };
+  return { field: issue.path.join('.') || whole, problem: issue.message };
+}

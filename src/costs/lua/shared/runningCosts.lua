@@ -1,0 +1,39 @@
+-- Sums what running calls of models may cost, by budget, so that no call has to read all others. `running` is the sorted set
+-- of reservations: each begins with its cost, and has the names of its budgets, with a zero byte around each. `sums` is a
+-- hash: `of:<budget>`, the `count` of reservations, and when all were counted (`at`, ms since 1970).
+--
+-- `add_running(sums, reservation, sign)` counts one that came (1) or went (-1); `end_running(running, sums, reservation)`
+-- removes it. `refresh_running(running, sums)` removes those that have expired, and counts all again after ten seconds, or
+-- when another version of this package has changed their number.
+-- include redis/clock
+local RECOUNT_MS, KEEP_MS = 10000, 60000
+local function budgets_of(reservation)
+  local cost, names = string.match(reservation, '^(%d+)%z[^%z]*(.*)$')
+  return tonumber(cost), string.gmatch(names, '[^%z]+')
+end
+local function add_running(sums, reservation, sign)
+  redis.call('HINCRBY', sums, 'count', sign)
+  extend_ttl(sums, KEEP_MS)
+  local cost, names = budgets_of(reservation)
+  for name in names do
+    if redis.call('HINCRBY', sums, 'of:' .. name, int(sign * cost)) == 0 then redis.call('HDEL', sums, 'of:' .. name) end
+  end
+end
+local function end_running(running, sums, reservation)
+  if redis.call('ZREM', running, reservation) == 1 then add_running(sums, reservation, -1) end
+end
+local function refresh_running(running, sums)
+  for _, expired in ipairs(redis.call('ZRANGEBYSCORE', running, '-inf', int(now_ms))) do end_running(running, sums, expired) end
+  local known = redis.call('HMGET', sums, 'count', 'at')
+  local is_recent = known[2] and math.abs(now_ms - known[2]) < RECOUNT_MS
+  if is_recent and tonumber(known[1] or 0) == redis.call('ZCARD', running) then return end
+  local all, found = redis.call('ZRANGE', running, 0, -1), {}
+  for _, reservation in ipairs(all) do
+    local cost, names = budgets_of(reservation)
+    for name in names do found[name] = (found[name] or 0) + cost end
+  end
+  redis.call('DEL', sums)
+  redis.call('HSET', sums, 'at', int(now_ms), 'count', #all)
+  redis.call('PEXPIRE', sums, KEEP_MS)
+  for name, cost in pairs(found) do redis.call('HSET', sums, 'of:' .. name, int(cost)) end
+end

@@ -1,0 +1,60 @@
+-- Counts the end of a child, once, and closes the group when that decides it. A later group with the same id is left
+-- alone.
+--
+-- KEYS: those of a group.
+-- ARGV: nonce of its group; index; end (done | dead_lettered | canceled | unpublished); what is known of the end
+--   (JSON); the same as a failure ('' for a success); its result (JSON, '' for none).
+-- Answer: counted | already | late | unknown (the group does not exist); then the id of the queue whose join is due now
+--   and not sent yet, '' for none.
+-- include groups/closeGroup
+local MAX_FAILURES = 20
+local nonce, index, ending, completion, failure, result = unpack(ARGV)
+local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended')
+if not group.state or string.sub(group.writer, 1, #nonce) ~= nonce then return {'unknown', ''} end
+local is_closed = group.state == 'closed'
+local function answer(kind)
+  return {kind, is_closed and group.joined ~= '1' and group.queue_id or ''}
+end
+
+local is_first = redis.call('HSETNX', completions, index, (is_closed and '!' or '') .. completion) == 1
+-- The result of a child that succeeded may follow later.
+if result ~= '' and (is_first or string.find(redis.call('HGET', completions, index), '"end":"done"', 1, true)) then
+  redis.call('HSETNX', results, index, result)
+end
+local ttl = redis.call('PTTL', base)
+redis.call('PEXPIRE', completions, ttl)
+redis.call('PEXPIRE', results, ttl)
+if not is_first then
+  -- The message of the child came again. If RabbitMQ was restored from a backup, it may have lost the join. It is sent
+  -- again, and the trigger knows it by its key.
+  if is_closed and group.joined == '1' and not group.join_ended then
+    redis.call('HDEL', base, 'joined')
+    group.joined = nil
+  end
+  return answer('already')
+end
+redis.call('HDEL', unpublished, index)
+if is_closed then
+  redis.call('HINCRBY', base, 'late', 1)
+  return answer('late')
+end
+local count = redis.call('HINCRBY', base, ending, 1)
+local failure_count = tonumber(group.failure_count)
+if failure ~= '' and failure_count < MAX_FAILURES then
+  local failures = group.failures == '' and failure or group.failures .. ',' .. failure
+  redis.call('HSET', base, 'failure_count', int(failure_count + 1), 'failures', failures)
+end
+local open = tonumber(group.total) - redis.call('HLEN', completions)
+local min_done = tonumber(group.min_done)
+local closed_by
+if min_done then
+  local done = ending == 'done' and count or tonumber(redis.call('HGET', base, 'done'))
+  closed_by = done >= min_done and 'enough' or (done + open < min_done and 'hopeless')
+else
+  closed_by = open <= 0 and 'all'
+end
+if closed_by then
+  close(closed_by)
+  is_closed = true
+end
+return answer('counted')

@@ -1,0 +1,92 @@
+-- Stores which alerts are firing, and hands out each event once, whichever process found the change first.
+--
+-- An event stays in the hash until its process confirms it by deleting the field `event:<since>:<status>:<alert id>`.
+-- The value is a deadline and the event. After the deadline the process has crashed, and another one gets the event.
+-- The events of one alert are handed out one after another, the oldest first; the deadline of those that wait is 0.
+-- Each call writes, so that it fails on a read-only Redis.
+--
+-- Monitors of two installations that share a Redis may have the same id. The first one has the hash of that id, as in
+-- version 1.0, and every other one a hash of its own.
+--
+-- KEYS: the hash of a monitor; its hash for this installation.
+-- ARGV: the installation; TTL of the hash (ms); time to confirm an event (ms); number of notes; two for each note (alert
+-- id, text); four for each change: status (firing | resolved | dropped | restored), alert id, since when (ms), event (JSON).
+-- `restored`: it was firing before Redis lost the hash.
+-- Answer: three lists (alert id and since when, for each firing alert; alert id and text, for each note; field and
+-- event, for each event to emit), when the hash was created (microseconds since 1970), and its key. Another time than
+-- before means that Redis has lost the hash.
+-- include redis/clock
+local hash, first_change = KEYS[2], 5 + 2 * tonumber(ARGV[4])
+local confirm_ms = tonumber(ARGV[3])
+if redis.call('EXISTS', hash) == 0 then
+  redis.call('HSETNX', KEYS[1], 'of', ARGV[1])
+  if redis.call('HGET', KEYS[1], 'of') == ARGV[1] then hash = KEYS[1] end
+end
+local before = redis.call('HGETALL', hash)
+redis.call('HSET', hash, 'checked', int(now_ms))
+redis.call('HSETNX', hash, 'made', int(now_us))
+for note = 5, first_change - 1, 2 do redis.call('HSET', hash, 'note:' .. ARGV[note], ARGV[note + 1]) end
+
+local events = {}
+local function hand_out(field, event)
+  redis.call('HSET', hash, field, int(now_ms + confirm_ms) .. ' ' .. event)
+  events[#events + 1] = field
+  events[#events + 1] = event
+end
+
+-- The oldest unconfirmed event of each alert.
+local oldest = {}
+for i = 1, #before, 2 do
+  local since, status, alert = string.match(before[i], '^event:(%d+):(%a+):(.*)$')
+  if alert then
+    local order = tonumber(since) + (status == 'firing' and 0 or 0.5)
+    if not oldest[alert] or order < oldest[alert].order then
+      oldest[alert] = {order = order, field = before[i], value = before[i + 1]}
+    end
+  end
+end
+for _, each in pairs(oldest) do
+  local deadline, event = string.match(each.value, '^(%d+) (.*)$')
+  if tonumber(deadline) <= now_ms then hand_out(each.field, event) end
+end
+
+local function add_event(status, alert, since, event)
+  local field = 'event:' .. since .. ':' .. status .. ':' .. alert
+  if oldest[alert] then
+    redis.call('HSET', hash, field, '0 ' .. event)
+  else
+    oldest[alert] = {}
+    hand_out(field, event)
+  end
+end
+
+for i = first_change, #ARGV, 4 do
+  local status, alert, since, event = ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3]
+  local firing_since = redis.call('HGET', hash, 'since:' .. alert)
+  if status == 'restored' and not firing_since then
+    -- Unless another process has restored it already, and it was resolved since.
+    if redis.call('HGET', hash, 'resolved:' .. alert) ~= since then redis.call('HSET', hash, 'since:' .. alert, since) end
+  elseif status == 'firing' and not firing_since then
+    redis.call('HSET', hash, 'since:' .. alert, since)
+    add_event(status, alert, since, event)
+  elseif status == 'resolved' and firing_since then
+    redis.call('HDEL', hash, 'since:' .. alert)
+    redis.call('HSET', hash, 'resolved:' .. alert, firing_since)
+    add_event(status, alert, firing_since, event)
+  elseif status == 'dropped' then
+    redis.call('HDEL', hash, 'since:' .. alert, 'note:' .. alert, 'resolved:' .. alert)
+  end
+end
+
+local firing, notes = {}, {}
+local after = redis.call('HGETALL', hash)
+for i = 1, #after, 2 do
+  local kind, alert = string.match(after[i], '^(%a+):(.*)$')
+  local list = kind == 'since' and firing or kind == 'note' and notes
+  if list then
+    list[#list + 1] = alert
+    list[#list + 1] = after[i + 1]
+  end
+end
+redis.call('PEXPIRE', hash, ARGV[2])
+return {firing, notes, events, redis.call('HGET', hash, 'made'), hash}

@@ -1,0 +1,170 @@
+import { checkData } from '../domain/dataSchema';
+import { RejectedError, ValidationError } from '../core/errors';
+import type { Delivery } from '../domain/message';
+import { HEADER } from '../domain/names';
+import { ClosedError, retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import { type ConsumerSettings, maxLife } from '../domain/settings';
+import type { Json } from '../core/json';
+import type { Reference } from '../domain/reference';
+import type { Loaded, LoadPayloadResult, Task } from '../domain/task';
+import { linesIn } from '../messages/conversation';
+import { claimsIn, claimsNamed } from '../messages/claims';
+import { extendPayloads, loadPayload, type Payload } from './payloads';
+import type { RedisClient, WaitForRedis } from '../redis/client';
+
+/** Loads the payload that `ref` names, and data that was too large for the message. Then all data is there to check. */
+export async function loadClaims(
+  redis: RedisClient,
+  task: Task,
+  { dataSchema }: Pick<ConsumerSettings, 'dataSchema'>,
+): Promise<LoadPayloadResult> {
+  const { reference } = task;
+  const allowed = claimsIn(task.delivery.headers);
+  const named = claimsNamed(reference);
+  const forbidden = named.find((claim) => !allowed.includes(claim));
+  // Loading it would let any sender read payloads of others.
+  if (forbidden !== undefined) {
+    const isMoved = HEADER.givenUp in task.delivery.headers;
+    return notFound(
+      isMoved
+        ? `it names ${forbidden}, and somebody moved its dead letter in RabbitMQ, which opens no stored payload. Replay it.`
+        : `it names ${forbidden}, and only tasks that an Agent Swarm node dispatched with its Redis credential may name a stored payload. Dispatch it again.`,
+    );
+  }
+  const found = await Promise.all(named.map((claim) => find(redis, claim)));
+  const missing = named.find((_claim, at) => !found[at]);
+  if (missing !== undefined) {
+    return notFound(
+      `nothing is stored under ${missing}: its time to live ran out, it was deleted, or Redis lost it`,
+    );
+  }
+  const claims = found as Found[];
+  const valueOf = (claim: string | null | undefined) =>
+    claims.find((one) => one.claim === claim)?.value;
+  const data = (valueOf(reference.data_claim) ?? reference.data) as Reference['data'];
+  const payload = valueOf(reference.ref);
+  const opens = claims.flatMap((one) => one.opens);
+  const all = { ...reference, data };
+  return checkLoaded({ kind: 'loaded', reference: all, payload, claims, opens }, dataSchema);
+}
+
+const notFound = (message: string): LoadPayloadResult => ({
+  kind: 'not_loaded',
+  reason: 'payload_not_found',
+  message,
+});
+
+/**
+ * Checks the data of a task, and cleans it if the schema says so. The fingerprint stays that of the data that was sent,
+ * so that a duplicate is one whatever the schema is.
+ */
+export function checkLoaded(
+  loaded: Loaded,
+  dataSchema: ConsumerSettings['dataSchema'],
+): LoadPayloadResult {
+  if (!dataSchema) return loaded;
+  const { reference } = loaded;
+  const checked = checkData(reference.data, dataSchema);
+  if (checked.kind === 'valid') {
+    return { ...loaded, reference: { ...reference, data: checked.data } };
+  }
+  const message = `the data does not fit the Data Schema of Agent Swarm Trigger: ${checked.problem}`;
+  return { kind: 'not_loaded', reason: 'invalid_data', message };
+}
+
+interface Found {
+  readonly claim: string;
+  readonly leftMs: number;
+  readonly value: Json;
+  readonly opens: readonly string[];
+}
+
+async function find(redis: RedisClient, claim: string): Promise<Found | undefined> {
+  try {
+    const loaded = await loadPayload(redis, claim);
+    if (!loaded) return undefined;
+    const { payload, leftMs } = loaded;
+    return { claim, leftMs, value: toJson(payload), opens: payload.claims ?? [] };
+  } catch (error) {
+    // A malformed claim, or a key of another type: it will never be found.
+    if (error instanceof ValidationError) return undefined;
+    if (error instanceof RejectedError && error.code === 'conflict') return undefined;
+    throw error;
+  }
+}
+
+/** As JSON for an item: text as text, other bytes as base64 with their content type and name. */
+function toJson(payload: Payload): Json {
+  if (payload.kind === 'json') return payload.value;
+  const { bytes, contentType, fileName } = payload;
+  if (contentType.startsWith('text/')) return bytes.toString('utf8');
+  return {
+    content_type: contentType,
+    ...(fileName !== undefined && { file_name: fileName }),
+    base64: bytes.toString('base64'),
+  };
+}
+
+/** Longest that a task or its dead letter waits for Redis here, ms: its payload lasts for a while anyway. */
+const EXTEND_WAIT_MS = 5000;
+
+/**
+ * Loads the payloads of tasks, and extends their time to live while a message may still need them: for all attempts of a
+ * task and the deduplication window after it, and for the retention time of its dead letter. It never shortens a time to
+ * live.
+ */
+export class TaskPayloads {
+  private readonly spanMs: number;
+
+  constructor(
+    private readonly redis: RedisClient,
+    private readonly settings: ConsumerSettings,
+    private readonly waitForRedis: WaitForRedis,
+    private readonly onUnavailable: (error: unknown) => void,
+  ) {
+    this.spanMs = maxLife(settings) + settings.deduplicationMs;
+  }
+
+  /**
+   * Loads the payloads that a task names, and waits for Redis without end.
+   *
+   * @throws ClosedError when the signal aborts
+   */
+  async load(task: Task, signal: AbortSignal): Promise<LoadPayloadResult> {
+    const { reference } = task;
+    // The messages of a conversation were checked one by one.
+    const dataSchema = linesIn(task.delivery) === '' ? this.settings.dataSchema : undefined;
+    if (claimsNamed(reference).length === 0) {
+      if (signal.aborted) throw new ClosedError('closed');
+      return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
+    }
+    const load = () => loadClaims(this.redis, task, { dataSchema });
+    const result = await this.waitForRedis(load, signal);
+    if (result.kind === 'loaded') {
+      // No call to Redis while enough time is left.
+      const short = result.claims.filter(({ leftMs }) => leftMs < this.spanMs);
+      await this.extend(
+        short.map(({ claim }) => claim),
+        this.spanMs,
+      );
+    }
+    return result;
+  }
+
+  /** For a task that comes back after a delay, also when it waits again and again before it runs. */
+  async extendForRetry({ headers }: Delivery, delayMs: number): Promise<void> {
+    await this.extend(claimsIn(headers), delayMs + this.spanMs);
+  }
+
+  async deadLettered({ headers }: Delivery): Promise<void> {
+    const { deadLetterPayloadMs } = this.settings;
+    if (deadLetterPayloadMs > 0) await this.extend(claimsIn(headers), deadLetterPayloadMs);
+  }
+
+  /** A failure is logged, and the task goes on. */
+  private async extend(claims: readonly string[], minMs: number): Promise<void> {
+    await retryWhileUnavailable(() => extendPayloads(this.redis, claims, minMs), {
+      limitMs: EXTEND_WAIT_MS,
+    }).catch(this.onUnavailable);
+  }
+}

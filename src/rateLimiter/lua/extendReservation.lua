@@ -1,0 +1,37 @@
+-- Renews reservations of pending calls. A reservation that has expired, or that Redis has lost, is restored: its call
+-- continues, and its tokens will be counted when it ends.
+--
+-- KEYS: those of a rate limit. ARGV: lease ms; then five for each reservation: id, tenant, requests, input and output
+--   tokens as reserved.
+-- Answer: for each reservation extended | restored | ended | unknown (the rate limit does not exist).
+-- include rateLimiter/window
+local function extend(id, tenant, reserved, expires_at)
+  local record = load(id)
+  if record and record.s == 'ended' then return 'ended' end
+  if record and record.s == 'running' then
+    redis.call('ZADD', EXPIRIES, int(expires_at), id)
+    return 'extended'
+  end
+  if record and record.s == 'lapsed' then
+    refund(record.ended, {i = record.i, o = record.o}, record.t)
+    record.s, record.ended = 'running', nil
+  else
+    forget(id)
+    -- Its request was charged at a time that is not known any more, so it can never be refunded.
+    record = {s = 'running', at = 0, r = reserved.r, i = reserved.i, o = reserved.o, t = tenant}
+  end
+  hold(record, 1)
+  save(id, record, expires_at)
+  return 'restored'
+end
+
+local expires_at = now_ms + tonumber(ARGV[1])
+local answers = {}
+for k = 1, (#ARGV - 1) / 5 do
+  local at = 1 + (k - 1) * 5
+  local reserved = {r = tonumber(ARGV[at + 3]), i = tonumber(ARGV[at + 4]), o = tonumber(ARGV[at + 5])}
+  local tenant = limits and limits.tenantShare < 1 and ARGV[at + 2] or ''
+  answers[k] = limits and extend(ARGV[at + 1], tenant, reserved, expires_at) or 'unknown'
+end
+if limits then write() end
+return answers

@@ -1,0 +1,90 @@
+-- Ends reservations of calls that were sent. Their usage is charged at this moment, whether it is more or less than was
+-- reserved. If a reservation had expired, what was charged then is refunded. Safe to repeat.
+--
+-- KEYS: those of a rate limit, then for each call the lengths of answers of its kind (hash), or the rate limit key
+--   again when nothing is learned.
+-- ARGV: for each call nine: id, tenant, reserved input and output tokens, used requests, input and output tokens ('': as
+--   reserved), result (good | failed | refused), what the answer said about the provider's limits (JSON, '': nothing).
+-- Answer: for each call ended | already | unknown (no such reservation; the usage is charged) | none (the rate limit
+--   does not exist).
+-- include rateLimiter/window
+-- include rateLimiter/providerLimits
+-- include rateLimiter/aimd
+-- include rateLimiter/estimate
+-- include rateLimiter/rateLimitCounts
+local function count_usage(used, tenant)
+  count('calls')
+  for _, metric in ipairs({'i', 'o'}) do count('used:' .. metric, used[metric]) end
+  if tenant == '' then return end
+  local name = tenant_name(tenant)
+  count('tenant:' .. name .. ':calls')
+  for _, metric in ipairs({'i', 'o'}) do count('tenant:' .. name .. ':' .. metric, used[metric]) end
+end
+
+-- `tenant` is '' when tenants share no limits. Numbers missing in `used` are those that were reported during the
+-- reservation, or reserved.
+--
+-- Also returns when it was granted, and the usage for people. What a failed call used is often unknown: it is charged as
+-- reserved, to be safe, but not shown as used. That of a whole task (`task-`) may have made calls before it failed.
+local function reconcile(id, tenant, used, reserved_tokens, result, said)
+  local record = load(id)
+  if record and record.s == 'ended' then return 'already' end
+  local is_known = record and record.s ~= 'waiting'
+  local reserved = record
+  if is_known then
+    tenant = record.t
+    if record.s == 'running' then hold(record, -1) else refund(record.ended, {i = record.i, o = record.o}, tenant) end
+    if said ~= '' and not limits.strict then correct(record, cjson.decode(said), result == 'refused') end
+    if provider and (provider.counts ~= 'kept' or result == 'refused') then
+      settle(record, {r = used.r or record.r, i = used.i or record.i, c = used.o or record.c})
+    end
+    if result == 'good' and used.o then learn_length(used.o, now_ms - record.at) end
+  else
+    -- Redis has lost it, and warms up since then. So a request is only charged when the caller reports one.
+    forget(id)
+    reserved = {r = 0, i = 0, o = 0, at = now_ms, t = tenant}
+  end
+  local reported = record and record.u or {}
+  local is_unknown = result == 'failed' and string.sub(id, 1, 5) ~= 'task-'
+  local shown = is_unknown and {i = used.i or reported.i or 0, o = used.o or reported.o or 0} or used
+  used.r = used.r or reported.r or reserved.r
+  used.i = used.i or reported.i or reserved_tokens.i
+  used.o = used.o or reported.o or reserved_tokens.o
+  if used.r < reserved.r then refund(reserved.at, {r = reserved.r - used.r}, tenant) end
+  charge(now_ms, {r = math.max(0, used.r - reserved.r), i = used.i, o = used.o}, tenant)
+  reserved.s = 'ended'
+  save(id, reserved, window_end())
+  if not is_known then return 'unknown', nil, shown end
+  for _, metric in ipairs({'i', 'o'}) do
+    local difference = used[metric] - reserved[metric]
+    count((difference < 0 and 'below:' or 'above:') .. metric, math.abs(difference))
+  end
+  return 'ended', reserved.at, shown
+end
+
+local answers = {}
+for k = 1, #ARGV / 9 do
+  local at = (k - 1) * 9
+  if not limits then
+    answers[k] = 'none'
+  else
+    local function number(n) return tonumber(ARGV[at + n]) end
+    local used = {r = number(5), i = number(6), o = number(7)}
+    local tenant = ARGV[at + 2]
+    local share_of = limits.tenantShare < 1 and tenant or ''
+    local ended_as, said = ARGV[at + 8], ARGV[at + 9]
+    local result, granted_at, shown = reconcile(ARGV[at + 1], share_of, used, {i = number(3), o = number(4)}, ended_as, said)
+    answers[k] = result
+    if result ~= 'already' then count_usage(shown, tenant) end
+    if ended_as == 'good' and result == 'ended' then
+      if not limiter.answered then set_state('answered', 1) end
+      increase()
+      if granted_at > state('refused_at') then unblock() end
+      if KEYS[5 + k] ~= LIMITER and number(7) then learn(KEYS[5 + k], used.o) end
+    end
+  end
+end
+write()
+write_provider()
+write_counts()
+return answers

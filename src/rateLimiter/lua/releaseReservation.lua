@@ -1,0 +1,23 @@
+-- Ends reservations whose calls were certainly not sent, and waits. Safe to repeat.
+--
+-- KEYS: those of a rate limit. ARGV: ids. Answer: for each id ended | already (its call was counted, or the id is
+--   unknown) | none (the rate limit does not exist).
+-- include rateLimiter/window
+-- include rateLimiter/providerLimits
+local function release(id)
+  local record = load(id)
+  if not record or record.s == 'ended' then return 'already' end
+  if record.s ~= 'waiting' then
+    if record.s == 'running' then hold(record, -1) else refund(record.ended, {i = record.i, o = record.o}, record.t) end
+    refund(record.at, {r = record.r}, record.t)
+    settle(record, {r = 0, i = 0, c = 0})
+  end
+  forget(id)
+  return 'ended'
+end
+
+local answers = {}
+for k, id in ipairs(ARGV) do answers[k] = limits and release(id) or 'none' end
+write()
+write_provider()
+return answers

@@ -1,0 +1,191 @@
+-- Reserves parts of one rate limit for several calls, each completely or not at all: all constraints are checked before
+-- anything is charged. The same id asked again is charged once and gets the same answer.
+--
+-- Calls that must wait are granted in the order in which they asked, and those whose run has started go first. What
+-- they need is reserved for them while they ask again in time. Waits for a day limit or a tenant's share are long and
+-- do not hold up other calls: those calls get no place.
+--
+-- KEYS: those of a rate limit, then for each call the lengths of answers of its kind (hash), or the rate limit key
+--   again when nothing is learned.
+-- ARGV: for each call ten: id, tenant, has its run started (0 or 1), requests, input and output tokens, tokens of the
+--   answer that the provider counts when the call arrives, lease ms, share of each limit that it may take, calls that
+--   wait for this one in their process.
+-- Answer: for each call a list.
+--
+-- | answer | meaning |
+-- |---|---|
+-- | granted requests input output waited (0 or 1) | reserved |
+-- | wait constraint ms ask_again_ms | no room; `line`: only because others asked earlier |
+-- | oversized constraint limit asked | can never be granted |
+-- | blocked ms reason | the provider refused a call; with a reason: for longer than a minute |
+-- | warming_up ms | Redis may have lost earlier calls |
+-- | paused | until a person resumes it |
+-- | unknown | the rate limit does not exist |
+-- include rateLimiter/window
+-- include rateLimiter/providerLimits
+-- include rateLimiter/aimd
+-- include rateLimiter/estimate
+-- include rateLimiter/waiters
+-- include rateLimiter/rateLimitCounts
+local METRICS_OF = {requests = {'r'}, input = {'i'}, output = {'o'}, total = {'i', 'o'}}
+local function sum_of(n, metrics)
+  local sum = 0
+  for _, metric in ipairs(metrics) do sum = sum + n[metric] end
+  return sum
+end
+-- Charged and reserved.
+local function used_by(account, metrics, span)
+  local used = 0
+  for _, metric in ipairs(metrics) do
+    used = used + counter(metric .. span .. ':' .. account)
+    if metric ~= 'r' then used = used + counter(metric .. 'l:' .. account) end
+  end
+  return used
+end
+-- ms until `missing` has left the window. When pending calls will release their tokens is not known.
+local function until_left(account, metrics, span, missing)
+  local from, last = 0, now_ms + 1000
+  while from < 2048 do
+    local page = redis.call('ZRANGE', WINDOW, from, from + 31, 'WITHSCORES')
+    for k = 1, #page, 2 do
+      local cell = page[k]
+      if string.sub(cell, 1, 1) == span and string.match(cell, ':(.*)$') == account then
+        last = tonumber(page[k + 1]) + margin
+        for _, metric in ipairs(metrics) do missing = missing - counter(metric .. cell) end
+        if missing <= 0 then return last - now_ms end
+      end
+    end
+    if #page < 64 then break end
+    from = from + 32
+  end
+  return math.max(1000, last - now_ms)
+end
+
+-- Calls `act(constraint, limit, metrics, span, mirrored)` for each limit of a minute or day, until it returns something.
+-- `mirrored`: its name, when the provider says what is left of it.
+local function each_limit(act)
+  for span, it in pairs(SPANS) do
+    for _, name in ipairs({'requests', 'input', 'output', 'total'}) do
+      local mirrored = span == 'm' and mirrored_limit(name)
+      local limit = mirrored or limits[it.name][name]
+      local found = limit and act(name .. '_' .. it.name, limit, METRICS_OF[name], span, mirrored and name)
+      if found then return found end
+    end
+  end
+end
+
+local function oversized(n, max_share)
+  return each_limit(function(constraint, limit, metrics, _, mirrored)
+    local asked = mirrored and price(mirrored, n) or sum_of(n, metrics)
+    if asked > limit * max_share then return {'oversized', constraint, int(limit * max_share), int(asked)} end
+  end)
+end
+
+-- The constraints that have no room for `n` after the calls that wait before it. Each: name, ms until there may be
+-- room, and `is_own`: there would be no room without those calls, either.
+local function obstacles(n, before, tenant)
+  local found = {}
+  local function check(name, limit, used, own, others, wait_ms)
+    local missing = used + own + others - limit
+    if missing <= 0 then return end
+    -- When more is missing than can leave the window, further windows have to pass.
+    local rounds = math.ceil(math.max(0, missing - used) / limit)
+    local ms = wait_ms(missing - rounds * limit) + rounds * (SPANS.m.ms + margin)
+    found[#found + 1] = {name = name, ms = ms, is_own = used + own > limit}
+  end
+  each_limit(function(constraint, limit, metrics, span, mirrored)
+    local own = sum_of(n, metrics)
+    local function wait_of(account) return function(missing) return until_left(account, metrics, span, missing) end end
+    if mirrored then
+      local free, price_of_own = available(mirrored, n), price(mirrored, n)
+      local missing = price_of_own + price(mirrored, before) - free
+      if missing > 0 then
+        found[#found + 1] = {name = constraint, ms = until_refilled(mirrored, missing), is_own = price_of_own > free}
+      end
+    else
+      check(constraint, limit, used_by('', metrics, span), own, sum_of(before, metrics), wait_of(''))
+    end
+    if span == 'm' and tenant ~= '' then
+      local used = used_by(tenant, metrics, span)
+      if used > 0 then check('tenant_share', limit * limits.tenantShare, used, own, 0, wait_of(tenant)) end
+    end
+  end)
+  local function soon() return 250 * (before.calls + 1) end
+  if limits.calls then
+    check('calls', limits.calls, counter('cl:'), 1, before.calls, soon)
+    local used = counter('cl:' .. tenant)
+    if tenant ~= '' and used > 0 then check('tenant_share', limits.calls * limits.tenantShare, used, 1, 0, soon) end
+  end
+  local calls, requests = max_calls(), max_requests()
+  if calls then check('adaptive', math.floor(calls), counter('cl:'), 1, before.calls, soon) end
+  if requests then
+    check('adaptive', math.floor(requests), accepted_requests(), n.r, before.r, function(missing)
+      return until_left('', {'r'}, 'm', missing)
+    end)
+  end
+  return found
+end
+
+local function grant(id, n, tenant, lease_ms, has_waited)
+  charge(now_ms, {r = n.r}, tenant)
+  local record = {s = 'running', at = now_ms, r = n.r, i = n.i, o = n.o, c = n.c, t = tenant, w = has_waited}
+  take(record)
+  hold(record, 1)
+  if not limiter.answered and not limiter.first_at then set_state('first_at', int(now_ms)) end
+  stop_waiting(id)
+  if has_waited then measure_gap() end
+  save(id, record, now_ms + lease_ms)
+  if state('blocked') > now_ms then set_state('next_try', int(now_ms + TRY_EVERY_MS)) end
+  count('granted')
+  count('reserved:i', n.i)
+  count('reserved:o', n.o)
+  return {'granted', int(n.r), int(n.i), int(n.o), has_waited and '1' or '0'}
+end
+
+local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
+  local record = load(id)
+  if record and record.s ~= 'waiting' then
+    return {'granted', int(record.r), int(record.i), int(record.o), record.w and '1' or '0'}
+  end
+  local never = oversized(n, max_share)
+  if never then return never end
+  if limiter.paused then return {'paused'} end
+  if state('warm_until') > now_ms then return {'warming_up', int(state('warm_until') - now_ms)} end
+  if blocked_ms() > 0 then return {'blocked', int(blocked_ms()), state('next_try') > 0 and limiter.blocked_reason or ''} end
+  local place = place_of(id, has_started, record)
+  local found = obstacles(n, place.before, tenant)
+  if #found == 0 then return grant(id, n, tenant, lease_ms, record and true or false) end
+  -- The longest wait counts. The answer names the longest one that is not only due to others.
+  local name, ms, own_ms = 'line', 1, -1
+  -- `is_exact`: the time when there is room is known. `gets_place`: the wait is short enough to keep others waiting for
+  -- it.
+  local is_exact, gets_place = true, true
+  for _, obstacle in ipairs(found) do
+    ms = math.max(ms, obstacle.ms)
+    if obstacle.is_own and obstacle.ms > own_ms then name, own_ms = obstacle.name, obstacle.ms end
+    if obstacle.name ~= 'requests_minute' then is_exact = false end
+    if obstacle.name == 'tenant_share' or string.sub(obstacle.name, -4) == '_day' then gets_place = false end
+  end
+  local ask_again = ask_again_ms(ms, place.rank, is_exact)
+  if gets_place then wait_in_line(id, place, n, ask_again, behind) else stop_waiting(id) end
+  if not record then count('waits:' .. name) end
+  return {'wait', name, int(math.ceil(ms)), int(ask_again)}
+end
+
+local answers = {}
+for k = 1, #ARGV / 10 do
+  local at = (k - 1) * 10
+  if not limits then
+    answers[k] = {'unknown'}
+  else
+    local function number(n) return tonumber(ARGV[at + n]) end
+    local n = {r = number(4), i = number(5), o = number(6), c = number(7)}
+    if not limits.strict and KEYS[5 + k] ~= LIMITER then n.o = math.min(n.o, usual(KEYS[5 + k]) or n.o) end
+    local tenant = limits.tenantShare < 1 and ARGV[at + 2] or ''
+    answers[k] = reserve(ARGV[at + 1], tenant, ARGV[at + 3] == '1', n, number(8), number(9), number(10))
+  end
+end
+write()
+write_provider()
+write_counts()
+return answers

@@ -1,0 +1,173 @@
+-- What the provider still grants, as far as its answers say: for each of its limits a copy of its own counter. Between
+-- answers the copy follows the calls of this rate limit. An answer says what was left when its request arrived. The
+-- difference to what the copy had then corrects it, so that calls of other programs are noticed, too.
+--
+-- Answers come late, from many processes and in any order. So the reservation of each call remembers what the copy had
+-- then (`m`, without the corrections made until then), and only an answer to a later call than the last one counts.
+--
+-- Field `provider` of a rate limit (JSON): refill and counts as in src/domain/reportedLimits.ts, at (ms: brought up to
+-- date), n (answers), mean, square and ms (their length, its square and their duration, averages), and `limits` by name:
+-- limit, size (of a full bucket), level (what is left), shift (sum of all corrections), newest (when the newest call was granted whose answer
+-- was used, ms) and ends (when the provider starts to count anew, ms). See
+-- docs/design.md#rate-limits.
+--
+-- A strict rate limit does not use any of this.
+
+-- Shares of a limit that stay free. A bucket wastes nothing unless it is full.
+local BUCKET_RESERVE, MINUTE_RESERVE = 0.2, 0.01
+-- A new minute begins a little later here, and is not spent at once: its first answers tell if the limit has changed.
+local GUARD_MS, SPREAD_MS = 1500, 20000
+local RISE = 0.2
+-- Requests of which each second grants a sixtieth: how much closer two may arrive than they were sent, and how many times
+-- are remembered.
+local JITTER_MS, MAX_SENT = 10, 50
+
+local provider = limits and not limits.strict and limiter.provider and cjson.decode(limiter.provider)
+
+-- The smaller one of the provider's limit and the configured one.
+local function mirrored_limit(name)
+  local copy = provider and provider.limits[name]
+  return copy and math.min(copy.limit, limits.minute[name] or copy.limit)
+end
+-- What is left when nothing was used. Some buckets hold less than the limit of a minute.
+local function full_level(name) return math.min(provider.limits[name].size, mirrored_limit(name)) end
+local function refill()
+  if not provider or now_ms <= provider.at then return end
+  for name, copy in pairs(provider.limits) do
+    local limit = mirrored_limit(name)
+    if provider.refill == 'continuous' then
+      copy.level = math.min(full_level(name), copy.level + (now_ms - provider.at) * limit / SPANS.m.ms)
+    elseif now_ms >= copy.ends then
+      copy.ends = copy.ends + SPANS.m.ms * math.ceil((now_ms + 1 - copy.ends) / SPANS.m.ms)
+      copy.level, copy.shift, copy.newest = limit, 0, 0
+    end
+  end
+  provider.at = now_ms
+end
+refill()
+
+-- What a call takes off a limit when it arrives; `n.c` are the tokens of its answer that count then.
+local function price(name, n)
+  if name == 'requests' then return n.r end
+  return (name == 'output' and 0 or n.i) + (name == 'input' and 0 or n.c)
+end
+-- Tokens of pending answers that did not count on arrival: those produced so far, and those still to come while the
+-- next answer lasts, less what is refilled meanwhile. An answer of unknown age has half of E[x^2] / E[x] left.
+local function open_answers(limit, is_open)
+  local open, left = counter('open:'), provider.square / (2 * provider.mean)
+  local per_ms = provider.mean / provider.ms
+  local produced = per_ms * math.max(0, open * (now_ms - state('created')) - counter('starts:'))
+  local to_come = (open + (is_open and 1 or 0)) * left - limit / SPANS.m.ms * left / per_ms
+  return math.min(produced, 3 * open * left), math.max(0, to_come)
+end
+-- `sent`: when the requests of the last second were granted; of many only each `step`th, with `rest` further ones at the
+-- same time. Answers free requests, and the ms until `missing` more are free.
+local function each_second(copy, limit, missing)
+  local step = math.ceil(limit / 60 / MAX_SENT)
+  local most = math.max(1, math.floor(limit / 60 / step))
+  local span = (most * step + step - 1) * SPANS.m.ms / limit + JITTER_MS
+  copy.sent, copy.rest = copy.sent or {}, copy.rest or 0
+  -- Later ones are from before the clock was set back.
+  while copy.sent[1] and math.abs(now_ms - copy.sent[1]) >= span do table.remove(copy.sent, 1) end
+  local nth = math.ceil((missing or 1) / step)
+  local first = copy.sent[math.min(nth, #copy.sent)] or now_ms
+  return (most - #copy.sent) * step + copy.rest, first + span * math.ceil(nth / most) - now_ms, step
+end
+-- What a call may take now.
+local function available(name, n)
+  local copy, limit = provider.limits[name], mirrored_limit(name)
+  if copy.evenly then
+    local free = each_second(copy, limit)
+    return free > 0 and math.max(free, n.r) or 0
+  end
+  -- Nothing more can come back, so the provider decides.
+  if counter('cl:') == 0 and copy.level > 0.98 * full_level(name) then return limit end
+  local free = copy.level
+  if name == 'output' or name == 'total' then
+    local produced, to_come = open_answers(limit, n.c < n.o)
+    free = free - produced - to_come
+  end
+  if provider.refill == 'continuous' then return free - BUCKET_RESERVE * full_level(name) end
+  local begun_ms = SPANS.m.ms - (copy.ends - now_ms)
+  return free - limit * (MINUTE_RESERVE + math.max(0, 0.9 - begun_ms / SPREAD_MS))
+end
+-- ms until `missing` is there.
+local function until_refilled(name, missing)
+  if provider.limits[name].evenly then return select(2, each_second(provider.limits[name], mirrored_limit(name), missing)) end
+  if provider.refill == 'continuous' then return missing * SPANS.m.ms / mirrored_limit(name) end
+  local copy = provider.limits[name]
+  return math.min(copy.ends - now_ms, missing > 0.9 * mirrored_limit(name) and SPANS.m.ms or 1000)
+end
+
+local function take(record)
+  if not provider then return end
+  record.m, record.e = {}, {}
+  for name, copy in pairs(provider.limits) do
+    if copy.evenly then
+      local _, _, step = each_second(copy, mirrored_limit(name))
+      if copy.rest == 0 then copy.sent[#copy.sent + 1] = now_ms end
+      copy.rest = (copy.rest > 0 and copy.rest or step) - 1
+    end
+    copy.level = copy.level - price(name, record)
+    local produced = provider.counts == 'produced' and name ~= 'requests' and open_answers(copy.limit) or 0
+    record.m[name], record.e[name] = copy.level - produced - copy.shift, copy.ends
+  end
+end
+local function is_same_minute(record, name)
+  local copy, ends = provider.limits[name], record.e and record.e[name]
+  return provider.refill == 'continuous' or ends and math.abs(copy.ends - ends) < 5000
+end
+-- Replaces what was taken on arrival by `used`.
+local function settle(record, used)
+  if not provider then return end
+  for name, copy in pairs(provider.limits) do
+    if record.m and record.m[name] and is_same_minute(record, name) then
+      copy.level = math.min(full_level(name), copy.level + price(name, record) - price(name, used))
+    end
+  end
+end
+
+-- An answer said `said` (src/domain/reportedLimits.ts) about the time when its request arrived.
+local function correct(record, said, was_refused)
+  provider = provider or {at = now_ms, n = 0, mean = 500, square = 500000, ms = 10000, limits = {}}
+  provider.refill, provider.counts = said.refill, said.counts
+  for name, told in pairs(said.limits) do
+    local copy = provider.limits[name]
+    local ends, size = record.at + (told.resetMs or SPANS.m.ms) + GUARD_MS, told.limit
+    -- The time until the bucket is full tells its size. Times in whole seconds are not exact.
+    if said.refill == 'continuous' and told.resetMs then
+      size = math.max(1, told.remaining + told.resetMs * told.limit / SPANS.m.ms)
+      if size > 0.9 * told.limit then size = told.limit end
+    end
+    if copy then copy.size, copy.evenly = size, told.evenly end
+    if not copy then
+      provider.limits[name] = {limit = told.limit, size = size, level = told.remaining, shift = 0, newest = record.at, ends = ends, evenly = told.evenly}
+    elseif record.at > copy.newest then
+      if told.limit ~= copy.limit then
+        local level = provider.refill == 'minute' and copy.level + told.limit - copy.limit or math.min(copy.level, told.limit)
+        copy.shift = copy.shift + level - copy.level
+        copy.limit, copy.level, copy.newest = told.limit, level, now_ms
+      elseif record.m and record.m[name] and is_same_minute(record, name) then
+        if ends > now_ms and ends < copy.ends then copy.ends = ends end
+        local wrong = told.remaining - record.m[name] - copy.shift - (was_refused and price(name, record) or 0)
+        -- More may be left because earlier calls arrived later. In a minute nothing is gained by believing it.
+        if wrong > 0 then
+          local is_own_limit = mirrored_limit(name) < copy.limit
+          wrong = (is_own_limit or provider.refill == 'minute') and 0 or wrong * RISE
+        end
+        copy.level, copy.shift, copy.newest = copy.level + wrong, copy.shift + wrong, record.at
+      end
+    end
+  end
+end
+local function learn_length(tokens, ms)
+  if not provider then return end
+  provider.n = provider.n + 1
+  local weight = math.max(0.02, 1 / (provider.n + 5))
+  for field, value in pairs({mean = math.max(1, tokens), square = math.max(1, tokens * tokens), ms = math.max(1, ms)}) do
+    provider[field] = provider[field] + weight * (value - provider[field])
+  end
+end
+local function write_provider()
+  if provider then set_state('provider', cjson.encode(provider)) end
+end

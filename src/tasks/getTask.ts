@@ -1,0 +1,173 @@
+import { type CallbackReport, reportCallbacks } from '../callbacks/addresses';
+import { parseMembership } from '../domain/groups';
+import { reportUsageIn, type UsageReport } from '../domain/usage';
+import type { Json } from '../core/json';
+import { type Attempt, attemptsOf, type TaskName } from '../domain/task';
+import { getGroup, type GroupReport } from '../groups/get';
+import { isoTime } from '../core/time';
+import { resultOf } from '../domain/outcome';
+import type { RedisClient } from '../redis/client';
+import { earlierQueues } from '../queues/queues';
+import { progressIn, type TaskProgress } from './taskProgress';
+import { type TaskWait, waitOf } from './waits';
+
+export interface HistoryEvent {
+  /** ISO time; absent where it is not known. */
+  readonly at?: string | undefined;
+  readonly event:
+    | 'dispatched'
+    /** A run began. Only the first and the last are known. */
+    | 'delivered'
+    /** A run failed and used up an attempt. */
+    | 'failed'
+    /** A retry was scheduled without using up an attempt: a snooze, or a crash of the process. */
+    | 'retry_scheduled'
+    | 'fanned_out'
+    | 'done'
+    | 'dead_lettered'
+    | 'canceled';
+  /** Number of the attempt that began. */
+  readonly attempt?: number | undefined;
+  readonly error?: string | undefined;
+  /** Id of the n8n execution, if it is known. */
+  readonly execution?: string | undefined;
+  /** When the next attempt is, or was, due. */
+  readonly due_at?: string | undefined;
+  readonly group?: GroupReport | undefined;
+  readonly reason?: string | undefined;
+}
+
+/** @param found the hash of the task */
+export function readHistory(
+  found: Readonly<Record<string, string>>,
+  groups: readonly GroupReport[],
+): HistoryEvent[] {
+  const { state, sent, ended, history, reason, error, attempts = '0' } = found;
+  const { first_seen: first, last_started: last, retry_id: retry } = found;
+  const tried = attemptsOf(history).map(eventOf);
+  if (last !== undefined) {
+    // If a retry is scheduled, the last entry is the end of the last run. Entries are not sorted by time, because the
+    // clocks of hosts differ.
+    const end = retry === undefined ? undefined : tried.at(-1);
+    const attempt = Number(attempts) + (end?.event === 'failed' ? 0 : 1);
+    tried.splice(end ? -1 : tried.length, 0, { at: isoTime(last), event: 'delivered', attempt });
+  }
+  const events: HistoryEvent[] = [];
+  if (sent) events.push({ at: isoTime(sent), event: 'dispatched' });
+  events.push(...attemptsOf(found.earlier).map(eventOf));
+  if (first) events.push({ at: isoTime(first), event: 'delivered', attempt: 1 });
+  events.push(...tried, ...groups.map((group) => ({ event: 'fanned_out', group }) as const));
+  if (ended === undefined) return events;
+  const at = isoTime(ended);
+  if (state === 'done' || state === 'canceled') events.push({ at, event: state });
+  if (state === 'dead_lettered') events.push({ at, event: state, reason, error });
+  return events;
+}
+
+export function eventOf({
+  at,
+  error,
+  delay_ms: delay,
+  counts,
+  execution,
+  reason,
+  attempt,
+}: Attempt): HistoryEvent {
+  if (attempt !== undefined) return { at, event: 'delivered', attempt };
+  if (reason !== undefined) return { at, event: 'dead_lettered', reason, error, execution };
+  const due_at = delay === undefined ? undefined : isoTime(Date.parse(at) + delay);
+  return { at, event: counts === false ? 'retry_scheduled' : 'failed', error, execution, due_at };
+}
+
+/** Times are ISO. */
+export interface TaskReport {
+  readonly key: string;
+  /** `unknown`: it never arrived, or is no longer kept. `queued`: it waits for other tasks of its tenant. */
+  readonly state:
+    | 'unknown'
+    | 'queued'
+    | 'running'
+    | 'retrying'
+    | 'waiting'
+    | 'done'
+    | 'dead_lettered'
+    | 'canceled';
+  /** What it waits for before its execution begins, if that is known. */
+  readonly waits_for?: TaskWait | undefined;
+  /** Runs that failed and used up an attempt. */
+  readonly failed_attempts: number;
+  readonly snoozes: number;
+  readonly crashes: number;
+  readonly first_seen?: string | undefined;
+  readonly ended_at?: string | undefined;
+  /** When the message of a retrying or waiting task comes back. */
+  readonly due_at?: string | undefined;
+  readonly lease_until?: string | undefined;
+  /** Id of the last execution that worked on the task, if it was recorded. */
+  readonly execution?: string | undefined;
+  /** A reported outcome that is not settled yet. */
+  readonly outcome?: string | undefined;
+  /** Why it was dead-lettered. */
+  readonly reason?: string | undefined;
+  readonly message?: string | undefined;
+  /** The group it is a child of. */
+  readonly group?: string | undefined;
+  /** The result that Complete reported. */
+  readonly result?: Json | undefined;
+  /** The stored payloads in the result that its readers may use, by default all that it names. */
+  readonly claims?: readonly string[] | undefined;
+  /** What all of its attempts used, also those before a replay. Absent without a call of a model. */
+  readonly usage?: UsageReport | undefined;
+  /** How far its run has come. Absent when it reported nothing, and after its end. */
+  readonly progress?: TaskProgress | undefined;
+  /** Who is called back at its end. Absent when nobody asked for it. */
+  readonly callbacks?: readonly CallbackReport[] | undefined;
+  /** Oldest first. */
+  readonly history: readonly HistoryEvent[];
+}
+
+export async function getTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> {
+  const found = await findTask(redis, { queueId, key });
+  const { result, claims } = resultOf(found.result);
+  const waits = await waitOf(redis, { queueId, key }, found);
+  return {
+    key,
+    state: (found.state ?? (waits ? 'queued' : 'unknown')) as TaskReport['state'],
+    waits_for: waits,
+    failed_attempts: Number(found.attempts ?? 0),
+    snoozes: Number(found.snoozes ?? 0),
+    crashes: Number(found.crashes ?? 0),
+    first_seen: isoTime(found.first_seen),
+    ended_at: isoTime(found.ended),
+    due_at: isoTime(found.retry_at),
+    lease_until: isoTime(found.lease_until),
+    execution: found.execution,
+    outcome: found.outcome,
+    reason: found.reason,
+    message: found.error,
+    group: parseMembership(found.group)?.group,
+    result,
+    ...(claims && { claims }),
+    usage: reportUsageIn(found),
+    progress: progressIn(found),
+    ...(found.callbacks && { callbacks: reportCallbacks(found.callbacks) }),
+    history: readHistory(found, await groupsOf(redis, found.child_groups)),
+  };
+}
+
+async function groupsOf(redis: RedisClient, childGroups = ''): Promise<GroupReport[]> {
+  const groups = childGroups.split(',').filter(Boolean);
+  return await Promise.all(groups.map((group) => getGroup(redis, group)));
+}
+
+/** Finds tasks that ended before RabbitMQ moved, too: whoever sent one may still ask for it. */
+async function findTask(redis: RedisClient, { queueId, key }: TaskName) {
+  const read = (id: string) => redis.ask((client) => client.hgetall(redis.keys.task(id, key)));
+  const found = await read(queueId);
+  if (found.state !== undefined) return found;
+  for (const id of await earlierQueues(redis, queueId)) {
+    const earlier = await read(id);
+    if (earlier.state !== undefined) return earlier;
+  }
+  return found;
+}

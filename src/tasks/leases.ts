@@ -1,0 +1,253 @@
+import { randomUUID } from 'node:crypto';
+
+import { serializeMembership } from '../domain/groups';
+import { HEADER } from '../domain/names';
+import { linesIn } from '../messages/conversation';
+import { parseOutcome, type TaskOutcome } from '../domain/outcome';
+import type { ConsumerSettings } from '../domain/settings';
+import type {
+  AcquireLeaseResult,
+  AttemptInfo,
+  Lease,
+  Reason,
+  Task,
+  TaskState,
+} from '../domain/task';
+import { Batcher } from '../redis/batcher';
+import type { RedisClient } from '../redis/client';
+import { Renewer } from '../redis/renewer';
+import { luaScript } from '../redis/script';
+
+/** How long after its time a retry counts as lost, ms, as when its queue was purged. */
+const GRACE_MS = 5 * 60_000;
+
+interface Asking {
+  readonly key: string;
+  readonly task: Task;
+  readonly isBehind: boolean;
+}
+
+/**
+ * Renewals in a row after which the process of an execution counts as vanished. After a pause of both processes, as of a
+ * whole machine, it gets the time to renew its lease first.
+ */
+const MAX_SILENCES = 3;
+
+interface KeptLease {
+  readonly lease: Lease;
+  readonly task: Task;
+  onOutcome(outcome: TaskOutcome): void;
+  /** No execution works on the task any more, and n8n may never tell. */
+  idle(why: string): void;
+  lost(): void;
+  /** Renewals in a row in which nothing was heard of the process that runs the execution. */
+  silences?: number;
+}
+
+/**
+ * The leases of this process: only the process that has the lease of a task may run it. Deliveries that come together
+ * share one script call. Leases are renewed three times within their duration. A renewal also returns outcomes that
+ * nodes reported, in case a notification was lost.
+ */
+export class TaskLeases extends Renewer<KeptLease> {
+  /** Identifies this process. */
+  readonly owner = randomUUID();
+  private readonly batcher = new Batcher<Asking, AcquireLeaseResult>((all) => this.acquire(all));
+
+  /**
+   * @param isQueued whether executions may wait in n8n's queue before they begin: a lease that expires meanwhile is not
+   *   a crash
+   */
+  constructor(
+    private readonly redis: RedisClient,
+    private readonly queueId: string,
+    private readonly settings: ConsumerSettings,
+    private readonly isQueued: boolean,
+    onUnavailable: (error: Error) => void,
+  ) {
+    super(settings.leaseMs / 3, (some) => this.renewLeases(some), onUnavailable);
+  }
+
+  /**
+   * Safe to repeat for the same delivery.
+   *
+   * @param isBehind whether another task waits here for the same key, and goes first
+   * @throws UnavailableError while Redis is unavailable
+   */
+  async acquireLease(task: Task, isBehind = false): Promise<AcquireLeaseResult> {
+    return await this.batcher.call({ key: task.key, task, isBehind });
+  }
+
+  /** For a task whose execution did not begin. @param delayMs until its message is back */
+  async release(lease: Lease, delayMs: number): Promise<void> {
+    await this.redis.run(releaseLeaseScript, this.keysOf([lease]), [String(lease.fence), delayMs]);
+  }
+
+  /** Stops the execution of a task at its calls of models. The task does not end by this. */
+  async stopRun(key: string): Promise<void> {
+    const { redis, queueId } = this;
+    const lease = this.find(key)?.lease;
+    if (!lease) return;
+    const args = [String(lease.fence), redis.keys.stops(queueId), key];
+    await redis.run(stopRunScript, this.keysOf([lease]), args);
+  }
+
+  /** Renews until the returned function is called. */
+  keep(task: Task, lease: Lease, on: Omit<KeptLease, 'lease' | 'task'>): () => void {
+    return this.hold(lease.key, { lease, task, ...on });
+  }
+
+  /**
+   * A node reported an outcome. Complete and Cancel always count; others only with the current fence.
+   *
+   * @returns whether this process holds the lease
+   */
+  deliverOutcome(key: string, fence: number, outcome: TaskOutcome): boolean {
+    const kept = this.find(key);
+    if (!kept) return false;
+    const final = outcome.kind === 'complete' || outcome.kind === 'cancel';
+    if (final || kept.lease.fence === fence) kept.onOutcome(outcome);
+    return true;
+  }
+
+  /**
+   * Hands back the leases of tasks that this consumer will not settle, so that another one can take them without
+   * waiting and without counting a crash.
+   *
+   * @param endsInMs when the process and its executions end, ms from now; undefined when they go on
+   */
+  async handBack(endsInMs: number | undefined): Promise<void> {
+    await this.forEachPart(async (some) => {
+      const leases = some.map(({ lease }) => lease);
+      const answers = (await this.redis.run(handBackLeasesScript, this.keysOf(leases), [
+        endsInMs ?? '',
+        ...leases.map(({ fence }) => String(fence)),
+      ])) as number[];
+      some.forEach((kept, index) => answers[index] === 1 && this.letGo(kept.lease.key, kept));
+    });
+  }
+
+  private async acquire(all: readonly Asking[]): Promise<AcquireLeaseResult[]> {
+    const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.settings;
+    const answers = (await this.redis.run(acquireLeaseScript, this.keysOf(all), [
+      leaseMs,
+      deduplicationMs,
+      maxCrashes,
+      GRACE_MS,
+      `${this.owner}:`,
+      this.isQueued ? 1 : '',
+      ifKeyReused === 'dead_letter' ? 1 : 0,
+      this.redis.keys.changedTasks(this.queueId),
+      ...all.flatMap(({ task, isBehind }) => [
+        task.messageId,
+        task.seenBefore ? 1 : 0,
+        task.fingerprint,
+        arrivalOf(task),
+        task.replays ?? '',
+        task.child ? serializeMembership(task.child) : '',
+        task.sentAt === undefined ? '' : Math.round(task.sentAt),
+        HEADER.attempt in task.delivery.headers ? 1 : 0,
+        isBehind ? '' : Math.round(task.firstSeen),
+        linesIn(task.delivery),
+      ]),
+    ])) as string[][];
+    return all.map(({ key }, index) => parseAcquireResult(key, answers[index] ?? []));
+  }
+
+  private keysOf(some: readonly { readonly key: string }[]): string[] {
+    return some.map(({ key }) => this.redis.keys.task(this.queueId, key));
+  }
+
+  private async renewLeases(some: readonly KeptLease[]): Promise<void> {
+    const leases = some.map(({ lease }) => lease);
+    const answers = (await this.redis.run(renewLeasesScript, this.keysOf(leases), [
+      this.settings.leaseMs,
+      2 * this.settings.deduplicationMs,
+      ...some.flatMap(({ lease, task }) => [
+        String(lease.fence),
+        `${this.owner}:${arrivalOf(task)}`,
+        task.messageId,
+        task.fingerprint,
+      ]),
+    ])) as string[];
+    // The answer to the end of a task may have come together with this one, and its key has other work by now.
+    await new Promise((resolve) => setImmediate(resolve));
+    some.forEach((kept, index) => {
+      const { key } = kept.lease;
+      // Settled while the script ran.
+      if (this.find(key) !== kept) return;
+      const [result, outcome, outcomeData] = answers.slice(index * 3, index * 3 + 3);
+      kept.silences = result === 'silent' ? (kept.silences ?? 0) + 1 : 0;
+      if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData ?? ''));
+      else if (result === 'idle') kept.idle('the execution failed');
+      else if (kept.silences === MAX_SILENCES) kept.idle('its n8n process vanished');
+      else if (result === 'lost') {
+        this.letGo(key, kept);
+        kept.lost();
+      }
+    });
+  }
+}
+
+/** Identifies a delivery within this process. */
+export function arrivalOf({ delivery: { tag } }: Task): string {
+  return `${tag.epoch}.${tag.number}`;
+}
+
+export function parseAcquireResult(key: string, answer: readonly string[]): AcquireLeaseResult {
+  const [kind, first = '', second = '', third = ''] = answer;
+  const lease = { key, fence: Number(first) };
+  switch (kind) {
+    case 'acquired':
+    case 'crash_loop': {
+      const since = kind === 'acquired' ? Number(answer[7]) : undefined;
+      const attemptInfo = parseAttemptInfo(answer, 3);
+      const alone = answer[8] === '1';
+      return { kind, lease: { ...lease, since, alone }, crashes: Number(second), attemptInfo };
+    }
+    case 'lease_held':
+      return { kind, askAgainMs: Number(first), running: second === '1' };
+    case 'waiting_for_key':
+      return { kind, askAgainMs: Number(first) };
+    case 'superseded':
+      return { kind, dueInMs: Number(first), state: second as TaskState };
+    case 'duplicate':
+      return { kind, state: first as TaskState };
+    case 'outcome_pending': {
+      const outcome = parseOutcome(second, third);
+      return { kind, lease, outcome, attemptInfo: parseAttemptInfo(answer, 4) };
+    }
+    case 'retry_unpublished': {
+      const { attempt, snoozes } = parseAttemptInfo(answer, 3);
+      return { kind, retry: { id: first, delayMs: Number(second), attempt, snoozes } };
+    }
+    case 'wait_timed_out':
+      return { kind, lease, attemptInfo: parseAttemptInfo(answer, 2) };
+    case 'conflict':
+      return { kind: 'idempotency_key_conflict', state: first as TaskState };
+    case 'dead_letter_unpublished': {
+      const deadLetterRecord = { deadId: first, reason: second as Reason, failure: third };
+      return { kind, deadLetterRecord };
+    }
+    case 'dead_letter_published':
+      return { kind, deadId: first, reason: second as Reason, message: third };
+    default:
+      throw new Error(`acquireLease.lua returned an unknown result: ${String(kind)}`);
+  }
+}
+
+/** Reads the four values of `attempt_info` from a script's answer, beginning at an index. */
+function parseAttemptInfo(answer: readonly string[], at: number): AttemptInfo {
+  const [attempt = 1, snoozes = 0, ageMs = 0, snoozedMs = 0] = answer.slice(at).map(Number);
+  return { attempt, snoozes, ageMs, snoozedMs };
+}
+
+export const acquireLeaseScript = luaScript(__dirname, 'acquireLease', { each: true });
+
+const handBackLeasesScript = luaScript(__dirname, 'handBackLeases', { each: true });
+
+const stopRunScript = luaScript(__dirname, 'stopRun');
+
+export const releaseLeaseScript = luaScript(__dirname, 'releaseLease');
+
+export const renewLeasesScript = luaScript(__dirname, 'renewLeases', { each: true });

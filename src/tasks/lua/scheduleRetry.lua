@@ -1,0 +1,33 @@
+-- Records that a task will return, before its retry message is published. After a crash the same message is published
+-- again.
+--
+-- KEYS: the task hash.
+-- ARGV: fence, new state (retrying | waiting), message id of the delivery, id of the retry message, delay ms, attempts
+--   (runs that failed), snoozes, fingerprint, how long the task is remembered (ms), entry of the history (JSON),
+--   envelope (the task as JSON, '' for none), the outcome that this settles (`ended` for the end of an execution).
+-- Answer: retry_scheduled, or an answer of shared/endRun.
+-- include tasks/endRun
+-- include tasks/history
+-- include tasks/messageName
+local key, fence, new_state, from, retry_id, fingerprint = KEYS[1], ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[8]
+local delay_ms, ttl, envelope = tonumber(ARGV[5]), tonumber(ARGV[9]), ARGV[11]
+local task = read_fields(key, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'call', 'answers',
+  'callbacks')
+if task.state == new_state and task.retry_id == retry_id then return 'retry_scheduled' end
+local other = end_run(key, task, fence, fingerprint, ARGV[12], ttl)
+if other then return other end
+redis.call('HSET', key, 'state', new_state, 'fence', fence, 'from', from, 'retry_id', retry_id, 'retry_at', int(now_ms + delay_ms), 'published', 0,
+  'attempts', ARGV[6], 'snoozes', ARGV[7], 'fingerprint', fingerprint)
+redis.call('HSETNX', key, 'first_seen', int(now_ms))
+if tonumber(ARGV[7]) > 0 then redis.call('HSETNX', key, 'snoozed_at', int(now_ms)) else redis.call('HDEL', key, 'snoozed_at') end
+-- An ack may be lost: each of these messages may be delivered again when the key has other work.
+local ids = (task.ids or name_of(from, fingerprint)) .. '\n' .. name_of(retry_id, fingerprint)
+if #ids <= 4000 then redis.call('HSET', key, 'ids', ids) end
+add_to_history(key, ARGV[10])
+if envelope ~= '' then
+  redis.call('HSET', key, 'envelope', envelope, 'waited', 1)
+  -- It reached a Wait node although a new message should have stopped it. So it goes on.
+  redis.call('HDEL', key, 'stop')
+end
+extend_ttl(key, ttl + delay_ms)
+return 'retry_scheduled'

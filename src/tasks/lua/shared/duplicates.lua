@@ -1,0 +1,152 @@
+-- One key may name several pieces of work, one after another, such as the updates of one customer. For acquireLease,
+-- with its `window`, `grace`, `is_strict` and `channel`.
+--
+-- `order_of(key, delivery, task)` compares a delivery with the work that the key names now:
+--
+-- | answer | when |
+-- |---|---|
+-- | nil | it belongs to the current work |
+-- | duplicate state | it belongs to earlier work |
+-- | waiting_for_key ms | it is other work, and must wait for the current work, or for work that was sent before it |
+-- | next | it is other work that can start now; or the same content, sent later than the window after its end |
+-- | conflict state | it is other work, and that is an error |
+--
+-- A delivery is recognised by its message id and content as long as the key is remembered, because some producers use
+-- the id of what changed. A redelivery without an id is recognised by its content.
+--
+-- Only the first of those that wait in one process may be next: `delivery.rank` is empty for the others.
+--
+-- `start_next(key, task, is_replay)` deletes the current work, except the names of its messages, and returns the fence
+-- of the next. The names of work that never ended are not kept: one of its messages may still arrive and must run. A
+-- replay keeps the history and the usage too: people want to see what happened before, and what all of it cost.
+-- include tasks/endTask
+-- include tasks/messageName
+local MAX_PAST = 4000
+-- How long others wait for earlier work of which nothing is heard, ms.
+local AHEAD_MS = 60000
+local ASK_AGAIN_MS = 1000
+
+local function has(list, name) return list and string.find('\n' .. list .. '\n', '\n' .. name .. '\n', 1, true) end
+
+-- Whether a message belongs to the dead letter whose replay is the current work. After RabbitMQ was restored from a backup
+-- it may be the only one left.
+local function is_replay_of(task, name)
+  return task.earlier and task.state ~= 'done' and task.state ~= 'canceled' and has(task.past, name)
+end
+
+-- The order of messages of a conversation that are a part of the current work, or have more than that. Its run was
+-- stopped for them, or after a crash they came to several processes. So nobody else can take it over, and it is not waited
+-- for. Returns nil when they have nothing in common.
+local function order_of_lines(key, delivery, task)
+  local state, current, common, all = task.state, ' ' .. task.lines .. ' ', 0, 0
+  local has_succeeded = task.outcome == 'complete'
+    or task.outcome == 'ended' and string.find(task.outcome_data or '', '"kind":"succeeded"', 1, true)
+  local is_done = state == 'done' or state == 'canceled' or has_succeeded or task.published == '1'
+  for name in string.gmatch(delivery.lines, '%S+') do
+    all = all + 1
+    -- A message without an id may be new: somebody says "ok" again.
+    local is_known = not is_done or string.sub(name, 1, 1) ~= '-' or state == 'running' and delivery.seen
+    if is_known and string.find(current, ' ' .. name .. ' ', 1, true) then common = common + 1 end
+  end
+  if common == 0 then return nil end
+  if state == 'running' and now_ms < (tonumber(task.lease_until) or 0) then
+    expect_call(key, task, channel)
+    return 'waiting_for_key', int(ASK_AGAIN_MS)
+  end
+  if not is_done or common < all then return 'next' end
+  -- Its process vanished before it settled this.
+  if state == 'running' then
+    task.callbacks = redis.call('HGET', key, 'callbacks')
+    end_task(key, task, 'done', ttl)
+  end
+  return 'duplicate', state
+end
+
+local function order_of(key, delivery, task)
+  local id, state = delivery.id, task.state
+  -- A task that was canceled before its first delivery has no fingerprint yet.
+  local same_content = not task.fingerprint or task.fingerprint == delivery.fingerprint
+  local name = name_of(id, delivery.fingerprint)
+  local current = task.ids or name_of(task.id or '', task.fingerprint or '')
+  -- Only the end is compared: a message without an id gets one when it is requeued.
+  local is_ahead = task.ahead and string.sub(name, -#task.ahead) == task.ahead
+  if delivery.replays == '' and (id ~= '' or delivery.seen) and has(task.past, name) and not has(current, name) and not is_ahead
+    and not (same_content and is_replay_of(task, name)) then
+    return 'duplicate', 'done'
+  end
+  -- The clock of a sender may be fast.
+  local sent = math.min(tonumber(delivery.sent) or now_ms, now_ms)
+  local ended = (state == 'done' or state == 'dead_lettered' or state == 'canceled') and (tonumber(task.ended) or now_ms)
+  local is_later = ended and sent > ended + window
+  local is_known = id == '' and delivery.seen and not (is_later and delivery.sent ~= '')
+    or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
+  if same_content and (is_known or delivery.replays ~= '') then return nil end
+  if delivery.lines ~= '' and task.lines and delivery.replays == '' then
+    local order, detail = order_of_lines(key, delivery, task)
+    if order then return order, detail end
+  end
+
+  local rank = tonumber(delivery.rank)
+  if is_ahead and not rank then
+    -- It was the first of its process, and comes again behind others.
+    redis.call('HDEL', key, 'ahead')
+    call_waiting(key, task)
+    task.ahead, is_ahead = nil, false
+  end
+  local other_is_ahead = not rank
+    or task.ahead and not is_ahead and tonumber(task.ahead_until) > now_ms and tonumber(task.ahead_sent) <= rank
+  if same_content and not other_is_ahead then
+    if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
+    return nil
+  end
+  if is_strict and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
+
+  local wait
+  if state == 'running' then
+    -- After the grace period no message is left that could take over an expired lease. A reported outcome must be
+    -- settled first.
+    wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + grace) and ASK_AGAIN_MS
+  elseif not ended then
+    local retry_at = tonumber(task.retry_at) or 0
+    wait = (task.outcome or now_ms <= retry_at + grace) and math.max(ASK_AGAIN_MS, retry_at - now_ms)
+  elseif state == 'dead_lettered' and task.published ~= '1' then
+    -- Whoever publishes its dead letter needs its state.
+    wait = now_ms <= ended + grace and ASK_AGAIN_MS
+  end
+  if not wait and other_is_ahead then wait = ASK_AGAIN_MS end
+  if not wait then return 'next' end
+  if not other_is_ahead then
+    redis.call('HSET', key, 'ahead', name, 'ahead_sent', int(rank), 'ahead_until', int(now_ms + wait + AHEAD_MS))
+  end
+  expect_call(key, task, channel)
+  return 'waiting_for_key', int(wait)
+end
+
+local function history_before_replay(key, task)
+  local before = read_fields(key, 'earlier', 'history', 'error', 'first_seen')
+  local began = {at = tonumber(before.first_seen) or now_ms, attempt = 1}
+  local ended = {at = tonumber(task.ended) or now_ms, reason = task.reason, error = before.error, execution = task.execution}
+  local history = cjson.encode(began) .. ',' .. (before.history and before.history .. ',' or '') .. cjson.encode(ended)
+  return before.earlier and #before.earlier < MAX_PAST and before.earlier .. ',' .. history or history
+end
+
+-- What a replay takes over from the work that it repeats, and a conversation that begins again with more messages.
+local KEPT = {'answers', 'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared'}
+
+local function start_next(key, task, is_replay)
+  local names = task.ended and (task.ids or name_of(task.id or '', task.fingerprint or ''))
+  local past = task.past and names and task.past .. '\n' .. names or task.past or names or ''
+  if #past > MAX_PAST then past = string.match(string.sub(past, -MAX_PAST), '\n(.*)') or '' end
+  local lines = task.lines and task.ended and (task.past_lines or '') .. ' ' .. task.lines or task.past_lines
+  if lines and #lines > MAX_PAST then lines = string.match(string.sub(lines, -MAX_PAST), ' .*') end
+  local earlier = is_replay and history_before_replay(key, task)
+  local kept = (is_replay or task.lines and not task.ended) and read_fields(key, unpack(KEPT)) or {}
+  redis.call('DEL', key)
+  -- Now another is the next one.
+  call_waiting(key, task)
+  if past ~= '' then redis.call('HSET', key, 'past', past) end
+  if lines then redis.call('HSET', key, 'past_lines', lines) end
+  if earlier then redis.call('HSET', key, 'earlier', earlier) end
+  for name, value in pairs(kept) do redis.call('HSET', key, name, value) end
+  return next_fence(task.fence)
+end

@@ -1,0 +1,38 @@
+-- Takes a task at a Wait node whose outcome was reported, to settle it without its message, which is in the delay
+-- queues. It takes over from a process that crashed while it settled one, too: no delivery would finish what it left.
+--
+-- KEYS: the task hash; the set of pending outcomes of its queue. Both with one hash tag.
+-- ARGV: lease ms, owner, task key, 1 when its end was counted in its group (else 0).
+-- Answer: a list. `attempt_info` stands for four values, as in acquireLease.
+--
+-- | answer | meaning |
+-- |---|---|
+-- | outcome_pending envelope fence outcome outcome_data attempt_info | settle this outcome |
+-- | retry_unpublished envelope retry_id delay_ms attempt_info | publish the retry again |
+-- | dead_letter_unpublished envelope dead_id reason failure | publish the dead letter again |
+-- | count group | the task has ended, and its group may not know |
+-- | lease_held | another process settles it |
+-- | nothing | it is settled and no longer in the set |
+-- include tasks/attemptInfo
+-- include redis/fields
+local key = KEYS[1]
+local task = read_fields(key, 'state', 'fence', 'outcome', 'outcome_data', 'envelope', 'lease_until', 'attempts', 'snoozes', 'first_seen', 'published',
+  'retry_id', 'retry_at', 'dead_id', 'reason', 'failure', 'group', 'snoozed_at')
+local state, envelope = task.state, task.envelope
+local has_outcome = task.outcome and (state == 'waiting' or state == 'running')
+local is_unpublished = task.published == '0' and (state == 'retrying' or state == 'dead_lettered')
+if not envelope or not (has_outcome or is_unpublished) then
+  local has_ended = state == 'done' or state == 'dead_lettered' or state == 'canceled'
+  if has_ended and task.group and ARGV[4] ~= '1' then return {'count', task.group} end
+  redis.call('SREM', KEYS[2], ARGV[3])
+  return {'nothing'}
+end
+if state ~= 'waiting' and (tonumber(task.lease_until) or 0) > now_ms then return {'lease_held'} end
+if state == 'dead_lettered' then return {'dead_letter_unpublished', envelope, task.dead_id, task.reason, task.failure} end
+if state == 'retrying' then
+  local delay_ms = math.max(0, (tonumber(task.retry_at) or 0) - now_ms)
+  return {'retry_unpublished', envelope, task.retry_id, int(delay_ms), attempt_info(task)}
+end
+-- The fence stays: when the execution has stopped at another Wait node, its nodes still speak for the task after that.
+redis.call('HSET', key, 'state', 'running', 'owner', ARGV[2], 'lease_until', int(now_ms + tonumber(ARGV[1])))
+return {'outcome_pending', envelope, task.fence, task.outcome, task.outcome_data or '', attempt_info(task)}

@@ -1,0 +1,98 @@
+import { randomUUID } from 'node:crypto';
+
+import { parseAcquireResult } from './leases';
+import { parseMembership } from '../domain/groups';
+import { Sweeper } from '../core/sweeper';
+import type { Task, WithoutRun } from '../domain/task';
+import type { GroupProgress } from '../groups/progress';
+import type { Delivery } from '../domain/message';
+import type { RedisClient } from '../redis/client';
+import { luaScript } from '../redis/script';
+
+interface PendingOutcomesOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly leaseMs: number;
+  readonly groupProgress: GroupProgress;
+  /** The message of the task is in the delay queues: there is nothing to ack. */
+  settle(task: Task, found: WithoutRun): Promise<void>;
+  onUnavailable(error: unknown): void;
+}
+
+/** Tasks that are settled at once. */
+const MAX = 100;
+
+/**
+ * Settles waiting tasks when a node reports their outcome. Redis keeps a set of them until they are settled, so that no
+ * outcome is lost with a notification or a process. The set is read when an outcome comes, and as often as leases are
+ * renewed.
+ */
+export class PendingOutcomes extends Sweeper {
+  private readonly owner = randomUUID();
+
+  constructor(private readonly options: PendingOutcomesOptions) {
+    super(options.leaseMs / 3, () => this.settleAll(), options.onUnavailable);
+  }
+
+  private async settleAll(): Promise<void> {
+    const { redis, queueId } = this.options;
+    const set = redis.keys.pendingOutcomes(queueId);
+    const found = await redis.ask((client) => client.srandmember(set, MAX));
+    await Promise.all(found.map((key) => this.settle(key)));
+  }
+
+  private async settle(key: string): Promise<void> {
+    const { redis, queueId, leaseMs, groupProgress } = this.options;
+    const keys = [redis.keys.task(queueId, key), redis.keys.pendingOutcomes(queueId)];
+    for (let counted = 0; ;) {
+      const answer = await redis.run(takePendingOutcomeScript, keys, [
+        leaseMs,
+        this.owner,
+        key,
+        counted,
+      ]);
+      const [kind = '', envelope = '', ...rest] = answer as string[];
+      if (kind === 'nothing' || kind === 'lease_held') return;
+      if (kind === 'count') {
+        const child = parseMembership(envelope);
+        if (child) await groupProgress.countTask(child, { queueId, key });
+        counted = 1;
+        continue;
+      }
+      const task = parseWaitingTask(envelope, performance.now());
+      const found = parseAcquireResult(key, [kind, ...rest]) as WithoutRun;
+      await this.options.settle(task, found);
+    }
+  }
+}
+
+export const takePendingOutcomeScript = luaScript(__dirname, 'takePendingOutcome');
+
+/**
+ * A task that waits at a Wait node, as JSON for Redis. Its message is in the delay queues until the wait limit, where
+ * it cannot be reached; an outcome that is reported after the wait needs the task to publish a retry or a dead letter.
+ */
+export function serializeWaitingTask(task: Task): string {
+  const { delivery, reference, arrivedAt: _here, ...rest } = task;
+  const { task_id, intent } = reference;
+  return JSON.stringify({
+    ...rest,
+    reference: { task_id, intent },
+    delivery: { ...delivery, body: delivery.body.toString('base64') },
+  });
+}
+
+/** Tag of a delivery that no channel has: acking it has no effect. */
+const NO_TAG = { epoch: -1, number: 0 } as const;
+
+export function parseWaitingTask(text: string, arrivedAt: number): Task {
+  const { delivery, ...rest } = JSON.parse(text) as Omit<Task, 'delivery'> & {
+    delivery: Omit<Delivery, 'body'> & { body: string };
+  };
+  const body = Buffer.from(delivery.body, 'base64');
+  return {
+    ...rest,
+    arrivedAt,
+    delivery: { ...delivery, body, tag: NO_TAG },
+  };
+}

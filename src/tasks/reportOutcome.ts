@@ -1,0 +1,223 @@
+import { ValidationError } from '../core/errors';
+import { parseMembership } from '../domain/groups';
+import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import { DAY_MS } from '../core/time';
+import { MAX_DELAY_MS } from '../domain/settings';
+import type { TaskName, LiveToken } from '../domain/task';
+import { GroupProgress } from '../groups/progress';
+import {
+  plainResult,
+  parseOutcome,
+  type RunEnd,
+  serializeOutcome,
+  type TaskOutcome,
+} from '../domain/outcome';
+import type { RedisClient, WithRedis } from '../redis/client';
+import { luaScript } from '../redis/script';
+
+/** Largest result of a task as JSON, in bytes. A group may have thousands of them. */
+const MAX_RESULT_BYTES = 16 * 1024;
+
+/** How long an outcome is kept when no trigger is left to settle it, ms. */
+const REMEMBER_MS = DAY_MS;
+
+/** Outcomes that a node reports for its delivery. */
+export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }>;
+
+export interface ReportResult {
+  /** This call recorded the outcome. */
+  readonly recorded: boolean;
+  /** Why it was not recorded: an earlier outcome that is not settled yet, or the state of the task. */
+  readonly before?: string | undefined;
+}
+
+/**
+ * Reports the outcome of a delivery, from any process and at any time. The trigger is notified and settles the task.
+ *
+ * @throws ValidationError when the run no longer owns the task (Complete is still accepted), when the key now belongs
+ *   to another task, or when a result is too large
+ * @throws UnavailableError while Redis is unavailable; safe to repeat
+ */
+export async function reportOutcome(
+  redis: RedisClient,
+  token: LiveToken,
+  outcome: NodeOutcome,
+): Promise<ReportResult> {
+  const { key } = token;
+  if (outcome.kind === 'complete') checkResult(outcome);
+  const [answer, before = ''] = await recordOutcome(redis, token, outcome);
+  switch (answer) {
+    case 'other':
+      throw new ValidationError(
+        'Delivery',
+        `belongs to an earlier task with the key "${key}"`,
+        'Nothing was recorded. A task with other content has the key now, and its own run decides about it.',
+      );
+    case 'stale':
+      throw stale(outcome.kind, key, before);
+    default:
+      return answer === 'recorded' ? { recorded: true } : { recorded: false, before };
+  }
+}
+
+/**
+ * Reports an outcome, and retries for up to five minutes while Redis is unavailable.
+ *
+ * @throws the errors of `reportOutcome`; ClosedError when the signal aborts
+ */
+export function reportOutcomeWithRetry(
+  withRedis: WithRedis,
+  token: LiveToken,
+  outcome: NodeOutcome,
+  signal?: AbortSignal,
+): Promise<ReportResult> {
+  const act = () => withRedis((redis) => reportOutcome(redis, token, outcome));
+  return retryWhileUnavailable(act, { limitMs: REPORT_WAIT_MS, signal });
+}
+
+/**
+ * Records how the execution of a delivery ended. It counts only if no node reported an outcome. When the run no longer
+ * owns the task, only a success counts.
+ *
+ * @throws UnavailableError while Redis is unavailable; safe to repeat
+ */
+export async function reportExecutionEnd(
+  redis: RedisClient,
+  token: LiveToken,
+  end: RunEnd,
+): Promise<void> {
+  await recordOutcome(redis, token, { kind: 'ended', end });
+}
+
+/** Records an outcome if it counts. @returns the answer of `reportOutcomeScript` */
+export async function recordOutcome(
+  redis: RedisClient,
+  { queueId, key, fence, fingerprint }: LiveToken,
+  outcome: TaskOutcome,
+): Promise<string[]> {
+  const { keys } = redis;
+  const succeeded = outcome.kind === 'ended' && outcome.end.kind === 'succeeded';
+  const outcomeData = serializeOutcome(outcome);
+  const answer = (await redis.run(
+    reportOutcomeScript,
+    [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
+    [
+      outcome.kind,
+      outcomeData,
+      String(fence),
+      fingerprint,
+      key,
+      keys.outcomes(queueId),
+      REMEMBER_MS,
+      succeeded ? 1 : 0,
+      outcome.kind === 'complete' ? laterResult(outcome, outcomeData) : '',
+    ],
+  )) as string[];
+  await countEnd(redis, answer[2], { queueId, key });
+  return answer;
+}
+
+/** The task has ended and no trigger holds a delivery of it, so its group is updated here. */
+async function countEnd(
+  redis: RedisClient,
+  membership: string | undefined,
+  task: TaskName,
+): Promise<void> {
+  const child = parseMembership(membership);
+  if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, task);
+}
+
+function laterResult(outcome: Extract<TaskOutcome, { kind: 'complete' }>, data: string): string {
+  return data === '' || outcome.claims ? data : plainResult(data);
+}
+
+function checkResult(outcome: Extract<NodeOutcome, { kind: 'complete' }>): void {
+  const bytes = Buffer.byteLength(serializeOutcome({ ...outcome, claims: undefined }));
+  if (bytes <= MAX_RESULT_BYTES) return;
+  throw new ValidationError(
+    'Result',
+    `has ${bytes} bytes, more than ${MAX_RESULT_BYTES}`,
+    'Store it with Payload: Store, and use its claim as the result.',
+  );
+}
+
+function stale(outcome: string, key: string, state: string): ValidationError {
+  return new ValidationError(
+    'Delivery',
+    `does not own task "${key}" any more (${state || 'forgotten'}): "${outcome}" was not recorded`,
+    state === 'done'
+      ? 'The task ended as done before. If this is a sub-workflow, switch on Wait For Sub-Workflow Completion in the node that calls it: the task then ends after it. Otherwise the run exceeded the Task Timeout, and another run has done the task.'
+      : 'The run exceeded the Task Timeout, or its process stopped responding for longer than the lease, so another run may work on the task. Only Complete is still accepted.',
+  );
+}
+
+export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome');
+
+/** How long a canceled task is kept, ms: its first delivery may come after the longest delay. */
+const REMEMBER_CANCELED_MS = MAX_DELAY_MS + DAY_MS;
+
+export interface Canceled {
+  /** Whether this call canceled the task. */
+  readonly canceled: boolean;
+  /** The state of the task now. It is not canceled if it had already ended. */
+  readonly state: 'canceled' | 'done' | 'dead_lettered';
+}
+
+/**
+ * Cancels a task: its deliveries, later ones included, are acked without a run. A current run is not interrupted, but
+ * only its success still counts.
+ */
+export async function cancelTask(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+): Promise<Canceled> {
+  return await cancel(redis, { queueId, key }, '');
+}
+
+/**
+ * Cancels a task, and stops an execution that works on it at its calls of models: the running one is aborted, and the
+ * next is refused. Also stops the execution of a task that is canceled already.
+ */
+export async function stopTask(redis: RedisClient, task: TaskName): Promise<Canceled> {
+  return await cancel(redis, task, redis.keys.stops(task.queueId));
+}
+
+async function cancel(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  stops: string,
+): Promise<Canceled> {
+  const { keys } = redis;
+  const [answer, membership] = (await redis.run(
+    cancelTaskScript,
+    [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
+    [REMEMBER_CANCELED_MS, keys.outcomes(queueId), key, stops],
+  )) as ['canceled' | 'already' | 'done' | 'dead_lettered', string];
+  await countEnd(redis, membership, { queueId, key });
+  return { canceled: answer === 'canceled', state: answer === 'already' ? 'canceled' : answer };
+}
+
+const cancelTaskScript = luaScript(__dirname, 'cancelTask');
+
+/**
+ * Listens for outcomes of the tasks that a consumer has leased, and of the waiting tasks of its queue. A lost
+ * notification is found when the lease is renewed.
+ *
+ * @param owner the consumer's part of the lease owners
+ * @returns a function that ends it
+ */
+export function subscribeToOutcomes(
+  redis: RedisClient,
+  queueId: string,
+  owner: string,
+  onOutcome: (key: string, fence: number, outcome: TaskOutcome) => void,
+): () => void {
+  const channel = redis.keys.outcomes(queueId);
+  const ends = [channel, `${channel}:${owner}`].map((each) =>
+    redis.listen(each, (message) => {
+      const [kind = '', key = '', fence, outcomeData = ''] = JSON.parse(message) as string[];
+      onOutcome(key, Number(fence), parseOutcome(kind, outcomeData));
+    }),
+  );
+  return () => ends.forEach((end) => end());
+}

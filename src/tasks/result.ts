@@ -1,0 +1,25 @@
+import { ValidationError } from '../core/errors';
+import { checkData, dataSchema } from '../domain/dataSchema';
+
+/**
+ * @param readings of what was given as a result, the likeliest first: `42` may be a number or a text
+ * @param schema JSON Schema
+ * @returns the first that fits
+ * @throws ValidationError naming the place in the result, and what was expected there; or when the schema is not valid
+ */
+export function fittingResult(readings: readonly unknown[], schema: unknown): unknown {
+  const { error, data } = dataSchema.safeParse({ schema });
+  if (error) {
+    const problem = error.issues[0]?.message ?? 'is not valid';
+    throw new ValidationError('Result Schema', problem, 'Correct the JSON Schema.');
+  }
+  const checks = readings.map((reading) => checkData(reading, data));
+  const fitting = checks.findIndex(({ kind }) => kind === 'valid');
+  if (fitting !== -1) return readings[fitting];
+  const [first] = checks;
+  throw new ValidationError(
+    'Result',
+    `does not fit Result Schema: ${first?.kind === 'invalid' ? first.problem : 'it is missing'}`,
+    'Correct the result and report it again. If no result fits by the end of the execution, the task has failed.',
+  );
+}

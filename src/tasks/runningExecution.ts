@@ -1,0 +1,149 @@
+import { ValidationError } from '../core/errors';
+import { REPORT_WAIT_MS, retryWhileUnavailable, withTimeout } from '../core/retryWhileUnavailable';
+import { DAY_MS } from '../core/time';
+import { batchWithFallback } from '../redis/batcher';
+import type { RedisClient, WithRedis } from '../redis/client';
+import { luaScript } from '../redis/script';
+import type { RunEnd } from '../domain/outcome';
+import type { LiveToken } from '../domain/task';
+import { reportExecutionEnd } from './reportOutcome';
+
+export interface FollowedExecution {
+  /** For each delivery whether its task still belongs to this execution. Other tasks must not run here. */
+  readonly own: readonly boolean[];
+  /**
+   * Records the end. Resolves within a second and never rejects: while Redis is unavailable, the end is recorded later.
+   */
+  ended(end: RunEnd): Promise<void>;
+}
+
+/** Longest time that an execution waits for Redis, at its beginning and at its end, ms. */
+const REDIS_WAIT_MS = 1000;
+
+/**
+ * Renews the leases of an execution's tasks and records its end, from the process that runs it. This works even if the
+ * process that consumes the queue has died. Never throws: while Redis is unavailable, all tasks are treated as its own.
+ */
+export async function followExecution(
+  withRedis: WithRedis,
+  tokens: readonly LiveToken[],
+  options: {
+    /** Id of the host's execution. */
+    readonly execution: string;
+    /** How long a task belongs to the execution without a renewal, ms. */
+    readonly leaseMs: number;
+    /** An execution that runs longer counts as failed, ms. */
+    readonly taskTimeoutMs: number;
+  },
+): Promise<FollowedExecution> {
+  const { execution, leaseMs, taskTimeoutMs } = options;
+  const late = () => new Error('Redis did not answer in time');
+  const beginning = withRedis((redis) => beginExecution(redis, tokens, execution, leaseMs));
+  const own = await withTimeout(REDIS_WAIT_MS, beginning, late).catch(() => tokens.map(() => true));
+  const kept = tokens.filter((_token, at) => own[at]);
+  const renew = () =>
+    withRedis((redis) => Promise.all(kept.map((token) => extend(redis, token, leaseMs))));
+  const renewing = setInterval(() => void renew().catch(() => undefined), leaseMs / 3).unref();
+  const record = async (end: RunEnd): Promise<void> => {
+    clearInterval(renewing);
+    const recording = retryWhileUnavailable(
+      () => withRedis((redis) => recordEnd(redis, kept, end)),
+      { limitMs: REPORT_WAIT_MS },
+    );
+    await withTimeout(REDIS_WAIT_MS, recording, late).catch(() => undefined);
+  };
+  const message = `the execution did not end within ${taskTimeoutMs / 1000} s`;
+  const timeout = setTimeout(
+    () => void record({ kind: 'failed', error: { name: 'TaskTimeout', message } }),
+    taskTimeoutMs,
+  ).unref();
+  return {
+    own,
+    async ended(end) {
+      clearTimeout(timeout);
+      // A success still counts after the timeout.
+      await record(end);
+    },
+  };
+}
+
+/** @returns for each delivery whether its task still belongs to this execution */
+async function beginExecution(
+  redis: RedisClient,
+  tokens: readonly LiveToken[],
+  execution: string,
+  leaseMs: number,
+): Promise<boolean[]> {
+  const own = new Map<LiveToken, boolean>();
+  await batchWithFallback(tokens, async (some) => {
+    const answers = (await redis.run(beginExecutionScript, keysOf(redis, some), [
+      leaseMs,
+      execution,
+      ...some.flatMap(({ fence, fingerprint }) => [String(fence), fingerprint]),
+    ])) as number[];
+    some.forEach((token, at) => own.set(token, answers[at] === 1));
+  });
+  return tokens.map((token) => own.get(token) ?? true);
+}
+
+/** The failure of an execution with several tasks does not show which of them caused it. Each runs again, alone. */
+async function recordEnd(
+  redis: RedisClient,
+  tokens: readonly LiveToken[],
+  end: RunEnd,
+): Promise<void> {
+  if (end.kind === 'failed' && tokens.length > 1) {
+    await batchWithFallback(tokens, async (some) => {
+      const fences = some.map(({ fence }) => String(fence));
+      await redis.run(endIdleExecutionScript, keysOf(redis, some), fences);
+    });
+  } else {
+    await Promise.all(tokens.map((token) => reportExecutionEnd(redis, token, end)));
+  }
+}
+
+/** Longest lease that a node may request, ms. */
+export const MAX_LEASE_MS = DAY_MS;
+
+/**
+ * Keeps the lease on a task for at least this time, even if the trigger's process dies. The task timeout still applies.
+ *
+ * @param ms 1 to 86,400,000
+ * @returns the end of the lease
+ * @throws ValidationError when `ms` is out of range, or the run no longer owns the task
+ */
+export async function extendLease(redis: RedisClient, token: LiveToken, ms: number): Promise<Date> {
+  if (!(ms >= 1 && ms <= MAX_LEASE_MS)) {
+    throw new ValidationError(
+      'Duration',
+      'is not between 1 ms and 24 hours',
+      'Enter a time in that range.',
+    );
+  }
+  const leaseUntil = await extend(redis, token, ms);
+  if (leaseUntil > 0) return new Date(leaseUntil);
+  throw new ValidationError(
+    'Delivery',
+    `does not own task "${token.key}" any more`,
+    'The task has ended, or another run works on it. What this run still does may be done twice.',
+  );
+}
+
+/** @returns the end of the lease, ms since 1970; 0 when the run no longer owns the task */
+async function extend(redis: RedisClient, token: LiveToken, ms: number): Promise<number> {
+  const answer = redis.run(extendLeaseScript, keysOf(redis, [token]), [
+    String(token.fence),
+    Math.round(ms),
+  ]);
+  return Number(await answer);
+}
+
+function keysOf(redis: RedisClient, tokens: readonly LiveToken[]): string[] {
+  return tokens.map(({ queueId, key }) => redis.keys.task(queueId, key));
+}
+
+const beginExecutionScript = luaScript(__dirname, 'beginExecution', { each: true });
+
+const endIdleExecutionScript = luaScript(__dirname, 'endIdleExecution', { each: true });
+
+const extendLeaseScript = luaScript(__dirname, 'extendLease');

@@ -1,0 +1,184 @@
+import { reportUsed, USED_FIELDS } from '../domain/usage';
+import { parseOutcome, type TaskOutcome, type TaskOutcomeKind } from '../domain/outcome';
+import { serializeWaitingTask } from './pendingOutcomes';
+import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import type { DeadLetterRecord, Lease, RetryMessage, Task } from '../domain/task';
+import { Batcher } from '../redis/batcher';
+import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
+import { luaScript, type Script } from '../redis/script';
+import { cancelTask } from './reportOutcome';
+
+export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
+
+export const markDeadLetterPublishedScript = luaScript(__dirname, 'markDeadLetterPublished');
+
+export const scheduleRetryScript = luaScript(__dirname, 'scheduleRetry');
+
+export const markRetryPublishedScript = luaScript(__dirname, 'markRetryPublished');
+
+export const finishTasksScript = luaScript(__dirname, 'finishTasks', { each: true });
+
+export interface TaskStateStoreOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly deduplicationMs: number;
+  readonly waitForRedis: WaitForRedis;
+}
+
+/** Whether a new state was recorded, or why not. */
+export type RecordResult =
+  | 'recorded'
+  | 'done'
+  | 'canceled'
+  | 'lease_lost'
+  /** A node reported an outcome that this process has not seen: it decides. */
+  | 'outcome_pending';
+
+export type Finished = 'recorded' | 'other' | 'outcome_pending' | 'outcome_settled';
+
+export interface RetryRequest {
+  readonly to: 'retrying' | 'waiting';
+  readonly retry: RetryMessage;
+  /** Entry of the task's history. */
+  readonly entry: string;
+  readonly by: TaskOutcomeKind;
+}
+
+interface Finish {
+  readonly task: Task;
+  readonly lease: Lease;
+  /** The outcome that is settled; `ended` for the end of an execution. */
+  readonly by: TaskOutcomeKind;
+}
+
+/** How long a success after the timeout waits for Redis, ms. */
+const LATE_LIMIT_MS = 60_000;
+
+/** Records new states of tasks. Keeps trying while Redis is unavailable; every script is safe to repeat. */
+export class TaskStateStore {
+  private readonly finishes = new Batcher<Finish, string>((entries) => this.finishAll(entries));
+
+  constructor(private readonly options: TaskStateStoreOptions) {}
+
+  /**
+   * `other`: the key belongs to another task by now; `outcome_settled`: another process settled the reported outcome.
+   */
+  async finish(task: Task, lease: Lease, by: TaskOutcomeKind): Promise<Finished> {
+    const answer = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));
+    return answer === 'done' || answer === 'already' ? 'recorded' : (answer as Finished);
+  }
+
+  /** For an execution that succeeded after its timeout. Tried for a limited time. */
+  async finishAfterTimeout(task: Task, lease: Lease): Promise<void> {
+    const signal = AbortSignal.timeout(LATE_LIMIT_MS);
+    const finish = { task, lease, by: 'ended' } as const;
+    await retryWhileUnavailable(() => this.finishes.call(finish), {
+      signal,
+      refused: 'wait',
+    }).catch(() => undefined);
+  }
+
+  async scheduleRetry(
+    task: Task,
+    lease: Lease,
+    { to, retry, entry, by }: RetryRequest,
+  ): Promise<RecordResult> {
+    const answer = await this.run(scheduleRetryScript, task, [
+      String(lease.fence),
+      to,
+      task.messageId,
+      retry.id,
+      retry.delayMs,
+      retry.attempt - 1,
+      retry.snoozes,
+      task.fingerprint,
+      this.options.deduplicationMs,
+      entry,
+      to === 'waiting' ? serializeWaitingTask(task) : '',
+      by,
+    ]);
+    return answer === 'retry_scheduled' ? 'recorded' : (answer as RecordResult);
+  }
+
+  async markRetryPublished(task: Task, retry: RetryMessage): Promise<void> {
+    await this.run(markRetryPublishedScript, task, [retry.id]);
+  }
+
+  async cancel({ key }: Task): Promise<void> {
+    const { redis, queueId, waitForRedis } = this.options;
+    await waitForRedis(() => cancelTask(redis, { queueId, key }));
+  }
+
+  async recordDeadLetter(
+    task: Task,
+    lease: Lease,
+    deadLetterRecord: DeadLetterRecord,
+    by: TaskOutcomeKind,
+  ): Promise<RecordResult> {
+    const answer = await this.run(recordDeadLetterScript, task, [
+      String(lease.fence),
+      deadLetterRecord.deadId,
+      deadLetterRecord.reason,
+      deadLetterRecord.failure,
+      task.messageId,
+      task.fingerprint,
+      this.options.deduplicationMs,
+      by,
+    ]);
+    return answer === 'dead_lettered' ? 'recorded' : (answer as RecordResult);
+  }
+
+  async markDeadLetterPublished(task: Task, deadLetterRecord: DeadLetterRecord): Promise<void> {
+    await this.run(markDeadLetterPublishedScript, task, [deadLetterRecord.deadId]);
+  }
+
+  /** The outcome that a node reported and that is not settled yet, if any. */
+  async pendingOutcome(task: Task): Promise<TaskOutcome | undefined> {
+    const { redis, waitForRedis } = this.options;
+    const key = this.keyOf(task);
+    const [outcome, data] = await waitForRedis(() =>
+      redis.ask((client) => client.hmget(key, 'outcome', 'outcome_data')),
+    );
+    return outcome ? parseOutcome(outcome, data ?? '') : undefined;
+  }
+
+  /** Earlier attempts of a task, its last execution and its usage, as `failureContext` takes them. */
+  async attempts(task: Task) {
+    const { redis, waitForRedis } = this.options;
+    const key = this.keyOf(task);
+    const [history, execution, ...used] = await waitForRedis(() =>
+      redis.ask((client) => client.hmget(key, 'history', 'execution', ...USED_FIELDS)),
+    );
+    return {
+      history: history ?? undefined,
+      execution: execution ?? undefined,
+      usage: reportUsed(used),
+    };
+  }
+
+  private async finishAll(entries: readonly Finish[]): Promise<string[]> {
+    const { redis, deduplicationMs } = this.options;
+    return (await redis.run(
+      finishTasksScript,
+      entries.map(({ task }) => this.keyOf(task)),
+      [
+        deduplicationMs,
+        ...entries.flatMap(({ lease, task: { fingerprint, messageId }, by }) => [
+          String(lease.fence),
+          fingerprint,
+          by,
+          messageId,
+        ]),
+      ],
+    )) as string[];
+  }
+
+  private async run(script: Script, task: Task, args: readonly ScriptArgument[]): Promise<unknown> {
+    const { redis, waitForRedis } = this.options;
+    return await waitForRedis(() => redis.run(script, [this.keyOf(task)], args));
+  }
+
+  private keyOf(task: Task): string {
+    return this.options.redis.keys.task(this.options.queueId, task.key);
+  }
+}

@@ -1,0 +1,88 @@
+import { ValidationError } from '../core/errors';
+import { decodeToken, encodeToken } from '../messages/signature';
+import { retryWhileUnavailable, REPORT_WAIT_MS } from '../core/retryWhileUnavailable';
+import type { Lease, DeliveryToken, LiveToken } from '../domain/task';
+import { WIRE_VERSION } from '../domain/names';
+import type { WithRedis } from '../redis/client';
+import { signerOf } from '../redis/signingKeys';
+
+const FINGERPRINT_DIGITS = 16;
+
+export function tokenOf(
+  queueId: string,
+  lease: Lease,
+  fingerprint: string,
+  round?: number,
+  rights?: LiveToken['rights'],
+  isLast?: boolean,
+): LiveToken {
+  const { key, fence, since } = lease;
+  const digits = fingerprint.slice(0, FINGERPRINT_DIGITS);
+  return { test: false, queueId, key, fence, fingerprint: digits, since, round, rights, isLast };
+}
+
+export function writeToken(...of: Parameters<typeof tokenOf>): string {
+  const { queueId, key, fence, fingerprint, since, round, rights, isLast } = tokenOf(...of);
+  const work = [queueId, key, fence, fingerprint, since, round || undefined, rights];
+  return encodeToken([WIRE_VERSION, ...work, ...(isLast ? [true] : [])]);
+}
+
+/** Token of a manual test. Outcomes reported for it are checked and shown, but not recorded. */
+export const TEST_TOKEN = encodeToken([WIRE_VERSION, 'test']);
+
+/**
+ * Checks that a trigger with this Redis signed the token, because a forged one could end any task. Waits while Redis is
+ * unavailable.
+ *
+ * @throws ValidationError when the signature is missing or wrong; ClosedError when the signal aborts
+ */
+export async function checkToken(
+  withRedis: WithRedis,
+  delivery: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  const ask = () => withRedis((redis) => signerOf(redis).isOurs(delivery));
+  if (await retryWhileUnavailable(ask, { limitMs: REPORT_WAIT_MS, signal })) return;
+  throw new ValidationError(
+    'Delivery',
+    'does not come from an Agent Swarm Trigger that uses this Redis',
+    'Use swarm.delivery from the item of the trigger, unchanged, and the same Redis credential.',
+  );
+}
+
+/**
+ * Reads a token without checking its signature: see `checkToken`.
+ *
+ * @throws ValidationError when the text is not a token
+ */
+export function readToken(text: unknown): DeliveryToken {
+  const [token = ''] = typeof text === 'string' ? text.split('.') : [];
+  if (token === TEST_TOKEN) return { test: true };
+  const decoded = decodeToken(token);
+  const fields: unknown[] = Array.isArray(decoded) ? decoded : [];
+  const [version, queueId, key, fence, fingerprint, since, round, rights, isLast] = fields;
+  if (
+    version === WIRE_VERSION &&
+    typeof queueId === 'string' &&
+    typeof key === 'string' &&
+    typeof fence === 'number' &&
+    typeof fingerprint === 'string'
+  ) {
+    return {
+      test: false,
+      queueId,
+      key,
+      fence,
+      fingerprint,
+      ...(typeof since === 'number' && { since }),
+      ...(typeof round === 'number' && { round }),
+      ...(Array.isArray(rights) && { rights: rights as string[] }),
+      ...(isLast === true && { isLast }),
+    };
+  }
+  throw new ValidationError(
+    'Delivery',
+    'is not a delivery of Agent Swarm Trigger',
+    'Use swarm.delivery from the item of the trigger, unchanged.',
+  );
+}

@@ -1,0 +1,112 @@
+import { MAX_DELAY_MS } from '../domain/settings';
+import { Sweeper } from '../core/sweeper';
+import type { RunHost } from '../domain/host';
+import { currentTime } from '../core/time';
+import type { RedisClient } from '../redis/client';
+import { scheduleCheckScript, takeDueScript } from '../redis/dueSet';
+import type { RunEnd, TaskOutcome } from '../domain/outcome';
+import { tokenOf } from './token';
+import { recordOutcome } from './reportOutcome';
+
+interface WaitingTasksOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly host: RunHost;
+  /** Time between two sweeps, ms. */
+  readonly everyMs: number;
+  /** Longest that a task may wait, ms. */
+  readonly waitLimitMs: number;
+  /** n8n will not report how the execution of this task ended. */
+  endUnknown(key: string, execution: string | undefined): void;
+  /** n8n could not read its record of an execution now. */
+  unreadable(execution: string, error: unknown): void;
+  onUnavailable(error: unknown): void;
+}
+
+/** Tasks of one sweep. For each that is checked, n8n loads the whole execution from its database. */
+const MAX = 100;
+/** How long after its execution resumes a task is checked first, ms: what follows the Wait node may be short. */
+const RESUMED_MS = 3000;
+/** Life of the set of waiting tasks, ms: no task waits longer than the maximum delay. */
+const LIFE_MS = 2 * MAX_DELAY_MS;
+const MIN_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 3_600_000;
+/** A task that has waited for a time is checked again after this part of it. */
+const PAUSE_FACTOR = 0.2;
+
+/**
+ * Finds out how executions ended after a Wait node. n8n reports that end to no trigger, but its record of the execution
+ * has it. The longer a task waits, the less often it is checked, so that thousands of tasks that wait for days cost
+ * little.
+ */
+export class WaitingTasks extends Sweeper {
+  constructor(private readonly options: WaitingTasksOptions) {
+    super(options.everyMs, () => this.checkDue(), options.onUnavailable);
+  }
+
+  /** @param untilMs when the execution resumes, ms since 1970; undefined when a person or a webhook decides */
+  async add(key: string, untilMs: number | undefined): Promise<void> {
+    await this.checkIn(key, nextCheck(0, untilMs));
+  }
+
+  /** Its end is known. */
+  async remove(key: string): Promise<void> {
+    const { redis, queueId } = this.options;
+    await redis.ask((client) => client.zrem(redis.keys.waits(queueId), key));
+  }
+
+  private async checkDue(): Promise<void> {
+    const { redis, queueId, everyMs } = this.options;
+    const waits = redis.keys.waits(queueId);
+    const [, due] = (await redis.run(takeDueScript, [waits], [MAX, 6 * everyMs])) as [
+      string,
+      string[],
+    ];
+    for (const key of due) await this.check(key);
+  }
+
+  private async check(key: string): Promise<void> {
+    const { redis, queueId, host, waitLimitMs, endUnknown, unreadable } = this.options;
+    const task = redis.keys.task(queueId, key);
+    const [state, fence, fingerprint, execution, due, tasks] = await redis.ask((client) =>
+      client.hmget(task, 'state', 'fence', 'fingerprint', 'execution', 'retry_at', 'tasks'),
+    );
+    if (state === 'waiting' && fence && fingerprint) {
+      const end = execution
+        ? await host.endOf?.(execution).catch((error: unknown): RunEnd => {
+            unreadable(execution, error);
+            // n8n's database may be unavailable, so it is checked again, ever less often.
+            return { kind: 'waiting' };
+          })
+        : undefined;
+      if (end?.kind === 'waiting') {
+        const waitedMs = currentTime() - (Number(due) - waitLimitMs);
+        await this.checkIn(key, nextCheck(waitedMs, end.untilMs));
+        return;
+      }
+      const token = tokenOf(queueId, { key, fence: Number(fence) }, fingerprint);
+      if (!end) endUnknown(key, execution ?? undefined);
+      else await recordOutcome(redis, token, outcomeOf(end, Number(tasks)));
+    }
+    await this.remove(key);
+  }
+
+  private async checkIn(key: string, ms: number): Promise<void> {
+    const { redis, queueId } = this.options;
+    await redis.run(scheduleCheckScript, [redis.keys.waits(queueId)], [key, ms, 0, LIFE_MS, '']);
+  }
+}
+
+/** The failure of an execution with several tasks does not show which of them caused it. Each runs again, alone. */
+function outcomeOf(end: RunEnd, tasks: number): TaskOutcome {
+  if (end.kind !== 'failed' || tasks <= 1) return { kind: 'ended', end };
+  return { kind: 'retry_later', afterMs: 0, counts: false, message: end.error.message };
+}
+
+/** When to check a task again, ms from now. @param waitedMs how long it has waited */
+function nextCheck(waitedMs: number, untilMs: number | undefined): number {
+  const soon = Math.min(Math.max(waitedMs * PAUSE_FACTOR, MIN_PAUSE_MS), MAX_PAUSE_MS);
+  const resumes = untilMs === undefined ? Infinity : untilMs + RESUMED_MS - Date.now();
+  // A person may resume it earlier.
+  return Math.round(resumes > 0 ? Math.min(soon, resumes) : soon);
+}
