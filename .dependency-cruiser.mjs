@@ -1,5 +1,58 @@
-/** ESLint's rule for import circles skips `import type`; a circle of types leads a reader round as well. */
+/**
+ * The layers of the source tree, lowest first. A folder imports only from folders of lower levels, never from its own
+ * level. Type imports count. CONTRIBUTING.md says what each folder holds.
+ */
+export const LEVELS = {
+  src: [
+    ['core'],
+    ['domain'],
+    ['messages', 'telemetry'],
+    ['rabbitmq', 'redis'],
+    ['queues', 'payloads', 'rateLimiter', 'costs', 'callbacks'],
+    ['dispatch', 'monitoring'],
+    ['groups'],
+    ['tasks'],
+    ['deadLetters'],
+    ['consumer', 'server'],
+    ['cli'],
+  ],
+  nodes: [
+    ['shared'],
+    ['executions'],
+    ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],
+    ['RunInParallel'],
+  ],
+};
+
+const rule = (name, from, to) => ({ name, severity: 'error', from, to });
+const inFolders = (root, folders) => `^${root}/(${folders.join('|')})/`;
+
+function layerRules([root, levels]) {
+  const withoutLevel = { path: `^${root}/[^/]+/`, pathNot: inFolders(root, levels.flat()) };
+  return [
+    // `$1` is the importing folder itself.
+    ...levels.map((folders, level) =>
+      rule(
+        `${root}-imports-only-lower-levels`,
+        { path: inFolders(root, folders) },
+        { path: `^${root}/`, pathNot: inFolders(root, ['$1', ...levels.slice(0, level).flat()]) },
+      ),
+    ),
+    rule(`${root}-folder-needs-a-level`, withoutLevel, {}),
+    rule(`${root}-folder-needs-a-level`, {}, withoutLevel),
+  ];
+}
+
 export default {
-  forbidden: [{ name: 'no-import-circles', severity: 'error', from: {}, to: { circular: true } }],
-  options: { includeOnly: '^src/', tsPreCompilationDeps: true },
+  forbidden: [
+    // ESLint's rule for cycles skips `import type`.
+    rule('no-import-cycles', {}, { circular: true }),
+    ...Object.entries(LEVELS).flatMap(layerRules),
+    rule(
+      'consumer-subfolders-are-independent',
+      { path: '^src/consumer/([^/]+)/' },
+      { path: '^src/consumer/', pathNot: '^src/consumer/$1/' },
+    ),
+  ],
+  options: { includeOnly: '^(src|nodes|credentials)/', tsPreCompilationDeps: true },
 };

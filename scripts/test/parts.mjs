@@ -32,7 +32,7 @@ const CHECKS = {
     ...['--incremental', '--tsBuildInfoFile', KNOWN_TYPES],
   ]),
   lint: inTurn(
-    [tool('dependency-cruiser/bin/dependency-cruise.mjs'), 'src'],
+    [tool('dependency-cruiser/bin/dependency-cruise.mjs'), 'src', 'nodes', 'credentials'],
     [NODE, tool('eslint/bin/eslint.js'), '.'],
   ),
   format: inTurn([tool('prettier/bin/prettier.cjs'), '--check', '--cache', '.']),
