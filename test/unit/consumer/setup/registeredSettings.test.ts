@@ -1,4 +1,4 @@
-import { consumerTimeout } from '../../../src/consumer/setup/registeredSettings';
+import { consumerTimeout } from '../../../../src/consumer/setup/registeredSettings';
 
 const MINUTE = 60_000;
 

@@ -1,15 +1,18 @@
 import fc from 'fast-check';
 
-import { classifyError } from '../../../src/domain/failures';
-import { decideNextState, type RetryContext } from '../../../src/consumer/settlement/retryPolicy';
+import { classifyError } from '../../../../src/domain/failures';
+import {
+  decideNextState,
+  type RetryContext,
+} from '../../../../src/consumer/settlement/retryPolicy';
 import {
   maxBackoff,
   MAX_DELAY_MS,
   retrySchema,
   type RetryPolicy,
-} from '../../../src/domain/settings';
-import type { AttemptInfo } from '../../../src/domain/task';
-import type { RunError, RunResult } from '../../../src/domain/outcome';
+} from '../../../../src/domain/settings';
+import type { AttemptInfo } from '../../../../src/domain/task';
+import type { RunError, RunResult } from '../../../../src/domain/outcome';
 
 const NOW = Date.parse('2026-01-01T00:00:00Z');
 const DAY_MS = 24 * 3_600_000;

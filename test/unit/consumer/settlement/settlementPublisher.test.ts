@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 
-import { failureContext } from '../../../src/consumer/settlement/failureContext';
+import { failureContext } from '../../../../src/consumer/settlement/failureContext';
 import {
   SettlementPublisher,
   type SettlementPublisherOptions,
-} from '../../../src/consumer/settlement/settlementPublisher';
-import { RejectedError } from '../../../src/core/errors';
-import { deadLetterIdOf } from '../../../src/messages/encode';
-import type { Delivery, Outgoing } from '../../../src/domain/message';
+} from '../../../../src/consumer/settlement/settlementPublisher';
+import { RejectedError } from '../../../../src/core/errors';
+import { deadLetterIdOf } from '../../../../src/messages/encode';
+import type { Delivery, Outgoing } from '../../../../src/domain/message';
 
 const delivery: Delivery = {
   body: Buffer.from('{}'),

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 
-import { AutoPrefetch, nextPrefetch } from '../../../src/consumer/prefetch/autoPrefetch';
-import type { RateLimitLimits, RateLimitState } from '../../../src/domain/rateLimits';
+import { AutoPrefetch, nextPrefetch } from '../../../../src/consumer/prefetch/autoPrefetch';
+import type { RateLimitLimits, RateLimitState } from '../../../../src/domain/rateLimits';
 
 test('two consumers of a rate limit use at least 90 % of it, and keep at most as many calls waiting', () => {
   const capacity = fc.integer({ min: 2, max: 300 });

@@ -4,8 +4,8 @@ import {
   PriorityScheduler,
   tenantRouterFor,
   WeightedRoundRobin,
-} from '../../../src/consumer/prefetch/fairQueues';
-import type { Task } from '../../../src/domain/task';
+} from '../../../../src/consumer/prefetch/fairQueues';
+import type { Task } from '../../../../src/domain/task';
 
 const QUANTUM = 100;
 const newRounds = (lanes: number) => new WeightedRoundRobin(lanes, QUANTUM);

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 
-import { CircuitBreaker } from '../../../src/consumer/admission/circuitBreaker';
-import { isServerUnavailable, type ServerSign } from '../../../src/domain/failures';
-import type { RunError } from '../../../src/domain/outcome';
+import { CircuitBreaker } from '../../../../src/consumer/admission/circuitBreaker';
+import { isServerUnavailable, type ServerSign } from '../../../../src/domain/failures';
+import type { RunError } from '../../../../src/domain/outcome';
 
 const PAUSE_MS = 1000;
 const newBreaker = () => new CircuitBreaker((tries) => tries * PAUSE_MS);
