@@ -10,7 +10,7 @@ const { dest, src } = require('gulp');
  */
 const ASSETS = ['nodes', 'credentials']
   .flatMap((folder) => [`${folder}/**/*.{svg,png}`, `${folder}/**/*.node.json`])
-  .concat('nodes/**/__schema__/**/*.json', 'src/**/*.{lua,css}', 'src/server/page/browser.js');
+  .concat('nodes/**/__schema__/**/*.json', 'src/**/*.{lua,css}', 'src/server/dashboard/browser.js');
 
 // As bytes: read as text, a png is broken.
 const assets = async () => {

@@ -11,7 +11,7 @@ import {
   type FanOutWork,
 } from './groups/fanOut';
 
-export { type CallbackSettings, readCallbackSettings } from './callbacks/addresses';
+export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { classifyError } from './domain/failures';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export * from './costs/budgets';
@@ -68,7 +68,7 @@ export type * from './domain/events';
 export type * from './domain/host';
 export type { RunEnd, RunResult, TaskOutcome, TaskOutcomeKind } from './domain/outcome';
 export { readCosts, readDay } from './costs/report';
-export { logAct } from './deadLetters/actLog';
+export { logAct } from './deadLetters/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
 export { discard } from './deadLetters/discard';
@@ -101,7 +101,7 @@ export {
   forgetSimilarPrompts,
   readAnswer,
   storeAnswer,
-} from './costs/answers';
+} from './costs/responseCache';
 export { createdBy, type CreatedItem, rememberCreated } from './tasks/created';
 export { checkToken, readToken } from './tasks/token';
 export { errorTypeOf, type RunError } from './domain/outcome';
@@ -118,7 +118,7 @@ export {
 export { KnownTasks } from './tasks/knownTasks';
 export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/queues';
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
-export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/rights';
+export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
 export { watchForStop } from './tasks/stops';
 export { getTask } from './tasks/getTask';
 export { readPercent, reportProgress } from './tasks/taskProgress';

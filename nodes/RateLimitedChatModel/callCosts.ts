@@ -22,7 +22,7 @@ import {
 } from '../../src';
 import { nodeError } from '../shared/errors';
 import { DAY_MS, MINUTE_MS } from '../shared/parameters';
-import type { CallTasks } from './callTasks';
+import type { CallTasks } from './tasksOfCall';
 import type { CallUsage } from './estimate';
 import { BUDGET_LABELS, type BudgetSettings } from './settings';
 

@@ -24,7 +24,7 @@ import { endedBefore, refusalError } from '../shared/rateLimitErrors';
 import { DAY_MS } from '../shared/parameters';
 import { readRunError } from '../executions/runError';
 import { traceOfDelivery } from '../executions/origin';
-import { type Answer, observeCall, type ObservedCall, observedCall } from './answerHeaders';
+import { type Answer, observeCall, type ObservedCall, observedCall } from './responseHeaders';
 import { type CallCosts, dollarsOf, type Spending } from './callCosts';
 import {
   answeringModel,

@@ -14,7 +14,7 @@ import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { isTest } from '../executions/hostExecution';
 import { CallCosts } from './callCosts';
-import { type CallTasks, tasksOfCall } from './callTasks';
+import { type CallTasks, tasksOfCall } from './tasksOfCall';
 import { baseUrlOf, type Estimating, providerOf, readRequest } from './estimate';
 import { refuseFixedPrompts } from './fixedPrompts';
 import {
@@ -24,11 +24,11 @@ import {
   parentContext,
   type StartParams,
 } from './langchain';
-import { followPlans } from './modelCalls';
+import { followPlans } from './interceptModel';
 import { gateOwnRetries } from './ownRetries';
 import { RateLimitCallback, traceOfRun } from './rateLimitCallback';
 import { readBudget, readGateSettings, readPrices, tenantOfAll } from './settings';
-import { TaskCalls } from './taskCalls';
+import { TaskCalls } from './reuseAndStop';
 
 /**
  * The callback of each node in a list of callbacks. A list lives longer than a callback when a node returns the same

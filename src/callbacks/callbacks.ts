@@ -12,7 +12,7 @@ import { sha256 } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { DueSet, scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
-import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } from './addresses';
+import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } from './urls';
 import { callbacksIn } from '../messages/decode';
 
 /** A call that is due. Beside these it has the fields of the task's hash at its end. */
@@ -164,7 +164,7 @@ export class Callbacks {
 
   private async note({ task, to, ended }: Call, result: string): Promise<void> {
     const { redis } = this.options;
-    if (task) await redis.run(noteCallbackScript, [task], [to, ended, mask(result)]);
+    if (task) await redis.run(recordCallbackResultScript, [task], [to, ended, mask(result)]);
   }
 }
 
@@ -182,4 +182,4 @@ function endOf({ state, ended, reason, error, result, ...used }: Call) {
 
 const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks');
 
-const noteCallbackScript = luaScript(__dirname, 'noteCallback');
+const recordCallbackResultScript = luaScript(__dirname, 'recordCallbackResult');

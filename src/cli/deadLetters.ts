@@ -5,7 +5,7 @@ import { formatError, messageOf, ValidationError } from '../core/errors';
 import { deadQueueOf } from '../domain/names';
 import type { JsonObject } from '../core/json';
 import { formatUsage } from '../costs/format';
-import { logAct } from '../deadLetters/actLog';
+import { logAct } from '../deadLetters/auditLog';
 import {
   browse,
   type Browsed,

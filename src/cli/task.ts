@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 
 import { ValidationError } from '../core/errors';
 import { formatUsage } from '../costs/format';
-import { logAct } from '../deadLetters/actLog';
+import { logAct } from '../deadLetters/auditLog';
 import { cancelTask, stopTask } from '../tasks/reportOutcome';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, tasksNamed } from '../queues/queues';

@@ -10,7 +10,7 @@ import {
   withTimeout,
 } from '../core/retryWhileUnavailable';
 import type { Share } from '../core/sharedPool';
-import { Turns } from '../core/turns';
+import { Turns } from '../core/semaphore';
 import { drainTime, processEndsIn } from '../core/shutdown';
 import { hasDeadLetter } from '../deadLetters/browse';
 import type { BrokerConnection, Model } from '../rabbitmq/connection';

@@ -1,4 +1,4 @@
-import { type CallbackSettings, NO_CALLBACKS } from '../callbacks/addresses';
+import { type CallbackSettings, NO_CALLBACKS } from '../callbacks/urls';
 import { Callbacks } from '../callbacks/callbacks';
 import { type AgentSwarmError, messageOf } from '../core/errors';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';

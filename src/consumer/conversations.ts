@@ -16,7 +16,7 @@ import type { Delivery } from '../domain/message';
 import type { RedisClient, WaitForRedis } from '../redis/client';
 import type { Deliveries, SessionChannel } from './deliveries';
 import type { TaskLeases } from '../tasks/leases';
-import { memoryOf } from './admission/lines';
+import { memoryOf } from './admission/waitQueues';
 import { ackEach } from './settlement/settle';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import type { WaitingRoom } from './admission/waitingRoom';

@@ -10,7 +10,7 @@ import type { Ack, Delivery } from '../domain/message';
 import type { RunResult } from '../domain/outcome';
 import type { RateLimitedCall } from '../rateLimiter/waitForCapacity';
 import type { ConsumerSpan } from '../telemetry/consumerSpan';
-import type { Slot } from './admission/lines';
+import type { Slot } from './admission/waitQueues';
 import type { EndTrial, OutageGate } from './admission/outageGate';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import type { RateLimitGate } from './admission/rateLimitGate';

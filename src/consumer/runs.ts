@@ -8,7 +8,7 @@ import { itemOf } from '../messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
 import { writeToken } from '../tasks/token';
 import type { Signer } from '../redis/signingKeys';
-import { rightsOf } from '../messages/rights';
+import { rightsOf } from '../messages/grants';
 import type { TaskLeases } from '../tasks/leases';
 import type { LeasedTask } from './settlement/settle';
 import { holdTimeLeft } from './admission/waitingRoom';

@@ -5,7 +5,7 @@ import { withoutOwnHeaders } from '../messages/signature';
 import { isObject } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { queuesBehind } from '../queues/queues';
-import { withoutRights } from '../messages/rights';
+import { withoutRights } from '../messages/grants';
 
 /**
  * Makes a dead letter that came without a replay a plain task. Whoever may use RabbitMQ can move or copy it, and must not

@@ -23,7 +23,7 @@ import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
 import { currentQueues, queuesBehind, registeredQueues } from '../queues/queues';
-import { withRightsAgain } from '../messages/rights';
+import { withRightsAgain } from '../messages/grants';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import {
   deadLetterFingerprint,

@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 
-import { readCallbackUrl, recipientOf } from '../callbacks/addresses';
+import { readCallbackUrl, recipientOf } from '../callbacks/urls';
 import { ValidationError } from '../core/errors';
 import { type DispatchOptions, dispatchSchema } from '../domain/settings';
 import { readSettings } from '../core/validation';
 import { sha256 } from '../core/json';
 import { currentTime } from '../core/time';
-import { Turns } from '../core/turns';
+import { Turns } from '../core/semaphore';
 import { claimsNamed } from '../messages/claims';
 import {
   BrokerAvailability,
@@ -17,7 +17,7 @@ import {
 } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
-import type { PassOn } from '../messages/rights';
+import type { PassOn } from '../messages/grants';
 import {
   checkRound,
   type DispatchRequest,

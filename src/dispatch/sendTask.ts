@@ -18,7 +18,7 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { delayRoute } from '../rabbitmq/delayQueues';
 import type { Signer } from '../redis/signingKeys';
 import { type RegisteredQueue, registeredQueues } from '../queues/queues';
-import { passedOn, type PassOn, rightsHeader } from '../messages/rights';
+import { passedOn, type PassOn, rightsHeader } from '../messages/grants';
 import { fingerprintRequest, type ReadRequest } from './request';
 
 /** A validated request of which nothing is stored or sent yet. */

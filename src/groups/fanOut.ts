@@ -16,7 +16,7 @@ import type { JoinSpec } from '../messages/encode';
 import { type JsonObject, sha256 } from '../core/json';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
-import { passedOn, type PassOn } from '../messages/rights';
+import { passedOn, type PassOn } from '../messages/grants';
 import {
   type ChildRequest,
   publishChildren,

@@ -8,7 +8,7 @@ import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare, sendTask } from '../dispatch/sendTask';
 import type { WithRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import type { PassOn } from '../messages/rights';
+import type { PassOn } from '../messages/grants';
 import { delegate, type Parent, readParentTask } from './parent';
 
 export interface HandOffWork {

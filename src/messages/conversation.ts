@@ -5,7 +5,7 @@ import { HEADER, isOwnHeader, WIRE_VERSION } from '../domain/names';
 import type { ConversationSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import { claimsIn } from './claims';
-import { claimsWithin, joinedGroup, rightsHeader, rightsOf } from './rights';
+import { claimsWithin, joinedGroup, rightsHeader, rightsOf } from './grants';
 import type { Delivery } from '../domain/message';
 import { MAX_KEY, type Reference } from '../domain/reference';
 import { sha256 } from '../core/json';

@@ -13,7 +13,7 @@ import type { MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
 import type { DeadLetterRecord, RetryMessage, Task } from '../domain/task';
 import { claimsIn, claimsNamed } from './claims';
-import { claimsWithin, ENDED, rightsHeader, withRights } from './rights';
+import { claimsWithin, ENDED, rightsHeader, withRights } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
 import { fingerprint, type Hop, type Reference } from '../domain/reference';

@@ -13,7 +13,7 @@ import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
 import { sha256 } from '../core/json';
-import { Turns } from '../core/turns';
+import { Turns } from '../core/semaphore';
 import { inProducerSpan } from '../telemetry/producerSpan';
 import { BrokerConnection, openChannel } from './connection';
 import type { CheckingPublisher } from './bulkPublishing';

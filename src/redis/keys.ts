@@ -49,7 +49,7 @@ export class Keys {
   readonly stops = (queueId: string) => `${this.ofQueue(queueId)}:stops`;
   /** Channel: keys of task hashes whose task has ended or begun while others waited for it. */
   readonly changedTasks = (queueId: string) => `${this.ofQueue(queueId)}:changed-tasks`;
-  /** What `enterTenant.lua` knows about the tasks of a tenant: those that run, their starts, and who waits. */
+  /** What `acquireTenantPermits.lua` knows about the tasks of a tenant: those that run, their starts, and who waits. */
   tenant(queueId: string, tenant: string): readonly [string, string, string] {
     const base = `${this.ofQueue(queueId)}:tenant:${short(tenant)}`;
     return [base, `${base}:starts`, `${base}:waiting`];
@@ -71,7 +71,7 @@ export class Keys {
   readonly joinsDue = (queueId: string) => `${this.ofQueue(queueId)}:joins-due`;
   /** Sorted set: calls to senders whose tasks have ended, by the time at which they are due (ms since 1970). */
   readonly callbacks = (queueId: string) => `${this.ofQueue(queueId)}:callbacks`;
-  /** Channel: such a call is due. `callBack.lua` derives both names itself. */
+  /** Channel: such a call is due. `scheduleCallbacks.lua` derives both names itself. */
   readonly callbacksDue = (queueId: string) => `${this.callbacks(queueId)}-due`;
   /** The index of a dead-letter queue. `DeadLetterIndex` describes it. */
   deadLetters(queueId: string) {

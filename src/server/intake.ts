@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod/v4';
 
-import { readCallbackUrl, recipientOf } from '../callbacks/addresses';
+import { readCallbackUrl, recipientOf } from '../callbacks/urls';
 import { checkData, dataSchema } from '../domain/dataSchema';
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
 import { MAX_TEXT } from '../domain/message';

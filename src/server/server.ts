@@ -12,9 +12,9 @@ import { ApiKeys } from './apiKeys';
 import { Intake, intakeSchema } from './intake';
 import { intakeRoutes } from './intakeRoutes';
 import { LargeRequests } from './largeRequests';
-import type { PageSettings } from './page/layout';
-import { type PageOptions, pageRoutes } from './page/pageRoutes';
-import type { Passwords } from './page/session';
+import type { PageSettings } from './dashboard/layout';
+import { type PageOptions, pageRoutes } from './dashboard/routes';
+import type { Passwords } from './dashboard/session';
 
 export interface ServerOptions {
   readonly broker: BrokerSettings;

@@ -1,4 +1,4 @@
-import { type CallbackReport, reportCallbacks } from '../callbacks/addresses';
+import { type CallbackReport, reportCallbacks } from '../callbacks/urls';
 import { parseMembership } from '../domain/groups';
 import { reportUsageIn, type UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';

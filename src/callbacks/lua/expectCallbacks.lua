@@ -3,7 +3,7 @@
 -- KEYS: the task hash. ARGV: its fingerprint; then each who is called, as `<address> <task_id>`. Several may have sent the
 --   same task.
 -- Answer: 1, or 0 when the key belongs to other work by now.
--- include callbacks/callBack
+-- include callbacks/scheduleCallbacks
 local MAX = 16000
 local key = KEYS[1]
 local task = read_fields(key, 'state', 'fingerprint', 'callbacks')

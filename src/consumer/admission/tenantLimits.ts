@@ -6,7 +6,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { Renewer } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import { arrivalOf } from '../../tasks/leases';
-import { type Lines, memoryOf, type Place, type Slot } from './lines';
+import { type Lines, memoryOf, type Place, type Slot } from './waitQueues';
 
 export interface TenantLimitsOptions {
   readonly settings: Pick<ConsumerSettings, 'leaseMs' | 'taskTimeoutMs'>;
@@ -196,7 +196,7 @@ export class TenantLimits {
       windowMs = MINUTE_MS,
     } = this.options;
     const keys = all.flatMap(({ tenant }) => redis.keys.tenant(queueId, tenant));
-    const answers = await redis.run(enterTenantScript, keys, [
+    const answers = await redis.run(acquireTenantPermitsScript, keys, [
       atOnce,
       perMinute,
       windowMs,
@@ -211,7 +211,7 @@ export class TenantLimits {
   private async note(all: readonly Entry[]): Promise<undefined[]> {
     const { redis, queueId } = this.options;
     const keys = all.map(({ key }) => redis.keys.tenantWait(queueId, key));
-    await redis.run(noteWaitsScript, keys, [NOTED_MS]);
+    await redis.run(recordTenantWaitsScript, keys, [NOTED_MS]);
     return [];
   }
 
@@ -221,7 +221,7 @@ export class TenantLimits {
       const [running, starts] = redis.keys.tenant(queueId, tenant);
       return [running, starts, redis.keys.task(queueId, key)];
     });
-    await redis.run(leaveTenantScript, keys, [
+    await redis.run(releaseTenantPermitsScript, keys, [
       atOnce,
       redis.keys.changedTasks(queueId),
       ...all.flatMap(({ key, start, hasBegun }) => [key, hasBegun ? '' : start]),
@@ -230,8 +230,8 @@ export class TenantLimits {
   }
 }
 
-export const enterTenantScript = luaScript(__dirname, 'enterTenant');
+export const acquireTenantPermitsScript = luaScript(__dirname, 'acquireTenantPermits');
 
-const noteWaitsScript = luaScript(__dirname, 'noteWaits', { each: true });
+const recordTenantWaitsScript = luaScript(__dirname, 'recordTenantWaits', { each: true });
 
-export const leaveTenantScript = luaScript(__dirname, 'leaveTenant');
+export const releaseTenantPermitsScript = luaScript(__dirname, 'releaseTenantPermits');

@@ -5,7 +5,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
 import type { QueueCounters } from '../../queues/counters';
 import type { TaskLeases } from '../../tasks/leases';
-import { Lines, memoryOf, type Place, type Slot, Slots } from './lines';
+import { Lines, memoryOf, type Place, type Slot, Slots } from './waitQueues';
 import { TenantLimits, type TenantSlot } from './tenantLimits';
 
 export interface WaitingRoomOptions {

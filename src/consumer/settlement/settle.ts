@@ -19,7 +19,7 @@ import type {
 import type { GroupProgress } from '../../groups/progress';
 import type { RunResult, TaskOutcomeKind } from '../../domain/outcome';
 import { roundDelay } from '../../rabbitmq/delayQueues';
-import { joinedGroup } from '../../messages/rights';
+import { joinedGroup } from '../../messages/grants';
 import { attemptEntry, failureContext } from './failureContext';
 import { deadLetter, type NextState, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';

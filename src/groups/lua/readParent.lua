@@ -2,7 +2,7 @@
 --
 -- KEYS: the task hash. ARGV: fence, lease ms.
 -- Answer: 1, state, first_seen (ms), its place in a group ('' for none), the group whose join ends for it ('' for
---   none), who is called back at its end (JSON, see shared/callBack). Or 0 and why: the state, or the outcome that was reported.
+--   none), who is called back at its end (JSON, see shared/scheduleCallbacks). Or 0 and why: the state, or the outcome that was reported.
 -- include redis/fields
 -- include redis/lease
 local key = KEYS[1]

@@ -48,7 +48,7 @@
 --   it is called)
 -- - groups: group (its place in one), child_groups (those that it started, by commas), delegated_to (the group whose
 --   join ends for it)
--- - who is called back at its end: callbacks (JSON, see shared/callBack)
+-- - who is called back at its end: callbacks (JSON, see shared/scheduleCallbacks)
 -- - calls of models: answers (the key of the hash with their answers, while it has some), stop (1: no call may follow,
 --   because a person stopped the task, or it begins again with more messages)
 -- - what calls of models used for it, in all attempts: used_calls, used_input, used_cached, used_output (tokens), used_cost

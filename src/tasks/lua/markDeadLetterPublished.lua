@@ -1,7 +1,7 @@
 -- Marks the dead letter of a task as published. From then on only the dead letter has the context of the failure.
 --
 -- KEYS: the task hash. ARGV: dead letter id. Answer: 1, or 0 when the task has another state by now.
--- include tasks/callWaiting
+-- include tasks/wakeWaiters
 -- include redis/fields
 local task = read_fields(KEYS[1], 'state', 'dead_id', 'call')
 if task.state ~= 'dead_lettered' or task.dead_id ~= ARGV[1] then return 0 end

@@ -3,7 +3,7 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import type { LiveToken } from '../../../src/domain/task';
 import { readToken } from '../../../src/tasks/token';
 import { type WithRedis, withRedis } from '../../../src/redis/client';
-import { readAnswer } from '../../../src/costs/answers';
+import { readAnswer } from '../../../src/costs/responseCache';
 import { watchForStop } from '../../../src/tasks/stops';
 import { dispatchAll } from '../../support/dispatchAll';
 import { replayed } from '../../support/deadLetterWorld';

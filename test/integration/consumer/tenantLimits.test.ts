@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { Lines, Slots } from '../../../src/consumer/admission/lines';
+import { Lines, Slots } from '../../../src/consumer/admission/waitQueues';
 import { TenantLimits, type TenantSlot } from '../../../src/consumer/admission/tenantLimits';
 import type { ConsumerOptions } from '../../../src/domain/settings';
 import type { DeliveryItem } from '../../../src/domain/host';

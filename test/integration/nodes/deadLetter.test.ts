@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { readActs } from '../../../src/deadLetters/actLog';
+import { readActs } from '../../../src/deadLetters/auditLog';
 import { withRedis } from '../../../src/redis/client';
 import { engineWorld } from '../../support/engineProcess';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/deadLetterWorld';

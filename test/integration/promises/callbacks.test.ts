@@ -1,4 +1,4 @@
-import { NO_CALLBACKS, readCallbackSettings } from '../../../src/callbacks/addresses';
+import { NO_CALLBACKS, readCallbackSettings } from '../../../src/callbacks/urls';
 import type { RunEnd } from '../../../src/domain/outcome';
 import { cancelTask, reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
 import type { LiveToken } from '../../../src/domain/task';

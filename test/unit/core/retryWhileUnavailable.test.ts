@@ -6,7 +6,7 @@ import {
   withTimeout,
 } from '../../../src/core/retryWhileUnavailable';
 import { SharedPool } from '../../../src/core/sharedPool';
-import { Turns } from '../../../src/core/turns';
+import { Turns } from '../../../src/core/semaphore';
 
 const away = (message = 'away') => new UnavailableError('unreachable', message, 'wait');
 const refused = () => new RejectedError('conflict', 'no', 'change it');

@@ -2,8 +2,8 @@
 -- who wait for its key. The task needs its fields `call` and `answers`. `delete_answers(key, task)` deletes what models
 -- answered for it, because that is content of customers. The field has the name of the hash, so that tasks without
 -- answers cost nothing. With its field `callbacks` its senders are called at once; otherwise when its delivery is settled.
--- include callbacks/callBack
--- include tasks/callWaiting
+-- include callbacks/scheduleCallbacks
+-- include tasks/wakeWaiters
 -- include redis/clock
 local function delete_answers(key, task)
   if not task.answers then return end

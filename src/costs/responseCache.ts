@@ -35,7 +35,7 @@ export async function readAnswer(
   const { exact, similar } = names ?? { exact: '', similar: '' };
   const given = [String(token.fence), token.isLast ? 1 : 0, exact, similar];
   const answered = await ask(withRedis, (redis) =>
-    redis.run(readAnswerScript, keysOf(redis, token), given),
+    redis.run(readResponseScript, keysOf(redis, token), given),
   );
   const [isStopped, answer] = (answered ?? []) as [number?, string?];
   return { isStopped: isStopped === 1, answer: answer || undefined };
@@ -49,7 +49,7 @@ export async function storeAnswer(
   answer: string,
 ): Promise<void> {
   const given = [String(token.fence), KEEP_MS, exact, similar, answer];
-  await ask(withRedis, (redis) => redis.run(storeAnswerScript, keysOf(redis, token), given));
+  await ask(withRedis, (redis) => redis.run(storeResponseScript, keysOf(redis, token), given));
 }
 
 /** The next attempt asks the model again. */
@@ -88,6 +88,6 @@ const keysOf = ({ keys }: RedisClient, { queueId, key }: TaskName) => [
   keys.answers(queueId, key),
 ];
 
-const readAnswerScript = luaScript(__dirname, 'readAnswer');
+const readResponseScript = luaScript(__dirname, 'readResponse');
 
-const storeAnswerScript = luaScript(__dirname, 'storeAnswer');
+const storeResponseScript = luaScript(__dirname, 'storeResponse');

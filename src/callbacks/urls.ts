@@ -112,7 +112,7 @@ export interface CallbackReport {
   readonly error?: string | undefined;
 }
 
-/** @param stored the field of the task's hash: see `shared/callBack.lua` */
+/** @param stored the field of the task's hash: see `shared/scheduleCallbacks.lua` */
 export function reportCallbacks(stored = '{}'): CallbackReport[] {
   const all = Object.entries(JSON.parse(stored) as Record<string, string>);
   return all.flatMap(([recipient, told]) => {

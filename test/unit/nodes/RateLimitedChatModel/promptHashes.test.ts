@@ -1,4 +1,4 @@
-import { nameCall, similarPrompt } from '../../../../nodes/RateLimitedChatModel/callNames';
+import { nameCall, similarPrompt } from '../../../../nodes/RateLimitedChatModel/promptHashes';
 import type { Message } from '../../../../nodes/RateLimitedChatModel/langchain';
 import type { LiveToken } from '../../../../src';
 

@@ -13,7 +13,7 @@ import { secureHeaders } from 'hono/secure-headers';
 import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readCosts, readDay } from '../../costs/report';
-import { readActs } from '../../deadLetters/actLog';
+import { readActs } from '../../deadLetters/auditLog';
 import { browse, browseForPeople, browseWhole } from '../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
 import { cancelTask, stopTask } from '../../tasks/reportOutcome';
@@ -26,7 +26,7 @@ import {
   registeredQueues,
 } from '../../queues/queues';
 import { getTask } from '../../tasks/getTask';
-import { type ActKind, Acts, filterOf, type Selection } from './acts';
+import { type ActKind, Acts, filterOf, type Selection } from './bulkActions';
 import { Costs, MOST } from './costs';
 import {
   ActProgress,

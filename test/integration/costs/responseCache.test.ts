@@ -8,7 +8,7 @@ import {
   forgetSimilarPrompts,
   readAnswer,
   storeAnswer,
-} from '../../../src/costs/answers';
+} from '../../../src/costs/responseCache';
 import { watchForStop } from '../../../src/tasks/stops';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';

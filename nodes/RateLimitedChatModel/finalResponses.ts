@@ -5,7 +5,7 @@ import { beforeExecutionEnd } from '../executions/executionEnd';
 import { hostExecution } from '../executions/hostExecution';
 import { refusalsIn } from '../executions/refusedResults';
 import { fieldsOf } from './langchain';
-import type { StoredAnswer } from './modelCalls';
+import type { StoredAnswer } from './interceptModel';
 
 /** The tool with which n8n's agents give an answer that an output parser reads. */
 const FINAL_TOOL = 'format_final_json_response';

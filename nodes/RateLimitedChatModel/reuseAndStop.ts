@@ -10,9 +10,9 @@ import {
   type WithRedis,
 } from '../../src';
 import { endWithError, runningNode } from '../executions/ownNodes';
-import { observeCall } from './answerHeaders';
-import { nameCall } from './callNames';
-import { FinalAnswers } from './finalAnswers';
+import { observeCall } from './responseHeaders';
+import { nameCall } from './promptHashes';
+import { FinalAnswers } from './finalResponses';
 import {
   type BlockingCallback,
   fieldsOf,
@@ -22,7 +22,7 @@ import {
   type StartParams,
   type View,
 } from './langchain';
-import { planCall, type StoredAnswer, untilAborted } from './modelCalls';
+import { planCall, type StoredAnswer, untilAborted } from './interceptModel';
 
 export interface TaskOptions {
   readonly token: LiveToken;

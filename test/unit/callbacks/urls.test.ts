@@ -3,7 +3,7 @@ import {
   NO_CALLBACKS,
   readCallbackSettings,
   readCallbackUrl,
-} from '../../../src/callbacks/addresses';
+} from '../../../src/callbacks/urls';
 
 const read = (urls: string, secret = '') =>
   readCallbackSettings({

@@ -1,7 +1,7 @@
 -- Frees the places that tasks have among those of their tenants, and calls processes where others wait for them. A task
 -- that still runs keeps its place: this was a copy of it, or another process has taken it over.
 --
--- KEYS: three for each task, all with one hash tag: tasks of its tenant that run, its starts (see enterTenant), and the
+-- KEYS: three for each task, all with one hash tag: tasks of its tenant that run, its starts (see acquireTenantPermits), and the
 --   task hash.
 -- ARGV: most at once (0: any number); channel; then two for each task: key; id of its start when it did not begin, so that
 --   it does not count (else '').

@@ -1,9 +1,9 @@
 import type { FC } from 'hono/jsx';
 
-import type { LoggedAct } from '../../deadLetters/actLog';
+import type { LoggedAct } from '../../deadLetters/auditLog';
 import type { Browsed, CauseCount } from '../../deadLetters/browse';
 import type { DeadLetter, DeadLetterSummary } from '../../deadLetters/deadLetter';
-import type { Act, ActKind, Selection } from './acts';
+import type { Act, ActKind, Selection } from './bulkActions';
 import { counted, figure, Live, Table, Time } from './layout';
 
 /** The address of a page about some dead letters of a queue. */

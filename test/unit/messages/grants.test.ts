@@ -1,4 +1,4 @@
-import { withoutRights, withRightsAgain } from '../../../src/messages/rights';
+import { withoutRights, withRightsAgain } from '../../../src/messages/grants';
 
 const RIGHTS = {
   'x-swarm-claims': 'claim:a',

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { formatError } from '../../core/errors';
-import { type Act as LogEntry, logAct } from '../../deadLetters/actLog';
+import { type Act as LogEntry, logAct } from '../../deadLetters/auditLog';
 import { browse, type DeadLetterFilter } from '../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
 import { discard } from '../../deadLetters/discard';
