@@ -21,16 +21,16 @@ export type ItemResult =
 /** Items that are worked on at the same time: each may hold a file in memory. */
 const AT_ONCE = 50;
 
-/** Calls `act` for each item, for many at the same time. An error fails only its own item. */
+/** Calls `operation` for each item, for many at the same time. An error fails only its own item. */
 export async function forEachItem(
   context: IExecuteFunctions,
-  act: (index: number) => Promise<Output>,
+  operation: (index: number) => Promise<Output>,
 ): Promise<ItemResult[]> {
   const results: ItemResult[] = [];
   const next = context.getInputData().keys();
   const work = async () => {
     for (const index of next) {
-      results[index] = await act(index).then(
+      results[index] = await operation(index).then(
         (output) => ({ ok: true, output }),
         (error: unknown) => ({ ok: false, error }),
       );
@@ -45,15 +45,15 @@ export async function forEachItem(
  * the error output. Otherwise the node fails, and the message says how many items succeeded.
  *
  * @param done what happened to the successful items, such as "dispatched"
- * @param act throws an error that is not about one item, such as a rejected login: it fails all of them
+ * @param operation throws an error that is not about one item, such as a rejected login: it fails all of them
  * @throws NodeOperationError naming the first item that failed
  */
 export async function toOutput(
   context: IExecuteFunctions,
   done: string,
-  act: () => Promise<ItemResult[]>,
+  operation: () => Promise<ItemResult[]>,
 ): Promise<INodeExecutionData[]> {
-  const results = await act().catch((error: unknown) =>
+  const results = await operation().catch((error: unknown) =>
     context.getInputData().map((): ItemResult => ({ ok: false, error })),
   );
   if (!context.continueOnFail()) throwFailed(context, results, done);

@@ -38,7 +38,7 @@ const KINDS = { task: 'a task', group: 'a group', claim: 'a payload' };
 type MayReach = (thing: CreatedItem) => boolean;
 
 /** What a run may use: what its tasks were given by their senders, and what was made for them. */
-interface RunRights {
+interface RunGrants {
   readonly tokens: readonly LiveToken[];
   /**
    * What makes things: the task, so that its next attempt may use them too; for several tasks, or none, the execution.
@@ -56,7 +56,7 @@ interface RunRights {
  */
 export class Reach {
   private readonly finder: DeliveryFinder;
-  private run: Promise<RunRights> | undefined;
+  private run: Promise<RunGrants> | undefined;
   private own: Promise<MayReach> | undefined;
 
   constructor(private readonly context: IExecuteFunctions) {
@@ -156,11 +156,11 @@ export class Reach {
       (thing.kind === 'claim' && given.includes(thing.name));
   }
 
-  private async readRun(withRedis: WithRedis): Promise<RunRights> {
+  private async readRun(withRedis: WithRedis): Promise<RunGrants> {
     return await (this.run ??= this.findRun(withRedis));
   }
 
-  private async findRun(withRedis: WithRedis): Promise<RunRights> {
+  private async findRun(withRedis: WithRedis): Promise<RunGrants> {
     const { context, finder } = this;
     const tokens: LiveToken[] = [];
     for (const delivery of await finder.begun()) {

@@ -77,7 +77,7 @@ async function hintAtSharing(
   const token = swarm && liveTokenOf(swarm.delivery);
   if (!token) return;
   const settings = await redisOf(context);
-  const withSettings: WithRedis = (act) => withRedis(settings, act);
+  const withSettings: WithRedis = (operation) => withRedis(settings, operation);
   const others = await otherWorkflows(withSettings, token.queueId, context.getWorkflow().id);
   if (others.length === 0) return;
   const message = describeSharing(swarm.queue, others);
@@ -111,7 +111,7 @@ async function follow(
   const tokens = items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
   const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
   const settings = await redisOf(context);
-  return await followExecution((act) => withRedis(settings, act), tokens, {
+  return await followExecution((operation) => withRedis(settings, operation), tokens, {
     execution: context.getExecutionId(),
     leaseMs: toMs(options.leaseDurationSeconds, 1000) ?? DEFAULTS.leaseMs,
     taskTimeoutMs: toMs(options.taskTimeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,

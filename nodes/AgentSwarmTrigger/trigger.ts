@@ -84,12 +84,13 @@ const START_LIMIT_MS = 10_000;
 function reportFailedStart(context: ITriggerFunctions, emit: EmitEvent): EmitEvent {
   // n8n before 2.7 does not have it.
   const { saveFailedExecution }: Partial<ITriggerFunctions> = context;
-  const began = performance.now();
+  const startedAt = performance.now();
   let starting = true;
   return (name, event) => {
     emit(name, event);
     if (name === 'ready') starting = false;
-    if (!starting || name !== 'unavailable' || performance.now() - began < START_LIMIT_MS) return;
+    if (!starting || name !== 'unavailable' || performance.now() - startedAt < START_LIMIT_MS)
+      return;
     starting = false;
     const { error } = event as ConsumerEvents['unavailable'];
     saveFailedExecution?.(triggerErrorOf(context, error));

@@ -44,7 +44,7 @@ interface NamedBudget extends Budget {
 }
 
 /** Tasks that wait for a new day come back within this time, ms. */
-const SPREAD_MS = 10 * MINUTE_MS;
+const JITTER_MS = 10 * MINUTE_MS;
 
 /** What the calls of one model cost, for whom they are made, and whether there is money for them. */
 export class CallCosts {
@@ -171,15 +171,15 @@ export class CallCosts {
     cost: number,
   ): Promise<NodeOperationError> {
     const { node, withRedis, budget, tasks } = this.options;
-    const [cents, most, next] = [spent, limit, cost].map((each) => formatDollars(each / DOLLAR));
-    const message = `The budget for this call is used up: ${label} is ${most}, ${cents} are spent, and the call may cost ${next}`;
+    const [cents, max, next] = [spent, limit, cost].map((each) => formatDollars(each / DOLLAR));
+    const message = `The budget for this call is used up: ${label} is ${max}, ${cents} are spent, and the call may cost ${next}`;
     // Another day changes nothing for what a task has cost, nor for a call that costs more than a whole day may.
     const fitsAnotherDay = !task && cost <= limit;
     const waits = budget.ifUsedUp === 'next_day' && fitsAnotherDay;
     const outcome: NodeOutcome = waits
       ? {
           kind: 'retry_later',
-          afterMs: DAY_MS - (currentTime() % DAY_MS) + Math.random() * SPREAD_MS,
+          afterMs: DAY_MS - (currentTime() % DAY_MS) + Math.random() * JITTER_MS,
           counts: false,
           isFree: true,
           message,

@@ -27,7 +27,7 @@ const PER_MESSAGE = 4;
 const PER_FILE = 1000;
 const FILES = /image|audio|video|file|media|document/;
 
-const ANSWER_LIMITS = [
+const OUTPUT_LIMITS = [
   'max_completion_tokens',
   'max_output_tokens',
   'max_tokens',
@@ -66,7 +66,7 @@ export function readRequest(
   const texts = parts.filter((part) => !isFile(part));
   const chars = [...texts, ...tools].reduce<number>((sum, part) => sum + charsOf(part), 0);
   const messages = given.filter((message) => typeof message !== 'string');
-  const maxOutput = first(sources, ANSWER_LIMITS, positive);
+  const maxOutput = first(sources, OUTPUT_LIMITS, positive);
   return {
     model: first(sources, MODEL_NAMES, name) ?? 'unknown',
     input: tokensOf(chars, charsPerToken) + PER_MESSAGE * messages.length + PER_FILE * files.length,
@@ -195,8 +195,8 @@ export function readUsage(
 export function usageOfError(error: unknown): CallUsage | undefined {
   const outer = fieldsOf(error);
   const { response, completion, error: inner, cause } = outer;
-  const answers = [outer, response, fieldsOf(response).data, completion, inner, cause];
-  const usages = answers.map((answer) => fieldsOf(fieldsOf(answer).usage));
+  const responses = [outer, response, fieldsOf(response).data, completion, inner, cause];
+  const usages = responses.map((each) => fieldsOf(fieldsOf(each).usage));
   const reported = firstOf(usages, readCounts);
   return reported && { ...withCache(reported, usages), by: 'provider' };
 }
@@ -258,7 +258,7 @@ function withCache({ input: counted, output, total }: Counts, usages: readonly F
 }
 
 /** What the answer calls its model. */
-export function answeringModel(result: LlmResult): string | undefined {
+export function respondingModel(result: LlmResult): string | undefined {
   const [first] = (result.generations ?? []).flat();
   const metadata = fieldsOf(first?.message?.response_metadata);
   return firstOf([metadata, fieldsOf(first?.generationInfo)], (source) =>
@@ -275,8 +275,8 @@ function countIn(usage: Fields, names: readonly string[]): number | undefined {
 
 function lengthOf({ text, message }: Generation): number {
   const calls = Array.isArray(message?.tool_calls) ? message.tool_calls : [];
-  const answer = text || (typeof message?.content === 'string' ? message.content : '');
-  return answer.length + (calls.length === 0 ? 0 : charsOf(calls));
+  const response = text || (typeof message?.content === 'string' ? message.content : '');
+  return response.length + (calls.length === 0 ? 0 : charsOf(calls));
 }
 
 /** LangChain's names of model types, and the names of their providers in OpenTelemetry's semantic conventions. */
@@ -324,8 +324,8 @@ export function baseUrlOf(model: unknown): string | undefined {
 }
 
 /** Never returns the address itself, because it may be private. */
-function providerAt(address: string | undefined): string {
-  if (address === undefined) return 'openai';
-  const { hostname } = new URL(address);
+function providerAt(baseUrl: string | undefined): string {
+  if (baseUrl === undefined) return 'openai';
+  const { hostname } = new URL(baseUrl);
   return HOSTS.find(([host]) => host.test(hostname))?.[1] ?? 'openai_compatible';
 }

@@ -5,7 +5,7 @@ import { beforeExecutionEnd } from '../executions/executionEnd';
 import { hostExecution } from '../executions/hostExecution';
 import { refusalsIn } from '../executions/refusedResults';
 import { fieldsOf } from './langchain';
-import type { StoredAnswer } from './interceptModel';
+import type { StoredResponse } from './interceptModel';
 
 /** The tool with which n8n's agents give an answer that an output parser reads. */
 const FINAL_TOOL = 'format_final_json_response';
@@ -13,7 +13,7 @@ const FINAL_TOOL = 'format_final_json_response';
 /** Errors of calls, by the hooks of the execution. */
 const failedCalls = new WeakMap<object, Set<string>>();
 
-interface Answer {
+interface TrackedResponse {
   readonly names: CallNames;
   readonly isFinal: boolean;
   readonly at: number;
@@ -24,8 +24,8 @@ interface Answer {
  * be the reason, such as a text that is no JSON: they are forgotten, so that the next attempt asks again. So are those of
  * all nodes, and the call of the tool, when Task: Complete refused the result that was made of them.
  */
-export class FinalAnswers {
-  private readonly answers: Answer[] = [];
+export class FinalResponses {
+  private readonly responses: TrackedResponse[] = [];
 
   /** @param root name of the node for which the model is asked; in between may be a sub-node, such as an output parser */
   constructor(
@@ -34,11 +34,11 @@ export class FinalAnswers {
     private readonly forget: (names: readonly CallNames[]) => Promise<unknown>,
   ) {}
 
-  add(names: CallNames, { message }: StoredAnswer): void {
+  add(names: CallNames, { message }: StoredResponse): void {
     const tools = Array.isArray(message.tool_calls) ? message.tool_calls.map(fieldsOf) : [];
     const isFinal = tools.length === 0 || tools.some(({ name }) => name === FINAL_TOOL);
-    if (this.answers.length === 0) beforeExecutionEnd(this.context, (run) => this.ended(run));
-    this.answers.push({ names, isFinal, at: Date.now() });
+    if (this.responses.length === 0) beforeExecutionEnd(this.context, (run) => this.ended(run));
+    this.responses.push({ names, isFinal, at: Date.now() });
   }
 
   /** A node that fails with the error of a call had no bad answer. */
@@ -57,10 +57,12 @@ export class FinalAnswers {
     const isOwn = error && lastNodeExecuted === this.root && !this.isOfCall(error);
     if (!isOwn && !isRefused) return;
     // In a loop the earlier runs of the node were good.
-    const began = isRefused ? 0 : (runData[this.root]?.at(-1)?.startTime ?? 0);
-    const last = [Infinity, ...refusals].map((at) => this.answers.findLast((one) => one.at <= at));
-    const bad = this.answers.filter(
-      (one) => one.at >= began && (one.isFinal || last.includes(one)),
+    const startedAt = isRefused ? 0 : (runData[this.root]?.at(-1)?.startTime ?? 0);
+    const last = [Infinity, ...refusals].map((at) =>
+      this.responses.findLast((one) => one.at <= at),
+    );
+    const bad = this.responses.filter(
+      (one) => one.at >= startedAt && (one.isFinal || last.includes(one)),
     );
     if (bad.length > 0) await this.forget(bad.map(({ names }) => names));
   }

@@ -1,7 +1,7 @@
 import { fieldsOf } from './langchain';
 
 /** An answer of a model as data. */
-export interface StoredAnswer {
+export interface StoredResponse {
   readonly text: string;
   /** The fields of its message. */
   readonly message: Readonly<Record<string, unknown>>;
@@ -10,7 +10,7 @@ export interface StoredAnswer {
 /** What happens to a call of a model. */
 export interface CallPlan {
   /** Returned instead of a request. */
-  readonly answer?: StoredAnswer | undefined;
+  readonly response?: StoredResponse | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;
 }
@@ -47,7 +47,7 @@ export function followPlans(model: unknown): void {
   one._generate = async function (messages, options, runManager) {
     const plan = planOf(runManager);
     if (!plan) return await generate.call(this, messages, options, runManager);
-    if (plan.answer) return { generations: [generationOf(this, plan.answer)], llmOutput: {} };
+    if (plan.response) return { generations: [generationOf(this, plan.response)], llmOutput: {} };
     const signal = joined(plan, options);
     const call = Promise.resolve(generate.call(this, messages, { ...options, signal }, runManager));
     return await untilAborted(plan.signal, call);
@@ -56,8 +56,8 @@ export function followPlans(model: unknown): void {
   if (stream && !isOfBaseClass(one, stream)) {
     one._streamResponseChunks = async function* (messages, options, runManager) {
       const plan = planOf(runManager);
-      if (plan?.answer) {
-        yield generationOf(this, plan.answer);
+      if (plan?.response) {
+        yield generationOf(this, plan.response);
         return;
       }
       const given = plan ? { ...options, signal: joined(plan, options) } : options;
@@ -91,7 +91,7 @@ function isOfBaseClass(model: object, method: unknown): boolean {
 }
 
 /** Rejects with the reason of the signal. Not every model ends its request at once. */
-export async function untilAborted<T>(signal: AbortSignal, act: Promise<T>): Promise<T> {
+export async function untilAborted<T>(signal: AbortSignal, operation: Promise<T>): Promise<T> {
   let onAbort = (): void => undefined;
   const aborted = new Promise<never>((_resolve, reject) => {
     onAbort = () => reject(signal.reason as Error);
@@ -99,7 +99,7 @@ export async function untilAborted<T>(signal: AbortSignal, act: Promise<T>): Pro
   if (signal.aborted) onAbort();
   signal.addEventListener('abort', onAbort);
   try {
-    return await Promise.race([aborted, act]);
+    return await Promise.race([aborted, operation]);
   } finally {
     signal.removeEventListener('abort', onAbort);
   }
@@ -126,7 +126,7 @@ interface ModelClass {
 }
 
 /** The message needs LangChain's own class, which the model uses to convert `{ role }`. */
-function generationOf(model: object, { text, message }: StoredAnswer): object {
+function generationOf(model: object, { text, message }: StoredResponse): object {
   const { constructor } = model as { readonly constructor: unknown };
   const prompt = (constructor as ModelClass)._convertInputToPromptValue([
     { role: 'assistant', content: '' },

@@ -24,10 +24,15 @@ import { endedBefore, refusalError } from '../shared/rateLimitErrors';
 import { DAY_MS } from '../shared/parameters';
 import { readRunError } from '../executions/runError';
 import { traceOfDelivery } from '../executions/origin';
-import { type Answer, observeCall, type ObservedCall, observedCall } from './responseHeaders';
+import {
+  type ProviderResponse,
+  observeCall,
+  type ObservedCall,
+  observedCall,
+} from './responseHeaders';
 import { type CallCosts, dollarsOf, type Spending } from './callCosts';
 import {
-  answeringModel,
+  respondingModel,
   type CallUsage,
   type ModelRequest,
   readUsage,
@@ -41,15 +46,15 @@ import type { GateSettings } from './settings';
  * are dropped.
  */
 const begun = new Set<string>();
-const MAX_BEGUN = 10_000;
+const MAX_STARTED = 10_000;
 
-function noteBegun(executions: readonly string[]): void {
+function recordStarted(executions: readonly string[]): void {
   for (const each of executions) {
     begun.delete(each);
     begun.add(each);
   }
   for (const oldest of begun) {
-    if (begun.size <= MAX_BEGUN) break;
+    if (begun.size <= MAX_STARTED) break;
     begun.delete(oldest);
   }
 }
@@ -77,11 +82,11 @@ const CLOSED_MS = DAY_MS;
 /**
  * Must run synchronously, because n8n's own callback removes the headers from the error afterwards.
  *
- * @param answer of the provider, which not every model keeps in its errors
+ * @param response of the provider, which not every model keeps in its errors
  */
-function readFailure(error: unknown, answer: Answer | undefined): Failure {
-  const isRefusal = answer !== undefined && answer.status >= 400;
-  const also = isRefusal ? [{ ...answer, headers: Object.fromEntries(answer.headers) }] : [];
+function readFailure(error: unknown, response: ProviderResponse | undefined): Failure {
+  const isRefusal = response !== undefined && response.status >= 400;
+  const also = isRefusal ? [{ ...response, headers: Object.fromEntries(response.headers) }] : [];
   const read = readRunError(error, also, currentTime(), true);
   const { refusal, httpStatus, code = '', message: reason, retryAfterMs: ms } = read;
   switch (classifyError(read, REJECTED)) {
@@ -129,7 +134,7 @@ interface PendingCall {
   waitedFor?: Waits | { readonly kind: 'budget' } | undefined;
   requests: number;
   /** The previous attempt, when the model retries. */
-  before?: { readonly error: unknown; readonly answer: Answer | undefined };
+  before?: { readonly error: unknown; readonly response: ProviderResponse | undefined };
 }
 
 /** How long a run waits until the end of a call is recorded, ms. Recording continues after that. */
@@ -163,8 +168,8 @@ async function recorded(...recordings: Promise<void>[]): Promise<void> {
 }
 
 /** The answer to the current attempt. */
-function answerTo({ observed, before }: PendingCall): Answer | undefined {
-  return observed.answer === before?.answer ? undefined : observed.answer;
+function responseTo({ observed, before }: PendingCall): ProviderResponse | undefined {
+  return observed.response === before?.response ? undefined : observed.response;
 }
 
 /** Models wrap the errors of their attempts. */
@@ -285,8 +290,8 @@ export class RateLimitCallback {
     const { costs, settings } = this.context;
     const used = readUsage(result, request, settings.charsPerToken);
     const usage = { input: used.input, output: used.output };
-    const cost = costs.costOf([answeringModel(result), request.model], used);
-    const provider = this.limitsIn(answerTo(pendingCall));
+    const cost = costs.costOf([respondingModel(result), request.model], used);
+    const provider = this.limitsIn(responseTo(pendingCall));
     pendingCall.entry.ended({
       ...factsOf(pendingCall),
       used: { ...tokensShown(used), cost_usd: dollarsOf(cost), counted_by: used.by },
@@ -305,12 +310,12 @@ export class RateLimitCallback {
     if (!pendingCall?.call) return;
     // The model reserved another attempt and then did not make it.
     const repeated = pendingCall.before !== undefined && isSame(error, pendingCall.before.error);
-    const answer = answerTo(pendingCall);
-    const failure = repeated ? ({ kind: 'not_sent' } as const) : readFailure(error, answer);
+    const response = responseTo(pendingCall);
+    const failure = repeated ? ({ kind: 'not_sent' } as const) : readFailure(error, response);
     if (repeated) pendingCall.requests -= 1;
     pendingCall.span.failed(errorType(error));
     pendingCall.entry.ended({ ...factsOf(pendingCall), failed: failure.kind });
-    await this.recordFailure(pendingCall, pendingCall.call, failure, error, answer);
+    await this.recordFailure(pendingCall, pendingCall.call, failure, error, response);
   }
 
   /**
@@ -325,16 +330,16 @@ export class RateLimitCallback {
       [...this.pendingCalls.values()].find(({ call }) => call);
     if (!pendingCall?.call || pendingCall.requests > maxRetries) return;
     const { call } = pendingCall;
-    const answer = answerTo(pendingCall);
-    const failure = readFailure(error, answer);
+    const response = responseTo(pendingCall);
+    const failure = readFailure(error, response);
     // The same request would be rejected again.
     if (failure.kind === 'rejected') throw error;
     pendingCall.call = undefined;
     pendingCall.span.repeats(errorType(error));
-    await this.recordFailure(pendingCall, call, failure, error, answer);
+    await this.recordFailure(pendingCall, call, failure, error, response);
     await this.begin(pendingCall);
     pendingCall.requests += 1;
-    pendingCall.before = { error, answer: pendingCall.observed.answer };
+    pendingCall.before = { error, response: pendingCall.observed.response };
   }
 
   /** Ends all calls. Safe to call more than once. */
@@ -358,11 +363,11 @@ export class RateLimitCallback {
     call: RateLimitedCall,
     failure: Failure,
     error: unknown,
-    answer: Answer | undefined,
+    response: ProviderResponse | undefined,
   ): Promise<void> {
     const { costs } = this.context;
     const used = failure.kind === 'unknown' ? usageOfError(error) : undefined;
-    const ended = endFailedCall(call, failure, this.limitsIn(answer), used);
+    const ended = endFailedCall(call, failure, this.limitsIn(response), used);
     if (failure.kind === 'not_sent') return await recorded(ended, costs.release(spending));
     // Providers charge nothing for what they refuse.
     const cost = failure.kind === 'unknown' ? used && costs.costOf([request.model], used) : 0;
@@ -395,7 +400,7 @@ export class RateLimitCallback {
     }
     if (result.kind === 'begun') {
       await this.spend(pendingCall, result.call);
-      noteBegun(executions);
+      recordStarted(executions);
       pendingCall.waitedMs += Math.round(result.call.waitedMs);
       pendingCall.span.granted(result.call.waitedMs, reasonOf(wait.for));
       return result.call;
@@ -446,9 +451,10 @@ export class RateLimitCallback {
     };
   }
 
-  private limitsIn(answer: Answer | undefined): ProviderLimits | undefined {
+  private limitsIn(response: ProviderResponse | undefined): ProviderLimits | undefined {
     return (
-      answer && readProviderLimits(this.context.traced.provider, answer.headers, answer.sentAt)
+      response &&
+      readProviderLimits(this.context.traced.provider, response.headers, response.sentAt)
     );
   }
 

@@ -4,7 +4,7 @@ import { subscribe } from 'node:diagnostics_channel';
 import { currentTime } from '../../src';
 
 /** The rate-limit headers of an answer. Nothing else of it is read. */
-export interface Answer {
+export interface ProviderResponse {
   readonly status: number;
   /** When its request was sent, ms since 1970. */
   readonly sentAt: number;
@@ -16,7 +16,7 @@ export interface Answer {
 export interface ObservedCall {
   readonly id: string;
   /** The last one with such headers. */
-  answer?: Answer | undefined;
+  response?: ProviderResponse | undefined;
   /** Later requests do not belong to it. In Node 20 those of the same run would still be found. */
   ended: boolean;
 }
@@ -68,9 +68,9 @@ function subscribeOnce(): void {
   if (subscribed) return;
   subscribed = true;
   subscribe('undici:request:create', onRequest);
-  subscribe('undici:request:headers', onAnswer);
+  subscribe('undici:request:headers', onResponse);
   subscribe('http.client.request.start', onRequest);
-  subscribe('http.client.response.finish', onAnswer);
+  subscribe('http.client.response.finish', onResponse);
 }
 
 function onRequest(message: unknown): void {
@@ -81,14 +81,14 @@ function onRequest(message: unknown): void {
   if (request.method !== 'CONNECT') requests.set(request, { call, sentAt: currentTime() });
 }
 
-function onAnswer(message: unknown): void {
+function onResponse(message: unknown): void {
   const { request, response } = message as Published;
   const sent = requests.get(request);
   if (!sent || sent.call.ended) return;
   const headers = limitHeaders(response.headers);
   // Such as the answer of a tracing service, which may come after that of the provider.
   if (headers.size === 0) return;
-  sent.call.answer = { status: response.statusCode ?? 0, sentAt: sent.sentAt, headers };
+  sent.call.response = { status: response.statusCode ?? 0, sentAt: sent.sentAt, headers };
 }
 
 /** Cohere's `x-trial-endpoint-call-limit` has a name of its own. */

@@ -12,7 +12,7 @@ import {
 import { endWithError, runningNode } from '../executions/ownNodes';
 import { observeCall } from './responseHeaders';
 import { nameCall } from './promptHashes';
-import { FinalAnswers } from './finalResponses';
+import { FinalResponses } from './finalResponses';
 import {
   type BlockingCallback,
   fieldsOf,
@@ -22,13 +22,13 @@ import {
   type StartParams,
   type View,
 } from './langchain';
-import { planCall, type StoredAnswer, untilAborted } from './interceptModel';
+import { planCall, type StoredResponse, untilAborted } from './interceptModel';
 
 export interface TaskOptions {
   readonly token: LiveToken;
   /** Whether the execution works on this task alone, so that it may be ended for its sake. */
   readonly isAlone: boolean;
-  readonly reusesAnswers: boolean;
+  readonly reusesResponses: boolean;
 }
 
 interface Call {
@@ -38,7 +38,7 @@ interface Call {
 }
 
 /** Longest answer that is kept, in characters. */
-const MAX_ANSWER = 1_000_000;
+const MAX_RESPONSE = 1_000_000;
 
 /**
  * The calls of a model that works on a task. One that an earlier attempt made gets its answer again, without a request.
@@ -47,7 +47,7 @@ const MAX_ANSWER = 1_000_000;
 export class TaskCalls {
   private readonly calls = new Map<string, Call | undefined>();
   private readonly caller: string;
-  private readonly finalAnswers: FinalAnswers;
+  private readonly finalResponses: FinalResponses;
 
   constructor(
     private readonly context: ISupplyDataFunctions,
@@ -57,7 +57,7 @@ export class TaskCalls {
   ) {
     this.caller = parentContext(context).getNode().name;
     const root = runningNode(context)?.name ?? this.caller;
-    this.finalAnswers = new FinalAnswers(context, root, (names) =>
+    this.finalResponses = new FinalResponses(context, root, (names) =>
       forgetAnswers(withRedis, task.token, names),
     );
   }
@@ -74,11 +74,11 @@ export class TaskCalls {
       },
       handleLLMEnd: async (result, id) => {
         // Read before the first `await`: n8n's own callback removes the message afterwards.
-        const answer = answerIn(result);
-        await Promise.all([gate.handleLLMEnd(result, id), this.ended(id, answer)]);
+        const response = responseIn(result);
+        await Promise.all([gate.handleLLMEnd(result, id), this.ended(id, response)]);
       },
       handleLLMError: async (error, id) => {
-        this.finalAnswers.callFailed(error);
+        this.finalResponses.callFailed(error);
         this.take(id);
         await gate.handleLLMError(error, id);
       },
@@ -102,7 +102,7 @@ export class TaskCalls {
     this.calls.set(id, undefined);
     const { withRedis, task } = this;
     const { token, isAlone } = task;
-    const names = task.reusesAnswers ? nameCall(token, model, messages, params) : undefined;
+    const names = task.reusesResponses ? nameCall(token, model, messages, params) : undefined;
     const { isStopped, answer } = await readAnswer(withRedis, token, names);
     if (isStopped && isAlone) {
       this.calls.delete(id);
@@ -112,8 +112,8 @@ export class TaskCalls {
     }
     const stopping = new AbortController();
     const { signal } = stopping;
-    const stored = answer === undefined ? undefined : (JSON.parse(answer) as StoredAnswer);
-    const forgetPlan = planCall(id, { answer: stored, signal });
+    const stored = answer === undefined ? undefined : (JSON.parse(answer) as StoredResponse);
+    const forgetPlan = planCall(id, { response: stored, signal });
     if (stored) {
       this.calls.set(id, { names, isReused: true, end: forgetPlan });
       this.view.enter({ model }).ended({ reused: true });
@@ -130,18 +130,18 @@ export class TaskCalls {
     try {
       await untilAborted(signal, enter());
     } catch (error) {
-      this.finalAnswers.callFailed(error);
+      this.finalResponses.callFailed(error);
       this.take(id);
       throw error;
     }
   }
 
-  private async ended(id: string, answer: StoredAnswer | undefined): Promise<void> {
+  private async ended(id: string, response: StoredResponse | undefined): Promise<void> {
     const { names, isReused } = this.take(id) ?? {};
-    if (!names || !answer) return;
-    this.finalAnswers.add(names, answer);
-    const text = isReused ? '' : JSON.stringify(answer);
-    if (text === '' || text.length > MAX_ANSWER) return;
+    if (!names || !response) return;
+    this.finalResponses.add(names, response);
+    const text = isReused ? '' : JSON.stringify(response);
+    if (text === '' || text.length > MAX_RESPONSE) return;
     await storeAnswer(this.withRedis, this.task.token, names, text);
   }
 
@@ -170,7 +170,7 @@ export class TaskCalls {
 }
 
 /** The answer of a call as data, if it can be given again. */
-function answerIn({ generations = [] }: LlmResult): StoredAnswer | undefined {
+function responseIn({ generations = [] }: LlmResult): StoredResponse | undefined {
   const [generation, ...others] = generations.flat();
   const { toDict } = fieldsOf(generation?.message);
   if (!generation || others.length > 0 || typeof toDict !== 'function') return undefined;

@@ -135,7 +135,9 @@ export async function supplyModel(
   try {
     const settings = readGateSettings(context, itemIndex);
     const redis = await redisOf(context);
-    followResumed(parentContext(context), () => Promise.resolve((act) => withRedis(redis, act)));
+    followResumed(parentContext(context), () =>
+      Promise.resolve((operation) => withRedis(redis, operation)),
+    );
     const rateLimiter = rateLimiterFor(redis);
     const { rateLimits } = rateLimiter;
     const { id: workflowId = '', name = '' } = context.getWorkflow();
@@ -148,7 +150,7 @@ export async function supplyModel(
       prices: readPrices(context, itemIndex),
       budget: readBudget(context, itemIndex),
       tasks,
-      withRedis: (act) => withRedis(redis, act),
+      withRedis: (operation) => withRedis(redis, operation),
       workflow: { id: workflowId, name },
       // An agent that is a tool has no items.
       tenant:
@@ -213,9 +215,14 @@ function callsOfTask(
   if (!token || others.length > 0) return undefined;
   const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
   // An expression may give a text.
-  const reusesAnswers = reuse === true || reuse === 'true';
-  const task = { token, isAlone, reusesAnswers };
-  return new TaskCalls(context, (act) => withRedis(redis, act), task, executionView(context));
+  const reusesResponses = reuse === true || reuse === 'true';
+  const task = { token, isAlone, reusesResponses };
+  return new TaskCalls(
+    context,
+    (operation) => withRedis(redis, operation),
+    task,
+    executionView(context),
+  );
 }
 
 /** The items of the node that uses the model. */
@@ -252,7 +259,7 @@ const PLACEHOLDERS = ['databricks-oauth', 'lemonade-placeholder-key'];
 /** Their limits belong to a resource, a region or a project, and their keys may change from run to run. */
 const WITHOUT_KEY = ['azure.ai.openai', 'aws.bedrock', 'gcp.vertex_ai'];
 /** Together they say where the requests of a model go. */
-const ADDRESSES = [
+const URL_FIELDS = [
   'baseURL',
   'baseUrl',
   'apiUrl',
@@ -272,7 +279,7 @@ const ADDRESSES = [
 export function limitNameOf(model: unknown, modelName: string): string {
   const provider = providerOf(model);
   const key = WITHOUT_KEY.includes(provider) ? undefined : keyOf(model);
-  return `${provider}:${modelName}:${sha256(key ?? addressOf(model)).slice(0, 12)}`;
+  return `${provider}:${modelName}:${sha256(key ?? urlOf(model)).slice(0, 12)}`;
 }
 
 function keyOf(model: unknown): string | undefined {
@@ -283,10 +290,10 @@ function keyOf(model: unknown): string | undefined {
   });
 }
 
-function addressOf(model: unknown): string {
+function urlOf(model: unknown): string {
   const own = fieldsOf(model);
   const given = fieldsOf(own.lc_kwargs);
   const sources = [own, fieldsOf(own.clientConfig), given, fieldsOf(given.authOptions)];
-  const parts = ADDRESSES.map((name) => firstOf(sources, ({ [name]: part }) => part || undefined));
+  const parts = URL_FIELDS.map((name) => firstOf(sources, ({ [name]: part }) => part || undefined));
   return parts.filter((part) => typeof part === 'string').join(' ');
 }

@@ -15,7 +15,7 @@ import {
 } from '../../src';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { type Batch, batchesOf, groupReader } from '../AgentSwarm/actions/task/fanOut.operation';
-import { warnOfCircle } from '../AgentSwarm/actions/task/fields';
+import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { failedItem } from '../AgentSwarm/itemResults';
 import { Run } from '../AgentSwarm/operation';
@@ -48,8 +48,8 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   followResumed(context, () => requireRedis(context));
   const run = new Run(context, form);
   const send = sender(run);
-  const orError = <T>(items: readonly number[], act: () => Promise<T>) =>
-    act().catch((error: unknown) => [failedItem(context, error, items)]);
+  const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>
+    operation().catch((error: unknown) => [failedItem(context, error, items)]);
   const groups: (SentGroup | INodeExecutionData[])[] = [];
   for (const batch of await batchesOf(run)) {
     groups.push('json' in batch ? [batch] : await orError(batch.items, () => send(batch)));
@@ -97,7 +97,7 @@ function sender(run: ParallelRun): (batch: Batch) => Promise<SentGroup | INodeEx
       { ...work, publisher, origin, place: `${place} ${nth}` },
       { installation: context.getInstanceId(), asked },
     );
-    warnOfCircle(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
     return { id, items, children, asked };
   };
 }

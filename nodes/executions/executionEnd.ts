@@ -77,22 +77,25 @@ export function endBy(error: unknown, also: readonly unknown[] = []): RunEnd {
 /** What must be done before the end of an execution is reported, by its hooks. */
 const beforeEnds = new WeakMap<object, ((run: IRun) => Promise<unknown>)[]>();
 
-/** Calls `act` when this execution has ended, and before anybody learns that: the next attempt may start at once. */
-export function beforeExecutionEnd(context: object, act: (run: IRun) => Promise<unknown>): void {
+/** Calls `handler` when this execution has ended, and before anybody learns that: the next attempt may start at once. */
+export function beforeExecutionEnd(
+  context: object,
+  handler: (run: IRun) => Promise<unknown>,
+): void {
   const { hooks } = hostExecution(context);
   if (!hooks?.addHandler) return;
-  const acts = beforeEnds.get(hooks);
-  if (acts) return void acts.push(act);
-  beforeEnds.set(hooks, [act]);
+  const handlers = beforeEnds.get(hooks);
+  if (handlers) return void handlers.push(handler);
+  beforeEnds.set(hooks, [handler]);
   // Nobody reports the end of a sub-workflow.
   if (!followed.has(hooks))
     hooks.addHandler('workflowExecuteAfter', (run) => prepareEnd(hooks, run));
 }
 
 async function prepareEnd(hooks: object, run: IRun): Promise<void> {
-  const acts = beforeEnds.get(hooks) ?? [];
+  const handlers = beforeEnds.get(hooks) ?? [];
   beforeEnds.delete(hooks);
-  await Promise.allSettled(acts.map((act) => act(run)));
+  await Promise.allSettled(handlers.map((handler) => handler(run)));
 }
 
 /** Executions that already have a handler for their end, by their hooks. */
@@ -108,7 +111,7 @@ export function onExecutionEnd(
   ended: (end: RunEnd) => Promise<void>,
 ): void {
   const { hooks, executionTimeoutTimestamp: deadline = Infinity } = hostExecution(context);
-  const begun = context.getExecutionContext?.()?.establishedAt ?? Infinity;
+  const startedAt = context.getExecutionContext?.()?.establishedAt ?? Infinity;
   if (!hooks?.addHandler || followed.has(hooks)) return;
   followed.add(hooks);
   const execution = context.getExecutionId();
@@ -116,7 +119,7 @@ export function onExecutionEnd(
     const end = endOf(run);
     if (!('error' in end)) return end;
     // n8n may report a timeout as a canceled execution. In a single process the time before a Wait node counts too.
-    const overdueMs = Date.now() - begun - (deadline - run.startedAt.getTime());
+    const overdueMs = Date.now() - startedAt - (deadline - run.startedAt.getTime());
     const isTimeout = Date.now() >= deadline || (overdueMs >= 0 && overdueMs < 5000);
     if (end.kind === 'stopped' && isTimeout) return timedOut(execution);
     return { ...end, error: keptOf(end.error, execution) };

@@ -97,8 +97,8 @@ export function nameOfExecution(
   const formerName = `execution ${hostExecution(context).hooks?.retryOf ?? context.getExecutionId()}`;
   const name = uniqueName(recordOf(context), formerName);
   // Only a process that started after the execution can repeat what version 1.0 did.
-  const began = context.getExecutionContext?.()?.establishedAt ?? Infinity;
-  return { name, ...(name !== formerName && began < performance.timeOrigin && { formerName }) };
+  const startedAt = context.getExecutionContext?.()?.establishedAt ?? Infinity;
+  return { name, ...(name !== formerName && startedAt < performance.timeOrigin && { formerName }) };
 }
 
 /** The same name, from the record that n8n keeps of an execution. */

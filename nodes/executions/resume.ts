@@ -47,7 +47,7 @@ function ownUrl(env: Environment): string {
 }
 
 /** Longest wait for an answer, ms. */
-const ANSWER_WAIT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Lets n8n run the node again that waits. @throws Error when n8n cannot be reached, or does not know the execution */
 export async function resumeExecution(
@@ -66,7 +66,7 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
   return await new Promise((resolve, reject) => {
     request(url, {
       method: 'POST',
-      signal: AbortSignal.timeout(ANSWER_WAIT_MS),
+      signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
       // The certificate of this process names its public host.
       rejectUnauthorized: !isOwn,
     })

@@ -46,7 +46,7 @@ export function readRunError(
     firstOf(layers, (layer) => waitInFields(layer, now)) ??
     firstOf(texts, (text) => waitInText(text, now));
   const codes = [...layers.flatMap(codesOf), ...texts.filter((text) => CODE_AS_TEXT.test(text))];
-  const answer = {
+  const response = {
     status: httpStatus,
     codes,
     texts,
@@ -62,7 +62,7 @@ export function readRunError(
       textOf(typeof node === 'object' ? (node as Fields | null)?.name : node),
     ),
     code: readCode(layers),
-    refusal: readRefusal(answer),
+    refusal: readRefusal(response),
     retryAfterMs,
   };
 }

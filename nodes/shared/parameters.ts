@@ -217,18 +217,18 @@ export class Parameters {
     if (raw === undefined) return () => undefined;
     const converted = (value: unknown) =>
       value === undefined || value === null ? undefined : convert(value);
-    const ask = (index: number): unknown => this.context.getNodeParameter(path, index);
+    const evaluate = (index: number): unknown => this.context.getNodeParameter(path, index);
     if (!hasExpression(raw)) {
       const [expression] = this.context.getNode().typeVersion > 2 ? expressionsInFixed(raw) : [];
       return once(() => {
         if (expression !== undefined) throw notEvaluated(label, expression);
-        return converted(ask(0));
+        return converted(evaluate(0));
       });
     }
     const short = shortCut(raw);
     return (index) => {
       const json = this.items[index]?.json;
-      const value = (short && json ? short(json) : undefined) ?? ask(index);
+      const value = (short && json ? short(json) : undefined) ?? evaluate(index);
       // Without this error a misspelt field would make every item the same task, and all but one would be dropped as
       // duplicates.
       if (value === undefined) throw returnedNothing(label);

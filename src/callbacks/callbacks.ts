@@ -16,7 +16,7 @@ import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } fro
 import { callbacksIn } from '../messages/decode';
 
 /** A call that is due. Beside these it has the fields of the task's hash at its end. */
-type Call = Readonly<Record<string, string | undefined>> & {
+type DueCallback = Readonly<Record<string, string | undefined>> & {
   /** `<address> <task_id>`. */
   readonly to: string;
   /** ms since 1970. */
@@ -32,7 +32,7 @@ export interface CallbacksOptions extends CallbackSettings {
   readonly queueId: string;
   readonly queue: string;
   /** Repeats a command until Redis accepts it. */
-  waitForRedis<T>(act: () => Promise<T>, signal?: AbortSignal): Promise<T>;
+  waitForRedis<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T>;
   readonly emit: EmitEvent;
   onUnavailable(error: unknown): void;
 }
@@ -40,13 +40,13 @@ export interface CallbacksOptions extends CallbackSettings {
 /** How long a call is reserved for the process that makes it, ms. */
 const LEASE_MS = 30_000;
 /** Longest wait for an answer, ms. */
-const ANSWER_MS = 10_000;
-const LIFE_MS = 90 * DAY_MS;
+const RESPONSE_TIMEOUT_MS = 10_000;
+const TTL_MS = 90 * DAY_MS;
 /** A call that fails is repeated after half of the time that it is late: some 30 times within three days. */
-const MIN_PAUSE_MS = 2000;
-const MAX_PAUSE_MS = 6 * HOUR_MS;
+const MIN_BACKOFF_MS = 2000;
+const MAX_BACKOFF_MS = 6 * HOUR_MS;
 const GIVE_UP_MS = 3 * DAY_MS;
-const SILENT = 'the server did not answer before';
+const UNRESPONSIVE = 'the server did not answer before';
 /** By this status a receiver says that it wants no more calls. */
 const GONE = 'HTTP status 410';
 
@@ -60,7 +60,7 @@ export class Callbacks {
    * Until when a server that did not answer is left alone, by its origin, in ms of the monotonic clock. The calls of
    * others would wait for it.
    */
-  private readonly silent = new Map<string, number>();
+  private readonly unresponsive = new Map<string, number>();
 
   constructor(private readonly options: CallbacksOptions) {
     const { redis, queueId, addresses } = options;
@@ -69,10 +69,10 @@ export class Callbacks {
       ...options,
       set: redis.keys.callbacks(queueId),
       channel: redis.keys.callbacksDue(queueId),
-      lifeMs: LIFE_MS,
+      ttlMs: TTL_MS,
       leaseMs: LEASE_MS,
       patienceMs: 1000,
-      act: (call, signal) => this.call(JSON.parse(call) as Call, signal),
+      handle: (call, signal) => this.call(JSON.parse(call) as DueCallback, signal),
     });
     this.calls.request();
   }
@@ -100,8 +100,8 @@ export class Callbacks {
     const { redis, queueId, waitForRedis } = this.options;
     const ended = String(currentTime());
     for (const to of callbacksIn(headers)) {
-      const call: Call = { to, ended, dead, state: 'dead_lettered', reason, error: message };
-      const args = [JSON.stringify(call), 0, 0, LIFE_MS, redis.keys.callbacksDue(queueId)];
+      const call: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error: message };
+      const args = [JSON.stringify(call), 0, 0, TTL_MS, redis.keys.callbacksDue(queueId)];
       await waitForRedis(() =>
         redis.run(scheduleCheckScript, [redis.keys.callbacks(queueId)], args),
       );
@@ -109,17 +109,17 @@ export class Callbacks {
   }
 
   /** @returns ms until the call is to be repeated; undefined when it was answered or is given up */
-  private async call(call: Call, signal: AbortSignal): Promise<number | undefined> {
+  private async call(call: DueCallback, signal: AbortSignal): Promise<number | undefined> {
     const problem = await this.post(call, signal);
     // The next process repeats it under the same id.
     if (signal.aborted) throw new ClosedError('closed');
     const lateMs = currentTime() - Number(call.ended);
     if (problem !== undefined && problem !== GONE && lateMs < GIVE_UP_MS) {
       // The problem with which it began is noted, and thousands may wait for it.
-      if (problem !== SILENT) await this.note(call, problem);
-      return Math.round(Math.min(Math.max(lateMs / 2, MIN_PAUSE_MS), MAX_PAUSE_MS));
+      if (problem !== UNRESPONSIVE) await this.recordResult(call, problem);
+      return Math.round(Math.min(Math.max(lateMs / 2, MIN_BACKOFF_MS), MAX_BACKOFF_MS));
     }
-    await this.note(call, problem === undefined ? CALLED : `${GIVEN_UP}${problem}`);
+    await this.recordResult(call, problem === undefined ? CALLED : `${GIVEN_UP}${problem}`);
     if (problem !== undefined) {
       const [address, task] = readRecipient(call.to);
       this.options.emit('callback_failed', { task, address, error: problem });
@@ -128,14 +128,14 @@ export class Callbacks {
   }
 
   /** @returns what went wrong */
-  private async post(call: Call, signal: AbortSignal): Promise<string | undefined> {
+  private async post(call: DueCallback, signal: AbortSignal): Promise<string | undefined> {
     const { queue, addresses, secret } = this.options;
     const { to, ended, task, dead = ended } = call;
     const [address, taskId] = readRecipient(to, true);
     if (!isAllowed(address, addresses)) return 'the trigger may no longer call this address';
     const { origin } = new URL(address);
-    const began = performance.now();
-    if (began < (this.silent.get(origin) ?? 0)) return SILENT;
+    const startedAt = performance.now();
+    if (startedAt < (this.unresponsive.get(origin) ?? 0)) return UNRESPONSIVE;
     const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
     const timestamp = Math.floor(Date.now() / 1000);
     const body = JSON.stringify({ task_id: taskId, queue, ...endOf(call) });
@@ -151,25 +151,25 @@ export class Callbacks {
         },
         body,
         redirect: 'manual',
-        signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS)]),
+        signal: AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]),
       });
       await response.body?.cancel();
       return response.ok ? undefined : `HTTP status ${response.status}`;
     } catch (error) {
       const now = performance.now();
-      this.silent.set(origin, now + Math.max(1000, 5 * (now - began)));
+      this.unresponsive.set(origin, now + Math.max(1000, 5 * (now - startedAt)));
       return messageOf((error as Error).cause ?? error);
     }
   }
 
-  private async note({ task, to, ended }: Call, result: string): Promise<void> {
+  private async recordResult({ task, to, ended }: DueCallback, result: string): Promise<void> {
     const { redis } = this.options;
     if (task) await redis.run(recordCallbackResultScript, [task], [to, ended, mask(result)]);
   }
 }
 
 /** The same fields as the status of a task over HTTP. */
-function endOf({ state, ended, reason, error, result, ...used }: Call) {
+function endOf({ state, ended, reason, error, result, ...used }: DueCallback) {
   return {
     state,
     ended_at: new Date(Number(ended)).toISOString(),

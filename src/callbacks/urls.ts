@@ -10,7 +10,7 @@ export interface CallbackSettings {
 
 export const NO_CALLBACKS: CallbackSettings = { addresses: [], secret: Buffer.alloc(0) };
 
-const ADDRESSES = 'AGENT_SWARM_CALLBACK_URLS';
+const URLS_VARIABLE = 'AGENT_SWARM_CALLBACK_URLS';
 const SECRET = 'AGENT_SWARM_CALLBACK_SECRET';
 
 /**
@@ -21,12 +21,12 @@ const SECRET = 'AGENT_SWARM_CALLBACK_SECRET';
 export function readCallbackSettings(
   env: Readonly<Record<string, string | undefined>>,
 ): CallbackSettings {
-  const addresses = (env[ADDRESSES] ?? '').split(/[\s,]+/).filter(Boolean);
+  const addresses = (env[URLS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
   for (const address of addresses) {
-    if (parseAddress(address)) continue;
+    if (parseUrl(address)) continue;
     const problem = `contains ${JSON.stringify(address)}, which is not an address`;
     const hint = 'Write addresses such as https://hooks.example.com/, separated by commas.';
-    throw new ValidationError(ADDRESSES, problem, hint);
+    throw new ValidationError(URLS_VARIABLE, problem, hint);
   }
   const text = (env[SECRET] ?? '').trim().replace(/^whsec_/, '');
   const secret = Buffer.from(text, 'base64');
@@ -38,7 +38,7 @@ export function readCallbackSettings(
 }
 
 /** Undefined for what is not an HTTP address, or has a login in it. */
-function parseAddress(text: string): URL | undefined {
+function parseUrl(text: string): URL | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isPlain = url && /^https?:$/.test(url.protocol) && url.username + url.password === '';
   return isPlain ? url : undefined;
@@ -49,9 +49,9 @@ function parseAddress(text: string): URL | undefined {
  * without default ports and dot segments.
  */
 export function isAllowed(address: string, allowed: readonly string[]): boolean {
-  const url = parseAddress(address);
+  const url = parseUrl(address);
   return allowed.some((one) => {
-    const base = parseAddress(one);
+    const base = parseUrl(one);
     if (!url || url.origin !== base?.origin) return false;
     const path = base.pathname.replace(/\/$/, '');
     if (path === '') return true;
@@ -69,7 +69,7 @@ export function isAllowed(address: string, allowed: readonly string[]): boolean 
  * @throws ValidationError when it may not be called
  */
 export function readCallbackUrl(given: unknown, allowed: readonly string[]): string {
-  const url = typeof given === 'string' && given.length <= 2048 ? parseAddress(given) : undefined;
+  const url = typeof given === 'string' && given.length <= 2048 ? parseUrl(given) : undefined;
   if (!url) {
     const hint = 'Send an address such as https://hooks.example.com/tasks, without a login in it.';
     throw new ValidationError(
@@ -82,7 +82,7 @@ export function readCallbackUrl(given: unknown, allowed: readonly string[]): str
   throw new ValidationError(
     'Callback URL',
     `is at ${url.origin}, which the trigger of this queue may not call`,
-    `Who operates n8n can allow it: set ${ADDRESSES}=${url.origin}/ where the trigger runs, and restart n8n.`,
+    `Who operates n8n can allow it: set ${URLS_VARIABLE}=${url.origin}/ where the trigger runs, and restart n8n.`,
   );
 }
 
@@ -115,10 +115,10 @@ export interface CallbackReport {
 /** @param stored the field of the task's hash: see `shared/scheduleCallbacks.lua` */
 export function reportCallbacks(stored = '{}'): CallbackReport[] {
   const all = Object.entries(JSON.parse(stored) as Record<string, string>);
-  return all.flatMap(([recipient, told]) => {
-    if (told === PASSED_ON) return [];
+  return all.flatMap(([recipient, notified]) => {
+    if (notified === PASSED_ON) return [];
     const [address] = readRecipient(recipient);
-    const result = told.replace(/^\d* ?/, '');
+    const result = notified.replace(/^\d* ?/, '');
     if (result === CALLED) return { address, state: 'called' };
     const state = result.startsWith(GIVEN_UP) ? 'failed' : 'pending';
     return { address, state, error: result.replace(GIVEN_UP, '') || undefined };

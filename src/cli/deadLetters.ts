@@ -29,7 +29,7 @@ import {
   parseDuration,
   parseList,
   parseNumber,
-  personOf,
+  operatorOf,
   redisSettings,
   type ServerFlags,
   type Terminal,
@@ -82,12 +82,12 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
   };
 
   /** The page shows these entries. What somebody does goes on without them. */
-  const log = async (queue: string, flags: Flags, act: string, details: object) => {
+  const log = async (queue: string, flags: Flags, operation: string, details: object) => {
     const { withRedis } = sourceOf(queue, flags);
     if (flags.dryRun || !withRedis) return;
-    const by = personOf(flags, terminal.env);
+    const by = operatorOf(flags, terminal.env);
     try {
-      await withRedis((redis) => logAct(redis, { act, by, queue, ...details }));
+      await withRedis((redis) => logAct(redis, { act: operation, by, queue, ...details }));
     } catch (error) {
       terminal.error(`This is not in the log of the page: ${formatError(error)}\n`);
     }
@@ -309,10 +309,10 @@ function formatGroups({ causes, ...groups }: Groups): string[] {
     return [`${group}: ${values.slice(0, MAX_GROUP_VALUES).join(', ')}${rest}`];
   });
   // Complete, because it is also a filter.
-  const most = causes
+  const commonest = causes
     .slice(0, MAX_GROUP_VALUES)
     .map((one) => `cause: ${one.count} (${one.first ?? '-'} to ${one.last ?? '-'})  ${one.cause}`);
-  return [...counted, ...most];
+  return [...counted, ...commonest];
 }
 
 const MAX_LENGTH = 100;

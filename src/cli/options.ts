@@ -53,7 +53,7 @@ export function withBrokerFlags(command: Command): Command {
 
 /** @throws ValidationError for a missing or invalid address */
 export function brokerSettings(flags: ServerFlags, env: Environment): BrokerSettings {
-  const { login, hosts, tls, path } = parseAddress(addressesIn(flags, env), {
+  const { login, hosts, tls, path } = parseUrl(urlsIn(flags, env), {
     server: 'rabbitmq',
     variable: 'RABBITMQ_URL',
     local: 'amqp://guest:guest@localhost/',
@@ -85,7 +85,7 @@ export function withRedisFlags(command: Command): Command {
 
 /** @throws ValidationError for a missing or invalid address */
 export function redisSettings(flags: ServerFlags, env: Environment): RedisSettings {
-  const { login, hosts, tls, path } = parseAddress(addressesIn(flags, env), {
+  const { login, hosts, tls, path } = parseUrl(urlsIn(flags, env), {
     server: 'redis',
     variable: 'REDIS_URL',
     local: 'redis://localhost',
@@ -106,7 +106,7 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
 }
 
 /** Who does something, for the log of the page. */
-export const personOf = ({ by }: { readonly by?: string }, env: Environment): string | null =>
+export const operatorOf = ({ by }: { readonly by?: string }, env: Environment): string | null =>
   by ?? env.SUDO_USER ?? env.USER ?? null;
 
 /** Adds the options for both servers. */
@@ -117,15 +117,15 @@ export const withServerFlags = (command: Command): Command =>
 export const serverSettings = (flags: ServerFlags, env: Environment) =>
   [brokerSettings(flags, env), redisSettings(flags, env)] as const;
 
-type Addresses = Pick<ServerFlags, 'rabbitmq' | 'redis'>;
+type ServerUrls = Pick<ServerFlags, 'rabbitmq' | 'redis'>;
 
-const addressesIn = (flags: ServerFlags, env: Environment): Addresses => ({
+const urlsIn = (flags: ServerFlags, env: Environment): ServerUrls => ({
   rabbitmq: flags.rabbitmq ?? env.RABBITMQ_URL,
   redis: flags.redis ?? env.REDIS_URL,
 });
 
-interface AddressFormat {
-  readonly server: keyof Addresses;
+interface UrlFormat {
+  readonly server: keyof ServerUrls;
   /** The environment variable that replaces the option. */
   readonly variable: string;
   /** The server on this machine with its default settings. */
@@ -141,21 +141,21 @@ interface AddressFormat {
  * own. The servers on this machine are used only when neither address is given: RabbitMQ there and Redis here would
  * know of different tasks.
  */
-function parseAddress(addresses: Addresses, format: AddressFormat) {
+function parseUrl(serverUrls: ServerUrls, format: UrlFormat) {
   const { server, variable, local, scheme, example } = format;
   const option = `--${server}`;
-  const given = addresses[server];
-  if (!given && (addresses.rabbitmq || addresses.redis)) {
+  const given = serverUrls[server];
+  if (!given && (serverUrls.rabbitmq || serverUrls.redis)) {
     throw new ValidationError(option, 'is missing', `Add the option, or set ${variable}.`);
   }
   // Does not repeat the address, which may contain a password.
   const invalid = new ValidationError(option, 'is not a valid address', `Use ${example}.`);
-  const [, actual, user = '', password, places = '', path = ''] =
+  const [, actual, user = '', password, hosts = '', path = ''] =
     /^([a-z]+):\/\/(?:([^:]*?)(?::(.*))?@)?([^/@]+)(?:\/([^/]*))?$/.exec(given || local) ?? [];
   const isKnown = actual === scheme || actual === `${scheme}s`;
   if (!isKnown || !format.path.test(path)) throw invalid;
   try {
-    const urls = places.split(',').map((place) => new URL(`redis://${place}`));
+    const urls = hosts.split(',').map((host) => new URL(`redis://${host}`));
     return {
       login: {
         ...(user && { username: decoded(user) }),
@@ -238,7 +238,7 @@ const UNITS = [
 
 /** Such as 1.5d, 25m, 3.2s or 14ms. */
 export function formatDuration(ms: number): string {
-  const [unit, size] = UNITS.find(([, least]) => ms >= least) ?? ['ms', 1];
+  const [unit, size] = UNITS.find(([, min]) => ms >= min) ?? ['ms', 1];
   return `${Math.round((ms / size) * 10) / 10}${unit}`;
 }
 

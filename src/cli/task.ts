@@ -14,7 +14,7 @@ import {
   formatDuration,
   formatJson,
   formatLines,
-  personOf,
+  operatorOf,
   redisSettings,
   type ServerFlags,
   type Terminal,
@@ -99,7 +99,7 @@ async function cancel(
   }
   const { queue, queueId } = task;
   const stop = flags.stop ?? false;
-  await logAct(redis, { act: 'cancel', by: personOf(flags, env), queue, key, stop });
+  await logAct(redis, { act: 'cancel', by: operatorOf(flags, env), queue, key, stop });
   await (stop ? stopTask : cancelTask)(redis, { queueId, key });
 }
 

@@ -10,7 +10,7 @@ import {
   withTimeout,
 } from '../core/retryWhileUnavailable';
 import type { Share } from '../core/sharedPool';
-import { Turns } from '../core/semaphore';
+import { Semaphore } from '../core/semaphore';
 import { drainTime, processEndsIn } from '../core/shutdown';
 import { hasDeadLetter } from '../deadLetters/browse';
 import type { BrokerConnection, Model } from '../rabbitmq/connection';
@@ -30,7 +30,7 @@ import { type ConsumerSession, openSession } from './session';
 import { shareBroker, shareRedis } from './setup/sharedConnections';
 
 /** Longest pause between two sessions, ms. */
-const MAX_PAUSE_MS = 2000;
+const MAX_BACKOFF_MS = 2000;
 /** Longest that RabbitMQ may take to declare the topology and to register the consumer, ms. */
 const BEGIN_LIMIT_MS = 30_000;
 
@@ -38,7 +38,7 @@ const BEGIN_LIMIT_MS = 30_000;
  * Consumers of this process that begin a session at the same time. RabbitMQ creates a few quorum queues a second; asked
  * for hundreds at once it finishes hardly any (measured).
  */
-const beginning = new Turns(4);
+const sessionStarts = new Semaphore(4);
 
 /** Consumes a queue until it is closed: one session for each connection, the same context for all of them. */
 export class Consumer {
@@ -54,7 +54,7 @@ export class Consumer {
   private delays: Delays = 'ordinary';
   private sharing: QueueSharing | undefined;
   /** The last session did not begin: maybe the queue cannot be consumed at the moment. */
-  private isDoubtful = false;
+  private lastStartFailed = false;
   private working: Promise<void> | undefined;
   private closed: Promise<void> | undefined;
 
@@ -85,7 +85,7 @@ export class Consumer {
     try {
       const connection = await shareBroker(broker, connect, reloadCredentials?.broker);
       consumer = new Consumer(options, connection, redis);
-      if (connect === 'fail_fast') await consumer.beginInTime();
+      if (connect === 'fail_fast') await consumer.beginWithTimeout();
     } catch (error) {
       await consumer?.ctx?.stop();
       if (consumer?.sharing) await closeWithTimeout(consumer.sharing.stop());
@@ -145,7 +145,7 @@ export class Consumer {
     let delay = 100;
     while (!this.closing.signal.aborted) {
       try {
-        const session = this.session ?? (await this.beginInTime());
+        const session = this.session ?? (await this.beginWithTimeout());
         delay = 100;
         const error = await session.ended;
         this.session = undefined;
@@ -156,7 +156,7 @@ export class Consumer {
         this.options.emit('unavailable', { server: 'rabbitmq', error: formatError(error) });
       }
       await sleep(delay, this.closing.signal);
-      delay = Math.min(delay * 2, MAX_PAUSE_MS);
+      delay = Math.min(delay * 2, MAX_BACKOFF_MS);
     }
   }
 
@@ -164,7 +164,7 @@ export class Consumer {
    * Begins a session. A quorum queue without a leader never answers a declaration or a consumer (seen on 3.10), hence
    * the limit.
    */
-  private async beginInTime(): Promise<ConsumerSession> {
+  private async beginWithTimeout(): Promise<ConsumerSession> {
     await this.connected();
     this.cluster ??= await this.knownCluster();
     const { queue } = this.options.settings.topology;
@@ -178,7 +178,7 @@ export class Consumer {
     const late = new AbortController();
     const signal = AbortSignal.any([this.closing.signal, late.signal]);
     try {
-      return await beginning.take(() =>
+      return await sessionStarts.run(() =>
         withTimeout(BEGIN_LIMIT_MS, this.begin(cluster, signal), timeout),
       );
     } catch (error) {
@@ -202,7 +202,7 @@ export class Consumer {
       const declared = await declareQueues(to, router.lanes);
       // What fails because a server is unavailable or refuses is tried again at the next start.
       if (!this.ctx) await this.removeOldBindings(to).catch(() => undefined);
-      if (this.isDoubtful) await tryToConsume(model, queue, router.lanes);
+      if (this.lastStartFailed) await tryToConsume(model, queue, router.lanes);
       return declared;
     }, signal);
     // What begins from here on would not be stopped.
@@ -210,7 +210,7 @@ export class Consumer {
     this.delays = delays;
     const ctx = (this.ctx ??= this.createContext(cluster, queueId));
     // Until it consumes.
-    this.isDoubtful = true;
+    this.lastStartFailed = true;
     this.session = await openSession(
       await this.connected(),
       {
@@ -222,7 +222,7 @@ export class Consumer {
       },
       signal,
     );
-    this.isDoubtful = false;
+    this.lastStartFailed = false;
     this.reporter?.begin();
     emit('ready', { epoch: this.session.epoch, broker: version });
     ctx.joinDispatchers.forEach((one) => one.request());
@@ -286,7 +286,11 @@ export class Consumer {
       deadQueueId: queueIdOf(cluster, broker.vhost, deadQueue(settings.topology)),
       hasDeadLetter: (id) => {
         const dead = { broker: this.connection.settings, queue: deadQueue(settings.topology) };
-        return hasDeadLetter({ ...dead, withRedis: (act) => act(redis) }, id, this.closing.signal);
+        return hasDeadLetter(
+          { ...dead, withRedis: (operation) => operation(redis) },
+          id,
+          this.closing.signal,
+        );
       },
       delayRoute: (delayMs, priority) => {
         if (this.delays === 'former') return formerDelayRoute(delayMs);

@@ -96,8 +96,8 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     emit('unavailable', { server: 'redis', error: messageOf(error) });
   const brokerUnavailable = (error: AgentSwarmError) =>
     emit('unavailable', { server: 'rabbitmq', error: error.message });
-  const waitForRedis: WaitForRedis = (act, signal) =>
-    retryWhileUnavailable(act, { signal, refused: 'wait', onUnavailable: redisUnavailable });
+  const waitForRedis: WaitForRedis = (operation, signal) =>
+    retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable: redisUnavailable });
   // What most parts need.
   const common = {
     settings,
@@ -142,12 +142,12 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     rateLimits,
     rateLimit: rateLimit?.name,
     workflowId: workflow.id ?? '',
-    least: settings.batchSize,
-    most: settings.prefetch,
-    inHand: () => waitingRoom.slots.taken,
+    min: settings.batchSize,
+    max: settings.prefetch,
+    inFlight: () => waitingRoom.slots.taken,
     isOutage: () => outageGate.isOutage,
     changed(prefetch) {
-      waitingRoom.slots.callAll();
+      waitingRoom.slots.wakeAll();
       emit('prefetch_changed', { prefetch });
     },
   });
@@ -164,7 +164,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
   // Settling.
   const usePublisher = <T>(use: (publisher: ConfirmingPublisher) => Promise<T>) =>
     withPublisher(broker, use, options.reloadCredentials?.broker);
-  const deadLetterIndex = new DeadLetterIndex((act) => act(redis), options.deadQueueId);
+  const deadLetterIndex = new DeadLetterIndex((operation) => operation(redis), options.deadQueueId);
   const publisher = new SettlementPublisher({
     ...common,
     // The pool shares the connection with every node of this process that has the same credential.
@@ -298,10 +298,10 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
         const { vhost } = broker;
         return await movedAsTask(await signer.verified(delivery), redis, { queue, vhost });
       }, signal),
-    ran(result, beganAt) {
-      queueCounters.ran(result, performance.now() - beganAt);
+    ran(result, startedAt) {
+      queueCounters.ran(result, performance.now() - startedAt);
       const end = result.kind === 'ended' ? result.end.kind : result.kind;
-      if (end === 'succeeded' || end === 'complete') autoPrefetch.succeeded(beganAt);
+      if (end === 'succeeded' || end === 'complete') autoPrefetch.succeeded(startedAt);
     },
   };
   const deliveries: Deliveries = new Deliveries(path);

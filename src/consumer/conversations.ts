@@ -6,10 +6,10 @@ import {
   conversationDelivery,
   conversationOf,
   hasId,
-  type Identity,
-  type Line,
-  linesIn,
-  nameOfLine,
+  type ConversationIdentity,
+  type ConversationMessage,
+  messageNamesIn,
+  messageNameOf,
 } from '../messages/conversation';
 import { decode } from '../messages/decode';
 import type { Delivery } from '../domain/message';
@@ -34,7 +34,7 @@ export interface ConversationsContext {
 }
 
 /** A message that is unacked in this process. When RabbitMQ delivers it again, the new delivery takes its place. */
-interface Message extends Line {
+interface Message extends ConversationMessage {
   readonly name: string;
   task: Task;
   channel: SessionChannel;
@@ -101,7 +101,7 @@ export class Conversations {
     try {
       const found = await this.read(delivery, channel);
       if (found) this.add(this.named(found.name), found.message);
-      else if (linesIn(delivery) === '') await deliveries.process(delivery, channel);
+      else if (messageNamesIn(delivery) === '') await deliveries.process(delivery, channel);
       else await this.resume(delivery, channel);
     } catch (error) {
       await deliveries.failed(error, delivery, channel);
@@ -120,7 +120,7 @@ export class Conversations {
   private async read(delivery: Delivery, channel: SessionChannel) {
     const { settings, conversation, payloads } = this.ctx;
     const decoded = decode(delivery, settings);
-    if (decoded.kind === 'unreadable' || linesIn(delivery) !== '') return undefined;
+    if (decoded.kind === 'unreadable' || messageNamesIn(delivery) !== '') return undefined;
     const { task } = decoded;
     // Attachments stay references.
     const { ref, ...others } = task.reference;
@@ -131,7 +131,7 @@ export class Conversations {
     if (name === undefined) return undefined;
     const storedBytes = loaded.claims.length > 0 ? JSON.stringify(reference.data ?? {}).length : 0;
     const { opens } = loaded;
-    const message = { name: nameOfLine(task), task, channel, reference, opens, storedBytes };
+    const message = { name: messageNameOf(task), task, channel, reference, opens, storedBytes };
     return { name, message };
   }
 
@@ -150,7 +150,7 @@ export class Conversations {
     }
     conversation.waiting.push(message);
     this.held += 1;
-    this.ctx.waitingRoom.keyLines.bytes += sizeOf(message);
+    this.ctx.waitingRoom.keyQueues.bytes += sizeOf(message);
     this.withdraw(conversation);
     this.schedule(conversation);
     this.changed();
@@ -181,7 +181,7 @@ export class Conversations {
       const isFull = messages.length + waiting.length > options.maxMessages;
       if (isOver || isLate || isFull || withdrawing.signal.aborted) continue;
       withdrawing.abort();
-      waitingRoom.callAll();
+      waitingRoom.wakeAll();
       // Without Redis the run goes on. If it succeeds, the new messages are answered next.
       taskLeases.stopRun(name).catch(() => undefined);
     }
@@ -204,7 +204,7 @@ export class Conversations {
 
   /** ms of the monotonic clock */
   private nextRunAt({ waiting, runs, closedUntil }: Conversation): number {
-    if (this.ctx.waitingRoom.keyLines.isFull) return 0;
+    if (this.ctx.waitingRoom.keyQueues.isFull) return 0;
     const first = waiting[0]?.task.arrivedAt ?? 0;
     const isBusy = [...runs].some(({ isOver }) => !isOver);
     const freeAt = Math.min(isBusy ? Infinity : closedUntil, first + MAX_HOLD_MS);
@@ -220,12 +220,12 @@ export class Conversations {
   /** Puts back what came before the others. */
   private putBack({ waiting }: Conversation, messages: readonly Message[]): void {
     waiting.unshift(...messages);
-    for (const message of messages) this.ctx.waitingRoom.keyLines.bytes += sizeOf(message);
+    for (const message of messages) this.ctx.waitingRoom.keyQueues.bytes += sizeOf(message);
   }
 
   private takeOut({ waiting }: Conversation, count: number): Message[] {
     const messages = waiting.splice(0, count);
-    for (const message of messages) this.ctx.waitingRoom.keyLines.bytes -= sizeOf(message);
+    for (const message of messages) this.ctx.waitingRoom.keyQueues.bytes -= sizeOf(message);
     return messages;
   }
 
@@ -240,7 +240,7 @@ export class Conversations {
       count += 1;
     }
     const messages = this.takeOut(conversation, count);
-    await this.run(conversation, messages, (run) => this.answer(conversation, run));
+    await this.run(conversation, messages, (run) => this.runAsTask(conversation, run));
   }
 
   /** A task of the conversation comes as one message: a retry, or one that could not run yet. */
@@ -257,13 +257,13 @@ export class Conversations {
   private async run(
     conversation: Conversation,
     messages: readonly Message[],
-    act: (run: Run) => Promise<SettleResult | undefined>,
+    operation: (run: Run) => Promise<SettleResult | undefined>,
   ): Promise<void> {
     const run: Run = { messages, withdrawing: new AbortController(), isOver: false };
     conversation.runs.add(run);
     this.running += 1;
     this.schedule(conversation);
-    const result = await act(run);
+    const result = await operation(run);
     run.isOver = true;
     this.running -= 1;
     const isLost = ({ channel }: Message) => channel.signal.aborted;
@@ -286,7 +286,7 @@ export class Conversations {
   }
 
   /** Runs the messages as one task. @returns undefined when they are not settled */
-  private async answer(conversation: Conversation, run: Run): Promise<SettleResult | undefined> {
+  private async runAsTask(conversation: Conversation, run: Run): Promise<SettleResult | undefined> {
     const { deliveries, conversation: options } = this.ctx;
     const { name, beginsAgain } = conversation;
     const { messages } = run;
@@ -296,19 +296,19 @@ export class Conversations {
       const known = await this.known(name, channel.signal);
       // Its messages come again.
       if (channel.signal.aborted) throw new ClosedError('closed');
-      const { answered, next: found, later, identity } = recognise(messages, known, beginsAgain);
+      const { handled, next: found, later, identity } = recognise(messages, known, beginsAgain);
       // A message whose deadline has passed is a dead letter of its own.
       const late = identity
         ? []
         : found.filter(({ task }) => Number(task.deadline) <= currentTime());
       const next = found.filter((one) => !late.includes(one));
-      this.held -= answered.length + late.length;
+      this.held -= handled.length + late.length;
       run.messages = next;
       run.wasKnown = identity !== undefined;
       this.putBack(conversation, later);
       this.schedule(conversation);
       await Promise.all([
-        ...answered.map((one) => deliveries.drop(one.task, one.channel)),
+        ...handled.map((one) => deliveries.drop(one.task, one.channel)),
         ...late.map((one) => deliveries.process(one.task.delivery, one.channel)),
       ]);
       if (next.length === 0) return undefined;
@@ -328,29 +328,29 @@ export class Conversations {
     }
   }
 
-  private async known(name: string, signal: AbortSignal): Promise<Known> {
+  private async known(name: string, signal: AbortSignal): Promise<LastTask> {
     const { redis, queueId, waitForRedis } = this.ctx;
     const key = redis.keys.task(queueId, name);
     const fields = await waitForRedis(
       () => redis.ask((client) => client.hmget(key, ...FIELDS)),
       signal,
     );
-    return Object.fromEntries(FIELDS.map((field, at) => [field, fields[at] ?? ''])) as Known;
+    return Object.fromEntries(FIELDS.map((field, at) => [field, fields[at] ?? ''])) as LastTask;
   }
 }
 
 const FIELDS = ['state', 'published', 'id', 'fingerprint', 'lines', 'past_lines'] as const;
 
 /** The last task of a conversation, as Redis has it. `acquireLease.lua` describes the fields. */
-type Known = Readonly<Record<(typeof FIELDS)[number], string>>;
+type LastTask = Readonly<Record<(typeof FIELDS)[number], string>>;
 
 interface Recognised {
   /** Their task has ended, or has a later message. */
-  readonly answered: readonly Message[];
+  readonly handled: readonly Message[];
   readonly next: readonly Message[];
   readonly later: readonly Message[];
   /** What the task of `next` was recorded as, if it is one that began before. */
-  readonly identity?: Identity | undefined;
+  readonly identity?: ConversationIdentity | undefined;
 }
 
 /**
@@ -363,7 +363,7 @@ interface Recognised {
  */
 export function recognise(
   messages: readonly Message[],
-  { state, published, id, fingerprint, lines, past_lines: past }: Known,
+  { state, published, id, fingerprint, lines, past_lines: past }: LastTask,
   beginsAgain: boolean,
 ): Recognised {
   const others = [...messages];
@@ -375,24 +375,24 @@ export function recognise(
   const isNamed = ({ name }: Message) => hasId(name);
   const isOver = state === 'done' || state === 'canceled';
   const isPublished = published === '1';
-  const answered = [...take(past, isNamed), ...(isOver ? take(lines, isNamed) : [])];
+  const handled = [...take(past, isNamed), ...(isOver ? take(lines, isNamed) : [])];
   const begun =
     isOver || (beginsAgain && !isPublished)
       ? []
       : take(lines, (one) => isNamed(one) || (!isPublished && one.task.seenBefore));
   const isWhole = begun.length === lines.split(' ').length;
   // A whole task is asked for as if it had come again itself: its retry or dead letter may be lost.
-  if (isPublished && !isWhole) answered.push(...begun.splice(0));
+  if (isPublished && !isWhole) handled.push(...begun.splice(0));
   // Its sender repeated it.
   const names = new Set([past, isOver || begun.length > 0 ? lines : ''].join(' ').split(' '));
   for (const one of [...others]) {
     if (!isNamed(one)) continue;
-    if (names.has(one.name)) answered.push(...others.splice(others.indexOf(one), 1));
+    if (names.has(one.name)) handled.push(...others.splice(others.indexOf(one), 1));
     names.add(one.name);
   }
-  if (begun.length === 0) return { answered, next: others, later: [] };
+  if (begun.length === 0) return { handled, next: others, later: [] };
   return {
-    answered,
+    handled,
     next: begun,
     later: others,
     identity: isWhole ? { id, fingerprint } : undefined,

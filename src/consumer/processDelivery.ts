@@ -4,7 +4,7 @@ import type { ConsumerSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
 import type { SettleResult, Task } from '../domain/task';
 import type { GroupProgress } from '../groups/progress';
-import { linesIn } from '../messages/conversation';
+import { messageNamesIn } from '../messages/conversation';
 import { decode } from '../messages/decode';
 import type { Ack, Delivery } from '../domain/message';
 import type { RunResult } from '../domain/outcome';
@@ -47,8 +47,8 @@ export interface DeliveryContext {
   /** A task runs now. @returns to be called when it does not any more */
   begins(): () => void;
   readonly callbacks: Callbacks;
-  /** An execution has a result. @param beganAt ms of the monotonic clock */
-  ran(result: RunResult, beganAt: number): void;
+  /** An execution has a result. @param startedAt ms of the monotonic clock */
+  ran(result: RunResult, startedAt: number): void;
 }
 
 /**
@@ -73,7 +73,7 @@ export async function processDelivery(
   const slot = waitingRoom.slotOf(task, channel.signal);
   try {
     // Conversations end their pauses in any number. Each would take its lease, and a crash would count for all of them.
-    const isConversation = linesIn(delivery) !== '' && !('enter' in slot);
+    const isConversation = messageNamesIn(delivery) !== '' && !('enter' in slot);
     const until = performance.now() + ctx.settings.taskTimeoutMs / 2;
     if (isConversation && !(await slot.take(until))) {
       return await settlement.requeueLater(task, REQUEUE_DELAY_MS, channel.ack);
@@ -119,7 +119,7 @@ async function processLeased(
       return await settlement.settle(leased, { kind: 'dead_lettered', cause: loaded }, ack);
     }
 
-    const beganAt = performance.now();
+    const startedAt = performance.now();
     if ('begin' in slot) slot.begin();
     const run = leasedRun.start(loaded);
     held.endRun = ctx.begins();
@@ -134,7 +134,7 @@ async function processLeased(
     held.endTrial?.(result);
     held.endTrial = undefined;
     span?.ran(result);
-    ctx.ran(result, beganAt);
+    ctx.ran(result, startedAt);
     if (result.kind === 'run_timeout') {
       void run.succeeded.then(() => settlement.succeededAfterTimeout(leased));
     }

@@ -8,7 +8,7 @@ import { itemOf } from '../messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
 import { writeToken } from '../tasks/token';
 import type { Signer } from '../redis/signingKeys';
-import { rightsOf } from '../messages/grants';
+import { grantsOf } from '../messages/grants';
 import type { TaskLeases } from '../tasks/leases';
 import type { LeasedTask } from './settlement/settle';
 import { holdTimeLeft } from './admission/waitingRoom';
@@ -218,7 +218,7 @@ export class LeasedRun {
     const swarm = {
       // Signed when it is read: signing takes a twentieth of the whole path (measured).
       get delivery() {
-        const rights = rightsOf(task.delivery.headers)?.concat(loaded.opens ?? []);
+        const rights = grantsOf(task.delivery.headers)?.concat(loaded.opens ?? []);
         const { fingerprint, round } = task;
         const token = writeToken(ctx.queueId, lease, fingerprint, round, rights, isLast);
         return ctx.signer.signText(token);

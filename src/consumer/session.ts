@@ -74,7 +74,7 @@ export async function openSession(
   // One listener for all that wait there.
   signal.addEventListener('abort', () => {
     conversations?.forget();
-    waitingRoom.callAll();
+    waitingRoom.wakeAll();
   });
   const opened: ConsumerChannel[] = [];
   const close = async () => {
@@ -122,7 +122,7 @@ export async function openSession(
         prefetch,
         (delivery, channel) => void (conversations ?? deliveries).process(delivery, channel),
       );
-      void autoPrefetch.steer(new ReadAhead(consumerChannel, ctx), prefetch, signal);
+      void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx), prefetch, signal);
     } else {
       await openLanes(open, ctx, router, signal);
     }
@@ -179,12 +179,12 @@ class ReadAhead {
   ) {
     this.prefetch = ctx.autoPrefetch.prefetch;
     const { conversations, waitingRoom } = ctx;
-    const { keyLines } = waitingRoom;
+    const { keyQueues } = waitingRoom;
     // While all slots are taken, further messages of the same conversations must come all the same.
     const inConversations = () =>
       conversations ? conversations.length + waitingRoom.slots.taken : 0;
-    const follow = () => this.follow(keyLines.length + inConversations());
-    keyLines.changed = follow;
+    const follow = () => this.follow(keyQueues.length + inConversations());
+    keyQueues.changed = follow;
     if (conversations) conversations.changed = follow;
   }
 
@@ -225,12 +225,12 @@ async function openLanes(
   signal: AbortSignal,
 ): Promise<void> {
   const { queue } = settings.topology;
-  const { keyLines } = waitingRoom;
+  const { keyQueues } = waitingRoom;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
   const poller = new LanePoller({
     router,
     settings,
-    slots: () => autoPrefetch.prefetch + keyLines.length,
+    slots: () => autoPrefetch.prefetch + keyQueues.length,
     async pull(lane) {
       const delivery = await pulled.pull(laneOf(queue, lane));
       return delivery && (await deliveries.verify(delivery, channel));
@@ -250,8 +250,8 @@ async function openLanes(
       .then((isMoved) => isMoved && poller.filled(lane));
   });
   const slots = { resize: () => Promise.resolve(poller.filled()) };
-  keyLines.changed = () => poller.filled();
-  void autoPrefetch.steer(slots, autoPrefetch.prefetch, signal);
+  keyQueues.changed = () => poller.filled();
+  void autoPrefetch.adjust(slots, autoPrefetch.prefetch, signal);
   // Rejects when the channel ends, which ends the session anyway.
   poller.work(signal).catch(() => undefined);
 }

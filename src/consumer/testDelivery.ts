@@ -15,7 +15,7 @@ import { laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { TEST_TOKEN } from '../tasks/token';
-import { conversationDelivery, conversationOf, linesIn } from '../messages/conversation';
+import { conversationDelivery, conversationOf, messageNamesIn } from '../messages/conversation';
 import { decode, itemOf } from '../messages/decode';
 import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
@@ -114,8 +114,8 @@ function testItem(
 ): DeliveryItem {
   const shown = testing(topology.queue);
   const { reference } = loaded;
-  const isLine = conversation && linesIn(task.delivery) === '';
-  const name = isLine && conversationOf(task, reference, conversation);
+  const isConversationMessage = conversation && messageNamesIn(task.delivery) === '';
+  const name = isConversationMessage && conversationOf(task, reference, conversation);
   if (!name) return itemOf(loaded, shown, task.delivery);
   const delivery = conversationDelivery(name, [{ task, reference }], conversation);
   const whole = JSON.parse(delivery.body.toString()) as Reference;

@@ -1,7 +1,7 @@
 import { isAgentSwarmError, UnavailableError, type AgentSwarmError } from './errors';
 
-const FIRST_PAUSE_MS = 50;
-const MAX_PAUSE_MS = 2000;
+const FIRST_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2000;
 
 /** How long an outcome waits for Redis, ms. Reporting it late costs less than running its task again. */
 export const REPORT_WAIT_MS = 300_000;
@@ -41,20 +41,20 @@ export interface RetryWhileUnavailableOptions {
 }
 
 /**
- * Repeats `act` while it throws UnavailableError; other errors are thrown. `act` must be safe to repeat.
+ * Repeats `operation` while it throws UnavailableError; other errors are thrown. `operation` must be safe to repeat.
  *
- * @throws ClosedError when the signal aborts before `act` succeeds
+ * @throws ClosedError when the signal aborts before `operation` succeeds
  */
 export async function retryWhileUnavailable<T>(
-  act: () => Promise<T>,
+  operation: () => Promise<T>,
   options: RetryWhileUnavailableOptions = {},
 ): Promise<T> {
   const { signal, refused = 'throw', limitMs = Infinity, onUnavailable } = options;
   const until = performance.now() + limitMs;
-  for (let delay = FIRST_PAUSE_MS; ; delay = Math.min(delay * 2, MAX_PAUSE_MS)) {
+  for (let delay = FIRST_BACKOFF_MS; ; delay = Math.min(delay * 2, MAX_BACKOFF_MS)) {
     if (signal?.aborted) throw new ClosedError('closed');
     try {
-      return await act();
+      return await operation();
     } catch (error) {
       const wait =
         refused === 'wait' ? isAgentSwarmError(error) : error instanceof UnavailableError;
@@ -73,14 +73,18 @@ export async function closeWithTimeout(closing: Promise<unknown>): Promise<void>
   await withTimeout(CLOSE_MS, closing, () => new ClosedError('no answer')).catch(() => undefined);
 }
 
-/** The result of `act`. Rejects with the error that `late` makes when it takes longer than `ms`. */
-export async function withTimeout<T>(ms: number, act: Promise<T>, late: () => Error): Promise<T> {
+/** The result of `operation`. Rejects with the error that `late` makes when it takes longer than `ms`. */
+export async function withTimeout<T>(
+  ms: number,
+  operation: Promise<T>,
+  late: () => Error,
+): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const limit = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(late()), ms);
   });
   try {
-    return await Promise.race([act, limit]);
+    return await Promise.race([operation, limit]);
   } finally {
     clearTimeout(timer);
   }

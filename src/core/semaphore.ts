@@ -2,29 +2,29 @@
 const LONG_MS = 5000;
 
 /** Lets a few callers act at a time, in the order in which they came. */
-export class Turns {
+export class Semaphore {
   private readonly waiting: (() => void)[] = [];
 
-  /** @param free how many may act at a time */
-  constructor(private free: number) {}
+  /** @param permits how many may act at a time */
+  constructor(private permits: number) {}
 
-  async take<T>(act: () => Promise<T>): Promise<T> {
-    if (this.free > 0) this.free -= 1;
+  async run<T>(operation: () => Promise<T>): Promise<T> {
+    if (this.permits > 0) this.permits -= 1;
     else await new Promise<void>((resolve) => this.waiting.push(resolve));
     let isOver = false;
-    const end = () => {
+    const release = () => {
       if (isOver) return;
       isOver = true;
       const next = this.waiting.shift();
       if (next) next();
-      else this.free += 1;
+      else this.permits += 1;
     };
-    const long = setTimeout(end, LONG_MS);
+    const long = setTimeout(release, LONG_MS);
     try {
-      return await act();
+      return await operation();
     } finally {
       clearTimeout(long);
-      end();
+      release();
     }
   }
 }

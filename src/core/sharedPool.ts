@@ -26,25 +26,25 @@ export class SharedPool<Settings, Resource> {
       /** Settings with equal names share one resource. */
       name(settings: Settings): string;
       /** Users of one resource; any number when left out. */
-      readonly most?: number | undefined;
+      readonly maxUsers?: number | undefined;
       open(settings: Settings): Promise<Resource>;
       close(resource: Resource): Promise<void>;
     },
   ) {}
 
-  async use<T>(settings: Settings, act: (resource: Resource) => Promise<T>): Promise<T> {
+  async use<T>(settings: Settings, operation: (resource: Resource) => Promise<T>): Promise<T> {
     const { resource, release } = await this.take(settings);
     try {
-      return await act(resource);
+      return await operation(resource);
     } finally {
       void release(IDLE_MS);
     }
   }
 
   async take(settings: Settings): Promise<Share<Resource>> {
-    const { most = Infinity } = this.options;
+    const { maxUsers = Infinity } = this.options;
     let name = this.options.name(settings);
-    while ((this.slots.get(name)?.users ?? 0) >= most) name += '+';
+    while ((this.slots.get(name)?.users ?? 0) >= maxUsers) name += '+';
     const slot = this.slots.get(name) ?? this.open(name, settings);
     slot.users += 1;
     clearTimeout(slot.idle);

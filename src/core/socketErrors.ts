@@ -135,14 +135,14 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
     // Later than `connect` it ends a connection that was established: see below.
     seen: /connect\b.*\b(ETIMEDOUT)\b/s,
     code: 'unreachable',
-    problem: noAnswer,
+    problem: noResponse,
     hint: ({ hostField, tls, ports = '' }) =>
       `${checkHost(hostField)} ${tls ? 'A port without TLS' : 'A firewall, or another kind of server at this port,'} does not answer either. ${ports}`.trim(),
   },
   {
     seen: /\b(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)\b/,
     code: 'unreachable',
-    problem: noAnswer,
+    problem: noResponse,
     hint: ({ hostField, where }) =>
       /\b(localhost|127\.0\.0\.1|::1)\b/.test(where)
         ? `${checkHost(hostField)} Inside a container, localhost is the container itself: use the name of the server there.`
@@ -168,7 +168,7 @@ function tlsError(
   return { seen, code: 'tls', problem, hint };
 }
 
-function noAnswer({ name, where }: Server, code: string): string {
+function noResponse({ name, where }: Server, code: string): string {
   return `No ${name} answers at ${where} (${code}).`;
 }
 

@@ -7,10 +7,10 @@ const MIN_DIFFERENCE_MS = 1000;
 
 /**
  * @param now the time of Redis, ms since 1970
- * @param askedAt when this host asked for it, by its own clock
+ * @param requestedAt when this host asked for it, by its own clock
  */
-export function learnTime(now: number, askedAt: number): void {
-  const [ahead, behind] = [now - Date.now(), now - askedAt];
+export function learnTime(now: number, requestedAt: number): void {
+  const [ahead, behind] = [now - Date.now(), now - requestedAt];
   if (ahead > MIN_DIFFERENCE_MS) aheadMs = ahead;
   else aheadMs = behind < -MIN_DIFFERENCE_MS ? behind : 0;
 }

@@ -34,7 +34,7 @@ export type BudgetResult =
 /** A reservation expires soon after its process has died, ms. */
 const LEASE_MS = 30_000;
 /** How often a call asks again while others run, ms. */
-const ASK_AGAIN_MS = 200;
+const POLL_INTERVAL_MS = 200;
 
 /**
  * Reserves what a call may cost in all of its budgets at once. Waits for calls that run, because they may cost less than
@@ -49,21 +49,21 @@ export async function reserveBudgets(
   cost: number,
   { maxMs, signal }: { readonly maxMs: number; readonly signal?: AbortSignal | undefined },
 ): Promise<BudgetResult> {
-  const began = performance.now();
-  const until = began + maxMs;
+  const startedAt = performance.now();
+  const until = startedAt + maxMs;
   const left = () => Math.max(0, until - performance.now());
   const id = [cost, randomUUID(), ...budgets.map(({ name }) => name), ''].join('\0');
   for (let isFirst = true; ; isFirst = false) {
     // A call that has waited over midnight belongs to the new day.
     const day = dayOf();
-    const ask = () => withRedis((redis) => reserve(redis, day, id, cost, budgets));
-    const [kind, at, spent] = await retryWhileUnavailable(ask, { signal, limitMs: left() });
+    const attempt = () => withRedis((redis) => reserve(redis, day, id, cost, budgets));
+    const [kind, at, spent] = await retryWhileUnavailable(attempt, { signal, limitMs: left() });
     // What it may have reserved expires.
     if (signal?.aborted) throw new ClosedError('closed');
     if (kind === 'reserved') {
-      const renew = () => void ask().catch(() => undefined);
+      const renew = () => void attempt().catch(() => undefined);
       const renewing = setInterval(renew, LEASE_MS / 3).unref();
-      const waitedMs = isFirst ? 0 : performance.now() - began;
+      const waitedMs = isFirst ? 0 : performance.now() - startedAt;
       const stopRenewing = () => clearInterval(renewing);
       return { kind, reservation: { day, id, waitedMs, stopRenewing } };
     }
@@ -71,7 +71,7 @@ export async function reserveBudgets(
       return { kind, budget: budgets[Number(at)] as Budget, spent: Number(spent) };
     }
     if (left() === 0) return { kind: 'timed_out' };
-    await sleep(Math.min(left(), ASK_AGAIN_MS * (1 + Math.random())), signal);
+    await sleep(Math.min(left(), POLL_INTERVAL_MS * (1 + Math.random())), signal);
   }
 }
 
@@ -84,7 +84,7 @@ async function reserve(
 ): Promise<string[]> {
   const { keys } = redis;
   const { budgets: spent, limits, running, refused, sums, shares } = keys.costs(day);
-  const asked = budgets.map(async ({ name, limit, task }) => [
+  const requested = budgets.map(async ({ name, limit, task }) => [
     name,
     limit,
     task
@@ -93,7 +93,7 @@ async function reserve(
         )) ?? 0)
       : '',
   ]);
-  const args = [id, cost, LEASE_MS, KEEP_MS, ...(await Promise.all(asked)).flat()];
+  const args = [id, cost, LEASE_MS, KEEP_MS, ...(await Promise.all(requested)).flat()];
   return (await redis.run(
     reserveBudgetsScript,
     [spent, limits, running, refused, sums, shares],

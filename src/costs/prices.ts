@@ -29,8 +29,8 @@ export interface OwnPrices {
 }
 
 export function costAt(prices: OwnPrices, { input, cached = 0, output }: PricedTokens): number {
-  const { input: fresh, cached: reused = fresh, output: answer } = prices;
-  const dollars = (fresh * (input - cached) + reused * cached + answer * output) / 1e6;
+  const { input: fresh, cached: reused = fresh, output: outputPrice } = prices;
+  const dollars = (fresh * (input - cached) + reused * cached + outputPrice * output) / 1e6;
   return Math.round(dollars * DOLLAR);
 }
 

@@ -37,8 +37,8 @@ const RECORD_WAIT_MS = 60_000;
  * call count twice, so a budget is rather used up too early than too late.
  */
 export async function recordCosts(withRedis: WithRedis, call: PaidCall): Promise<void> {
-  const record = <T>(act: (redis: RedisClient) => Promise<T>) =>
-    retryWhileUnavailable(() => withRedis(act), { limitMs: RECORD_WAIT_MS });
+  const record = <T>(operation: (redis: RedisClient) => Promise<T>) =>
+    retryWhileUnavailable(() => withRedis(operation), { limitMs: RECORD_WAIT_MS });
   const { tasks, used } = call;
   const part = partOf(used, tasks.length);
   const sums = await Promise.all(
@@ -86,7 +86,13 @@ async function countForDay(
   tasks: readonly string[],
 ): Promise<void> {
   const { workflow, provider, model, tenant, budgets, day, reservation = '', used } = call;
-  const { usage, tenants, tasks: dearest, budgets: spent, ...budgeted } = redis.keys.costs(day);
+  const {
+    usage,
+    tenants,
+    tasks: costliestTasks,
+    budgets: spent,
+    ...budgeted
+  } = redis.keys.costs(day);
   const { running, sums, limits, shares } = budgeted;
   const queueId = call.tasks[0]?.queueId;
   const named = `${provider}:${model}`;
@@ -105,7 +111,7 @@ async function countForDay(
   ];
   await redis.run(
     recordCostsScript,
-    [usage, tenants, dearest, spent, running, sums, limits, shares, redis.keys.costTotals()],
+    [usage, tenants, costliestTasks, spent, running, sums, limits, shares, redis.keys.costTotals()],
     [KEEP_MS, reservation, used.cost, tenant, ...lists.flatMap((list) => [list.length, ...list])],
   );
 }

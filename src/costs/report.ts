@@ -120,17 +120,17 @@ export async function readToday(redis: RedisClient): Promise<UsageReport | undef
 /**
  * The budgets of a day that have a limit, the fullest first.
  *
- * @param least part of the limit that must be used
+ * @param min part of the limit that must be used
  */
 export async function readBudgets(
   redis: RedisClient,
-  least: number,
+  min: number,
   day = dayOf(),
 ): Promise<BudgetUse[]> {
   const { budgets, limits, refused, usage, shares } = redis.keys.costs(day);
   const keys = [budgets, limits, refused, usage, shares];
-  const answer = await redis.run(readBudgetsScript, keys, [least]);
-  return (answer as [name: string, spent: string, limit: string, refused: number, label: string][])
+  const reply = await redis.run(readBudgetsScript, keys, [min]);
+  return (reply as [name: string, spent: string, limit: string, refused: number, label: string][])
     .map(([name, spent, limit, hasRefused, workflow]): BudgetUse => {
       const [budget, tenant] = splitAt(name);
       const share = Number(limit) > 0 ? Number(spent) / Number(limit) : 1;

@@ -1,6 +1,6 @@
 import { DAY_MS } from '../core/time';
 import type { TaskName, LiveToken } from '../domain/task';
-import { type RedisClient, type WithRedis, ask } from '../redis/client';
+import { type RedisClient, type WithRedis, withRedisIfFast } from '../redis/client';
 import { luaScript } from '../redis/script';
 
 /*
@@ -34,11 +34,11 @@ export async function readAnswer(
 ): Promise<BeforeCall> {
   const { exact, similar } = names ?? { exact: '', similar: '' };
   const given = [String(token.fence), token.isLast ? 1 : 0, exact, similar];
-  const answered = await ask(withRedis, (redis) =>
+  const reply = await withRedisIfFast(withRedis, (redis) =>
     redis.run(readResponseScript, keysOf(redis, token), given),
   );
-  const [isStopped, answer] = (answered ?? []) as [number?, string?];
-  return { isStopped: isStopped === 1, answer: answer || undefined };
+  const [isStopped, response] = (reply ?? []) as [number?, string?];
+  return { isStopped: isStopped === 1, answer: response || undefined };
 }
 
 /** Keeps an answer for the next attempts. */
@@ -49,7 +49,9 @@ export async function storeAnswer(
   answer: string,
 ): Promise<void> {
   const given = [String(token.fence), KEEP_MS, exact, similar, answer];
-  await ask(withRedis, (redis) => redis.run(storeResponseScript, keysOf(redis, token), given));
+  await withRedisIfFast(withRedis, (redis) =>
+    redis.run(storeResponseScript, keysOf(redis, token), given),
+  );
 }
 
 /** The next attempt asks the model again. */
@@ -59,7 +61,7 @@ export async function forgetAnswers(
   names: readonly CallNames[],
 ): Promise<void> {
   const exact = names.map((one) => one.exact);
-  await ask(withRedis, (redis) =>
+  await withRedisIfFast(withRedis, (redis) =>
     redis.ask((client) => client.hdel(redis.keys.answers(queueId, key), ...exact)),
   );
 }
@@ -72,13 +74,13 @@ export async function forgetSimilarPrompts(
   withRedis: WithRedis,
   { queueId, key }: TaskName,
 ): Promise<void> {
-  await ask(withRedis, (redis) =>
+  await withRedisIfFast(withRedis, (redis) =>
     redis.ask(async (client) => {
-      const answers = redis.keys.answers(queueId, key);
-      const found = await client.hgetall(answers);
+      const cacheKey = redis.keys.answers(queueId, key);
+      const found = await client.hgetall(cacheKey);
       // Each of them leads to the name of an exact prompt.
       const similar = Object.keys(found).filter((name) => (found[name] ?? '') in found);
-      if (similar.length > 0) await client.hdel(answers, ...similar);
+      if (similar.length > 0) await client.hdel(cacheKey, ...similar);
     }),
   );
 }

@@ -12,13 +12,13 @@ export interface Act {
   readonly [detail: string]: unknown;
 }
 
-export interface LoggedAct {
+export interface AuditEntry {
   readonly at: Date;
   readonly act: Act;
 }
 
 /** Older acts are removed. */
-const MAX_ACTS = 1000;
+const MAX_ACTIONS = 1000;
 /** Longer texts and lists are cut: a filter may have any length. */
 const MAX_TEXT = 300;
 const MAX_LIST = 20;
@@ -29,11 +29,13 @@ export async function logAct(redis: RedisClient, act: Act): Promise<void> {
     if (typeof value === 'string') return value.slice(0, MAX_TEXT);
     return Array.isArray(value) ? value.slice(0, MAX_LIST) : value;
   });
-  await redis.ask((client) => client.xadd(redis.keys.acts(), 'MAXLEN', MAX_ACTS, '*', 'act', text));
+  await redis.ask((client) =>
+    client.xadd(redis.keys.acts(), 'MAXLEN', MAX_ACTIONS, '*', 'act', text),
+  );
 }
 
 /** The latest first. */
-export async function readActs(redis: RedisClient, count: number): Promise<LoggedAct[]> {
+export async function readAuditLog(redis: RedisClient, count: number): Promise<AuditEntry[]> {
   const found = await redis.ask((client) =>
     client.xrevrange(redis.keys.acts(), '+', '-', 'COUNT', count),
   );

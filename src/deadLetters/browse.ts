@@ -93,7 +93,7 @@ export async function browseWhole(
   queue: DeadLetterQueue,
   options: BrowseOptions,
 ): Promise<Browsed<DeadLetter>> {
-  const browsed = await browseForPeople(queue, options);
+  const browsed = await browseForDisplay(queue, options);
   const isWhole = (one: DeadLetterSummary | DeadLetter): one is DeadLetter => 'body' in one;
   const deadLetters = browsed.deadLetters.filter(isWhole);
   if (deadLetters.length === browsed.deadLetters.length) return { ...browsed, deadLetters };
@@ -101,7 +101,7 @@ export async function browseWhole(
 }
 
 /** The same, but without the content of those that are too large for the index. */
-export async function browseForPeople(
+export async function browseForDisplay(
   queue: DeadLetterQueue,
   options: BrowseOptions,
 ): Promise<Browsed<DeadLetterSummary | DeadLetter>> {

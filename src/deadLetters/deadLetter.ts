@@ -150,12 +150,12 @@ export function readDeadLetter(message: DeadLetterMessage): DeadLetterSummary {
 /** Longest cause, in characters. */
 const MAX_CAUSE = 300;
 
-const ADDRESS = /[\w+.%-]+(:\/\/|@)[!#-&*+./\w:=?@~-]+/g;
+const URL_OR_EMAIL = /[\w+.%-]+(:\/\/|@)[!#-&*+./\w:=?@~-]+/g;
 
 /** JSON without blanks, and languages that write none, say more than the address in the same word. */
-function withoutAddresses(word: string): string {
+function withoutUrlsOrEmails(word: string): string {
   if (!/:\/\/|@/.test(word)) return word;
-  return /["{]|[^ -~]/.test(word) ? word.replace(ADDRESS, '…') : '…';
+  return /["{]|[^ -~]/.test(word) ? word.replace(URL_OR_EMAIL, '…') : '…';
 }
 
 /**
@@ -170,7 +170,7 @@ export function causeOf(
   const text = (message ?? error ?? '')
     .slice(0, MAX_CAUSE)
     .replace(/\s+/g, ' ')
-    .replace(/\S+/g, withoutAddresses)
+    .replace(/\S+/g, withoutUrlsOrEmails)
     .replace(/[\w.:%+-]+/g, (word) => (/\d/.test(word) ? '…' : word));
   const parts = [node, status && `HTTP ${status}`, text].filter(Boolean).join(': ');
   // Control characters do not survive a form or an address.

@@ -73,7 +73,7 @@ export class DeadLetterIndex {
 
   async remove(ids: readonly string[]): Promise<void> {
     if (ids.length === 0) return;
-    await this.ask(async (client, { order, summaries, contents }) => {
+    await this.query(async (client, { order, summaries, contents }) => {
       const hashes = [summaries, contents].map((key) => client.hdel(key, ...ids));
       await Promise.all([client.zrem(order, ...ids), ...hashes]);
     });
@@ -81,7 +81,7 @@ export class DeadLetterIndex {
 
   /** Whether it has a dead letter, and whether somebody reads the queue now. */
   async find(id: string): Promise<{ readonly has: boolean; readonly isRead: boolean }> {
-    const [time, isRead] = await this.ask((client, { order, reader }) =>
+    const [time, isRead] = await this.query((client, { order, reader }) =>
       Promise.all([client.zscore(order, id), client.exists(reader)]),
     );
     return { has: time !== null, isRead: isRead === 1 };
@@ -89,14 +89,14 @@ export class DeadLetterIndex {
 
   /** The oldest first. */
   async ids(): Promise<string[]> {
-    return await this.ask((client, { order }) => client.zrange(order, 0, -1));
+    return await this.query((client, { order }) => client.zrange(order, 0, -1));
   }
 
   /** @param visit returns false to see no more */
   async forEach(visit: (summary: DeadLetterSummary) => boolean): Promise<void> {
     let before = ['', '-inf'];
     while (before.length > 0) {
-      const answer = await this.withRedis(async (redis) => {
+      const reply = await this.withRedis(async (redis) => {
         const { order, summaries } = redis.keys.deadLetters(this.queueId);
         return (await redis.run(
           readDeadLettersScript,
@@ -105,7 +105,7 @@ export class DeadLetterIndex {
         )) as string[];
       });
       // Answers stay in memory for long after the call, so they are emptied: 10,000 dead letters took 150 MB.
-      const texts = answer.splice(0);
+      const texts = reply.splice(0);
       before = texts.splice(0, 2);
       for (const text of texts as (string | null)[]) {
         if (text !== null && !visit(JSON.parse(text) as DeadLetterSummary)) return;
@@ -115,7 +115,7 @@ export class DeadLetterIndex {
 
   /** With their contents. Undefined for those that only the queue has. */
   async readWhole(all: readonly DeadLetterSummary[]): Promise<(DeadLetter | undefined)[]> {
-    const texts = await this.ask((client, { contents }) =>
+    const texts = await this.query((client, { contents }) =>
       Promise.all(all.map(({ id }) => client.hget(contents, id))),
     );
     return texts.map((text) => (text === null ? undefined : (JSON.parse(text) as DeadLetter)));
@@ -128,13 +128,13 @@ export class DeadLetterIndex {
    * @param depth messages that wait in the queue, read before this call
    */
   async fits(depth: number): Promise<boolean> {
-    const [size, isRead] = await this.ask((client, { order, reader }) =>
+    const [size, isRead] = await this.query((client, { order, reader }) =>
       Promise.all([client.zcard(order), client.exists(reader)]),
     );
-    const least = Math.min(this.before, size);
+    const min = Math.min(this.before, size);
     this.before = size;
     const isFull = size >= MAX_DEAD_LETTERS && depth > size;
-    return isRead === 1 || isFull || (depth >= least && depth <= size);
+    return isRead === 1 || isFull || (depth >= min && depth <= size);
   }
 
   /**
@@ -145,9 +145,9 @@ export class DeadLetterIndex {
    */
   async startReading(alone?: 'alone'): Promise<IndexReader | undefined> {
     const id = randomUUID();
-    const mark = () => this.ask((client, { reader }) => client.set(reader, id, 'PX', READER_MS));
+    const mark = () => this.query((client, { reader }) => client.set(reader, id, 'PX', READER_MS));
     const marked = alone
-      ? await this.ask((client, { reader }) => client.set(reader, id, 'PX', READER_MS, 'NX'))
+      ? await this.query((client, { reader }) => client.set(reader, id, 'PX', READER_MS, 'NX'))
       : await mark();
     if (marked === null) return undefined;
     const timer = setInterval(() => void mark().catch(() => undefined), READER_MS / 3).unref();
@@ -161,18 +161,18 @@ export class DeadLetterIndex {
       end: async () => {
         clearInterval(timer);
         await removing;
-        await this.ask(async (client, { reader }) => {
+        await this.query(async (client, { reader }) => {
           if ((await client.get(reader)) === id) await client.del(reader);
         }).catch(() => undefined);
       },
     };
   }
 
-  private async ask<T>(
-    act: (client: RedisClient['client'], keys: ReturnType<Keys['deadLetters']>) => Promise<T>,
+  private async query<T>(
+    operation: (client: RedisClient['client'], keys: ReturnType<Keys['deadLetters']>) => Promise<T>,
   ): Promise<T> {
     return await this.withRedis((redis) =>
-      redis.ask((client) => act(client, redis.keys.deadLetters(this.queueId))),
+      redis.ask((client) => operation(client, redis.keys.deadLetters(this.queueId))),
     );
   }
 }

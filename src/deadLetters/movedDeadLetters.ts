@@ -5,7 +5,7 @@ import { withoutOwnHeaders } from '../messages/signature';
 import { isObject } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { queuesBehind } from '../queues/queues';
-import { withoutRights } from '../messages/grants';
+import { withoutGrants } from '../messages/grants';
 
 /**
  * Makes a dead letter that came without a replay a plain task. Whoever may use RabbitMQ can move or copy it, and must not
@@ -23,7 +23,7 @@ export async function movedAsTask(
   if (headers[HEADER.failure] === undefined) return delivery;
   const failure = parseBody(String(headers[HEADER.failure]));
   const from = isObject(failure) && typeof failure.queue === 'string' ? failure.queue : '';
-  if (from === queue) return { ...delivery, headers: withoutRights(headers) };
+  if (from === queue) return { ...delivery, headers: withoutGrants(headers) };
   const isForThem =
     deadQueueOf(from) === queue || (await queuesBehind(redis, queue, vhost)).includes(from);
   return isForThem ? delivery : withoutOwnHeaders(delivery);

@@ -23,7 +23,7 @@ import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
 import { currentQueues, queuesBehind, registeredQueues } from '../queues/queues';
-import { withRightsAgain } from '../messages/grants';
+import { withGrantsAgain } from '../messages/grants';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import {
   deadLetterFingerprint,
@@ -179,7 +179,7 @@ class Replay {
     this.control.onProgress?.(progress);
     const { limit = Infinity, dryRun } = this.settings;
     const known = await this.queue.withRedis((redis) => signerOf(redis).verified(given));
-    const delivery = { ...known, headers: withRightsAgain(known.headers) };
+    const delivery = { ...known, headers: withGrantsAgain(known.headers) };
     const summary = readDeadLetter(delivery);
     // A task that this act replayed may have failed again already. Replaying it again could go on forever.
     const isOwnReplay = delivery.headers[HEADER.replayBatch] === this.batch;
@@ -188,7 +188,7 @@ class Replay {
     if (dryRun) this.counts.add(summary);
     else {
       await this.waitForRate();
-      await this.window.waitForRoom();
+      await this.window.waitForSpace();
       if (this.fatal !== undefined || this.control.signal?.aborted) return false;
       this.window.add(delivery.body.length, this.send(delivery, summary, ack));
     }

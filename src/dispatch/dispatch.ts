@@ -6,7 +6,7 @@ import { type DispatchOptions, dispatchSchema } from '../domain/settings';
 import { readSettings } from '../core/validation';
 import { sha256 } from '../core/json';
 import { currentTime } from '../core/time';
-import { Turns } from '../core/semaphore';
+import { Semaphore } from '../core/semaphore';
 import { claimsNamed } from '../messages/claims';
 import {
   BrokerAvailability,
@@ -117,7 +117,7 @@ class Dispatch {
   private readonly broker = new BrokerAvailability();
   private readonly context: SendingContext;
   /** The first delayed task declares what returns it to its queue, and the publisher remembers that for the others. */
-  private readonly declaring = new Turns(1);
+  private readonly declaring = new Semaphore(1);
   /** Or the reason why there is none. Tasks that name no stored payload are then sent unsigned. */
   private signer: Signer | Error = noRedis('Ref', 'names a stored payload');
   private readonly ownOrigin: Origin = { name: randomUUID() };
@@ -135,7 +135,7 @@ class Dispatch {
     this.context = {
       settings: this.settings,
       publisher: { publish: (message) => this.broker.use(() => publisher.publish(message)) },
-      withRedis: withRedis && ((act) => redis.use(() => withRedis(act))),
+      withRedis: withRedis && ((operation) => redis.use(() => withRedis(operation))),
       passOn,
     };
   }
@@ -150,7 +150,7 @@ class Dispatch {
     const results = new Array<DispatchResult>(count);
     const window = new Window(this.settings.window);
     for (let index = 0; index < count; index += 1) {
-      await window.waitForRoom();
+      await window.waitForSpace();
       const task = await this.read(index);
       if ('error' in task) {
         results[index] = task;
@@ -223,7 +223,7 @@ class Dispatch {
         await this.exchanges.check(exchange);
         await this.queueLengths.check(exchange === '' ? routingKey : undefined);
         if (delayMs > 0) {
-          await this.declaring.take(() => publisher.ensureDelayQueues(routingKey, delayMs));
+          await this.declaring.run(() => publisher.ensureDelayQueues(routingKey, delayMs));
         }
       });
       const { callbacks } = task;

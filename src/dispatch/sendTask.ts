@@ -18,7 +18,7 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { delayRoute } from '../rabbitmq/delayQueues';
 import type { Signer } from '../redis/signingKeys';
 import { type RegisteredQueue, registeredQueues } from '../queues/queues';
-import { passedOn, type PassOn, rightsHeader } from '../messages/grants';
+import { passedOn, type PassOn, grantsHeader } from '../messages/grants';
 import { fingerprintRequest, type ReadRequest } from './request';
 
 /** A validated request of which nothing is stored or sent yet. */
@@ -209,9 +209,15 @@ export async function messageFor(
   { settings, withRedis, passOn }: Omit<SendingContext, 'publisher'>,
 ): Promise<Outgoing> {
   const { request, fingerprint, body, offload } = prepared;
-  const rights = rightsHeader(await passedOn(body, passOn));
+  const grants = grantsHeader(await passedOn(body, passOn));
   const stored = offload && (await withRedis?.((redis) => offloadData(prepared, settings, redis)));
-  const message = taskMessage(request, { fingerprint, body, ...details, ...stored, rights });
+  const message = taskMessage(request, {
+    fingerprint,
+    body,
+    ...details,
+    ...stored,
+    rights: grants,
+  });
   const { delayMs, routingKey, priority } = request;
   return delayMs > 0 ? { ...message, ...delayRoute(delayMs, routingKey, priority) } : message;
 }

@@ -2,13 +2,13 @@ import type { RunError, RunResult } from './outcome';
 import { readRefusal } from './refusal';
 
 /** What an execution says about the servers that it needs. `other`: it failed in another way. */
-export type ServerSign = 'available' | 'unavailable' | 'other';
+export type HealthSignal = 'available' | 'unavailable' | 'other';
 
 /**
  * Errors without an HTTP status: codes of Node and its HTTP clients, and the sentences that n8n and the SDKs of
  * providers write instead. In queue mode only these are left.
  */
-const NO_ANSWER =
+const CONNECTION_FAILURE =
   /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
 
 /**
@@ -18,7 +18,7 @@ const NO_ANSWER =
 export function isServerUnavailable(error: RunError): boolean {
   const { refusal, httpStatus, code, message } = error;
   if (refusal === 'closed') return true;
-  if (httpStatus === undefined) return NO_ANSWER.test(`${code} ${message}`);
+  if (httpStatus === undefined) return CONNECTION_FAILURE.test(`${code} ${message}`);
   return httpStatus === 401 || httpStatus >= 500;
 }
 
@@ -29,7 +29,7 @@ export function errorOf(result: RunResult): RunError | undefined {
 }
 
 /** An execution that waits, or whose workflow reports another outcome than a failure, got what it needed. */
-export function signOf(result: RunResult): ServerSign {
+export function healthSignalOf(result: RunResult): HealthSignal {
   const error = errorOf(result);
   if (error) return isServerUnavailable(error) ? 'unavailable' : 'other';
   return result.kind === 'run_timeout' ? 'other' : 'available';

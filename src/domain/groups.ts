@@ -93,4 +93,4 @@ export interface GroupCounts {
 }
 
 /** How long a group is kept before its join task has ended, ms: its queue may have no consumer for a long time. */
-export const GROUP_LIFE_MS = 90 * 24 * 3_600_000;
+export const GROUP_TTL_MS = 90 * 24 * 3_600_000;

@@ -265,7 +265,7 @@ export interface LiveToken {
   readonly since?: number | undefined;
   /** How many tasks led to it, each of which sent the next, by default 0. */
   readonly round?: number | undefined;
-  /** What the task was given by its sender: see `rightsOf`. */
+  /** What the task was given by its sender: see `grantsOf`. */
   readonly rights?: readonly string[] | undefined;
   /** Another failure makes the task a dead letter. */
   readonly isLast?: boolean | undefined;

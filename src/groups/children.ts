@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { messageOf, RejectedError, ValidationError } from '../core/errors';
-import { GROUP_LIFE_MS, type GroupSettings, parseMembership } from '../domain/groups';
+import { GROUP_TTL_MS, type GroupSettings, parseMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
 import type { DispatchSettings } from '../domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
@@ -79,12 +79,12 @@ export async function register(
   const { deadlineMs, deduplicationMs, joinWhen, atLeast = '' } = settings;
   const writer = randomUUID();
   const nonce = writer.slice(0, NONCE_DIGITS);
-  const life = deadlineMs + GROUP_LIFE_MS;
+  const ttlMs = deadlineMs + GROUP_TTL_MS;
   // Before anything else: if this process dies, the deadline of the group is still checked.
   await redis.run(
     scheduleCheckScript,
     [redis.keys.joins(queueId)],
-    [group, deadlineMs, 1, life, redis.keys.joinsDue(queueId)],
+    [group, deadlineMs, 1, ttlMs, redis.keys.joinsDue(queueId)],
   );
   const state = await redis.run(openGroupScript, keys, [
     writer,
@@ -95,7 +95,7 @@ export async function register(
     queueId,
     { all: '', at_least: atLeast, first_success: 1 }[joinWhen],
     joinWhen === 'first_success' ? 1 : 0,
-    life,
+    ttlMs,
     origin === 'event' ? '' : origin.name,
     origin === 'event' || origin.formerName === undefined ? 0 : 1,
     place,
@@ -113,8 +113,8 @@ export async function register(
         return [child.index, JSON.stringify({ task_id, key, intent, ref }), packMessage(sent)];
       }),
     );
-    const answer = await redis.run(addChildrenScript, keys, [writer, ...added.flat()]);
-    if (answer === 'lost') throw registeredByAnother(group);
+    const reply = await redis.run(addChildrenScript, keys, [writer, ...added.flat()]);
+    if (reply === 'lost') throw registeredByAnother(group);
   }
   if ((await redis.run(sealGroupScript, keys, [writer])) === 'lost')
     throw registeredByAnother(group);
@@ -205,7 +205,7 @@ export async function publishChildren(
   let failure: Error | undefined;
   const stored = () => storedMessages(redis, unpublished, result.children);
   for await (const [index, message] of messages?.entries() ?? stored()) {
-    await window.waitForRoom();
+    await window.waitForSpace();
     if (failure) break;
     const publishing = publish(index, message).catch((error: unknown) => {
       failure ??= error as Error;

@@ -32,10 +32,10 @@ export async function takeGroup(
 
 const takeGroupScript = luaScript(__dirname, 'takeGroup');
 
-const MIN_PAUSE_MS = 250;
-const MAX_PAUSE_MS = 60_000;
+const MIN_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 60_000;
 /** What has waited for a time is tried again after this part of it. */
-const PAUSE_FACTOR = 0.2;
+const BACKOFF_FACTOR = 0.2;
 /** From then on an execution counts as ended if the host says so, ms. */
 const PATIENCE_MS = 600_000;
 /** What keeps one execution from continuing usually keeps all, so it is told once in this time, ms. */
@@ -71,7 +71,9 @@ export function executionResumer(options: {
         failed(execution, messageOf(error));
       }
     }
-    return Math.round(Math.min(Math.max(waitedMs * PAUSE_FACTOR, MIN_PAUSE_MS), MAX_PAUSE_MS));
+    return Math.round(
+      Math.min(Math.max(waitedMs * BACKOFF_FACTOR, MIN_BACKOFF_MS), MAX_BACKOFF_MS),
+    );
   };
 }
 

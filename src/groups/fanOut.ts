@@ -156,7 +156,11 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         return messageFor(
           child,
           { key, child: place, parent: parent?.key, round },
-          { settings: dispatchSettings, withRedis: (act) => act(redis), passOn: work.passOn },
+          {
+            settings: dispatchSettings,
+            withRedis: (operation) => operation(redis),
+            passOn: work.passOn,
+          },
         );
       },
     });

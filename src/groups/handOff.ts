@@ -79,7 +79,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
         parent: work.parent,
         round: (task.round ?? 0) + 1,
       },
-      { settings, publisher, withRedis: (act) => act(redis), passOn: work.passOn },
+      { settings, publisher, withRedis: (operation) => operation(redis), passOn: work.passOn },
       await signerOf(redis).ready(),
     );
     // Not before the message is sent: until then this run ends the task in its group.

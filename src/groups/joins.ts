@@ -1,4 +1,4 @@
-import { GROUP_LIFE_MS } from '../domain/groups';
+import { GROUP_TTL_MS } from '../domain/groups';
 import type { WaitingExecution } from '../domain/host';
 import { reportUsed, USED_FIELDS, type UsageReport } from '../domain/usage';
 import { type JoinCondition, joinMessage, type JoinSpec } from '../messages/encode';
@@ -64,15 +64,15 @@ export class JoinDispatcher extends DueSet {
       ...options,
       set: redis.keys.joins(queueId),
       channel: redis.keys.joinsDue(queueId),
-      lifeMs: GROUP_LIFE_MS,
-      async act(group, signal) {
-        const [kind, ...answer] = (await redis.run(closeGroupScript, redis.keys.group(group), [
+      ttlMs: GROUP_TTL_MS,
+      async handle(group, signal) {
+        const [kind, ...reply] = (await redis.run(closeGroupScript, redis.keys.group(group), [
           'waiting',
           ...USED_FIELDS,
         ])) as string[];
-        if (kind === 'wait') return Number(answer[0]);
+        if (kind === 'wait') return Number(reply[0]);
         if (kind !== 'closed') return undefined;
-        const [plan = '', join = '', closedAt, waiting, ...used] = answer;
+        const [plan = '', join = '', closedAt, waiting, ...used] = reply;
         const closed = {
           group,
           spec: JSON.parse(plan) as JoinSpec,

@@ -1,6 +1,6 @@
 import {
   type ChildEnd,
-  GROUP_LIFE_MS,
+  GROUP_TTL_MS,
   type GroupMembership,
   type GroupName,
 } from '../domain/groups';
@@ -105,7 +105,7 @@ export class GroupProgress {
       redis.run(
         scheduleCheckScript,
         [redis.keys.joins(queueId)],
-        [group, 0, 0, GROUP_LIFE_MS, redis.keys.joinsDue(queueId)],
+        [group, 0, 0, GROUP_TTL_MS, redis.keys.joinsDue(queueId)],
       ),
     );
   }
@@ -125,8 +125,8 @@ export class GroupProgress {
     return state === 'closed' && stop === '1' && writer?.startsWith(nonce) === true;
   }
 
-  private async wait<T>(act: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    return await retryWhileUnavailable(act, { ...this.retry, ...(signal && { signal }) });
+  private async wait<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return await retryWhileUnavailable(operation, { ...this.retry, ...(signal && { signal }) });
   }
 }
 

@@ -106,9 +106,9 @@ export function decodeFile(bytes: Buffer, field: string): string {
 /** Says that a text is not JSON, and in which line, if the parser tells it. */
 export function notJson(text: string): string {
   if (text.trim() === '') return 'is empty';
-  const place = placeOfError(text);
-  if (place === undefined) return 'is not JSON';
-  const before = text.slice(0, place);
+  const position = positionOfError(text);
+  if (position === undefined) return 'is not JSON';
+  const before = text.slice(0, position);
   const [line, last] = [before, before.trimEnd()].map((part) => part.split('\n').length);
   // A comma is missing, or one too many, at the end of the line before.
   return line === last
@@ -116,7 +116,7 @@ export function notJson(text: string): string {
     : `is not JSON: see lines ${last} and ${line}`;
 }
 
-function placeOfError(text: string): number | undefined {
+function positionOfError(text: string): number | undefined {
   try {
     JSON.parse(text);
     return undefined;

@@ -5,7 +5,7 @@ import { HEADER, isOwnHeader, WIRE_VERSION } from '../domain/names';
 import type { ConversationSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import { claimsIn } from './claims';
-import { claimsWithin, joinedGroup, rightsHeader, rightsOf } from './grants';
+import { claimsWithin, joinedGroup, grantsHeader, grantsOf } from './grants';
 import type { Delivery } from '../domain/message';
 import { MAX_KEY, type Reference } from '../domain/reference';
 import { sha256 } from '../core/json';
@@ -17,7 +17,7 @@ import { sha256 } from '../core/json';
  */
 
 /** A message of a conversation. */
-export interface Line {
+export interface ConversationMessage {
   readonly task: Task;
   /** The task with its data, which may have been stored in Redis. */
   readonly reference: Reference;
@@ -26,7 +26,7 @@ export interface Line {
 }
 
 /** Names what a task was recorded as, so that the same messages are the same task again. */
-export interface Identity {
+export interface ConversationIdentity {
   readonly id: string;
   readonly fingerprint: string;
 }
@@ -46,21 +46,21 @@ export function conversationOf(
 }
 
 /** How messages without an id begin in the list of names. */
-const NAMELESS = '-';
+const NO_ID_PREFIX = '-';
 
 /**
  * Names a message within its conversation. Without a message id only its content is known, and somebody may write "ok"
  * twice.
  */
-export function nameOfLine({ messageId, fingerprint }: Task): string {
+export function messageNameOf({ messageId, fingerprint }: Task): string {
   const name = sha256(`${messageId}\n${fingerprint}`).slice(0, 16);
-  return messageId === '' ? `${NAMELESS}${name}` : name;
+  return messageId === '' ? `${NO_ID_PREFIX}${name}` : name;
 }
 
-export const hasId = (name: string): boolean => !name.startsWith(NAMELESS);
+export const hasId = (name: string): boolean => !name.startsWith(NO_ID_PREFIX);
 
 /** The names of the messages in a task; none when it is a single message. */
-export function linesIn({ headers }: Pick<Delivery, 'headers'>): string {
+export function messageNamesIn({ headers }: Pick<Delivery, 'headers'>): string {
   const names = headers[HEADER.conversation];
   return typeof names === 'string' ? names : '';
 }
@@ -69,15 +69,15 @@ export function linesIn({ headers }: Pick<Delivery, 'headers'>): string {
  * The task of a conversation, as if it had been delivered. It is the last message with the data of all: `messages` in
  * the order of sending, and their texts as `text`.
  *
- * @param lines in the order of sending, at least one
+ * @param messages in the order of sending, at least one
  */
 export function conversationDelivery(
   name: string,
-  lines: readonly Line[],
+  messages: readonly ConversationMessage[],
   { textFrom }: ConversationSettings,
-  { id, fingerprint }: Identity = newIdentity(),
+  { id, fingerprint }: ConversationIdentity = newIdentity(),
 ): Delivery {
-  const last = lines.at(-1) as Line;
+  const last = messages.at(-1) as ConversationMessage;
   const { delivery } = last.task;
   const {
     idempotency_key: _key,
@@ -85,24 +85,24 @@ export function conversationDelivery(
     group_id: _group,
     ...reference
   } = last.reference;
-  const deadlines = lines.flatMap(({ task }) => task.deadline ?? []);
+  const deadlines = messages.flatMap(({ task }) => task.deadline ?? []);
   const data = {
     ...reference.data,
-    text: lines.map((line) => textOf(line, textFrom)).join('\n'),
-    messages: lines.map(messageOf),
+    text: messages.map((message) => textOf(message, textFrom)).join('\n'),
+    messages: messages.map(messageOf),
   };
   const deadline =
     deadlines.length > 0 ? new Date(Math.min(...deadlines)).toISOString() : undefined;
   const others = Object.entries(delivery.headers).filter(
     ([header]) => !isOwnHeader(header) || header === HEADER.traceparent,
   );
-  const claims = lines.flatMap(({ task }) => claimsIn(task.delivery.headers));
-  const rights = lines.flatMap(({ task, opens = [] }) => [
-    ...(rightsOf(task.delivery.headers) ?? claimsWithin(task.reference)),
+  const claims = messages.flatMap(({ task }) => claimsIn(task.delivery.headers));
+  const grants = messages.flatMap(({ task, opens = [] }) => [
+    ...(grantsOf(task.delivery.headers) ?? claimsWithin(task.reference)),
     ...opens,
   ]);
-  const callbacks = lines.flatMap(({ task }) => callbacksIn(task.delivery.headers));
-  const round = Math.max(...lines.map(({ task }) => task.round));
+  const callbacks = messages.flatMap(({ task }) => callbacksIn(task.delivery.headers));
+  const round = Math.max(...messages.map(({ task }) => task.round));
   return {
     body: Buffer.from(JSON.stringify({ ...reference, task_id: name, deadline, data })),
     properties: {
@@ -113,23 +113,23 @@ export function conversationDelivery(
     },
     headers: {
       ...Object.fromEntries(others),
-      ...rightsHeader([...new Set(rights)]),
+      ...grantsHeader([...new Set(grants)]),
       [HEADER.version]: WIRE_VERSION,
       [HEADER.idempotencyKey]: name,
       [HEADER.fingerprint]: fingerprint,
       [HEADER.firstSeen]: new Date(
-        Math.min(...lines.map(({ task }) => task.firstSeen)),
+        Math.min(...messages.map(({ task }) => task.firstSeen)),
       ).toISOString(),
-      [HEADER.conversation]: lines.map(({ task }) => nameOfLine(task)).join(' '),
+      [HEADER.conversation]: messages.map(({ task }) => messageNameOf(task)).join(' '),
       ...(claims.length > 0 && { [HEADER.claims]: [...new Set(claims)].join(' ') }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: [...new Set(callbacks)] }),
       ...(round > 0 && { [HEADER.round]: [round] }),
     },
     exchange: originOf(delivery, HEADER.originExchange, delivery.exchange),
     routingKey: originOf(delivery, HEADER.originKey, delivery.routingKey),
-    redelivered: lines.some(({ task }) => task.delivery.redelivered),
+    redelivered: messages.some(({ task }) => task.delivery.redelivered),
     // The latest, so that no other run of the conversation has the same.
-    tag: lines
+    tag: messages
       .map(({ task }) => task.delivery.tag)
       .reduce((one, other) =>
         (other.epoch - one.epoch || other.number - one.number) > 0 ? other : one,
@@ -137,16 +137,19 @@ export function conversationDelivery(
   };
 }
 
-function newIdentity(): Identity {
+function newIdentity(): ConversationIdentity {
   const id = randomUUID();
   return { id, fingerprint: sha256(id) };
 }
 
-function textOf({ task: { delivery }, reference: { data } }: Line, textFrom: string): string {
+function textOf(
+  { task: { delivery }, reference: { data } }: ConversationMessage,
+  textFrom: string,
+): string {
   return valueAt(textFrom, delivery, data ?? {}) ?? JSON.stringify(data ?? {});
 }
 
-function messageOf({ task, reference }: Line) {
+function messageOf({ task, reference }: ConversationMessage) {
   const { idempotency_key: _key, data_claim: _claim, estimate: _estimate, ...message } = reference;
   return { ...message, sent_at: new Date(task.firstSeen).toISOString() };
 }

@@ -53,7 +53,7 @@ export function decode(
   const replays = headers[HEADER.replays];
   const requeued = headers[HEADER.requeued] !== undefined;
   const sentAt = timeOf(headers[HEADER.firstSeen]) ?? secondsToMs(properties.timestamp ?? 0);
-  const retryDeadline = timeOf(headers[HEADER.deadline]) ?? endOfLife(delivery, now);
+  const retryDeadline = timeOf(headers[HEADER.deadline]) ?? expiryOf(delivery, now);
   const isRetry = headers[HEADER.attempt] !== undefined;
   return {
     kind: 'decoded',
@@ -175,7 +175,7 @@ function namesIn(
 export function valueAt(path: string, delivery: Delivery, data: JsonObject): string | undefined {
   const { headers, properties, routingKey } = delivery;
   const [root, ...names] = path.split('.');
-  const places: Record<string, unknown> = {
+  const sources: Record<string, unknown> = {
     data: names.reduce<unknown>(fieldOf, data),
     // Headers are not nested, and their names may have dots.
     headers: fieldOf(headers, names.join('.')),
@@ -185,7 +185,7 @@ export function valueAt(path: string, delivery: Delivery, data: JsonObject): str
     app_id: properties.appId,
     routing_key: routingKey,
   };
-  const value = places[root ?? ''];
+  const value = sources[root ?? ''];
   return typeof value === 'string' || typeof value === 'number'
     ? String(value) || undefined
     : undefined;
@@ -233,7 +233,7 @@ function timeOf(text: unknown): number | undefined {
  * whenever it can. A retry waits in a queue again, so it must begin within one more time to live, counted from this
  * delivery.
  */
-function endOfLife({ properties }: Delivery, now: number): number | undefined {
+function expiryOf({ properties }: Delivery, now: number): number | undefined {
   const ms = Number(properties.expiration);
   return properties.expiration !== undefined && ms >= 0 ? now + ms : undefined;
 }

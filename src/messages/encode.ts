@@ -13,7 +13,7 @@ import type { MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
 import type { DeadLetterRecord, RetryMessage, Task } from '../domain/task';
 import { claimsIn, claimsNamed } from './claims';
-import { claimsWithin, ENDED, rightsHeader, withRights } from './grants';
+import { claimsWithin, ENDED, grantsHeader, withGrants } from './grants';
 import { type Delivery, type Headers, MAX_TEXT, type Outgoing } from '../domain/message';
 import { hasDeadline, patchBody } from './patchBody';
 import { fingerprint, type Hop, type Reference } from '../domain/reference';
@@ -178,7 +178,7 @@ export function joinMessage(
       body: Buffer.from(JSON.stringify(reference)),
       key,
       fingerprint: fingerprint(withFacts(facts)),
-      rights: rightsHeader(claims, true),
+      rights: grantsHeader(claims, true),
       messageId: key,
       now: closedAt,
       child: outer,
@@ -359,12 +359,12 @@ export function replayMessage(delivery: Delivery, details: ReplayDetails, now: n
   // Who may replay may also name further payloads in the edit.
   const claims = [...claimsIn(delivery.headers), ...claimsNamed(edit ?? {})];
   // One that RabbitMQ dead-lettered has no failure context.
-  const isFromPack = delivery.headers[HEADER.failure] !== undefined;
+  const isFromPackage = delivery.headers[HEADER.failure] !== undefined;
   return {
     exchange: '',
     routingKey: to,
     body: body ?? delivery.body,
-    messageId: (isFromPack ? undefined : messageId) ?? randomUUID(),
+    messageId: (isFromPackage ? undefined : messageId) ?? randomUUID(),
     properties: {
       ...propertiesOf(delivery).properties,
       // An edited body is neither compressed nor in another charset any more.
@@ -374,10 +374,10 @@ export function replayMessage(delivery: Delivery, details: ReplayDetails, now: n
     headers: {
       ...Object.fromEntries(headers),
       ...(claims.length > 0 && { [HEADER.claims]: claims.join(' ') }),
-      ...withRights(delivery.headers, claimsWithin(edit)),
+      ...withGrants(delivery.headers, claimsWithin(edit)),
       [HEADER.version]: WIRE_VERSION,
       [HEADER.queue]: to,
-      ...(isFromPack && messageId !== undefined && { [HEADER.replays]: messageId }),
+      ...(isFromPackage && messageId !== undefined && { [HEADER.replays]: messageId }),
       [HEADER.replayedFrom]: from,
       [HEADER.replayedAt]: new Date(now).toISOString(),
       [HEADER.replayBatch]: batch,

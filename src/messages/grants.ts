@@ -42,31 +42,31 @@ export async function passedOn(content: unknown, passOn?: PassOn): Promise<strin
 const JOINS = 'join';
 
 /** The signed header with what a task was given. */
-export function rightsHeader(claims: readonly string[], joins = false): Headers {
+export function grantsHeader(claims: readonly string[], joins = false): Headers {
   return { [HEADER.rights]: JSON.stringify(joins ? [...claims, JOINS] : claims) };
 }
 
 /** The same header with further payloads. None when version 1.0 sent the task, which may use each that it names. */
-export function withRights(headers: Headers, claims: readonly string[]): Headers {
+export function withGrants(headers: Headers, claims: readonly string[]): Headers {
   const before = readHeader(headers);
-  return before ? rightsHeader([...before, ...claims]) : {};
+  return before ? grantsHeader([...before, ...claims]) : {};
 }
 
 const readHeader = ({ [HEADER.rights]: header }: Headers): string[] | undefined =>
   typeof header === 'string' ? (JSON.parse(header) as string[]) : undefined;
 
 /** What a task was given by its sender. Undefined when version 1.0 sent it, which did not say it. */
-export function rightsOf(headers: Headers): readonly string[] | undefined {
-  const rights = readHeader(headers);
-  return rights && [...rights, ...claimsIn(headers)];
+export function grantsOf(headers: Headers): readonly string[] | undefined {
+  const grants = readHeader(headers);
+  return grants && [...grants, ...claimsIn(headers)];
 }
 
 /**
  * Whether a task with these rights joins the group that its key names. Anyone can give a task such a key, so the key
  * alone does not count. Version 1.0 did not say it.
  */
-export function mayJoin(rights: readonly string[] | undefined): boolean {
-  return !rights || rights.includes(JOINS);
+export function mayJoin(grants: readonly string[] | undefined): boolean {
+  return !grants || grants.includes(JOINS);
 }
 
 /** The group that a task joins. */
@@ -80,7 +80,7 @@ const GIVEN = [HEADER.claims, HEADER.rights, HEADER.child];
 export const ENDED: readonly string[] = [HEADER.reason, HEADER.failure, HEADER.attempt];
 
 /** The headers of a dead letter as those of a new task that was given nothing. One of them keeps the rest for a replay. */
-export function withoutRights(headers: Headers): Headers {
+export function withoutGrants(headers: Headers): Headers {
   const isKept = ([name]: [string, unknown]) => ![...GIVEN, ...ENDED].includes(name);
   const given = Object.fromEntries(GIVEN.map((name) => [name, headers[name]]));
   return {
@@ -91,7 +91,7 @@ export function withoutRights(headers: Headers): Headers {
 }
 
 /** The headers of a dead letter for its replay. */
-export function withRightsAgain(headers: Headers): Headers {
+export function withGrantsAgain(headers: Headers): Headers {
   const { [HEADER.givenUp]: given, [HEADER.rights]: _none, ...others } = headers;
   return typeof given === 'string' ? { ...others, ...(JSON.parse(given) as Headers) } : headers;
 }

@@ -354,9 +354,9 @@ function missingRateLimit(name: string, isKnown: boolean): AlertCheck {
 
 /** Providers answer 429 until the minute is over: that is how a limit works, unless one block follows the other, ms. */
 const SHORT_BLOCK_MS = 60_000;
-const LONG_ROW_MS = 5 * 60_000;
+const LONG_STREAK_MS = 5 * 60_000;
 /** A row of blocks goes on for this long after each, unless a call succeeds, ms. One short block alone makes no long row. */
-const ROW_GAP_MS = 3 * 60_000;
+const STREAK_GAP_MS = 3 * 60_000;
 
 function blocked(
   { name, title }: RateLimitSnapshot,
@@ -371,14 +371,14 @@ function blocked(
     return { ...common, condition: 'problem', text, hint: 'Resume it with Rate Limit: Resume.' };
   }
   const isBlocked = blockedMs > 0;
-  const isInRow = !isBlocked && lastBlock !== undefined && lastBlock.endedMs <= ROW_GAP_MS;
+  const isInStreak = !isBlocked && lastBlock !== undefined && lastBlock.endedMs <= STREAK_GAP_MS;
   const isChosen = isBlocked && beginMs !== DEFAULT_BEGIN_MS;
   const found = isBlocked ? `is blocked for ${seconds} s` : 'is open';
   return {
     ...common,
-    condition: isBlocked || isInRow ? 'problem' : 'ok',
-    ...(blockedMs <= SHORT_BLOCK_MS && !isChosen && { beginMs: Math.max(beginMs, LONG_ROW_MS) }),
-    text: `Rate limit "${title}" ${isInRow ? 'was blocked, and no call has succeeded since' : found}.`,
+    condition: isBlocked || isInStreak ? 'problem' : 'ok',
+    ...(blockedMs <= SHORT_BLOCK_MS && !isChosen && { beginMs: Math.max(beginMs, LONG_STREAK_MS) }),
+    text: `Rate limit "${title}" ${isInStreak ? 'was blocked, and no call has succeeded since' : found}.`,
     hint: `The provider refused a call: ${blockedReason ?? lastBlock?.reason ?? 'it gave no reason'}. Lower the limits to what the provider grants, find out what else uses the same key, or add credit. During a long block single calls try, and the first success ends it.`,
   };
 }

@@ -145,7 +145,7 @@ export interface AlertState {
   readonly toEmit: readonly { readonly field: string; readonly event: MonitorEvent }[];
 }
 
-type Answer = [firing: string[], notes: string[], events: string[], createdAt: string, key: string];
+type Reply = [firing: string[], notes: string[], events: string[], createdAt: string, key: string];
 
 /** The alerts of one monitor in Redis, shared by all processes of one installation that run it. */
 export class AlertStore {
@@ -170,14 +170,14 @@ export class AlertStore {
     const changed = changes.flatMap(({ status, id, since, event }) => {
       return [status, id, since, event ? JSON.stringify(event) : ''];
     });
-    const answer = await withRedis(redis, (client) =>
+    const reply = await withRedis(redis, (client) =>
       client.run(
         exchangeAlertsScript,
         [client.keys.alerts(this.id), client.keys.alertsOf(this.id, installation)],
         [installation, TTL_MS, CONFIRM_MS, notes.size, ...[...notes].flat(), ...changed],
       ),
     );
-    const [firing, noted, events, createdAt, key] = answer as Answer;
+    const [firing, noted, events, createdAt, key] = reply as Reply;
     this.key = key;
     return {
       firing: new Map(pairsOf(firing).map(([id, since]) => [id, Number(since)])),

@@ -31,8 +31,8 @@ export function metricsText(
   prices: ReadonlyMap<string, Price> = new Map(),
 ): string {
   const page = new MetricsPage();
-  for (const [source, answer] of Object.entries(snapshot.sources)) {
-    const up = answer && +answer.ok;
+  for (const [source, result] of Object.entries(snapshot.sources)) {
+    const up = result && +result.ok;
     page.gauge('source_up', 'Whether this source answered: 1 or 0', { source }, up);
   }
   for (const queue of snapshot.queues) writeQueue(page, queue, snapshot.sources.redis.ok);

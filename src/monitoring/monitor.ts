@@ -4,7 +4,7 @@ import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { alertIdOf, checkRules } from './alertRules';
 import { type AlertChange, AlertEvaluator, type AlertState, AlertStore, toEvent } from './alerts';
-import { answerOf, collectSnapshot, type Snapshot } from './snapshot';
+import { sourceResultOf, collectSnapshot, type Snapshot } from './snapshot';
 
 export interface Servers {
   readonly broker: BrokerSettings;
@@ -88,7 +88,7 @@ export class Monitor {
   private async check(): Promise<void> {
     const { redisOutage } = this.start;
     const servers = await this.start.servers();
-    const writable = await answerOf(this.synchronize(servers));
+    const writable = await sourceResultOf(this.synchronize(servers));
     const snapshot = await takeSnapshot(servers);
     if (this.stopped.signal.aborted) return;
     const sources = writable.ok ? snapshot.sources : { ...snapshot.sources, redis: writable };

@@ -36,7 +36,7 @@ export type Counts = Readonly<Record<string, number>>;
 /** Whether a source answered, or why not. */
 export type Source = { readonly ok: true } | { readonly ok: false; readonly error: string };
 
-type Answer<T> = { readonly ok: true; readonly value: T } | Extract<Source, { ok: false }>;
+type SourceResult<T> = { readonly ok: true; readonly value: T } | Extract<Source, { ok: false }>;
 
 /** A queue. Undefined means that the source is not available. */
 export interface QueueSnapshot extends Pick<
@@ -143,13 +143,13 @@ export async function collectSnapshot(
   broker: BrokerSettings,
 ): Promise<Snapshot> {
   const at = new Date();
-  const redis = await answerOf(withDeadline(withRedis(redisSettings, readRedis), 'Redis'));
+  const redis = await sourceResultOf(withDeadline(withRedis(redisSettings, readRedis), 'Redis'));
   const { queues, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const registered = queues.filter(({ vhost }) => vhost === broker.vhost);
   const names = registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]);
   const [rabbitmq, management] = await Promise.all([
-    answerOf(withDeadline(readQueueSnapshots(broker, names), 'RabbitMQ')),
-    broker.managementUrl === '' ? undefined : answerOf(readInFlight(broker)),
+    sourceResultOf(withDeadline(readQueueSnapshots(broker, names), 'RabbitMQ')),
+    broker.managementUrl === '' ? undefined : sourceResultOf(readInFlight(broker)),
   ]);
   const known = rabbitmq.ok ? rabbitmq.value : undefined;
   const listed = known
@@ -205,7 +205,7 @@ export async function collectSnapshot(
   };
 }
 
-const sourceOf = (answer: Answer<unknown>): Source => (answer.ok ? { ok: true } : answer);
+const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: true } : result);
 
 const sum = (all: readonly (number | undefined)[]): number =>
   all.reduce<number>((total, one) => total + (one ?? 0), 0);
@@ -223,7 +223,7 @@ function ageOfOldest(
 }
 
 /** @throws what is not an error of a server */
-export async function answerOf<T>(reading: Promise<T>): Promise<Answer<T>> {
+export async function sourceResultOf<T>(reading: Promise<T>): Promise<SourceResult<T>> {
   try {
     return { ok: true, value: await reading };
   } catch (error) {

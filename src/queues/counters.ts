@@ -13,7 +13,7 @@ import {
 import type { RunResult } from '../domain/outcome';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { errorOf, signOf, classifyError } from '../domain/failures';
+import { errorOf, healthSignalOf, classifyError } from '../domain/failures';
 
 /** How often counts are written, ms: a process that is killed loses as much. */
 const WRITE_EVERY_MS = 1000;
@@ -22,7 +22,7 @@ const REPORT_EVERY_MS = 10_000;
 const MAX_ERROR = 300;
 
 /** The tasks that a consumer has taken from RabbitMQ. */
-interface InHand {
+interface InFlightCounts {
   readonly running: number;
   readonly all: number;
 }
@@ -66,10 +66,10 @@ export class QueueCounters {
   constructor(
     private readonly redis: RedisClient,
     private readonly queueId: string,
-    private readonly inHand: () => InHand,
+    private readonly inFlight: () => InFlightCounts,
   ) {
     this.reports = setInterval(() => {
-      if (inHand().all > 0) this.changed();
+      if (inFlight().all > 0) this.changed();
     }, REPORT_EVERY_MS).unref();
   }
 
@@ -154,7 +154,7 @@ export class QueueCounters {
   /** What could not be written is added to the next counts. Does not reject. */
   private async write(): Promise<void> {
     const { redis, queueId, counts, lastSent = '', ends, returning } = this;
-    const { running, all } = this.inHand();
+    const { running, all } = this.inFlight();
     const now = performance.now();
     this.timer = undefined;
     this.counts = new Map();
@@ -196,7 +196,7 @@ const addCountsScript = luaScript(__dirname, 'addCounts');
 
 /** Who stopped an execution had a reason, and HTTP 429 only says that others were first. */
 function endsAfter(before: Ends, result: RunResult): Ends {
-  if (signOf(result) === 'available') return { ...NO_ENDS, hasSuccess: true };
+  if (healthSignalOf(result) === 'available') return { ...NO_ENDS, hasSuccess: true };
   const error = errorOf(result);
   const isStopped = result.kind === 'ended' && result.end.kind === 'stopped';
   if (isStopped || (error && classifyError(error, []) === 'rate_limited')) return before;

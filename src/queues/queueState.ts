@@ -25,8 +25,8 @@ export interface QueueFailures {
 export async function readQueueState(redis: RedisClient, queueId: string): Promise<QueueState> {
   const { keys } = redis;
   const all = [...keys.now(queueId), keys.waits(queueId), keys.queueRateLimits(queueId)];
-  const answer = await redis.run(readQueueScript, all, []);
-  const [rateLimits, ...state] = answer as [string[], ...string[]];
+  const reply = await redis.run(readQueueScript, all, []);
+  const [rateLimits, ...state] = reply as [string[], ...string[]];
   const [running, heldBack, retrying, failures, since, error = ''] = state;
   const count = Number(failures);
   return {

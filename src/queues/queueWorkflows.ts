@@ -6,7 +6,7 @@ import { luaScript, pairsOf } from '../redis/script';
 
 const REPORT_EVERY_MS = 20_000;
 /** A workflow that has not reported for so long has stopped, ms. */
-const SILENT_MS = 65_000;
+const HEARTBEAT_TIMEOUT_MS = 65_000;
 
 /** For people. RabbitMQ gives each task to one consumer, whatever it is about. */
 export const SHARED_HINT =
@@ -60,7 +60,7 @@ export class QueueSharing {
     const { redis, queueId, workflow } = this;
     // A workflow that was never saved has no id, and cannot be published.
     if (workflow.id === undefined) return [];
-    const args = [workflow.id, name, SILENT_MS];
+    const args = [workflow.id, name, HEARTBEAT_TIMEOUT_MS];
     const others = await redis.run(reportWorkflowScript, [redis.keys.workflows(queueId)], args);
     return pairsOf(others as string[]).map(([id, known]) => ({ id, name: known }));
   }
@@ -85,9 +85,9 @@ export async function otherWorkflows(
 ): Promise<WorkflowName[]> {
   let reading = readings.get(queueId);
   if (!reading || performance.now() - reading.at > READING_MS) {
-    const asked = withRedis((redis) => workflowsOf(redis, queueId));
+    const request = withRedis((redis) => workflowsOf(redis, queueId));
     const late = () => new Error('Redis did not answer in time');
-    const all = withTimeout(READ_LIMIT_MS, asked, late).catch(() => []);
+    const all = withTimeout(READ_LIMIT_MS, request, late).catch(() => []);
     reading = { at: performance.now(), all };
     readings.set(queueId, reading);
   }

@@ -223,7 +223,7 @@ export async function isConsumed(redis: RedisClient, name?: string): Promise<boo
 function readReport(text: string | undefined, now: number): QueueReport | undefined {
   if (text === undefined) return undefined;
   const at = Math.abs(Number(text));
-  return { at, isNow: !text.startsWith('-') && now - at < SILENT_MS };
+  return { at, isNow: !text.startsWith('-') && now - at < HEARTBEAT_TIMEOUT_MS };
 }
 
 /** For people: how to move the tasks of a queue that its trigger has left. */
@@ -288,7 +288,7 @@ export function queuesOf(known: RegisteredQueue): {
 /** How often a consumer reports that it consumes its queue, ms. */
 const REPORT_EVERY_MS = 10_000;
 /** A consumer that has not reported for so long has ended, ms. */
-const SILENT_MS = 35_000;
+const HEARTBEAT_TIMEOUT_MS = 35_000;
 
 /**
  * Registers the queue of a consumer, so that its tasks can be found by queue and key, and reports while it is consumed.

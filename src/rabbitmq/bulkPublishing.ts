@@ -24,10 +24,10 @@ export interface CheckingPublisher extends Publisher {
 export class BrokerAvailability {
   private error: UnavailableError | undefined;
 
-  async use<T>(act: () => Promise<T>): Promise<T> {
+  async use<T>(operation: () => Promise<T>): Promise<T> {
     if (this.error) throw this.error;
     try {
-      return await act();
+      return await operation();
     } catch (error) {
       if (wasNotSent(error)) this.error = error;
       throw error;
@@ -140,7 +140,7 @@ export class Window {
    * Resolves when another message may be added. A message larger than the whole window may be added too, but no other
    * after it.
    */
-  async waitForRoom(): Promise<void> {
+  async waitForSpace(): Promise<void> {
     await this.until(() => this.count < this.maxCount && this.bytes < this.maxBytes);
   }
 

@@ -98,8 +98,8 @@ async function assertDeclaration(channel: Channel, one: Declaration): Promise<vo
   if (one.kind === 'exchange') await channel.assertExchange(one.name, one.type, options);
   else if (one.kind === 'queue') await channel.assertQueue(one.name, options);
   else {
-    const act = one.isOld ? 'unbindQueue' : one.to === 'queue' ? 'bindQueue' : 'bindExchange';
-    await channel[act](one.destination, one.source, one.routingKey, args);
+    const operation = one.isOld ? 'unbindQueue' : one.to === 'queue' ? 'bindQueue' : 'bindExchange';
+    await channel[operation](one.destination, one.source, one.routingKey, args);
   }
 }
 

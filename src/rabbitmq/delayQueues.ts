@@ -64,20 +64,20 @@ export function delayLevel(delayMs: number): number {
  */
 export function delayRoute(delayMs: number, queue: string, priority = 0): Route {
   const kind = priority < URGENT ? 'ordinary' : 'urgent';
-  const { exchange, routingKey } = wayDown(delayMs, kind, RETURN_EXCHANGE);
+  const { exchange, routingKey } = routeDown(delayMs, kind, RETURN_EXCHANGE);
   return { exchange, routingKey: `${routingKey}.${wordOf(queue)}` };
 }
 
 /** The same through the delay queues of version 1.0, which return a message to the queue in its header `x-swarm-queue`. */
 export const formerDelayRoute = (delayMs: number): Route =>
-  wayDown(delayMs, 'former', DELIVERY_EXCHANGE);
+  routeDown(delayMs, 'former', DELIVERY_EXCHANGE);
 
 interface Route {
   readonly exchange: string;
   readonly routingKey: string;
 }
 
-function wayDown(delayMs: number, kind: DelayKind, last: string): Route {
+function routeDown(delayMs: number, kind: DelayKind, last: string): Route {
   const units = toUnits(delayMs);
   return {
     exchange: units === 0 ? last : delayQueueName(delayLevel(delayMs), kind),
@@ -195,8 +195,8 @@ const MAX_QUEUES = 3;
  * @returns ms
  */
 export function roundDelay(delayMs: number): number {
-  const least = toUnits(delayMs);
-  return nextWith(fewestQueues(least, withTolerance(least)), least) * UNIT_MS;
+  const min = toUnits(delayMs);
+  return nextWith(fewestQueues(min, withTolerance(min)), min) * UNIT_MS;
 }
 
 /**
@@ -214,12 +214,12 @@ export function roundDelay(delayMs: number): number {
  */
 export function randomDelay(minMs: number, maxMs: number, random: number): number {
   if (maxMs <= minMs) return roundDelay(minMs);
-  const least = toUnits(minMs);
-  const most = Math.max(withTolerance(least), Math.min(Math.floor(maxMs / UNIT_MS), MAX_UNITS));
-  const wanted = least + Math.round(random * (most - least));
-  const queues = least === 0 ? MAX_QUEUES : Math.max(MAX_QUEUES, fewestQueues(least, most) + 1);
+  const min = toUnits(minMs);
+  const max = Math.max(withTolerance(min), Math.min(Math.floor(maxMs / UNIT_MS), MAX_UNITS));
+  const wanted = min + Math.round(random * (max - min));
+  const queues = min === 0 ? MAX_QUEUES : Math.max(MAX_QUEUES, fewestQueues(min, max) + 1);
   const [below, above] = [lastWith(queues, wanted), nextWith(queues, wanted)];
-  const isBelow = above > most || (below >= least && wanted - below < above - wanted);
+  const isBelow = above > max || (below >= min && wanted - below < above - wanted);
   return (isBelow ? below : above) * UNIT_MS;
 }
 
@@ -232,10 +232,10 @@ function withTolerance(units: number): number {
   return Math.min(Math.floor(units * (1 + TOLERANCE)), MAX_UNITS);
 }
 
-/** The fewest digits 1 of any number from `least` to `most`. */
-function fewestQueues(least: number, most: number): number {
+/** The fewest digits 1 of any number from `min` to `max`. */
+function fewestQueues(min: number, max: number): number {
   let digits = 0;
-  while (nextWith(digits, least) > most) digits += 1;
+  while (nextWith(digits, min) > max) digits += 1;
   return digits;
 }
 

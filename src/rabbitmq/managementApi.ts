@@ -35,7 +35,7 @@ export interface Topology {
 
 const PAGE_SIZE = 100;
 /** Longest time for a whole answer, ms: a broker with many queues is slow. */
-const ANSWER_WAIT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
 /** Some versions write an empty object as an empty list. */
 const objectSchema = z.preprocess(
@@ -156,7 +156,7 @@ export class ManagementApi {
       auth: `${username}:${password}`,
       headers: { accept: 'application/json' },
       timeout: connectTimeoutMs,
-      signal: AbortSignal.timeout(connectTimeoutMs + ANSWER_WAIT_MS),
+      signal: AbortSignal.timeout(connectTimeoutMs + RESPONSE_TIMEOUT_MS),
       ...(isSecure && this.tlsFor(url.hostname)),
     };
     try {
@@ -216,7 +216,7 @@ export function readManagementUrl(label: string, text: string | undefined): stri
 }
 
 const NAME = 'RabbitMQ management';
-const RIGHT_ADDRESS =
+const URL_HINT =
   'Give the address at which a browser shows the management page, often http://<host>:15672. RabbitMQ has it when the plugin is on: rabbitmq-plugins enable rabbitmq_management.';
 
 /**
@@ -305,9 +305,7 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     problem: ({ managementUrl }) =>
       `The server at ${managementUrl} is not RabbitMQ's management API.`,
     hint: ({ managementUrl }) =>
-      managementUrl.startsWith('https:')
-        ? RIGHT_ADDRESS
-        : `${RIGHT_ADDRESS} If it uses TLS, write https://.`,
+      managementUrl.startsWith('https:') ? URL_HINT : `${URL_HINT} If it uses TLS, write https://.`,
   },
   {
     seen: /aborted/,

@@ -13,7 +13,7 @@ import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
 import { sha256 } from '../core/json';
-import { Turns } from '../core/semaphore';
+import { Semaphore } from '../core/semaphore';
 import { inProducerSpan } from '../telemetry/producerSpan';
 import { BrokerConnection, openChannel } from './connection';
 import type { CheckingPublisher } from './bulkPublishing';
@@ -63,7 +63,7 @@ export class ConfirmingPublisher implements Publisher {
   /** What delayed messages need, by the name of their queue or of the lowest delay queue. */
   private readonly declared = new Map<string, Declared>();
   /** RabbitMQ creates a few quorum queues at a time. */
-  private readonly declaring = new Turns(4);
+  private readonly declaring = new Semaphore(4);
   private readonly sweeper: NodeJS.Timeout;
 
   /** @param waitMs longest wait for a confirm, ms */
@@ -191,7 +191,7 @@ export class ConfirmingPublisher implements Publisher {
     await connection.whenUp();
     const apply = (model: ChannelModel) =>
       declare(model, planFor(top), 'declare', connection.settings);
-    const done = this.declaring.take(() => this.inTime(connection.aside(apply)));
+    const done = this.declaring.run(() => this.inTime(connection.aside(apply)));
     declared.set(name, { level: top, at: performance.now(), done });
     await done.catch((error: unknown) => {
       declared.delete(name);
@@ -242,8 +242,8 @@ export class ConfirmingPublisher implements Publisher {
   }
 
   /** A RabbitMQ that blocks publishers, or is frozen, does not answer at all. */
-  private async inTime<T>(answer: Promise<T>): Promise<T> {
-    return await withTimeout(this.waitMs, answer, () =>
+  private async inTime<T>(response: Promise<T>): Promise<T> {
+    return await withTimeout(this.waitMs, response, () =>
       stuck(this.connection.blocked, this.waitMs),
     );
   }
@@ -441,11 +441,11 @@ class ExchangeChannel {
   }
 }
 
-/** Calls `act` once, at the first of some events. */
-function onFirst(emitter: EventEmitter, events: readonly string[], act: () => void): void {
+/** Calls `operation` once, at the first of some events. */
+function onFirst(emitter: EventEmitter, events: readonly string[], operation: () => void): void {
   const listener = () => {
     for (const event of events) emitter.off(event, listener);
-    act();
+    operation();
   };
   for (const event of events) emitter.on(event, listener);
 }

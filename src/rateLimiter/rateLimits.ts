@@ -28,8 +28,8 @@ import { luaScript, type Script } from '../redis/script';
 import type { Reservation } from './reservation';
 
 /** Reads the answer of `reserve.lua` for one call. */
-function parseReserveResult(id: string, answer: readonly string[]): ReserveResult {
-  const [kind, first = '', second = '', third = '', fourth] = answer;
+function parseReserveResult(id: string, reply: readonly string[]): ReserveResult {
+  const [kind, first = '', second = '', third = '', fourth] = reply;
   switch (kind) {
     case 'granted': {
       const reserved = toAmount([first, second, third].map(Number));
@@ -68,8 +68,8 @@ function parseCreateResult([kind, warmUpMs]: readonly string[]): CreateResult {
 }
 
 /** Reads the answer of `readRateLimit.lua`; undefined when the rate limit does not exist. */
-function parseState(answer: readonly string[]): RateLimitState<RateLimitLimits> | undefined {
-  const [limits, ...figures] = answer;
+function parseState(reply: readonly string[]): RateLimitState<RateLimitLimits> | undefined {
+  const [limits, ...figures] = reply;
   if (limits === undefined) return undefined;
   const numbers = figures.map(Number);
   const [input = 0, output = 0, calls = 0, waiting = 0, paused, blockedMs = 0, warmUpMs = 0] =
@@ -115,9 +115,9 @@ export interface BlockReason {
 
 const MONTH_MS = 30 * 24 * 3_600_000;
 /** How often this process notes that a queue or workflow uses a rate limit, ms. */
-const USE_NOTE_MS = 3_600_000;
+const USE_RECORD_INTERVAL_MS = 3_600_000;
 /** How often a waiting call notes that it waits, ms. The note lasts three times as long. */
-export const WAIT_NOTE_MS = 10_000;
+export const WAIT_RECORD_INTERVAL_MS = 10_000;
 
 /** Reservations made by one script. It blocks Redis while it runs, so it must be short. */
 const MAX_PER_SCRIPT = 50;
@@ -131,7 +131,7 @@ export class RateLimits {
   private readonly seen = new Set<string>();
   /** By name and node: the limits that the node states, as JSON. */
   private readonly applied = new Map<string, string>();
-  private readonly notedAt = new Map<string, number>();
+  private readonly recordedAt = new Map<string, number>();
   private readonly batchers = new Map<string, Batcher<Ask, ReserveResult>>();
 
   constructor(private readonly redis: RateLimitRedis) {}
@@ -154,10 +154,10 @@ export class RateLimits {
     const known = await this.redis.ask((client) => client.sismember(keys.rateLimits(), name));
     const lost = this.seen.has(name) || known === 1;
     const knowledge = options.skipWarmUp ? 'new' : lost ? 'lost' : 'unsure';
-    const answer = await this.call(createRateLimitScript, name, [text, options.ifThere, knowledge]);
+    const reply = await this.call(createRateLimitScript, name, [text, options.ifThere, knowledge]);
     await openCounts(this.redis, keys.rateLimitCounts(name));
     if (known === 0) await this.redis.ask((client) => client.sadd(keys.rateLimits(), name));
-    return parseCreateResult(answer as string[]);
+    return parseCreateResult(reply as string[]);
   }
 
   /** Names of all rate limits, sorted. */
@@ -211,12 +211,12 @@ export class RateLimits {
     await this.addTo(this.redis.keys.workflowRateLimits(workflowId), name);
   }
 
-  /** Notes that an execution of a task of this queue waits for a rate limit. To be repeated every `WAIT_NOTE_MS`. */
+  /** Notes that an execution of a task of this queue waits for a rate limit. To be repeated every `WAIT_RECORD_INTERVAL_MS`. */
   async noteWait(queueId: string, name: string): Promise<void> {
     const { keys } = this.redis;
     const [key, all] = [keys.rateLimitWait(queueId, name), keys.queueRateLimits(queueId)];
-    await this.atMostEvery(WAIT_NOTE_MS / 2, key, async () => {
-      const waitMs = 3 * WAIT_NOTE_MS;
+    await this.atMostEvery(WAIT_RECORD_INTERVAL_MS / 2, key, async () => {
+      const waitMs = 3 * WAIT_RECORD_INTERVAL_MS;
       // The name, too: Redis may have lost it.
       await this.redis.ask((client) =>
         client.multi().set(key, 1, 'PX', waitMs).sadd(all, name).pexpire(all, MONTH_MS).exec(),
@@ -273,7 +273,7 @@ export class RateLimits {
     const { requests = '', input = '', output = '', ok, refused, provider } = read;
     const result = refused ? 'refused' : ok ? 'good' : 'failed';
     const { rateLimit, id, tenant, learn, reserved } = reservation;
-    const [answer] = (await this.call(
+    const [reply] = (await this.call(
       reconcileReservationScript,
       rateLimit,
       [
@@ -289,7 +289,7 @@ export class RateLimits {
       ],
       [this.learnedKey(rateLimit, learn)],
     )) as string[];
-    return answer as EndResult;
+    return reply as EndResult;
   }
 
   /**
@@ -307,8 +307,8 @@ export class RateLimits {
 
   /** Ends a reservation whose call was surely not sent, or gives up waiting for one. */
   async release(name: string, id: string): Promise<EndResult> {
-    const [answer] = (await this.call(releaseReservationScript, name, [id])) as string[];
-    return answer as EndResult;
+    const [reply] = (await this.call(releaseReservationScript, name, [id])) as string[];
+    return reply as EndResult;
   }
 
   /**
@@ -341,7 +341,7 @@ export class RateLimits {
   }
 
   private async addTo(key: string, name: string): Promise<void> {
-    await this.atMostEvery(USE_NOTE_MS, `${key}\n${name}`, async () => {
+    await this.atMostEvery(USE_RECORD_INTERVAL_MS, `${key}\n${name}`, async () => {
       await this.redis.ask((client) =>
         client.multi().sadd(key, name).pexpire(key, MONTH_MS).exec(),
       );
@@ -350,18 +350,18 @@ export class RateLimits {
 
   /** Many calls of this process note the same. */
   private async atMostEvery(ms: number, what: string, note: () => Promise<void>): Promise<void> {
-    if (performance.now() - (this.notedAt.get(what) ?? -Infinity) < ms) return;
-    this.notedAt.set(what, performance.now());
+    if (performance.now() - (this.recordedAt.get(what) ?? -Infinity) < ms) return;
+    this.recordedAt.set(what, performance.now());
     try {
       await note();
     } catch (error) {
-      this.notedAt.delete(what);
+      this.recordedAt.delete(what);
       throw error;
     }
   }
 
   private async reserveAll(name: string, asks: readonly Ask[]): Promise<ReserveResult[]> {
-    const answers = (await this.call(
+    const replies = (await this.call(
       reserveScript,
       name,
       asks.flatMap((ask) => [
@@ -378,7 +378,7 @@ export class RateLimits {
       ]),
       asks.map(({ learn }) => this.learnedKey(name, learn)),
     )) as string[][];
-    return asks.map(({ id }, index) => parseReserveResult(id, answers[index] ?? []));
+    return asks.map(({ id }, index) => parseReserveResult(id, replies[index] ?? []));
   }
 
   /** A script needs a key for each call. Calls that learn nothing get the key of the rate limit. */

@@ -15,7 +15,12 @@ import { sha256 } from '../core/json';
 import { withRedis } from '../redis/client';
 import { Keys } from '../redis/keys';
 import { Renewer } from '../redis/renewer';
-import { type BlockReason, type RateLimitRedis, RateLimits, WAIT_NOTE_MS } from './rateLimits';
+import {
+  type BlockReason,
+  type RateLimitRedis,
+  RateLimits,
+  WAIT_RECORD_INTERVAL_MS,
+} from './rateLimits';
 import { type Reservation, reservationOf } from './reservation';
 
 /** The rate limits in one Redis, and the reservations of the calls that this process makes. */
@@ -38,7 +43,7 @@ export function rateLimiterFor(settings: RedisSettings): RateLimiter {
   const redis: RateLimitRedis = {
     keys: new Keys(settings.prefix),
     run: (script, keys, args) => withRedis(settings, (open) => open.run(script, keys, args)),
-    ask: (act) => withRedis(settings, (open) => open.ask(act)),
+    ask: (operation) => withRedis(settings, (open) => open.ask(operation)),
   };
   const rateLimits = new RateLimits(redis);
   // An error needs no handling here: the reservation expires, and its call is charged as reserved.
@@ -72,12 +77,12 @@ export type WaitForReservationResult =
 /** Pause between two attempts while the rate limit is paused, ms. */
 const PAUSED_MS = 2000;
 /** All waiting calls may start when a block ends. Their attempts are spread over this time, ms. */
-const SPREAD_MS = 1000;
+const JITTER_MS = 1000;
 
 /** What a call is told before the first one in its line has asked. */
 const BEHIND_OTHERS: Waits = { kind: 'wait', constraint: 'line', ms: 1, askAgainMs: 1 };
 
-interface Place {
+interface Waiter {
   readonly tenant: string;
   readonly begun: boolean;
   /** Called when the call may be the first one now. */
@@ -88,40 +93,40 @@ interface Place {
  * The calls of this process that wait for one rate limit. Only the first one asks Redis: the others would get the same
  * answer. Calls of runs that have begun go first. A tenant that uses up its share does not hold up the others.
  */
-class WaitingLine {
-  private places: Place[] = [];
+class WaitQueue {
+  private waiters: Waiter[] = [];
   private readonly overShare = new Set<string>();
   /** What the first call was told last. */
   last = BEHIND_OTHERS;
 
   get length(): number {
-    return this.places.length;
+    return this.waiters.length;
   }
 
-  enter({ tenant, begun }: Pick<Ask, 'tenant' | 'begun'>): Place {
-    const place: Place = { tenant, begun };
-    const at = begun ? this.places.findIndex((other) => !other.begun) : -1;
-    this.places.splice(at < 0 ? this.places.length : at, 0, place);
-    return place;
+  enter({ tenant, begun }: Pick<Ask, 'tenant' | 'begun'>): Waiter {
+    const waiter: Waiter = { tenant, begun };
+    const at = begun ? this.waiters.findIndex((other) => !other.begun) : -1;
+    this.waiters.splice(at < 0 ? this.waiters.length : at, 0, waiter);
+    return waiter;
   }
 
-  leave(place: Place): void {
-    this.places = this.places.filter((other) => other !== place);
+  leave(waiter: Waiter): void {
+    this.waiters = this.waiters.filter((other) => other !== waiter);
     this.first()?.wake?.();
   }
 
-  isFirst(place: Place): boolean {
-    return this.first() === place;
+  isFirst(waiter: Waiter): boolean {
+    return this.first() === waiter;
   }
 
   /** Resolves when the place is the first one, after `ms`, or when the signal aborts. */
-  async untilFirst(place: Place, ms: number, signal: AbortSignal | undefined): Promise<void> {
-    if (this.isFirst(place)) return;
+  async untilFirst(waiter: Waiter, ms: number, signal: AbortSignal | undefined): Promise<void> {
+    if (this.isFirst(waiter)) return;
     const woken = new AbortController();
-    place.wake = () => woken.abort();
-    signal?.addEventListener('abort', place.wake, { once: true });
+    waiter.wake = () => woken.abort();
+    signal?.addEventListener('abort', waiter.wake, { once: true });
     await sleep(ms, woken.signal);
-    signal?.removeEventListener('abort', place.wake);
+    signal?.removeEventListener('abort', waiter.wake);
   }
 
   /** Lets the calls of other tenants go first for a while. */
@@ -134,19 +139,19 @@ class WaitingLine {
     this.first()?.wake?.();
   }
 
-  private first(): Place | undefined {
-    return this.places.find(({ tenant }) => !this.overShare.has(tenant));
+  private first(): Waiter | undefined {
+    return this.waiters.find(({ tenant }) => !this.overShare.has(tenant));
   }
 }
 
-const waitingLines = new WeakMap<RateLimits, Map<string, WaitingLine>>();
+const waitQueues = new WeakMap<RateLimits, Map<string, WaitQueue>>();
 
-function waitingLineOf(rateLimits: RateLimits, rateLimit: string): WaitingLine {
-  const lines = waitingLines.get(rateLimits) ?? new Map<string, WaitingLine>();
-  waitingLines.set(rateLimits, lines);
-  const line = lines.get(rateLimit) ?? new WaitingLine();
-  lines.set(rateLimit, line);
-  return line;
+function waitQueueOf(rateLimits: RateLimits, rateLimit: string): WaitQueue {
+  const queues = waitQueues.get(rateLimits) ?? new Map<string, WaitQueue>();
+  waitQueues.set(rateLimits, queues);
+  const queue = queues.get(rateLimit) ?? new WaitQueue();
+  queues.set(rateLimit, queue);
+  return queue;
 }
 
 /**
@@ -163,15 +168,15 @@ export async function waitForReservation(
 ): Promise<WaitForReservationResult> {
   const { maxMs, signal, initialLimits, onWait } = options;
   const ask = readSettings(askSchema, asked);
-  const began = performance.now();
-  const waited = () => performance.now() - began;
+  const startedAt = performance.now();
+  const waited = () => performance.now() - startedAt;
   const left = () => Math.max(0, maxMs - waited());
-  const line = waitingLineOf(rateLimits, rateLimit);
-  const place = line.enter(ask);
+  const queue = waitQueueOf(rateLimits, rateLimit);
+  const waiter = queue.enter(ask);
   // A call that may not wait asks at once: those before it may need more than it does.
-  const isNext = () => maxMs === 0 || line.isFirst(place);
+  const isNext = () => maxMs === 0 || queue.isFirst(waiter);
   const reserve = () => {
-    const now = { ...ask, behind: line.length - 1 };
+    const now = { ...ask, behind: queue.length - 1 };
     return initialLimits
       ? rateLimits.reserveOrCreate(rateLimit, now, initialLimits)
       : rateLimits.reserve(rateLimit, now);
@@ -182,16 +187,16 @@ export async function waitForReservation(
   try {
     for (;;) {
       if (!isNext()) {
-        onWait?.(line.last);
-        await line.untilFirst(place, left(), signal);
+        onWait?.(queue.last);
+        await queue.untilFirst(waiter, left(), signal);
       }
       if (signal?.aborted) throw new ClosedError('closed');
-      if (!isNext()) return { kind: 'timed_out', last: line.last, waitedMs: waited() };
+      if (!isNext()) return { kind: 'timed_out', last: queue.last, waitedMs: waited() };
       const result = await retryWhileUnavailable(reserve, { signal, limitMs: left() });
       if (signal?.aborted) throw new ClosedError('closed');
       switch (result.kind) {
         case 'granted': {
-          line.last = BEHIND_OTHERS;
+          queue.last = BEHIND_OTHERS;
           const reservation = reservationOf(rateLimit, ask, result.reserved);
           return { kind: 'acquired', reservation, waitedMs: waited() };
         }
@@ -203,14 +208,14 @@ export async function waitForReservation(
         case 'warming_up':
         case 'paused': {
           onWait?.(result);
-          line.last = result;
+          queue.last = result;
           if (left() === 0 || minWait(result) > left()) {
             await release();
             return { kind: 'timed_out', last: result, waitedMs: waited() };
           }
           const pauseMs = Math.min(pauseAfter(result, Math.random()), left());
           if (result.kind === 'wait' && result.constraint === 'tenant_share') {
-            line.skipTenant(ask.tenant, pauseMs);
+            queue.skipTenant(ask.tenant, pauseMs);
           } else {
             await sleep(pauseMs, signal);
           }
@@ -222,7 +227,7 @@ export async function waitForReservation(
     await release();
     throw error;
   } finally {
-    line.leave(place);
+    queue.leave(waiter);
   }
 }
 
@@ -253,7 +258,7 @@ export function pauseAfter(result: Waits, chance: number): number {
       return result.askAgainMs * (1 + chance / 10);
     case 'blocked':
     case 'warming_up':
-      return result.ms + chance * SPREAD_MS;
+      return result.ms + chance * JITTER_MS;
     case 'paused':
       return PAUSED_MS * (1 + chance);
   }
@@ -309,14 +314,14 @@ export async function beginCall(
   const { rateLimit, id = randomUUID(), ask, queueId, ...waiting } = options;
   const { rateLimits } = rateLimiter;
   const asked = { ...ask, id, leaseMs: LEASE_MS };
-  let noting: NodeJS.Timeout | undefined;
+  let waitReportTimer: NodeJS.Timeout | undefined;
   const onWait = (why: Waits) => {
     waiting.onWait?.(why);
     // A call that may not wait keeps no task waiting: another model may take it.
-    if (noting || queueId === undefined || waiting.maxMs === 0) return;
-    const note = () => void rateLimits.noteWait(queueId, rateLimit).catch(() => undefined);
-    note();
-    noting = setInterval(note, WAIT_NOTE_MS).unref();
+    if (waitReportTimer || queueId === undefined || waiting.maxMs === 0) return;
+    const reportWait = () => void rateLimits.noteWait(queueId, rateLimit).catch(() => undefined);
+    reportWait();
+    waitReportTimer = setInterval(reportWait, WAIT_RECORD_INTERVAL_MS).unref();
   };
   try {
     const result = await waitForReservation(rateLimits, rateLimit, asked, { ...waiting, onWait });
@@ -324,7 +329,7 @@ export async function beginCall(
     const { reservation, waitedMs } = result;
     return { kind: 'begun', call: startCall(rateLimiter, reservation, waitedMs) };
   } finally {
-    clearInterval(noting);
+    clearInterval(waitReportTimer);
   }
 }
 
@@ -337,11 +342,11 @@ function startCall(
   const { rateLimit, id } = reservation;
   const stopRenewing = rateLimiter.reservations.hold(`${rateLimit}\n${id}`, reservation);
   let ended = false;
-  const endWith = async (act: () => Promise<unknown>) => {
+  const endWith = async (operation: () => Promise<unknown>) => {
     if (ended) return;
     ended = true;
     stopRenewing();
-    await retryWhileUnavailable(act, { limitMs: END_WAIT_MS }).catch(() => undefined);
+    await retryWhileUnavailable(operation, { limitMs: END_WAIT_MS }).catch(() => undefined);
   };
   return {
     reservation,

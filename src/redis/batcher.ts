@@ -1,9 +1,9 @@
 import { RejectedError } from '../core/errors';
 import { SlotMigratingError } from './errors';
 
-interface Waiting<Entry, Answer> {
+interface Waiting<Entry, Result> {
   readonly entry: Entry;
-  resolve(answer: Answer): void;
+  resolve(result: Result): void;
   reject(error: unknown): void;
 }
 
@@ -13,13 +13,13 @@ interface Waiting<Entry, Answer> {
  */
 export async function batchWithFallback<Entry>(
   entries: readonly Entry[],
-  act: (entries: readonly Entry[]) => Promise<void>,
+  handle: (entries: readonly Entry[]) => Promise<void>,
 ): Promise<void> {
   try {
-    await act(entries);
+    await handle(entries);
   } catch (error) {
     if (!isWorthSplitting(entries, error)) throw error;
-    await Promise.all(entries.map((entry) => act([entry])));
+    await Promise.all(entries.map((entry) => handle([entry])));
   }
 }
 
@@ -33,20 +33,20 @@ function isWorthSplitting(entries: readonly unknown[], error: unknown): boolean 
  * Collects the calls of one turn of the event loop and makes them together, like {@link batchWithFallback}: one script
  * for many tasks.
  */
-export class Batcher<Entry, Answer> {
-  private waiting: Waiting<Entry, Answer>[] = [];
+export class Batcher<Entry, Result> {
+  private waiting: Waiting<Entry, Result>[] = [];
 
   /**
-   * @param act returns answers in the order of its entries
+   * @param handle returns answers in the order of its entries
    * @param max entries of one call: a script blocks Redis while it runs, so it stays short
    */
   constructor(
-    private readonly act: (entries: readonly Entry[]) => Promise<readonly Answer[]>,
+    private readonly handle: (entries: readonly Entry[]) => Promise<readonly Result[]>,
     private readonly max = 100,
   ) {}
 
-  async call(entry: Entry): Promise<Answer> {
-    return await new Promise<Answer>((resolve, reject) => {
+  async call(entry: Entry): Promise<Result> {
+    return await new Promise<Result>((resolve, reject) => {
       this.waiting.push({ entry, resolve, reject });
       if (this.waiting.length === 1) setImmediate(() => this.flush());
     });
@@ -60,10 +60,10 @@ export class Batcher<Entry, Answer> {
     }
   }
 
-  private async send(part: readonly Waiting<Entry, Answer>[]): Promise<void> {
+  private async send(part: readonly Waiting<Entry, Result>[]): Promise<void> {
     try {
-      const answers = await this.act(part.map(({ entry }) => entry));
-      part.forEach((waiting, index) => waiting.resolve(answers[index] as Answer));
+      const results = await this.handle(part.map(({ entry }) => entry));
+      part.forEach((waiting, index) => waiting.resolve(results[index] as Result));
     } catch (error) {
       if (isWorthSplitting(part, error)) for (const waiting of part) void this.send([waiting]);
       else for (const waiting of part) waiting.reject(error);

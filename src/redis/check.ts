@@ -78,8 +78,8 @@ async function refuseClusterNode(redis: RedisClient, settings: RedisSettings, in
 
 /** From the answer to HELLO, which any user may send; undefined before Redis 6. */
 async function readMode(redis: RedisClient): Promise<unknown> {
-  const answer = await redis.ask((client) => client.call('HELLO')).catch(() => []);
-  return Array.isArray(answer) ? answer[answer.indexOf('mode') + 1] : undefined;
+  const reply = await redis.ask((client) => client.call('HELLO')).catch(() => []);
+  return Array.isArray(reply) ? reply[reply.indexOf('mode') + 1] : undefined;
 }
 
 const checkPermissionsScript = luaScript(__dirname, 'checkPermissions');
@@ -156,10 +156,10 @@ export async function readServerInfoOfEach(
 
 async function readServerInfo(
   redis: RedisClient,
-  ask: (client: RedisConnection) => Promise<string>,
+  query: (client: RedisConnection) => Promise<string>,
 ): Promise<ServerInfo> {
   try {
-    const text = await redis.ask(ask);
+    const text = await redis.ask(query);
     const fields = text.matchAll(/^([^#:\r\n]+):(.*?)\r?$/gm);
     return new Map([...fields].map(([, name = '', value = '']) => [name, value]));
   } catch (error) {

@@ -7,7 +7,7 @@ import type { RedisSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
 import { sha256 } from '../core/json';
 import {
-  ANSWER_WAIT_MS,
+  RESPONSE_TIMEOUT_MS,
   ConnectionState,
   dropConnections,
   nodesOf,
@@ -53,7 +53,7 @@ const REPEAT_MS = 50;
 export class RedisClient {
   readonly keys: Keys;
   /**
-   * The client of one server or of a Cluster. Prefer `run` and `ask`, which wait for a connection and explain errors.
+   * The client of one server or of a Cluster. Prefer `run` and `withRedisIfFast`, which wait for a connection and explain errors.
    */
   readonly client: RedisConnection;
   private readonly state: ConnectionState;
@@ -112,7 +112,7 @@ export class RedisClient {
   }
 
   /** Runs any other command and explains its errors. */
-  async ask<T>(act: (client: RedisConnection) => Promise<T>): Promise<T> {
+  async ask<T>(operation: (client: RedisConnection) => Promise<T>): Promise<T> {
     const until = performance.now() + UNAVAILABLE_WAIT_MS;
     for (;;) {
       if (!this.state.isUp) await this.state.up(until - performance.now());
@@ -120,7 +120,7 @@ export class RedisClient {
       if (this.closed) throw new ClosedError('the Redis client was closed');
       if (!this.state.isUp) throw this.unavailable();
       try {
-        return await act(this.client);
+        return await operation(this.client);
       } catch (error) {
         if (this.closed) throw new ClosedError('the Redis client was closed');
         if (!lostConnection(error) || performance.now() > until) throw this.explain(error);
@@ -192,7 +192,7 @@ export class RedisClient {
 
 /** Waits until the slot of the keys has moved, but not forever. */
 async function retryWhileMigrating<T>(call: () => Promise<T>): Promise<T> {
-  const until = performance.now() + ANSWER_WAIT_MS;
+  const until = performance.now() + RESPONSE_TIMEOUT_MS;
   for (;;) {
     try {
       return await call();
@@ -209,7 +209,7 @@ const pool = new SharedPool<RedisSettings, RedisClient>({
 });
 
 /** Lends a connection to Redis for one call; it connects only when it is used. */
-export type WithRedis = <T>(act: (redis: RedisClient) => Promise<T>) => Promise<T>;
+export type WithRedis = <T>(operation: (redis: RedisClient) => Promise<T>) => Promise<T>;
 
 /** Runs `use` with this process's connection of these settings, which is closed some time after its last use. */
 export async function withRedis<T>(
@@ -221,7 +221,7 @@ export async function withRedis<T>(
 
 /** The same for callers that do not have the settings. */
 export function withRedisOf(settings: RedisSettings): WithRedis {
-  return (act) => withRedis(settings, act);
+  return (operation) => withRedis(settings, operation);
 }
 
 /** Closes the connections that are not in use. */
@@ -255,7 +255,7 @@ class Subscriber {
     this.client.on('message', (channel: string, message: string) => {
       for (const onMessage of this.listeners.get(channel) ?? []) onMessage(message);
     });
-    this.timer = setInterval(() => void this.check(), ANSWER_WAIT_MS).unref();
+    this.timer = setInterval(() => void this.check(), RESPONSE_TIMEOUT_MS).unref();
   }
 
   listen(channel: string, onMessage: (message: string) => void): () => void {
@@ -302,13 +302,13 @@ class Subscriber {
 }
 
 /** Repeats a command until Redis accepts it. @throws ClosedError when the signal aborts */
-export type WaitForRedis = <T>(act: () => Promise<T>, signal?: AbortSignal) => Promise<T>;
+export type WaitForRedis = <T>(operation: () => Promise<T>, signal?: AbortSignal) => Promise<T>;
 
 /** Undefined when Redis has not answered within a second. */
-export async function ask<T>(
+export async function withRedisIfFast<T>(
   withRedis: WithRedis,
-  act: (redis: RedisClient) => Promise<T>,
+  operation: (redis: RedisClient) => Promise<T>,
 ): Promise<T | undefined> {
   const late = () => new Error('Redis did not answer in time');
-  return await withTimeout(1000, withRedis(act), late).catch(() => undefined);
+  return await withTimeout(1000, withRedis(operation), late).catch(() => undefined);
 }

@@ -3,10 +3,10 @@ import { Cluster, Redis, type RedisOptions } from 'ioredis';
 
 import { sleep } from '../core/retryWhileUnavailable';
 import { type RedisSettings, tlsOptions } from '../domain/settings';
-import { type Asked, type Endpoint, hasNoReason } from './errors';
+import { type Target, type Endpoint, hasNoReason } from './errors';
 
 /** Longest wait for an answer, ms: a half-open socket must not hold a delivery forever. */
-export const ANSWER_WAIT_MS = 10_000;
+export const RESPONSE_TIMEOUT_MS = 10_000;
 /** Longest wait for one Sentinel or node that is asked for the addresses of others, ms: there are more to ask. */
 const LOOKUP_WAIT_MS = 3000;
 /** Longest pause between two attempts to reconnect, ms. */
@@ -26,7 +26,7 @@ function baseOptions(settings: RedisSettings): RedisOptions {
     lazyConnect: true,
     connectTimeout: settings.connectTimeoutMs,
     disconnectTimeout: CLOSE_WAIT_MS,
-    commandTimeout: ANSWER_WAIT_MS,
+    commandTimeout: RESPONSE_TIMEOUT_MS,
     keepAlive: 10_000,
   };
 }
@@ -98,7 +98,7 @@ export function openSubscriber(settings: RedisSettings, nodes: () => readonly En
 }
 
 /** A client for a question to one server, not connected yet; it never reconnects. */
-export function openSingleClient(settings: RedisSettings, { at, by }: Asked): Redis {
+export function openSingleClient(settings: RedisSettings, { at, by }: Target): Redis {
   const { sentinelUsername, sentinelPassword } = loginOf(settings);
   return new Redis({
     ...baseOptions(settings),

@@ -4,7 +4,7 @@ import type { Redis } from 'ioredis';
 import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
 import type { RedisSettings } from '../domain/settings';
 import { openSingleClient } from './connection';
-import { type Asked, type Endpoint, redisCause } from './errors';
+import { type Target, type Endpoint, redisCause } from './errors';
 
 /**
  * Explains why Redis could not be connected. ioredis only reports that none of several servers worked, so each is asked
@@ -28,10 +28,10 @@ async function explainDisconnect(
   settings: RedisSettings,
 ): Promise<AgentSwarmError> {
   if (settings.kind !== 'standalone' || settings.tls || cause.code !== 'disconnected') return cause;
-  const answer = await answerToPing(settings, settings.connectTimeoutMs);
+  const reply = await ping(settings, settings.connectTimeoutMs);
   // Every answer of Redis begins with one of these.
-  if (answer === '' || /^[-+:$*]/.test(answer)) return cause;
-  return redisCause(new Error(`Protocol error: ${JSON.stringify(answer)}`), settings);
+  if (reply === '' || /^[-+:$*]/.test(reply)) return cause;
+  return redisCause(new Error(`Protocol error: ${JSON.stringify(reply)}`), settings);
 }
 
 export interface Diagnosis {
@@ -46,24 +46,24 @@ export async function diagnoseConnection(settings: RedisSettings): Promise<Diagn
     case 'standalone':
       return [];
     case 'sentinel':
-      return await askAll(settings, settings.sentinels, 'sentinel', async (client, at) => [
+      return await probeAll(settings, settings.sentinels, 'sentinel', async (client, at) => [
         await primaryOf(client, settings.name, at),
       ]);
     case 'cluster':
-      return await askAll(settings, settings.nodes, 'server', primariesOf);
+      return await probeAll(settings, settings.nodes, 'server', primariesOf);
   }
 }
 
-async function askAll(
+async function probeAll(
   settings: RedisSettings,
   named: readonly Endpoint[],
-  by: Asked['by'],
+  by: Target['by'],
   findPrimaries: (client: Redis, at: Endpoint) => Promise<Endpoint[]>,
 ): Promise<Diagnosis[]> {
   const primaries = new Map<string, Endpoint>();
   const ofNamed = await Promise.all(
     named.map((at) =>
-      ask(settings, { at, by }, async (client) => {
+      probe(settings, { at, by }, async (client) => {
         const found = await findPrimaries(client, at);
         for (const primary of found) primaries.set(`${primary.host}:${primary.port}`, primary);
       }),
@@ -71,7 +71,7 @@ async function askAll(
   );
   const ofPrimaries = await Promise.all(
     [...primaries.values()].map((at) =>
-      ask(settings, { at, by: 'server' }, (client) => client.ping()),
+      probe(settings, { at, by: 'server' }, (client) => client.ping()),
     ),
   );
   return [
@@ -117,12 +117,12 @@ function explainPrimary(failure: AgentSwarmError): AgentSwarmError {
   );
 }
 
-async function ask(
+async function probe(
   settings: RedisSettings,
-  asked: Asked,
+  target: Target,
   question: (client: Redis) => Promise<unknown>,
 ): Promise<AgentSwarmError | undefined> {
-  const client = openSingleClient(settings, asked);
+  const client = openSingleClient(settings, target);
   let first: Error | undefined;
   client.on('error', (error: Error) => (first ??= error));
   try {
@@ -130,7 +130,7 @@ async function ask(
     await question(client);
     return undefined;
   } catch (error) {
-    return redisCause(first ?? error, settings, asked);
+    return redisCause(first ?? error, settings, target);
   } finally {
     client.disconnect();
   }
@@ -140,11 +140,11 @@ async function ask(
  * What a server answers to a PING, its first bytes as text; empty when it closes the connection without an answer, or
  * is silent for `timeout`, ms.
  */
-async function answerToPing({ host, port }: Endpoint, timeout: number): Promise<string> {
+async function ping({ host, port }: Endpoint, timeout: number): Promise<string> {
   return await new Promise((resolve) => {
     const socket = connect({ host, port, timeout });
-    const end = (answer = '') => {
-      resolve(answer);
+    const end = (reply = '') => {
+      resolve(reply);
       socket.destroy();
     };
     // Eight bytes, which is what RabbitMQ reads before it answers. Unread bytes would reset the connection, and the

@@ -10,7 +10,7 @@ export interface DueSetOptions {
   /** Channel on which something is announced that is due at once. */
   readonly channel: string;
   /** How long the set is kept without a change, ms. */
-  readonly lifeMs: number;
+  readonly ttlMs: number;
   /**
    * How long something is reserved for the process that takes it, ms. What is due is looked for at least three times
    * within it.
@@ -24,7 +24,7 @@ export interface DueSetOptions {
    *
    * @returns ms until it is due again; undefined when it is done
    */
-  act(member: string, signal: AbortSignal): Promise<number | undefined>;
+  handle(member: string, signal: AbortSignal): Promise<number | undefined>;
   onUnavailable(error: unknown): void;
 }
 
@@ -45,7 +45,7 @@ export class DueSet extends Sweeper {
     const { redis, channel, leaseMs } = options;
     super(
       leaseMs / 3,
-      () => this.actOnDue(),
+      () => this.handleDue(),
       (error) => this.reportError(error),
     );
     this.stopListening = redis.listen(channel, () => this.request());
@@ -66,14 +66,14 @@ export class DueSet extends Sweeper {
   }
 
   /** @returns ms until the next member is due */
-  private async actOnDue(): Promise<number> {
+  private async handleDue(): Promise<number> {
     const { redis, set, leaseMs, patienceMs } = this.options;
     let nextMs = Infinity;
     for (;;) {
       const [next, found] = (await redis.run(takeDueScript, [set], [MAX, leaseMs])) as Due;
-      const acts = Promise.all(
+      const handling = Promise.all(
         found.map((member) =>
-          this.actOn(member).catch((error: unknown) => {
+          this.handleOne(member).catch((error: unknown) => {
             this.reportError(error);
             return Infinity;
           }),
@@ -81,23 +81,23 @@ export class DueSet extends Sweeper {
       );
       // What takes longer schedules itself, and is found by the next regular look.
       const waits = await (patienceMs === undefined
-        ? acts
-        : Promise.race([acts, sleep(patienceMs).then((): number[] => [])]));
+        ? handling
+        : Promise.race([handling, sleep(patienceMs).then((): number[] => [])]));
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next) + 1, ...waits);
       if (found.length < MAX) return nextMs;
     }
   }
 
   /** @returns ms until it is due again */
-  private async actOn(member: string): Promise<number> {
-    const { redis, set, leaseMs, lifeMs, act } = this.options;
+  private async handleOne(member: string): Promise<number> {
+    const { redis, set, leaseMs, ttlMs, handle } = this.options;
     const limit = AbortSignal.any([this.stopping.signal, AbortSignal.timeout(leaseMs)]);
-    const waitMs = await act(member, limit);
+    const waitMs = await handle(member, limit);
     if (waitMs === undefined) {
       await redis.ask((client) => client.zrem(set, member));
       return Infinity;
     }
-    await redis.run(scheduleCheckScript, [set], [member, waitMs, 0, lifeMs, '']);
+    await redis.run(scheduleCheckScript, [set], [member, waitMs, 0, ttlMs, '']);
     return waitMs + 1;
   }
 }

@@ -13,7 +13,7 @@ export interface Endpoint {
 }
 
 /** One server that is asked alone. */
-export interface Asked {
+export interface Target {
   readonly at: Endpoint;
   readonly by: 'server' | 'sentinel';
 }
@@ -41,12 +41,12 @@ const HOST_FIELDS = { standalone: 'Host', sentinel: 'Sentinels', cluster: 'Nodes
 /**
  * The one place that explains errors of the Redis client. An unknown error counts as temporary.
  *
- * @param asked the one server that was asked; all servers of the settings when left out
+ * @param target the one server that was asked; all servers of the settings when left out
  */
 export function redisCause(
   error: unknown,
   settings: RedisSettings,
-  asked?: Asked,
+  target?: Target,
 ): AgentSwarmError {
   if (isAgentSwarmError(error)) return error;
   const message = messageOf(error);
@@ -56,14 +56,16 @@ export function redisCause(
     return redisCause(new Error(reason, { cause: error }), settings, { at, by: 'sentinel' });
   }
   const text = message.replace(PREFIX, '');
-  const { by = 'server' } = asked ?? {};
-  const where = asked ? addressOf(asked.at) : addressesOf(settings);
+  const { by = 'server' } = target ?? {};
+  const where = target ? addressOf(target.at) : addressesOf(settings);
   const server = `${by === 'sentinel' ? 'The Sentinel' : 'Redis'} at ${where}`;
   const hostField = HOST_FIELDS[settings.kind];
   const tls = settings.tls !== undefined;
   const unwrapped = text === message ? error : new Error(text, { cause: error });
   return (
-    (settings.kind === 'cluster' ? explainCluster(withoutPlace(text), where, error) : undefined) ??
+    (settings.kind === 'cluster'
+      ? explainCluster(withoutLocation(text), where, error)
+      : undefined) ??
     explain(REDIS_ERRORS, text, { server, where, by, settings, text }, error) ??
     explainSocketError(unwrapped, { name: 'Redis', where, tls, hostField }) ??
     new UnavailableError('disconnected', `${server}: ${text}`, RETRIED, { cause: error })
@@ -104,23 +106,23 @@ function explainCluster(text: string, where: string, cause: unknown): Unavailabl
   );
 }
 
-interface Answer {
+interface ErrorReply {
   /** Who answered, for the beginning of a sentence: `Redis at <host:port>`. */
   readonly server: string;
   readonly where: string;
-  readonly by: Asked['by'];
+  readonly by: Target['by'];
   readonly settings: RedisSettings;
   readonly text: string;
 }
 
 /** Answers of Redis 7.0, and of 7.2 and later where they differ, then errors of ioredis. */
-const REDIS_ERRORS: readonly KnownError<Answer>[] = [
+const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
   {
     seen: /WRONGPASS|invalid password|invalid username-password/i,
     code: 'authentication_failed',
-    problem: (answer) => {
-      const user = userOf(answer);
-      return `${answer.server} refused the password${user ? ` of user "${user}"` : ''}.`;
+    problem: (reply) => {
+      const user = userOf(reply);
+      return `${reply.server} refused the password${user ? ` of user "${user}"` : ''}.`;
     },
     hint: ({ by }) =>
       `Check ${by === 'server' ? 'Username and Password' : 'Sentinel Username and Sentinel Password'}. Without ACL users leave Username empty.`,
@@ -142,8 +144,8 @@ const REDIS_ERRORS: readonly KnownError<Answer>[] = [
     // (7.2).
     seen: /NOPERM|user executing the script can't|ACL failure in script/,
     code: 'permission_denied',
-    problem: (answer) =>
-      `User "${userOf(answer) || 'default'}" lacks a permission at ${answer.where}: ${withoutPlace(answer.text)}`,
+    problem: (reply) =>
+      `User "${userOf(reply) || 'default'}" lacks a permission at ${reply.where}: ${withoutLocation(reply.text)}`,
     hint: grantHint,
   },
   {
@@ -166,7 +168,7 @@ const REDIS_ERRORS: readonly KnownError<Answer>[] = [
   {
     seen: /^(MOVED|ASK|CLUSTERDOWN|CROSSSLOT)\b/,
     code: 'unsupported',
-    problem: ({ server, text }) => `${server} is a node of a Cluster (${withoutPlace(text)}).`,
+    problem: ({ server, text }) => `${server} is a node of a Cluster (${withoutLocation(text)}).`,
     hint: 'Choose Cluster as Connection.',
   },
   {
@@ -191,7 +193,7 @@ const REDIS_ERRORS: readonly KnownError<Answer>[] = [
     seen: /^(OOM|MISCONF|LOADING|BUSY|NOREPLICAS|MASTERDOWN)\b/,
     code: 'disconnected',
     problem: ({ server, text }) =>
-      `${server} cannot run commands at the moment: ${withoutPlace(text)}`,
+      `${server} cannot run commands at the moment: ${withoutLocation(text)}`,
     hint: 'Check its memory, disk, replicas and log. These settings are correct.',
   },
   {
@@ -229,15 +231,15 @@ const REDIS_ERRORS: readonly KnownError<Answer>[] = [
   },
 ];
 
-function userOf({ by, settings }: Answer): string {
+function userOf({ by, settings }: ErrorReply): string {
   if (by === 'server') return settings.username;
   return settings.kind === 'sentinel' ? settings.sentinelUsername : '';
 }
 
 /** The command that grants everything harmless on the keys and channels of the prefix, and nothing elsewhere. */
-function grantHint(answer: Answer): string {
-  const { by, settings } = answer;
-  const user = userOf(answer) || 'default';
+function grantHint(reply: ErrorReply): string {
+  const { by, settings } = reply;
+  const user = userOf(reply) || 'default';
   if (by === 'sentinel') return `Grant it: ACL SETUSER ${user} +sentinel.`;
   const { kind, prefix } = settings;
   // Before 7.0 all of CLUSTER counts as dangerous.
@@ -247,7 +249,7 @@ function grantHint(answer: Answer): string {
 }
 
 /** Without the code of a missing permission and the place in the script, which do not help a person. */
-function withoutPlace(text: string): string {
+function withoutLocation(text: string): string {
   return text.replace(/^NOPERM /, '').replace(/ script: [0-9a-f]+, on @user_script:\d+\.?$/, '');
 }
 

@@ -29,9 +29,9 @@ export function luaScript(
 }
 
 /** Scripts answer a map as a flat list. */
-export function pairsOf(answer: readonly string[]): [string, string][] {
-  return answer.flatMap((name, at): [string, string][] =>
-    at % 2 === 0 ? [[name, answer[at + 1] ?? '']] : [],
+export function pairsOf(reply: readonly string[]): [string, string][] {
+  return reply.flatMap((name, at): [string, string][] =>
+    at % 2 === 0 ? [[name, reply[at + 1] ?? '']] : [],
   );
 }
 

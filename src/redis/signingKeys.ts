@@ -134,13 +134,13 @@ export class Signer {
   private async exchange(create: '0' | '1', overlapMs: number): Promise<void> {
     const fresh = [randomBytes(6).toString('hex'), randomBytes(32).toString('base64')] as const;
     const known = [...this.keys.values()].flatMap(({ id, text }) => [id, text]);
-    const askedAt = Date.now();
+    const requestedAt = Date.now();
     const [now, made = '', signing = '', ...valid] = (await this.redis.run(
       signingKeysScript,
       [this.redis.keys.signingKeys()],
       [...fresh, create, overlapMs, this.made, ...known],
     )) as string[];
-    learnTime(Number(now), askedAt);
+    learnTime(Number(now), requestedAt);
     this.keys = new Map(
       pairsOf(valid).map(([id, text]) => {
         const [secret = ''] = text.split(' ');

@@ -80,15 +80,15 @@ async function readClients(
       throw new ValidationError(`clients.${name}`, problem, 'Rename one of them.');
     }
     names.set(keyPrefix(name), name);
-    for (const [place, key] of await readKeys(name, places, env)) {
+    for (const [source, key] of await readKeys(name, places, env)) {
       if (key.length < MIN_KEY_LENGTH) {
         const hint = 'Create a key with: openssl rand -hex 24';
-        throw new ValidationError(place, `has fewer than ${MIN_KEY_LENGTH} characters`, hint);
+        throw new ValidationError(source, `has fewer than ${MIN_KEY_LENGTH} characters`, hint);
       }
       const other = found.get(sha256(key));
       if (other && other.name !== name) {
         const problem = `has the API key of "${other.name}", too`;
-        throw new ValidationError(place, problem, 'Give each client a key of its own.');
+        throw new ValidationError(source, problem, 'Give each client a key of its own.');
       }
       found.set(sha256(key), { name, queues: own });
     }

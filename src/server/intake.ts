@@ -103,7 +103,7 @@ const LENGTH_MS = 1000;
 export interface AcceptedTask {
   readonly task_id: string;
   /** Where to ask for the state of the task: see `Intake.status`. */
-  readonly address: string;
+  readonly statusToken: string;
   /** Fields that were passed on and perhaps meant otherwise. */
   readonly warnings: readonly string[];
 }
@@ -201,7 +201,7 @@ export class Intake {
     const context: SendingContext = {
       settings: DISPATCH,
       publisher,
-      withRedis: (act) => act(redis),
+      withRedis: (operation) => operation(redis),
       // Clients have no payloads that they could pass on.
       passOn: () => Promise.resolve([]),
     };
@@ -210,8 +210,8 @@ export class Intake {
         try {
           const { key, callbacks, warnings, request } = task;
           await sendTask(task, { key, callbacks }, context, signer);
-          const address = signer.signText(encodeToken([ADDRESS, queue, key]));
-          return { task_id: request.reference.task_id, address, warnings };
+          const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key]));
+          return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
           return error as AgentSwarmError;
         }
@@ -223,19 +223,19 @@ export class Intake {
    * @returns undefined when this package did not make the address
    * @throws UnavailableError while Redis is unavailable
    */
-  async status(address: string): Promise<TaskStatus | undefined> {
+  async status(statusToken: string): Promise<TaskStatus | undefined> {
     const { redis, connection } = this;
-    if (!(await signerOf(redis).isOurs(address))) return undefined;
-    const [kind, queue, key] = decodeToken(address.split('.')[0] ?? '') as string[];
-    if (kind !== ADDRESS || queue === undefined || key === undefined) return undefined;
+    if (!(await signerOf(redis).isOurs(statusToken))) return undefined;
+    const [kind, queue, key] = decodeToken(statusToken.split('.')[0] ?? '') as string[];
+    if (kind !== STATUS_TOKEN_KIND || queue === undefined || key === undefined) return undefined;
     const queueId = await queueIdOfQueue(redis, queue, connection.settings.vhost).catch(ifUnknown);
     const report = queueId === undefined ? undefined : await getTask(redis, { queueId, key });
     if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;
-    const told = { reason, message, result, usage, progress };
-    return { state, attempt, first_seen, ended_at, due_at, ...told };
+    const details = { reason, message, result, usage, progress };
+    return { state, attempt, first_seen, ended_at, due_at, ...details };
   }
 
   /**
@@ -273,16 +273,16 @@ interface QueueLength {
 }
 
 /** Marks signed texts that are addresses, because deliveries are signed with the same keys. */
-const ADDRESS = 'task';
+const STATUS_TOKEN_KIND = 'task';
 const DISPATCH = dispatchSchema.parse({});
 
 const ifUnknown = (error: unknown): undefined => {
   if (!(error instanceof ValidationError)) throw error;
 };
 
-function inTask<T>(index: number | undefined, act: () => T): T {
+function inTask<T>(index: number | undefined, operation: () => T): T {
   try {
-    return act();
+    return operation();
   } catch (error) {
     if (index === undefined || !(error instanceof ValidationError)) throw error;
     throw new ValidationError(`${index}.${error.field}`, error.problem, error.hint);

@@ -7,7 +7,13 @@ import type { ApiKeys } from './apiKeys';
 import type { Intake, IntakeSettings } from './intake';
 import type { LargeRequests } from './largeRequests';
 import { openApi } from './openApi';
-import { type Answer, answerError, answerTasks, tooLarge, unavailable } from './taskRequests';
+import {
+  type IntakeResponse,
+  errorResponse,
+  respondToTasks,
+  tooLarge,
+  unavailable,
+} from './taskRequests';
 
 /** Largest body of a request, in bytes. */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
@@ -48,7 +54,7 @@ export function intakeRoutes(
   log: (text: string) => void,
 ): IntakeRoutes {
   const app = new Hono<Env>();
-  const send = (context: Context, { status, json, headers, problem }: Answer): Response => {
+  const send = (context: Context, { status, json, headers, problem }: IntakeResponse): Response => {
     if (problem !== undefined) log(problem);
     return context.json(json, status, headers);
   };
@@ -64,7 +70,7 @@ export function intakeRoutes(
 
   app.onError((error, context) => {
     if (error instanceof HTTPException) return error.getResponse();
-    return send(context, answerError(error));
+    return send(context, errorResponse(error));
   });
 
   app.post(
@@ -113,11 +119,11 @@ export function intakeRoutes(
         traceparent: context.req.header('traceparent'),
         base: settings.public_url?.replace(/\/$/, '') ?? new URL(context.req.url).origin,
       };
-      const answer = await (request.body.byteLength > MAX_BYTES_HERE
-        ? largeRequests.answer(request)
-        : answerTasks(intake, request));
-      accepted += answer.accepted ?? 0;
-      return send(context, answer);
+      const response = await (request.body.byteLength > MAX_BYTES_HERE
+        ? largeRequests.respond(request)
+        : respondToTasks(intake, request));
+      accepted += response.accepted ?? 0;
+      return send(context, response);
     },
   );
 

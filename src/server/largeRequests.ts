@@ -10,7 +10,7 @@ import {
 
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { Intake, type IntakeSettings } from './intake';
-import { type Answer, answerTasks, type TaskRequest, unavailable } from './taskRequests';
+import { type IntakeResponse, respondToTasks, type TaskRequest, unavailable } from './taskRequests';
 
 interface ThreadSettings {
   readonly queues: IntakeSettings['queues'];
@@ -18,7 +18,7 @@ interface ThreadSettings {
   readonly redis: RedisSettings;
 }
 
-interface Question {
+interface ThreadRequest {
   /** Undefined: the thread closes its connections. */
   readonly request: TaskRequest | undefined;
   /** Gets the answer. */
@@ -38,13 +38,13 @@ export class LargeRequests {
     private readonly log: (text: string) => void,
   ) {}
 
-  async answer(request: TaskRequest): Promise<Answer> {
+  async respond(request: TaskRequest): Promise<IntakeResponse> {
     this.thread ??= this.start();
-    return (await ask(this.thread, request)) ?? unavailable('internal_error');
+    return (await sendToThread(this.thread, request)) ?? unavailable('internal_error');
   }
 
   async close(): Promise<void> {
-    if (this.thread) await ask(this.thread, undefined);
+    if (this.thread) await sendToThread(this.thread, undefined);
     await this.thread?.terminate();
   }
 
@@ -57,25 +57,28 @@ export class LargeRequests {
 }
 
 /** @returns undefined when the thread ends before it answers */
-async function ask(thread: Worker, request: TaskRequest | undefined): Promise<Answer | undefined> {
+async function sendToThread(
+  thread: Worker,
+  request: TaskRequest | undefined,
+): Promise<IntakeResponse | undefined> {
   const { port1, port2 } = new MessageChannel();
-  const answered = once(port1, 'message') as Promise<[Answer | undefined]>;
+  const responded = once(port1, 'message') as Promise<[IntakeResponse | undefined]>;
   const ended = once(port1, 'close').then(() => [undefined] as const);
   // The body is moved, not copied: all bodies together may take hundreds of megabytes.
   const moved = request ? [port2, request.body] : [port2];
-  thread.postMessage({ request, port: port2 } satisfies Question, moved);
-  const [answer] = await Promise.race([answered, ended]);
+  thread.postMessage({ request, port: port2 } satisfies ThreadRequest, moved);
+  const [response] = await Promise.race([responded, ended]);
   port1.close();
-  return answer;
+  return response;
 }
 
 function runThread({ queues, broker, redis }: ThreadSettings): void {
   const opening = Intake.open(queues, broker, redis);
-  const answer = async ({ request, port }: Question) => {
+  const respond = async ({ request, port }: ThreadRequest) => {
     const intake = await opening;
-    port.postMessage(request ? await answerTasks(intake, request) : await intake.close());
+    port.postMessage(request ? await respondToTasks(intake, request) : await intake.close());
   };
-  parentPort?.on('message', (question: Question) => void answer(question));
+  parentPort?.on('message', (message: ThreadRequest) => void respond(message));
 }
 
 if (!isMainThread) runThread(workerData as ThreadSettings);

@@ -42,7 +42,7 @@ const STATES = [
 
 const ref = (name: string) => ({ $ref: `#/components/schemas/${name}` });
 const json = (schema: object) => ({ 'application/json': { schema } });
-const answer = (description: string, schema: object = ref('Error')) => ({
+const response = (description: string, schema: object = ref('Error')) => ({
   description,
   content: json(schema),
 });
@@ -190,14 +190,14 @@ const send = (queue: string, body: object) => ({
   },
   responses: {
     // Not oneOf: one line of NDJSON is answered with both.
-    202: answer('In the queue', { anyOf: [ref('Accepted'), ref('AcceptedList')] }),
-    400: answer('A field is wrong; nothing was sent'),
-    401: answer('The API key is missing or wrong'),
-    403: answer('The client may not use this queue'),
-    404: answer('There is no such queue'),
-    413: answer('The request is too large'),
-    415: answer('The body is compressed'),
-    503: answer('The queue is too long or a server is unavailable: send it again later'),
+    202: response('In the queue', { anyOf: [ref('Accepted'), ref('AcceptedList')] }),
+    400: response('A field is wrong; nothing was sent'),
+    401: response('The API key is missing or wrong'),
+    403: response('The client may not use this queue'),
+    404: response('There is no such queue'),
+    413: response('The request is too large'),
+    415: response('The body is compressed'),
+    503: response('The queue is too long or a server is unavailable: send it again later'),
   },
   callbacks: {
     ended: {
@@ -217,8 +217,8 @@ const STATUS = {
   summary: 'Ask for the state of a task',
   parameters: [{ name: 'address', in: 'path', required: true, schema: { type: 'string' } }],
   responses: {
-    200: answer('Its state', ref('Status')),
-    404: answer('No address of a task'),
-    503: answer('Redis is unavailable: ask again later'),
+    200: response('Its state', ref('Status')),
+    404: response('No address of a task'),
+    503: response('Redis is unavailable: ask again later'),
   },
 };

@@ -12,8 +12,8 @@ import { ApiKeys } from './apiKeys';
 import { Intake, intakeSchema } from './intake';
 import { intakeRoutes } from './intakeRoutes';
 import { LargeRequests } from './largeRequests';
-import type { PageSettings } from './dashboard/layout';
-import { type PageOptions, pageRoutes } from './dashboard/routes';
+import type { DashboardSettings } from './dashboard/layout';
+import { type DashboardOptions, dashboardRoutes } from './dashboard/routes';
 import type { Passwords } from './dashboard/session';
 
 export interface ServerOptions {
@@ -26,7 +26,8 @@ export interface ServerOptions {
   readonly metrics?: ListenAddress | undefined;
   readonly prices?: ReadonlyMap<string, Price> | undefined;
   /** Without it there is no page. */
-  readonly page?: (PageSettings & Pick<PageOptions, 'readOnly' | 'signIn' | 'logAct'>) | undefined;
+  readonly page?:
+    (DashboardSettings & Pick<DashboardOptions, 'readOnly' | 'signIn' | 'logAct'>) | undefined;
   /** With the API keys of the clients, and the passwords of the page. */
   readonly env: Readonly<Record<string, string | undefined>>;
   log(text: string): void;
@@ -83,8 +84,8 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     if (options.page) {
       const passwords = readPasswords(env, options.listen);
       const { host, port } = options.listen;
-      const address = port === 0 ? undefined : `${host}:${port}`;
-      const routes = pageRoutes({ ...options.page, broker, redis, passwords, address });
+      const ownHost = port === 0 ? undefined : `${host}:${port}`;
+      const routes = dashboardRoutes({ ...options.page, broker, redis, passwords, ownHost });
       closing.push(async () => routes.close());
       app.route('/', routes.app);
       token = routes.login;

@@ -17,7 +17,7 @@ export interface TaskRequest {
   readonly base: string;
 }
 
-export interface Answer {
+export interface IntakeResponse {
   readonly status: 202 | 400 | 413 | 503;
   readonly json: object;
   readonly headers?: Record<string, string>;
@@ -28,7 +28,10 @@ export interface Answer {
 }
 
 /** Reads the tasks of a request and sends them to their queue. */
-export async function answerTasks(intake: Intake, request: TaskRequest): Promise<Answer> {
+export async function respondToTasks(
+  intake: Intake,
+  request: TaskRequest,
+): Promise<IntakeResponse> {
   try {
     const { queue, client, contentType, base } = request;
     const { tasks, isList } = readTasks(decodeText(Buffer.from(request.body), { contentType }));
@@ -42,24 +45,24 @@ export async function answerTasks(intake: Intake, request: TaskRequest): Promise
     const [error] = errors;
     if (error && !isList) throw error;
     const accepted = results.length - errors.length;
-    const answers = results.map((result) =>
-      result instanceof Error ? { error: result.code } : toAnswer(result, base),
+    const responses = results.map((result) =>
+      result instanceof Error ? { error: result.code } : toResponse(result, base),
     );
     if (error) {
-      return { ...unavailable(error.code, { tasks: answers }), accepted, problem: error.message };
+      return { ...unavailable(error.code, { tasks: responses }), accepted, problem: error.message };
     }
-    if (isList) return { status: 202, json: { tasks: answers }, accepted };
-    const [answer] = answers as [ReturnType<typeof toAnswer>];
+    if (isList) return { status: 202, json: { tasks: responses }, accepted };
+    const [response] = responses as [ReturnType<typeof toResponse>];
     // A client that sends lines reads a list, also of one. Others that send one line read it as a task.
     const isLines = /ndjson|jsonl/i.test(contentType ?? '');
-    const json = isLines ? { ...answer, tasks: [answer] } : answer;
-    return { status: 202, json, headers: { location: answer.status_url }, accepted };
+    const json = isLines ? { ...response, tasks: [response] } : response;
+    return { status: 202, json, headers: { location: response.status_url }, accepted };
   } catch (error) {
-    return answerError(error);
+    return errorResponse(error);
   }
 }
 
-export function answerError(error: unknown): Answer {
+export function errorResponse(error: unknown): IntakeResponse {
   if (error instanceof ValidationError) {
     const { field, message, hint } = error;
     const name = field.toLowerCase().replaceAll(' ', '_');
@@ -69,7 +72,7 @@ export function answerError(error: unknown): Answer {
   return { ...unavailable(code), problem: messageOf(error) };
 }
 
-export function tooLarge(problem: string): Answer {
+export function tooLarge(problem: string): IntakeResponse {
   const message = `The request ${problem}. Send it in parts.`;
   return { status: 413, json: { error: 'too_large', message } };
 }
@@ -77,14 +80,14 @@ export function tooLarge(problem: string): Answer {
 const RETRY_AFTER_SECONDS = 5;
 
 /** A task may have been sent all the same, so the client sends it again under the same key. */
-export function unavailable(error: string, more: object = {}): Answer {
+export function unavailable(error: string, more: object = {}): IntakeResponse {
   const message = 'Send it again later, with the same Idempotency-Key.';
   const headers = { 'retry-after': String(RETRY_AFTER_SECONDS) };
   return { status: 503, json: { error, message, ...more }, headers };
 }
 
-function toAnswer({ task_id, address, warnings }: AcceptedTask, base: string) {
-  const status_url = `${base}/tasks/${address}`;
+function toResponse({ task_id, statusToken, warnings }: AcceptedTask, base: string) {
+  const status_url = `${base}/tasks/${statusToken}`;
   return { task_id, status_url, ...(warnings.length > 0 && { warnings }) };
 }
 

@@ -23,7 +23,7 @@ export interface CreatedItem {
 /**
  * How long items are remembered after the last one was created, ms. An agent may wait for a while for what it started.
  */
-const LIFE_MS = 7 * DAY_MS;
+const TTL_MS = 7 * DAY_MS;
 /** Items of one creator. Further ones are not remembered. */
 const MAX = 10_000;
 
@@ -33,12 +33,12 @@ const toText = ({ kind, name }: CreatedItem): string => `${kind} ${name}`;
 
 /** Beside a task: its queue, empty for any, and its message if the key was chosen. Version 1.0 knows only the task. */
 const IN_QUEUE = 'in queue ';
-type Place = readonly [name: string, queue: string, message: string];
-const placeOf = (name: string, queue = '', message = ''): string =>
+type Location = readonly [name: string, queue: string, message: string];
+const locationOf = (name: string, queue = '', message = ''): string =>
   `${IN_QUEUE}${JSON.stringify([name, queue, message])}`;
 const textsOf = (item: CreatedItem): string[] =>
   item.kind === 'task'
-    ? [toText(item), placeOf(item.name, item.queue, item.message)]
+    ? [toText(item), locationOf(item.name, item.queue, item.message)]
     : [toText(item)];
 
 /**
@@ -56,7 +56,7 @@ export async function rememberCreated(
   await redis.ask(async (client) => {
     if ((await client.scard(key)) > MAX) return;
     await client.sadd(key, ...items.slice(0, MAX).flatMap(textsOf));
-    await client.pexpire(key, LIFE_MS);
+    await client.pexpire(key, TTL_MS);
   });
 }
 
@@ -70,16 +70,16 @@ export async function createdBy(
   ownKey = '',
 ): Promise<(item: CreatedItem) => boolean> {
   const names = new Set(await redis.ask((client) => client.smembers(redis.keys.created(creator))));
-  const places = [...names]
+  const locations = [...names]
     .filter((name) => name.startsWith(IN_QUEUE))
-    .map((name) => JSON.parse(name.slice(IN_QUEUE.length)) as Place);
-  const placed = new Set(places.map(([name]) => name));
-  const isChosen = await chosenTasks(redis, places);
+    .map((name) => JSON.parse(name.slice(IN_QUEUE.length)) as Location);
+  const placed = new Set(locations.map(([name]) => name));
+  const isChosen = await chosenTasks(redis, locations);
   const isOwnTask = (item: CreatedItem) =>
     // Version 1.0 did not note the queue.
     !placed.has(item.name) ||
-    names.has(placeOf(item.name, item.queue)) ||
-    names.has(placeOf(item.name)) ||
+    names.has(locationOf(item.name, item.queue)) ||
+    names.has(locationOf(item.name)) ||
     isChosen(item);
   const joined = await joinedBy(redis, ownKey);
   // The task that joins a group may also use the group and its children.
@@ -98,9 +98,9 @@ export async function createdBy(
  */
 async function chosenTasks(
   redis: RedisClient,
-  places: readonly Place[],
+  locations: readonly Location[],
 ): Promise<(item: CreatedItem) => boolean> {
-  const sent = places.filter(([, , message]) => message !== '');
+  const sent = locations.filter(([, , message]) => message !== '');
   const queues = sent.length > 0 ? await registeredQueues(redis) : [];
   /** By key and queue: ids of the dead letters of own tasks, and undefined for one that has not begun. */
   const found = new Map<string, string | undefined>();
@@ -113,15 +113,15 @@ async function chosenTasks(
         ),
       );
       const messages = [id, ids, earlier && past].join('\n');
-      const place = JSON.stringify([name, queue]);
-      if (messages.includes(message)) found.set(place, deadId ?? '');
-      else if (!begun && !found.has(place)) found.set(place, undefined);
+      const location = JSON.stringify([name, queue]);
+      if (messages.includes(message)) found.set(location, deadId ?? '');
+      else if (!begun && !found.has(location)) found.set(location, undefined);
     }
   }
   return ({ name, queue, deadLetter, isChange }) => {
-    const place = JSON.stringify([name, queue]);
-    const deadId = found.get(place);
-    if (deadId === undefined) return found.has(place) && !isChange && deadLetter === undefined;
+    const location = JSON.stringify([name, queue]);
+    const deadId = found.get(location);
+    if (deadId === undefined) return found.has(location) && !isChange && deadLetter === undefined;
     return deadLetter === undefined || deadLetter === deadId;
   };
 }

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { serializeMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
-import { linesIn } from '../messages/conversation';
+import { messageNamesIn } from '../messages/conversation';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
 import type {
@@ -21,7 +21,7 @@ import { luaScript } from '../redis/script';
 /** How long after its time a retry counts as lost, ms, as when its queue was purged. */
 const GRACE_MS = 5 * 60_000;
 
-interface Asking {
+interface LeaseRequest {
   readonly key: string;
   readonly task: Task;
   readonly isBehind: boolean;
@@ -31,7 +31,7 @@ interface Asking {
  * Renewals in a row after which the process of an execution counts as vanished. After a pause of both processes, as of a
  * whole machine, it gets the time to renew its lease first.
  */
-const MAX_SILENCES = 3;
+const MAX_MISSED_HEARTBEATS = 3;
 
 interface KeptLease {
   readonly lease: Lease;
@@ -41,7 +41,7 @@ interface KeptLease {
   idle(why: string): void;
   lost(): void;
   /** Renewals in a row in which nothing was heard of the process that runs the execution. */
-  silences?: number;
+  missedHeartbeats?: number;
 }
 
 /**
@@ -52,7 +52,9 @@ interface KeptLease {
 export class TaskLeases extends Renewer<KeptLease> {
   /** Identifies this process. */
   readonly owner = randomUUID();
-  private readonly batcher = new Batcher<Asking, AcquireLeaseResult>((all) => this.acquire(all));
+  private readonly batcher = new Batcher<LeaseRequest, AcquireLeaseResult>((all) =>
+    this.acquire(all),
+  );
 
   /**
    * @param isQueued whether executions may wait in n8n's queue before they begin: a lease that expires meanwhile is not
@@ -119,17 +121,17 @@ export class TaskLeases extends Renewer<KeptLease> {
   async handBack(endsInMs: number | undefined): Promise<void> {
     await this.forEachPart(async (some) => {
       const leases = some.map(({ lease }) => lease);
-      const answers = (await this.redis.run(handBackLeasesScript, this.keysOf(leases), [
+      const replies = (await this.redis.run(handBackLeasesScript, this.keysOf(leases), [
         endsInMs ?? '',
         ...leases.map(({ fence }) => String(fence)),
       ])) as number[];
-      some.forEach((kept, index) => answers[index] === 1 && this.letGo(kept.lease.key, kept));
+      some.forEach((kept, index) => replies[index] === 1 && this.letGo(kept.lease.key, kept));
     });
   }
 
-  private async acquire(all: readonly Asking[]): Promise<AcquireLeaseResult[]> {
+  private async acquire(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.settings;
-    const answers = (await this.redis.run(acquireLeaseScript, this.keysOf(all), [
+    const replies = (await this.redis.run(acquireLeaseScript, this.keysOf(all), [
       leaseMs,
       deduplicationMs,
       maxCrashes,
@@ -148,10 +150,10 @@ export class TaskLeases extends Renewer<KeptLease> {
         task.sentAt === undefined ? '' : Math.round(task.sentAt),
         HEADER.attempt in task.delivery.headers ? 1 : 0,
         isBehind ? '' : Math.round(task.firstSeen),
-        linesIn(task.delivery),
+        messageNamesIn(task.delivery),
       ]),
     ])) as string[][];
-    return all.map(({ key }, index) => parseAcquireResult(key, answers[index] ?? []));
+    return all.map(({ key }, index) => parseAcquireResult(key, replies[index] ?? []));
   }
 
   private keysOf(some: readonly { readonly key: string }[]): string[] {
@@ -160,7 +162,7 @@ export class TaskLeases extends Renewer<KeptLease> {
 
   private async renewLeases(some: readonly KeptLease[]): Promise<void> {
     const leases = some.map(({ lease }) => lease);
-    const answers = (await this.redis.run(renewLeasesScript, this.keysOf(leases), [
+    const replies = (await this.redis.run(renewLeasesScript, this.keysOf(leases), [
       this.settings.leaseMs,
       2 * this.settings.deduplicationMs,
       ...some.flatMap(({ lease, task }) => [
@@ -176,11 +178,12 @@ export class TaskLeases extends Renewer<KeptLease> {
       const { key } = kept.lease;
       // Settled while the script ran.
       if (this.find(key) !== kept) return;
-      const [result, outcome, outcomeData] = answers.slice(index * 3, index * 3 + 3);
-      kept.silences = result === 'silent' ? (kept.silences ?? 0) + 1 : 0;
+      const [result, outcome, outcomeData] = replies.slice(index * 3, index * 3 + 3);
+      kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData ?? ''));
       else if (result === 'idle') kept.idle('the execution failed');
-      else if (kept.silences === MAX_SILENCES) kept.idle('its n8n process vanished');
+      else if (kept.missedHeartbeats === MAX_MISSED_HEARTBEATS)
+        kept.idle('its n8n process vanished');
       else if (result === 'lost') {
         this.letGo(key, kept);
         kept.lost();
@@ -194,15 +197,15 @@ export function arrivalOf({ delivery: { tag } }: Task): string {
   return `${tag.epoch}.${tag.number}`;
 }
 
-export function parseAcquireResult(key: string, answer: readonly string[]): AcquireLeaseResult {
-  const [kind, first = '', second = '', third = ''] = answer;
+export function parseAcquireResult(key: string, reply: readonly string[]): AcquireLeaseResult {
+  const [kind, first = '', second = '', third = ''] = reply;
   const lease = { key, fence: Number(first) };
   switch (kind) {
     case 'acquired':
     case 'crash_loop': {
-      const since = kind === 'acquired' ? Number(answer[7]) : undefined;
-      const attemptInfo = parseAttemptInfo(answer, 3);
-      const alone = answer[8] === '1';
+      const since = kind === 'acquired' ? Number(reply[7]) : undefined;
+      const attemptInfo = parseAttemptInfo(reply, 3);
+      const alone = reply[8] === '1';
       return { kind, lease: { ...lease, since, alone }, crashes: Number(second), attemptInfo };
     }
     case 'lease_held':
@@ -215,14 +218,14 @@ export function parseAcquireResult(key: string, answer: readonly string[]): Acqu
       return { kind, state: first as TaskState };
     case 'outcome_pending': {
       const outcome = parseOutcome(second, third);
-      return { kind, lease, outcome, attemptInfo: parseAttemptInfo(answer, 4) };
+      return { kind, lease, outcome, attemptInfo: parseAttemptInfo(reply, 4) };
     }
     case 'retry_unpublished': {
-      const { attempt, snoozes } = parseAttemptInfo(answer, 3);
+      const { attempt, snoozes } = parseAttemptInfo(reply, 3);
       return { kind, retry: { id: first, delayMs: Number(second), attempt, snoozes } };
     }
     case 'wait_timed_out':
-      return { kind, lease, attemptInfo: parseAttemptInfo(answer, 2) };
+      return { kind, lease, attemptInfo: parseAttemptInfo(reply, 2) };
     case 'conflict':
       return { kind: 'idempotency_key_conflict', state: first as TaskState };
     case 'dead_letter_unpublished': {
@@ -237,8 +240,8 @@ export function parseAcquireResult(key: string, answer: readonly string[]): Acqu
 }
 
 /** Reads the four values of `attempt_info` from a script's answer, beginning at an index. */
-function parseAttemptInfo(answer: readonly string[], at: number): AttemptInfo {
-  const [attempt = 1, snoozes = 0, ageMs = 0, snoozedMs = 0] = answer.slice(at).map(Number);
+function parseAttemptInfo(reply: readonly string[], at: number): AttemptInfo {
+  const [attempt = 1, snoozes = 0, ageMs = 0, snoozedMs = 0] = reply.slice(at).map(Number);
   return { attempt, snoozes, ageMs, snoozedMs };
 }
 

@@ -45,13 +45,13 @@ export class PendingOutcomes extends Sweeper {
     const { redis, queueId, leaseMs, groupProgress } = this.options;
     const keys = [redis.keys.task(queueId, key), redis.keys.pendingOutcomes(queueId)];
     for (let counted = 0; ;) {
-      const answer = await redis.run(takePendingOutcomeScript, keys, [
+      const reply = await redis.run(takePendingOutcomeScript, keys, [
         leaseMs,
         this.owner,
         key,
         counted,
       ]);
-      const [kind = '', envelope = '', ...rest] = answer as string[];
+      const [kind = '', envelope = '', ...rest] = reply as string[];
       if (kind === 'nothing' || kind === 'lease_held') return;
       if (kind === 'count') {
         const child = parseMembership(envelope);

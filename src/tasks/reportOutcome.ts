@@ -45,8 +45,8 @@ export async function reportOutcome(
 ): Promise<ReportResult> {
   const { key } = token;
   if (outcome.kind === 'complete') checkResult(outcome);
-  const [answer, before = ''] = await recordOutcome(redis, token, outcome);
-  switch (answer) {
+  const [reply, before = ''] = await recordOutcome(redis, token, outcome);
+  switch (reply) {
     case 'other':
       throw new ValidationError(
         'Delivery',
@@ -56,7 +56,7 @@ export async function reportOutcome(
     case 'stale':
       throw stale(outcome.kind, key, before);
     default:
-      return answer === 'recorded' ? { recorded: true } : { recorded: false, before };
+      return reply === 'recorded' ? { recorded: true } : { recorded: false, before };
   }
 }
 
@@ -71,8 +71,8 @@ export function reportOutcomeWithRetry(
   outcome: NodeOutcome,
   signal?: AbortSignal,
 ): Promise<ReportResult> {
-  const act = () => withRedis((redis) => reportOutcome(redis, token, outcome));
-  return retryWhileUnavailable(act, { limitMs: REPORT_WAIT_MS, signal });
+  const operation = () => withRedis((redis) => reportOutcome(redis, token, outcome));
+  return retryWhileUnavailable(operation, { limitMs: REPORT_WAIT_MS, signal });
 }
 
 /**
@@ -98,7 +98,7 @@ export async function recordOutcome(
   const { keys } = redis;
   const succeeded = outcome.kind === 'ended' && outcome.end.kind === 'succeeded';
   const outcomeData = serializeOutcome(outcome);
-  const answer = (await redis.run(
+  const reply = (await redis.run(
     reportOutcomeScript,
     [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
     [
@@ -113,8 +113,8 @@ export async function recordOutcome(
       outcome.kind === 'complete' ? laterResult(outcome, outcomeData) : '',
     ],
   )) as string[];
-  await countEnd(redis, answer[2], { queueId, key });
-  return answer;
+  await countEnd(redis, reply[2], { queueId, key });
+  return reply;
 }
 
 /** The task has ended and no trigger holds a delivery of it, so its group is updated here. */
@@ -188,13 +188,13 @@ async function cancel(
   stops: string,
 ): Promise<Canceled> {
   const { keys } = redis;
-  const [answer, membership] = (await redis.run(
+  const [reply, membership] = (await redis.run(
     cancelTaskScript,
     [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
     [REMEMBER_CANCELED_MS, keys.outcomes(queueId), key, stops],
   )) as ['canceled' | 'already' | 'done' | 'dead_lettered', string];
   await countEnd(redis, membership, { queueId, key });
-  return { canceled: answer === 'canceled', state: answer === 'already' ? 'canceled' : answer };
+  return { canceled: reply === 'canceled', state: reply === 'already' ? 'canceled' : reply };
 }
 
 const cancelTaskScript = luaScript(__dirname, 'cancelTask');

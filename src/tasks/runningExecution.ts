@@ -76,12 +76,12 @@ async function beginExecution(
 ): Promise<boolean[]> {
   const own = new Map<LiveToken, boolean>();
   await batchWithFallback(tokens, async (some) => {
-    const answers = (await redis.run(beginExecutionScript, keysOf(redis, some), [
+    const replies = (await redis.run(beginExecutionScript, keysOf(redis, some), [
       leaseMs,
       execution,
       ...some.flatMap(({ fence, fingerprint }) => [String(fence), fingerprint]),
     ])) as number[];
-    some.forEach((token, at) => own.set(token, answers[at] === 1));
+    some.forEach((token, at) => own.set(token, replies[at] === 1));
   });
   return tokens.map((token) => own.get(token) ?? true);
 }
@@ -131,11 +131,11 @@ export async function extendLease(redis: RedisClient, token: LiveToken, ms: numb
 
 /** @returns the end of the lease, ms since 1970; 0 when the run no longer owns the task */
 async function extend(redis: RedisClient, token: LiveToken, ms: number): Promise<number> {
-  const answer = redis.run(extendLeaseScript, keysOf(redis, [token]), [
+  const reply = redis.run(extendLeaseScript, keysOf(redis, [token]), [
     String(token.fence),
     Math.round(ms),
   ]);
-  return Number(await answer);
+  return Number(await reply);
 }
 
 function keysOf(redis: RedisClient, tokens: readonly LiveToken[]): string[] {

@@ -1,7 +1,7 @@
 import { mask, ValidationError } from '../core/errors';
 import { isoTime } from '../core/time';
 import type { LiveToken } from '../domain/task';
-import { type WithRedis, ask } from '../redis/client';
+import { type WithRedis, withRedisIfFast } from '../redis/client';
 import { luaScript } from '../redis/script';
 
 /** How far the current or last run has come, as its workflow reported it. */
@@ -28,7 +28,7 @@ export async function reportProgress(
   { percent, message }: Pick<TaskProgress, 'percent' | 'message'>,
 ): Promise<boolean> {
   const progress = JSON.stringify({ percent, message: message && cut(mask(message)) });
-  const recorded = await ask(withRedis, (redis) =>
+  const recorded = await withRedisIfFast(withRedis, (redis) =>
     redis.run(reportProgressScript, [redis.keys.task(queueId, key)], [String(fence), progress]),
   );
   return recorded === 1;

@@ -64,8 +64,8 @@ export class TaskStateStore {
    * `other`: the key belongs to another task by now; `outcome_settled`: another process settled the reported outcome.
    */
   async finish(task: Task, lease: Lease, by: TaskOutcomeKind): Promise<Finished> {
-    const answer = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));
-    return answer === 'done' || answer === 'already' ? 'recorded' : (answer as Finished);
+    const result = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));
+    return result === 'done' || result === 'already' ? 'recorded' : (result as Finished);
   }
 
   /** For an execution that succeeded after its timeout. Tried for a limited time. */
@@ -83,7 +83,7 @@ export class TaskStateStore {
     lease: Lease,
     { to, retry, entry, by }: RetryRequest,
   ): Promise<RecordResult> {
-    const answer = await this.run(scheduleRetryScript, task, [
+    const result = await this.run(scheduleRetryScript, task, [
       String(lease.fence),
       to,
       task.messageId,
@@ -97,7 +97,7 @@ export class TaskStateStore {
       to === 'waiting' ? serializeWaitingTask(task) : '',
       by,
     ]);
-    return answer === 'retry_scheduled' ? 'recorded' : (answer as RecordResult);
+    return result === 'retry_scheduled' ? 'recorded' : (result as RecordResult);
   }
 
   async markRetryPublished(task: Task, retry: RetryMessage): Promise<void> {
@@ -115,7 +115,7 @@ export class TaskStateStore {
     deadLetterRecord: DeadLetterRecord,
     by: TaskOutcomeKind,
   ): Promise<RecordResult> {
-    const answer = await this.run(recordDeadLetterScript, task, [
+    const result = await this.run(recordDeadLetterScript, task, [
       String(lease.fence),
       deadLetterRecord.deadId,
       deadLetterRecord.reason,
@@ -125,7 +125,7 @@ export class TaskStateStore {
       this.options.deduplicationMs,
       by,
     ]);
-    return answer === 'dead_lettered' ? 'recorded' : (answer as RecordResult);
+    return result === 'dead_lettered' ? 'recorded' : (result as RecordResult);
   }
 
   async markDeadLetterPublished(task: Task, deadLetterRecord: DeadLetterRecord): Promise<void> {

@@ -41,8 +41,8 @@ export async function checkToken(
   delivery: string,
   signal?: AbortSignal,
 ): Promise<void> {
-  const ask = () => withRedis((redis) => signerOf(redis).isOurs(delivery));
-  if (await retryWhileUnavailable(ask, { limitMs: REPORT_WAIT_MS, signal })) return;
+  const attempt = () => withRedis((redis) => signerOf(redis).isOurs(delivery));
+  if (await retryWhileUnavailable(attempt, { limitMs: REPORT_WAIT_MS, signal })) return;
   throw new ValidationError(
     'Delivery',
     'does not come from an Agent Swarm Trigger that uses this Redis',

@@ -28,11 +28,11 @@ const MAX = 100;
 /** How long after its execution resumes a task is checked first, ms: what follows the Wait node may be short. */
 const RESUMED_MS = 3000;
 /** Life of the set of waiting tasks, ms: no task waits longer than the maximum delay. */
-const LIFE_MS = 2 * MAX_DELAY_MS;
-const MIN_PAUSE_MS = 5000;
-const MAX_PAUSE_MS = 3_600_000;
+const TTL_MS = 2 * MAX_DELAY_MS;
+const MIN_BACKOFF_MS = 5000;
+const MAX_BACKOFF_MS = 3_600_000;
 /** A task that has waited for a time is checked again after this part of it. */
-const PAUSE_FACTOR = 0.2;
+const BACKOFF_FACTOR = 0.2;
 
 /**
  * Finds out how executions ended after a Wait node. n8n reports that end to no trigger, but its record of the execution
@@ -93,7 +93,7 @@ export class WaitingTasks extends Sweeper {
 
   private async checkIn(key: string, ms: number): Promise<void> {
     const { redis, queueId } = this.options;
-    await redis.run(scheduleCheckScript, [redis.keys.waits(queueId)], [key, ms, 0, LIFE_MS, '']);
+    await redis.run(scheduleCheckScript, [redis.keys.waits(queueId)], [key, ms, 0, TTL_MS, '']);
   }
 }
 
@@ -105,7 +105,7 @@ function outcomeOf(end: RunEnd, tasks: number): TaskOutcome {
 
 /** When to check a task again, ms from now. @param waitedMs how long it has waited */
 function nextCheck(waitedMs: number, untilMs: number | undefined): number {
-  const soon = Math.min(Math.max(waitedMs * PAUSE_FACTOR, MIN_PAUSE_MS), MAX_PAUSE_MS);
+  const soon = Math.min(Math.max(waitedMs * BACKOFF_FACTOR, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
   const resumes = untilMs === undefined ? Infinity : untilMs + RESUMED_MS - Date.now();
   // A person may resume it earlier.
   return Math.round(resumes > 0 ? Math.min(soon, resumes) : soon);

@@ -35,14 +35,14 @@ export async function inConsumerSpan(
   );
   const recorded = span.isRecording() ? new ConsumerSpan(span, delivery) : undefined;
   instruments()?.consumed.add(1, attributes);
-  const began = performance.now();
+  const startedAt = performance.now();
   try {
     const headers = headersIn(span, delivery.headers);
     const traced = headers === delivery.headers ? delivery : { ...delivery, headers };
     const result = await work(traced, recorded);
     recorded?.settled(result);
     instruments()?.settled.add(1, { ...attributes, ...resultAttributes(result) });
-    instruments()?.processDuration.record((performance.now() - began) / 1000, {
+    instruments()?.processDuration.record((performance.now() - startedAt) / 1000, {
       ...attributes,
       ...failureOf(result),
     });

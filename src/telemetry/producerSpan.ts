@@ -27,7 +27,7 @@ export async function inProducerSpan(
   const options = { kind: SpanKind.PRODUCER, attributes };
   const span = tracer().startSpan(`send ${name}`, options, parent);
   if (span.isRecording()) span.setAttributes(messageInfo(message));
-  const began = performance.now();
+  const startedAt = performance.now();
   let error: Attributes | undefined;
   try {
     await send({ ...message, headers: headersIn(span, message.headers) });
@@ -39,7 +39,7 @@ export async function inProducerSpan(
     span.end();
     const outcome = { ...attributes, ...error };
     instruments()?.sent.add(1, outcome);
-    instruments()?.sendDuration.record((performance.now() - began) / 1000, outcome);
+    instruments()?.sendDuration.record((performance.now() - startedAt) / 1000, outcome);
   }
 }
 

@@ -33,7 +33,7 @@ const PREFETCH = 200;
 /** Longest time for one turn, ms. */
 const LIMIT_MS = 120_000;
 const TASKS = { builtin: Math.ceil(tasks / 5), batch25: tasks };
-type Way = keyof typeof TASKS;
+type Variant = keyof typeof TASKS;
 
 type BenchWorld = OwnSwarmWorld & { readonly provider: Provider };
 
@@ -46,7 +46,11 @@ function startWorld(): Promise<BenchWorld> {
 }
 
 /** The example, or its agent and its model behind n8n's own trigger. The model itself does not repeat a failing call. */
-async function workflowOf(world: BenchWorld, way: Way, queue: string): Promise<WorkflowDraft> {
+async function workflowOf(
+  world: BenchWorld,
+  variant: Variant,
+  queue: string,
+): Promise<WorkflowDraft> {
   const { n8n, credentials, provider, broker } = world;
   const data = { apiKey: 'any', url: provider.url };
   const openAiApi = await n8n.api.createCredential({ name: queue, type: 'openAiApi', data });
@@ -58,7 +62,7 @@ async function workflowOf(world: BenchWorld, way: Way, queue: string): Promise<W
       'OpenAI Chat Model': { options: { maxRetries: 0 } },
     },
   );
-  if (way === 'batch25') return example;
+  if (variant === 'batch25') return example;
   const rabbitmq = await createBuiltInCredential(n8n.api, broker.port);
   const trigger = builtInTrigger(rabbitmq, queue, {
     acknowledge: 'executionFinishesSuccessfully',
@@ -85,10 +89,10 @@ interface Turn {
   readonly callsTwice: number;
 }
 
-async function turn(world: BenchWorld, way: Way, round: number): Promise<Turn> {
+async function turn(world: BenchWorld, variant: Variant, round: number): Promise<Turn> {
   const { n8n, plain, provider } = world;
-  const queue = `${way}-${round}`;
-  const count = TASKS[way];
+  const queue = `${variant}-${round}`;
+  const count = TASKS[variant];
   await declareThroughTrigger(world, queue);
   await Promise.all(
     Array.from({ length: count }, (_, index) => {
@@ -98,7 +102,7 @@ async function turn(world: BenchWorld, way: Way, round: number): Promise<Turn> {
   );
   const first = provider.calls.length;
   const cpuBefore = await cpuMsOf(n8n.pid('main'));
-  const workflow = await n8n.api.createWorkflow(await workflowOf(world, way, queue));
+  const workflow = await n8n.api.createWorkflow(await workflowOf(world, variant, queue));
   const activated = n8n.api.activate(workflow);
   await until(`A task of ${queue}`, async () => (await plain.depth(queue)).ready < count);
   const began = Date.now();
@@ -108,7 +112,7 @@ async function turn(world: BenchWorld, way: Way, round: number): Promise<Turn> {
   await until(`The answers of ${queue}`, async () => tasksOf(answered()) === count, LIMIT_MS);
   // A task that was answered and failed all the same would come back.
   await plain.waitForUnacked(queue, 0, LIMIT_MS);
-  if (way === 'batch25') {
+  if (variant === 'batch25') {
     await until(`The ends of ${queue}`, async () => (await done(world, queue)) === count, LIMIT_MS);
   }
   const cpuMs = (await cpuMsOf(n8n.pid('main'))) - cpuBefore;
@@ -132,18 +136,18 @@ async function done({ keys }: BenchWorld, queue: string): Promise<number> {
 async function main(): Promise<void> {
   const world = await startWorld();
   try {
-    const turns: Record<Way, Turn[]> = { builtin: [], batch25: [] };
+    const turns: Record<Variant, Turn[]> = { builtin: [], batch25: [] };
     const load = [loadavg()[0]];
     for (let round = 0; round < rounds; round += 1) {
-      for (const way of ['builtin', 'batch25'] as const) {
-        const took = await turn(world, way, round);
-        turns[way].push(took);
-        say(`round ${round + 1} ${way}: ${JSON.stringify(took)}`);
+      for (const variant of ['builtin', 'batch25'] as const) {
+        const took = await turn(world, variant, round);
+        turns[variant].push(took);
+        say(`round ${round + 1} ${variant}: ${JSON.stringify(took)}`);
       }
       load.push(loadavg()[0]);
     }
     const medians = (read: (took: Turn) => number) => {
-      const of = (way: Way) => rounded(median(turns[way].map(read)));
+      const of = (variant: Variant) => rounded(median(turns[variant].map(read)));
       return { builtin: of('builtin'), batch25: of('batch25') };
     };
     const rates = medians(({ rate }) => rate);

@@ -38,8 +38,8 @@ const bodies = items.map(({ json }) =>
   Buffer.from(JSON.stringify({ task_id: json.id, intent: 'extract', ref: json.ref })),
 );
 
-const WAYS = ['plain', 'engine', 'node', 'computed', 'expression'] as const;
-type Way = (typeof WAYS)[number];
+const VARIANTS = ['plain', 'engine', 'node', 'computed', 'expression'] as const;
+type Variant = (typeof VARIANTS)[number];
 interface Taken {
   readonly ms: number;
   /** µs of this process an item: what the machine's other work does not change. */
@@ -63,7 +63,7 @@ async function main(): Promise<void> {
       const ran = await n8n.run({ parameters, items, credentials });
       if (ran.items.length !== count) throw new Error(ran.error?.message ?? 'too few items');
     };
-    const run: Record<Way, () => Promise<unknown>> = {
+    const run: Record<Variant, () => Promise<unknown>> = {
       async plain() {
         for (const body of bodies) {
           channel.publish('', QUEUE, body, { persistent: true, contentType: 'application/json' });
@@ -92,17 +92,17 @@ async function main(): Promise<void> {
         }),
     };
 
-    const taken = new Map<Way, Taken[]>(WAYS.map((way) => [way, []]));
+    const taken = new Map<Variant, Taken[]>(VARIANTS.map((variant) => [variant, []]));
     // A round before the first counts for nobody: connections, compiled code, and a queue that has grown its files.
     for (let round = 0; round <= rounds; round += 1) {
-      for (const [way, all] of taken) {
+      for (const [variant, all] of taken) {
         const [began, before] = [performance.now(), process.cpuUsage()];
-        await run[way]();
+        await run[variant]();
         const ms = performance.now() - began;
         const { user, system } = process.cpuUsage(before);
         const { messageCount } = await channel.purgeQueue(QUEUE);
-        if (way !== 'expression' && messageCount !== count) {
-          throw new Error(`${way}: ${messageCount} of ${count} messages are in the queue`);
+        if (variant !== 'expression' && messageCount !== count) {
+          throw new Error(`${variant}: ${messageCount} of ${count} messages are in the queue`);
         }
         if (round > 0) all.push({ ms, cpu: (user + system) / count });
       }
@@ -115,14 +115,13 @@ async function main(): Promise<void> {
   }
 }
 
-function report(taken: ReadonlyMap<Way, readonly Taken[]>, rabbitmq: string): void {
+function report(taken: ReadonlyMap<Variant, readonly Taken[]>, rabbitmq: string): void {
   const each = (figure: (all: readonly Taken[]) => number) =>
-    Object.fromEntries([...taken].map(([way, all]) => [way, Math.round(figure(all))])) as Record<
-      Way,
-      number
-    >;
+    Object.fromEntries(
+      [...taken].map(([variant, all]) => [variant, Math.round(figure(all))]),
+    ) as Record<Variant, number>;
   const rates = each((all) => (count / median(all.map(({ ms }) => ms))) * 1000);
-  const ratio = (way: Way) => rounded(rates[way] / rates.plain, 2);
+  const ratio = (variant: Variant) => rounded(rates[variant] / rates.plain, 2);
   const settings = {
     items: count,
     rounds,
@@ -133,9 +132,9 @@ function report(taken: ReadonlyMap<Way, readonly Taken[]>, rabbitmq: string): vo
     ...machine(),
   };
   say(JSON.stringify(settings));
-  for (const [way, all] of taken) {
+  for (const [variant, all] of taken) {
     const times = all.map(({ ms }) => ms.toFixed(0)).join(' ');
-    say(`${way.padEnd(11)}${String(rates[way]).padStart(8)}/s   ms: ${times}`);
+    say(`${variant.padEnd(11)}${String(rates[variant]).padStart(8)}/s   ms: ${times}`);
   }
   const result = {
     bench: 'dispatch',

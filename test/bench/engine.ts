@@ -34,7 +34,7 @@ const { messages, rounds, beside, say, ...options } = readOptions({
   'in-hand': 100,
   beside: undefined as string | undefined,
 });
-const inHand = options['in-hand'];
+const inFlight = options['in-hand'];
 
 type Side = Forked<Ask, Taken | undefined>;
 
@@ -58,7 +58,7 @@ async function main(): Promise<void> {
     const sides: { name: SideName; side: Side; taken: Taken[] }[] = [];
     for (const name of ['amqplib', 'engine', 'bullmq', 'beside'] as const) {
       if (name === 'beside' && !beside) continue;
-      const given = { name, inHand, build: (name === 'beside' && beside) || BUILD, ...urls };
+      const given = { name, inFlight, build: (name === 'beside' && beside) || BUILD, ...urls };
       const side: Side = await startForked(join(__dirname, 'engine/sides.ts'), given);
       sides.push({ name, side, taken: [] });
     }
@@ -97,8 +97,8 @@ function report(taken: Record<SideName, Taken[]>, versions: object): void {
   const settings = {
     messages,
     rounds,
-    prefetch: inHand,
-    concurrency: inHand,
+    prefetch: inFlight,
+    concurrency: inFlight,
     batch: 1,
     queue: 'quorum',
     dedupe: true,

@@ -21,12 +21,12 @@ const { messages, batched, rounds, say } = readOptions({
 });
 const PREFETCH = 100;
 /** Batch sizes; 0: n8n's own trigger. */
-const WAYS = { builtin: 0, batch1: 1, batch25: 25, batch100: 100 };
-type Way = keyof typeof WAYS;
+const VARIANTS = { builtin: 0, batch1: 1, batch25: 25, batch100: 100 };
+type Variant = keyof typeof VARIANTS;
 
-async function measure(world: SwarmWorld, way: Way, round: number): Promise<number> {
-  const batchSize = WAYS[way];
-  const queue = `${way}-${round}`;
+async function measure(world: SwarmWorld, variant: Variant, round: number): Promise<number> {
+  const batchSize = VARIANTS[variant];
+  const queue = `${variant}-${round}`;
   const flow = { queue, next: NO_OP, messages: batchSize > 1 ? batched : messages };
   if (batchSize > 0) {
     await declareThroughTrigger(world, queue);
@@ -48,18 +48,18 @@ async function measure(world: SwarmWorld, way: Way, round: number): Promise<numb
 async function main(): Promise<void> {
   const world = await startSwarmWorld({ mode: 'single' });
   try {
-    const taken: Record<Way, number[]> = { builtin: [], batch1: [], batch25: [], batch100: [] };
+    const taken: Record<Variant, number[]> = { builtin: [], batch1: [], batch25: [], batch100: [] };
     for (let round = 0; round < rounds; round += 1) {
-      for (const [way, rates] of Object.entries(taken)) {
-        const rate = await measure(world, way as Way, round);
+      for (const [variant, rates] of Object.entries(taken)) {
+        const rate = await measure(world, variant as Variant, round);
         rates.push(rate);
-        say(`round ${round + 1} ${way}: ${rate.toFixed(1)} messages a second`);
+        say(`round ${round + 1} ${variant}: ${rate.toFixed(1)} messages a second`);
       }
     }
     const rates = Object.fromEntries(
-      Object.entries(taken).map(([way, all]) => [way, rounded(median(all))]),
-    ) as Record<Way, number>;
-    const ratio = (way: Way) => rounded(rates[way] / rates.builtin, 2);
+      Object.entries(taken).map(([variant, all]) => [variant, rounded(median(all))]),
+    ) as Record<Variant, number>;
+    const ratio = (variant: Variant) => rounded(rates[variant] / rates.builtin, 2);
     const settings = {
       n8n: n8nVersion(),
       rabbitmq: world.broker.version,

@@ -124,13 +124,17 @@ async function main(): Promise<void> {
       missing += await lost(world, latencies.length);
       const [p50, p99] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
       const row = { p50, p99, intake: 0, builtin: 0 };
-      for (const way of ['intake', 'builtin'] as const) {
+      for (const variant of ['intake', 'builtin'] as const) {
         const until = performance.now() + TURN_MS;
-        const turn = await flatOut(urls[way], CONNECTIONS[way], () => performance.now() < until);
+        const turn = await flatOut(
+          urls[variant],
+          CONNECTIONS[variant],
+          () => performance.now() < until,
+        );
         const accepted = turn.statuses.get(202) ?? 0;
-        row[way] = accepted / turn.seconds;
+        row[variant] = accepted / turn.seconds;
         const gone = await lost(world, accepted);
-        if (way === 'intake') missing += gone;
+        if (variant === 'intake') missing += gone;
       }
       say(JSON.stringify(row));
       if (round > 0) rows.push(row);

@@ -27,53 +27,63 @@ import { publishWebhooks } from './shared/webhooks';
 
 const { rate, seconds, rounds, say } = readOptions({ rate: 20, seconds: 20, rounds: 3 });
 
-const WAYS = ['dispatch', 'bounded', 'builtin', 'empty'] as const;
-type Way = (typeof WAYS)[number];
+const VARIANTS = ['dispatch', 'bounded', 'builtin', 'empty'] as const;
+type Variant = (typeof VARIANTS)[number];
 
 let sent = 0;
 
-async function post(world: SwarmWorld, way: Way, due: number): Promise<number> {
+async function post(world: SwarmWorld, variant: Variant, due: number): Promise<number> {
   sent += 1;
   const task = { task_id: `task-${sent}`, intent: 'extract', ref: `pg:documents/${sent}` };
-  const answer = await fetch(`${world.n8n.url}/webhook/${way}`, {
+  const answer = await fetch(`${world.n8n.url}/webhook/${variant}`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(task),
   });
   await answer.arrayBuffer();
-  if (answer.status !== 202) throw new Error(`${way} answered ${answer.status}`);
+  if (answer.status !== 202) throw new Error(`${variant} answered ${answer.status}`);
   return performance.now() - due;
 }
 
 /** Latencies of one turn, ms. */
-async function turn(world: SwarmWorld, way: Way): Promise<number[]> {
-  const taken = await atConstantRate(rate, seconds, (due) => post(world, way, due));
+async function turn(world: SwarmWorld, variant: Variant): Promise<number[]> {
+  const taken = await atConstantRate(rate, seconds, (due) => post(world, variant, due));
   const { messageCount } = await world.plain.channel.purgeQueue('tasks');
-  const wanted = way === 'empty' ? 0 : taken.length;
-  if (messageCount !== wanted) throw new Error(`${way}: ${messageCount} of ${wanted} in the queue`);
+  const wanted = variant === 'empty' ? 0 : taken.length;
+  if (messageCount !== wanted)
+    throw new Error(`${variant}: ${messageCount} of ${wanted} in the queue`);
   return taken;
 }
 
 async function main(): Promise<void> {
   const world = await startSwarmWorld({ mode: 'single' });
   try {
-    await publishWebhooks(world, WAYS);
+    await publishWebhooks(world, VARIANTS);
     const versions = { n8n: n8nVersion(), rabbitmq: world.broker.version, ...machine() };
     const settings = { rate, seconds, rounds, queue: 'quorum', ...versions };
     say(JSON.stringify(settings));
-    const taken: Record<Way, number[][]> = { dispatch: [], bounded: [], builtin: [], empty: [] };
+    const taken: Record<Variant, number[][]> = {
+      dispatch: [],
+      bounded: [],
+      builtin: [],
+      empty: [],
+    };
     for (let round = 0; round <= rounds; round += 1) {
-      for (const way of WAYS) {
-        const latencies = await turn(world, way);
-        if (round > 0) taken[way].push(latencies);
+      for (const variant of VARIANTS) {
+        const latencies = await turn(world, variant);
+        if (round > 0) taken[variant].push(latencies);
         const [p50, p99] = [quantile(latencies, 0.5), quantile(latencies, 0.99)];
-        say(`${way.padEnd(9)} p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`);
+        say(`${variant.padEnd(9)} p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`);
       }
     }
-    const of = (way: Way, share: number) =>
-      rounded(median(taken[way].map((latencies) => quantile(latencies, share))));
-    const ratio = (way: Way, share: number) => rounded(of(way, share) / of('builtin', share), 2);
-    const latencies = WAYS.map((way) => [way, { p50_ms: of(way, 0.5), p99_ms: of(way, 0.99) }]);
+    const of = (variant: Variant, share: number) =>
+      rounded(median(taken[variant].map((latencies) => quantile(latencies, share))));
+    const ratio = (variant: Variant, share: number) =>
+      rounded(of(variant, share) / of('builtin', share), 2);
+    const latencies = VARIANTS.map((variant) => [
+      variant,
+      { p50_ms: of(variant, 0.5), p99_ms: of(variant, 0.99) },
+    ]);
     const result = {
       bench: 'webhook',
       settings,

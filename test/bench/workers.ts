@@ -32,7 +32,7 @@ const IN_HAND = 2;
 /** Times that each slot is filled with a wait. */
 const WAITS = 4;
 
-const WAYS = {
+const VARIANTS = {
   light: NO_OP,
   waiting: {
     name: 'Wait',
@@ -41,7 +41,7 @@ const WAYS = {
     parameters: { resume: 'timeInterval', amount: seconds, unit: 'seconds' },
   },
 };
-type Way = keyof typeof WAYS;
+type Variant = keyof typeof VARIANTS;
 
 interface Taken {
   readonly rate: number;
@@ -54,17 +54,17 @@ const workersOf = (count: number) => Array.from({ length: count }, (_, index) =>
 
 async function measure(
   world: OwnSwarmWorld,
-  way: Way,
+  variant: Variant,
   count: number,
   round: number,
 ): Promise<Taken> {
   const { n8n, credentials } = world;
-  const queue = `${way}-${count}-${round}`;
-  const counted = way === 'light' ? messages : WAITS * SLOTS * count;
+  const queue = `${variant}-${count}-${round}`;
+  const counted = variant === 'light' ? messages : WAITS * SLOTS * count;
   const prefetch = IN_HAND * SLOTS * count;
   await declareThroughTrigger(world, queue);
   const trigger = triggerNode(credentials, queue, { prefetch });
-  const flow = { queue, trigger, next: WAYS[way], messages: counted + prefetch, prefetch };
+  const flow = { queue, trigger, next: VARIANTS[variant], messages: counted + prefetch, prefetch };
   const cpu = () =>
     Promise.all(['main', ...workersOf(count)].map((name) => cpuMsOf(n8n.pid(name))));
   const { rate, before = [], after = [] } = await throughput(world, flow, cpu);
@@ -82,22 +82,24 @@ async function scaleTo({ n8n }: OwnSwarmWorld, from: number, count: number): Pro
 async function main(): Promise<void> {
   const world = await startSwarmWorld({ mode: 'queue', workers: ALL });
   try {
-    const taken: Record<Way, Record<number, Taken[]>> = { light: {}, waiting: {} };
+    const taken: Record<Variant, Record<number, Taken[]>> = { light: {}, waiting: {} };
     let running = ALL;
     for (let round = 1; round <= rounds; round += 1) {
       for (const count of WORKERS) {
         await scaleTo(world, running, count);
         running = count;
-        for (const way of ['light', 'waiting'] as const) {
-          const one = await measure(world, way, count, round);
-          (taken[way][count] ??= []).push(one);
-          say(`round ${round}, ${way}, ${count} workers: ${one.rate.toFixed(1)} tasks a second`);
+        for (const variant of ['light', 'waiting'] as const) {
+          const one = await measure(world, variant, count, round);
+          (taken[variant][count] ??= []).push(one);
+          say(
+            `round ${round}, ${variant}, ${count} workers: ${one.rate.toFixed(1)} tasks a second`,
+          );
         }
       }
     }
-    const figures = (way: Way) => {
+    const figures = (variant: Variant) => {
       const middle = (count: number, name: keyof Taken) =>
-        median((taken[way][count] ?? []).map((one) => one[name]));
+        median((taken[variant][count] ?? []).map((one) => one[name]));
       const rows = [...WORKERS].reverse().map((count) => {
         const rate = middle(count, 'rate');
         const row = {

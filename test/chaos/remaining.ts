@@ -18,7 +18,7 @@ export interface Remaining {
   readonly deadUnplanned: readonly string[];
 }
 
-const LOOK_MS = 2000;
+const REFRESH_MS = 2000;
 /** Nothing moved for so long: longer than the run limit and every delay, and than n8n takes to miss a worker. */
 const STILL_MS = 180_000;
 /** What fails for good never rests with the built-in trigger: it is enough that nothing new is finished. */
@@ -68,13 +68,13 @@ async function emptied({ broker, recorder }: ChaosWorld): Promise<string[]> {
     if (now !== before) since = Date.now();
     before = now;
     if (Date.now() - since > STILL_MS) return waiting;
-    await delay(LOOK_MS);
+    await delay(REFRESH_MS);
   }
 }
 
 async function nothingNew(count: () => number, forMs: number): Promise<void> {
   let since = Date.now();
-  for (let before = count(); Date.now() - since < forMs; await delay(LOOK_MS)) {
+  for (let before = count(); Date.now() - since < forMs; await delay(REFRESH_MS)) {
     if (count() !== before) since = Date.now();
     before = count();
   }

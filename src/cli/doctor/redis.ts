@@ -134,8 +134,8 @@ async function checkPersistence(
 
 async function readSavePoints(redis: RedisClient): Promise<string | undefined> {
   try {
-    const answer = await redis.ask((client) => client.call('CONFIG', 'GET', 'save'));
-    return Array.isArray(answer) ? String(answer[1] ?? '') : undefined;
+    const reply = await redis.ask((client) => client.call('CONFIG', 'GET', 'save'));
+    return Array.isArray(reply) ? String(reply[1] ?? '') : undefined;
   } catch (error) {
     if (error instanceof RejectedError) return undefined;
     throw error;
@@ -181,7 +181,11 @@ export async function claimFindings(
       });
       continue;
     }
-    const source: DeadLetterQueue = { broker, queue: dead, withRedis: (act) => act(redis) };
+    const source: DeadLetterQueue = {
+      broker,
+      queue: dead,
+      withRedis: (operation) => operation(redis),
+    };
     const deadLetters = await readDeadLetters(source);
     const claims = deadLetters.flatMap(({ headers }) => claimsIn(headers));
     if (claims.length === 0) continue;

@@ -1,4 +1,4 @@
-import type { ServerSign } from '../../domain/failures';
+import type { HealthSignal } from '../../domain/failures';
 
 /** Executions begun one after the other that must all fail before an outage is assumed. */
 const MIN_FAILURES = 10;
@@ -23,15 +23,15 @@ interface Outage {
  * All times are ms of one clock.
  */
 export class CircuitBreaker {
-  private begun = 0;
+  private started = 0;
   /** Keys of the tasks that failed, by the number of their execution. */
   private readonly failures = new Map<number, string>();
   /** The latest execution that speaks against an outage: what began before it says nothing any more. */
   private latestOther = 0;
   private current: Outage | undefined;
 
-  /** @param pauseMs the pause after so many failed tries, from 1 on */
-  constructor(private readonly pauseMs: (tries: number) => number) {}
+  /** @param backoffMs the pause after so many failed tries, from 1 on */
+  constructor(private readonly backoffMs: (tries: number) => number) {}
 
   get isOpen(): boolean {
     return this.current !== undefined;
@@ -44,43 +44,43 @@ export class CircuitBreaker {
 
   /** Call it only when `waitMs` is 0. @returns the number of the execution */
   begin(): number {
-    this.begun += 1;
-    if (this.current) Object.assign(this.current, { nextAt: Infinity, execution: this.begun });
-    return this.begun;
+    this.started += 1;
+    if (this.current) Object.assign(this.current, { nextAt: Infinity, execution: this.started });
+    return this.started;
   }
 
   /**
    * Call it once for each execution.
    *
-   * @param sign undefined when the task did not run after all
+   * @param health undefined when the task did not run after all
    */
-  end(execution: number, task: string, sign: ServerSign | undefined, now: number): void {
-    if (this.current) this.tried(this.current, execution, sign, now);
-    else if (!sign || execution <= this.latestOther) return;
-    else if (sign !== 'unavailable') this.forgetUpTo(execution);
+  end(execution: number, task: string, health: HealthSignal | undefined, now: number): void {
+    if (this.current) this.tried(this.current, execution, health, now);
+    else if (!health || execution <= this.latestOther) return;
+    else if (health !== 'unavailable') this.forgetUpTo(execution);
     else {
       this.failures.set(execution, task);
-      const row = this.rowAround(execution);
-      if (row.length < MIN_FAILURES || new Set(row).size < MIN_TASKS) return;
-      this.current = { tries: 1, nextAt: now + this.pauseMs(1) };
+      const streak = this.streakAround(execution);
+      if (streak.length < MIN_FAILURES || new Set(streak).size < MIN_TASKS) return;
+      this.current = { tries: 1, nextAt: now + this.backoffMs(1) };
     }
   }
 
   private tried(
     outage: Outage,
     execution: number,
-    sign: ServerSign | undefined,
+    health: HealthSignal | undefined,
     now: number,
   ): void {
     // Others began before the outage: their servers may have answered then.
     if (execution !== outage.execution) return;
-    if (sign === 'available') {
+    if (health === 'available') {
       this.current = undefined;
-      this.forgetUpTo(this.begun);
+      this.forgetUpTo(this.started);
       return;
     }
-    if (sign === 'unavailable') outage.tries += 1;
-    outage.nextAt = sign ? now + this.pauseMs(outage.tries) : now;
+    if (health === 'unavailable') outage.tries += 1;
+    outage.nextAt = health ? now + this.backoffMs(outage.tries) : now;
   }
 
   private forgetUpTo(execution: number): void {
@@ -89,12 +89,12 @@ export class CircuitBreaker {
   }
 
   /** The tasks of all executions that failed without a gap before and after this one. */
-  private rowAround(execution: number): string[] {
+  private streakAround(execution: number): string[] {
     const { failures } = this;
     let first = execution;
     while (failures.has(first - 1)) first -= 1;
-    const row: string[] = [];
-    for (let at = first; failures.has(at); at += 1) row.push(failures.get(at) ?? '');
-    return row;
+    const streak: string[] = [];
+    for (let at = first; failures.has(at); at += 1) streak.push(failures.get(at) ?? '');
+    return streak;
   }
 }

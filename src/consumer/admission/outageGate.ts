@@ -8,10 +8,10 @@ import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
 import type { KnownOutage } from '../../queues/queues';
 import { CircuitBreaker } from './circuitBreaker';
-import { errorOf, signOf } from '../../domain/failures';
+import { errorOf, healthSignalOf } from '../../domain/failures';
 
 /** The pauses between two tries grow from a second to a minute. Each costs only one execution. */
-const PAUSES = { baseMs: 1000, factor: 4, capMs: 60_000 };
+const BACKOFF = { baseMs: 1000, factor: 4, capMs: 60_000 };
 /** Longest that a delivery waits here, ms: longer than a pause, so that the next task to try is always in hand. */
 const MAX_HOLD_MS = 90_000;
 /** How often a waiting delivery checks whether it may run, ms. */
@@ -40,8 +40,8 @@ export class OutageGate {
   constructor(private readonly options: OutageGateOptions) {
     this.breaker = new CircuitBreaker((tries) =>
       Math.max(
-        Math.min(maxBackoff(options.retry, tries), maxBackoff(PAUSES, tries)),
-        PAUSES.baseMs,
+        Math.min(maxBackoff(options.retry, tries), maxBackoff(BACKOFF, tries)),
+        BACKOFF.baseMs,
       ),
     );
     // When Redis is unavailable, too, the next sweep writes it.
@@ -80,7 +80,7 @@ export class OutageGate {
   private end(execution: number, key: string, result: RunResult | undefined): void {
     const { breaker, outage } = this;
     const { emit } = this.options;
-    breaker.end(execution, key, result && signOf(result), performance.now());
+    breaker.end(execution, key, result && healthSignalOf(result), performance.now());
     if (breaker.isOpen === (outage !== undefined)) return;
     if (outage) {
       this.outage = undefined;

@@ -46,7 +46,7 @@ interface Closed {
  * requeued.
  */
 export class RateLimitGate {
-  private lastRead: { readonly at: number; readonly answer: Promise<Closed> } | undefined;
+  private lastRead: { readonly at: number; readonly closed: Promise<Closed> } | undefined;
 
   constructor(private readonly options: RateLimitGateOptions) {}
 
@@ -84,11 +84,11 @@ export class RateLimitGate {
   private async readClosed(signal: AbortSignal): Promise<Closed> {
     const { lastRead } = this;
     const now = performance.now();
-    if (lastRead && now - lastRead.at < STATE_AGE_MS) return await lastRead.answer;
-    const answer = retryWhileUnavailable(() => this.closedFor(), { signal, refused: 'wait' });
-    this.lastRead = { at: now, answer };
-    answer.catch(() => (this.lastRead = undefined));
-    return await answer;
+    if (lastRead && now - lastRead.at < STATE_AGE_MS) return await lastRead.closed;
+    const closed = retryWhileUnavailable(() => this.closedFor(), { signal, refused: 'wait' });
+    this.lastRead = { at: now, closed };
+    closed.catch(() => (this.lastRead = undefined));
+    return await closed;
   }
 
   private async closedFor(): Promise<Closed> {
@@ -117,16 +117,17 @@ export class RateLimitGate {
     const { rateLimiter, rateLimit, queueId, waits } = this.options;
     const { estimate, tenant } = task.reference;
     const { requests, input, output } = rateLimit.estimate;
-    const asked = {
+    const requested = {
       requests: estimate?.requests ?? requests,
       input: estimate?.input_tokens ?? input,
       output: estimate?.output_tokens ?? output,
     };
-    const isMore = asked.requests > requests || asked.input > input || asked.output > output;
+    const isMore =
+      requested.requests > requests || requested.input > input || requested.output > output;
     const result = await beginCall(rateLimiter, {
       rateLimit: rateLimit.name,
       id: reservationIdOf(queueId, lease),
-      ask: { ...asked, tenant: tenant ?? '', most: isMore ? rateLimit.maxPerTask : 1 },
+      ask: { ...requested, tenant: tenant ?? '', most: isMore ? rateLimit.maxPerTask : 1 },
       maxMs,
       signal,
       initialLimits: rateLimit.initialLimits,
@@ -136,7 +137,7 @@ export class RateLimitGate {
       case 'begun':
         return { kind: 'go', reservation: result.call };
       case 'timed_out':
-        return { kind: 'not_yet', ms: awayFor(result.last) };
+        return { kind: 'not_yet', ms: unavailableFor(result.last) };
       case 'unknown':
         waits(task.key, 'unknown');
         return { kind: 'not_yet', ms: UNKNOWN_MS };
@@ -155,6 +156,6 @@ function laterWithoutRedis(error: unknown): AcquireRateLimitResult {
   return { kind: 'not_yet', ms: UNKNOWN_MS };
 }
 
-function awayFor(last: Waits): number {
+function unavailableFor(last: Waits): number {
   return last.kind === 'paused' ? UNKNOWN_MS : Math.min(Math.max(last.ms, 1000), MAX_MS);
 }

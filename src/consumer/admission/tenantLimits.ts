@@ -6,7 +6,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { Renewer } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import { arrivalOf } from '../../tasks/leases';
-import { type Lines, memoryOf, type Place, type Slot } from './waitQueues';
+import { type WaitQueues, memoryOf, type Waiter, type Slot } from './waitQueues';
 
 export interface TenantLimitsOptions {
   readonly settings: Pick<ConsumerSettings, 'leaseMs' | 'taskTimeoutMs'>;
@@ -17,7 +17,7 @@ export interface TenantLimitsOptions {
   readonly queueId: string;
   /** Identifies this process. */
   readonly owner: string;
-  readonly lines: Lines;
+  readonly waitQueues: WaitQueues;
   readonly waitForRedis: WaitForRedis;
   readonly onUnavailable: (error: Error) => void;
   /** Instead of a minute, ms. */
@@ -25,7 +25,7 @@ export interface TenantLimitsOptions {
 }
 
 /** A task that has a place among those of its tenant, or asks for one. */
-interface Entry {
+interface Permit {
   readonly tenant: string;
   readonly key: string;
   /** Id of its start. */
@@ -34,8 +34,8 @@ interface Entry {
   readonly sent: number;
 }
 
-interface Left extends Entry {
-  readonly hasBegun: boolean;
+interface ReleasedPermit extends Permit {
+  readonly hasStarted: boolean;
 }
 
 /** The slot of a task whose tenant has limits. */
@@ -53,10 +53,10 @@ export interface TenantSlot extends Slot {
 }
 
 /** Tasks that wait for long leave together and come back. The next of a line stay meanwhile, to keep the order; ms. */
-const NEXT = 50;
-const NEXT_SPARE_MS = 30_000;
+const HEAD_LENGTH = 50;
+const HEAD_GRACE_MS = 30_000;
 /** How long the note of a waiting task counts, ms: until it has come back from a delay queue. */
-const NOTED_MS = 5 * 60_000;
+const WAIT_RECORD_TTL_MS = 5 * 60_000;
 /** What `tenantPerMinute` counts, ms. */
 const MINUTE_MS = 60_000;
 
@@ -66,15 +66,15 @@ const MINUTE_MS = 60_000;
  */
 export class TenantLimits {
   /** How many tasks of a line run here, or ask whether they may. */
-  private readonly here = new Map<string, number>();
-  private readonly renewer: Renewer<Entry>;
-  private readonly asking = new Batcher<Entry, number>((all) => this.ask(all));
-  private readonly noting = new Batcher<Entry, undefined>((all) => this.note(all));
-  private readonly leaving = new Batcher<Left, undefined>((all) => this.leaveAll(all));
+  private readonly localPermits = new Map<string, number>();
+  private readonly renewer: Renewer<Permit>;
+  private readonly acquisitions = new Batcher<Permit, number>((all) => this.acquireAll(all));
+  private readonly waitRecords = new Batcher<Permit, undefined>((all) => this.recordWaits(all));
+  private readonly releases = new Batcher<ReleasedPermit, undefined>((all) => this.releaseAll(all));
 
   constructor(private readonly options: TenantLimitsOptions) {
-    const renew = async (some: readonly Entry[]) => {
-      await this.ask(some, true);
+    const renew = async (some: readonly Permit[]) => {
+      await this.acquireAll(some, true);
     };
     this.renewer = new Renewer(options.settings.leaseMs / 3, renew, options.onUnavailable);
   }
@@ -88,22 +88,22 @@ export class TenantLimits {
     const { tenant } = task.reference;
     if (!tenant) return slot;
     const start = `${this.options.owner}:${arrivalOf(task)}`;
-    const entry = { tenant, key: task.key, start, sent: Math.round(task.firstSeen) };
+    const permit = { tenant, key: task.key, start, sent: Math.round(task.firstSeen) };
     const bytes = memoryOf(task.delivery);
     let stopRenewing: (() => void) | undefined;
-    let hasBegun = false;
+    let hasStarted = false;
     return {
       take: (until) => slot.take(until),
       enter: async (leftMs) => {
         if (stopRenewing) return true;
-        if (!(await this.enter(entry, slot, leftMs, { bytes, signal }))) return false;
-        stopRenewing = this.renewer.hold(start, entry);
+        if (!(await this.enter(permit, slot, leftMs, { bytes, signal }))) return false;
+        stopRenewing = this.renewer.hold(start, permit);
         return true;
       },
       begin: () => {
-        hasBegun = true;
+        hasStarted = true;
         // The end of an earlier task with this key may have freed the place.
-        void this.ask([entry], true).catch(() => undefined);
+        void this.acquireAll([permit], true).catch(() => undefined);
       },
       free: () => {
         slot.free();
@@ -111,81 +111,82 @@ export class TenantLimits {
         stopRenewing();
         stopRenewing = undefined;
         // If Redis does not learn of it, the place expires.
-        this.leaving.call({ ...entry, hasBegun }).catch(() => undefined);
-        const line = this.lineOf(entry);
-        this.count(line, -1);
-        this.options.lines.call(line);
+        this.releases.call({ ...permit, hasStarted }).catch(() => undefined);
+        const waitKey = this.waitKeyOf(permit);
+        this.count(waitKey, -1);
+        this.options.waitQueues.wake(waitKey);
       },
     };
   }
 
   private async enter(
-    entry: Entry,
+    permit: Permit,
     slot: Slot,
     leftMs: () => number,
     { bytes, signal }: { readonly bytes: number; readonly signal: AbortSignal },
   ): Promise<boolean> {
-    const { lines, atOnce } = this.options;
-    const line = this.lineOf(entry);
-    const most = atOnce || Infinity;
-    let place: Place | undefined;
+    const { waitQueues, atOnce } = this.options;
+    const waitKey = this.waitKeyOf(permit);
+    const limit = atOnce || Infinity;
+    let waiter: Waiter | undefined;
     let notBefore = 0;
     try {
       for (;;) {
         const now = performance.now();
-        const isNext = !lines.isBehind(line, entry.sent, place) && now >= notBefore;
-        if (isNext && (this.here.get(line) ?? 0) < most) {
-          const waitMs = await this.tryToEnter(entry, slot, signal);
+        const isNext = !waitQueues.isBehind(waitKey, permit.sent, waiter) && now >= notBefore;
+        if (isNext && (this.localPermits.get(waitKey) ?? 0) < limit) {
+          const waitMs = await this.tryToEnter(permit, slot, signal);
           if (waitMs === 0) return true;
           notBefore = waitMs > 0 ? performance.now() + waitMs : 0;
         }
-        const spareMs = place && lines.isAmongFirst(NEXT, line, place) ? NEXT_SPARE_MS : 0;
-        if (leftMs() + spareMs <= 0 || (!place && lines.isFull)) return false;
-        if (!place) {
-          place = lines.join(line, { key: '', rank: entry.sent, bytes, hasSlot: false });
+        const spareMs =
+          waiter && waitQueues.isAmongFirst(HEAD_LENGTH, waitKey, waiter) ? HEAD_GRACE_MS : 0;
+        if (leftMs() + spareMs <= 0 || (!waiter && waitQueues.isFull)) return false;
+        if (!waiter) {
+          waiter = waitQueues.join(waitKey, { key: '', rank: permit.sent, bytes, hasSlot: false });
           // Only for those who look it up.
-          this.noting.call(entry).catch(() => undefined);
+          this.waitRecords.call(permit).catch(() => undefined);
         }
-        place.until = performance.now() + leftMs();
-        await place.called(notBefore > now ? notBefore : 0);
+        waiter.until = performance.now() + leftMs();
+        await waiter.woken(notBefore > now ? notBefore : 0);
         if (signal.aborted) throw new ClosedError('closed');
       }
     } finally {
-      if (place) lines.leave(line, place);
+      if (waiter) waitQueues.leave(waitKey, waiter);
     }
   }
 
   /** @returns 0 when it has a slot and a place; ms until there is a place, or -1 when that is unknown */
-  private async tryToEnter(entry: Entry, slot: Slot, signal: AbortSignal): Promise<number> {
-    const line = this.lineOf(entry);
-    this.count(line, 1);
+  private async tryToEnter(permit: Permit, slot: Slot, signal: AbortSignal): Promise<number> {
+    const waitKey = this.waitKeyOf(permit);
+    this.count(waitKey, 1);
     let waitMs = -1;
     try {
       // First the slot: whoever has a place begins at once, so the starts of a minute are those of the executions.
       const { taskTimeoutMs } = this.options.settings;
       if (!(await slot.take(performance.now() + taskTimeoutMs / 2))) return waitMs;
-      waitMs = await this.options.waitForRedis(() => this.asking.call(entry), signal);
+      waitMs = await this.options.waitForRedis(() => this.acquisitions.call(permit), signal);
       return waitMs;
     } finally {
       if (waitMs !== 0) {
         slot.free();
-        this.count(line, -1);
+        this.count(waitKey, -1);
       }
     }
   }
 
-  private lineOf({ tenant }: Entry): string {
+  private waitKeyOf({ tenant }: Permit): string {
     const { redis, queueId } = this.options;
     return redis.keys.tenant(queueId, tenant)[0];
   }
 
-  private count(line: string, change: number): void {
-    const count = (this.here.get(line) ?? 0) + change;
-    if (count > 0) this.here.set(line, count);
-    else this.here.delete(line);
+  private count(waitKey: string, change: number): void {
+    const count = (this.localPermits.get(waitKey) ?? 0) + change;
+    if (count > 0) this.localPermits.set(waitKey, count);
+    else this.localPermits.delete(waitKey);
   }
 
-  private async ask(all: readonly Entry[], isRenewal = false): Promise<number[]> {
+  private async acquireAll(all: readonly Permit[], isRenewal = false): Promise<number[]> {
     const {
       redis,
       queueId,
@@ -196,7 +197,7 @@ export class TenantLimits {
       windowMs = MINUTE_MS,
     } = this.options;
     const keys = all.flatMap(({ tenant }) => redis.keys.tenant(queueId, tenant));
-    const answers = await redis.run(acquireTenantPermitsScript, keys, [
+    const replies = await redis.run(acquireTenantPermitsScript, keys, [
       atOnce,
       perMinute,
       windowMs,
@@ -205,17 +206,17 @@ export class TenantLimits {
       redis.keys.changedTasks(queueId),
       ...all.flatMap(({ key, start, sent }) => [key, start, isRenewal ? '' : sent]),
     ]);
-    return (answers as string[]).map(Number);
+    return (replies as string[]).map(Number);
   }
 
-  private async note(all: readonly Entry[]): Promise<undefined[]> {
+  private async recordWaits(all: readonly Permit[]): Promise<undefined[]> {
     const { redis, queueId } = this.options;
     const keys = all.map(({ key }) => redis.keys.tenantWait(queueId, key));
-    await redis.run(recordTenantWaitsScript, keys, [NOTED_MS]);
+    await redis.run(recordTenantWaitsScript, keys, [WAIT_RECORD_TTL_MS]);
     return [];
   }
 
-  private async leaveAll(all: readonly Left[]): Promise<undefined[]> {
+  private async releaseAll(all: readonly ReleasedPermit[]): Promise<undefined[]> {
     const { redis, queueId, atOnce } = this.options;
     const keys = all.flatMap(({ tenant, key }) => {
       const [running, starts] = redis.keys.tenant(queueId, tenant);
@@ -224,7 +225,7 @@ export class TenantLimits {
     await redis.run(releaseTenantPermitsScript, keys, [
       atOnce,
       redis.keys.changedTasks(queueId),
-      ...all.flatMap(({ key, start, hasBegun }) => [key, hasBegun ? '' : start]),
+      ...all.flatMap(({ key, start, hasStarted }) => [key, hasStarted ? '' : start]),
     ]);
     return [];
   }

@@ -1,8 +1,8 @@
 import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { Delivery } from '../../domain/message';
 
-interface Waiter {
-  /** What it waits for, as `isHere` knows it. */
+interface WaiterOptions {
+  /** What it waits for, as `isInUse` knows it. */
   readonly key: string;
   /** The lowest goes first, and of equal ones the one that came first. */
   readonly rank: number;
@@ -12,30 +12,30 @@ interface Waiter {
 }
 
 /** The place of one in a line. */
-export class Place {
-  private isCalled = false;
-  private wake = (): void => undefined;
+export class Waiter {
+  private isWoken = false;
+  private resolve = (): void => undefined;
   /** When it is called even if it is not the first, ms of the monotonic clock. */
   until = Infinity;
 
-  constructor(readonly waiting: Waiter) {}
+  constructor(readonly options: WaiterOptions) {}
 
   /**
    * Resolves when it may be possible to go on, or to wait no longer.
    *
    * @param at when to resolve without a call, ms of the monotonic clock; 0: never
    */
-  async called(at = 0): Promise<void> {
+  async woken(at = 0): Promise<void> {
     const timer =
-      at > 0 ? setTimeout(() => this.call(), Math.max(0, at - performance.now())) : undefined;
-    if (!this.isCalled) await new Promise<void>((resolve) => (this.wake = resolve));
+      at > 0 ? setTimeout(() => this.wake(), Math.max(0, at - performance.now())) : undefined;
+    if (!this.isWoken) await new Promise<void>((resolve) => (this.resolve = resolve));
     clearTimeout(timer);
-    this.isCalled = false;
+    this.isWoken = false;
   }
 
-  call(): void {
-    this.isCalled = true;
-    this.wake();
+  wake(): void {
+    this.isWoken = true;
+    this.resolve();
   }
 }
 
@@ -51,47 +51,49 @@ export const memoryOf = ({ body }: Delivery): number => MESSAGE_BYTES + body.len
  * Lines of those that wait for others. Whoever comes first in a line is called, and called again when what they wait
  * for may have happened.
  */
-export class Lines {
-  private readonly lines = new Map<string, Place[]>();
+export class WaitQueues {
+  private readonly queues = new Map<string, Waiter[]>();
   /** How many wait without a slot, and the memory that all take. */
   length = 0;
   bytes = 0;
   /** Called when one comes, and now and then. */
   changed: () => void = () => undefined;
 
-  join(name: string, waiting: Waiter): Place {
-    const line = this.lines.get(name) ?? [];
-    this.lines.set(name, line);
-    const place = new Place(waiting);
-    let at = line.length;
-    while (at > 0 && (line[at - 1] as Place).waiting.rank > waiting.rank) at -= 1;
-    line.splice(at, 0, place);
-    if (at === 0) place.call();
-    if (!waiting.hasSlot) this.length += 1;
-    this.bytes += waiting.bytes;
+  join(name: string, options: WaiterOptions): Waiter {
+    const queue = this.queues.get(name) ?? [];
+    this.queues.set(name, queue);
+    const waiter = new Waiter(options);
+    let at = queue.length;
+    while (at > 0 && (queue[at - 1] as Waiter).options.rank > options.rank) at -= 1;
+    queue.splice(at, 0, waiter);
+    if (at === 0) waiter.wake();
+    if (!options.hasSlot) this.length += 1;
+    this.bytes += options.bytes;
     this.changed();
-    return place;
+    return waiter;
   }
 
-  leave(name: string, place: Place): void {
-    const line = this.lines.get(name) ?? [];
-    line.splice(line.indexOf(place), 1);
-    if (line.length === 0) this.lines.delete(name);
-    this.call(name);
-    if (!place.waiting.hasSlot) this.length -= 1;
-    this.bytes -= place.waiting.bytes;
+  leave(name: string, waiter: Waiter): void {
+    const queue = this.queues.get(name) ?? [];
+    queue.splice(queue.indexOf(waiter), 1);
+    if (queue.length === 0) this.queues.delete(name);
+    this.wake(name);
+    if (!waiter.options.hasSlot) this.length -= 1;
+    this.bytes -= waiter.options.bytes;
   }
 
   /** Whether one without a slot waits before this one, which may have no place yet. */
-  isBehind(name: string, rank: number, place?: Place): boolean {
-    const first = this.lines.get(name)?.find(({ waiting }) => waiting.rank > -Infinity);
+  isBehind(name: string, rank: number, waiter?: Waiter): boolean {
+    const first = this.queues.get(name)?.find(({ options }) => options.rank > -Infinity);
     return (
-      first !== undefined && first !== place && (place !== undefined || first.waiting.rank <= rank)
+      first !== undefined &&
+      first !== waiter &&
+      (waiter !== undefined || first.options.rank <= rank)
     );
   }
 
-  isAmongFirst(count: number, name: string, place: Place): boolean {
-    return (this.lines.get(name) ?? []).slice(0, count).includes(place);
+  isAmongFirst(count: number, name: string, waiter: Waiter): boolean {
+    return (this.queues.get(name) ?? []).slice(0, count).includes(waiter);
   }
 
   get isFull(): boolean {
@@ -99,24 +101,24 @@ export class Lines {
   }
 
   /** Calls the first of a line. */
-  call(name: string): void {
-    this.lines.get(name)?.[0]?.call();
+  wake(name: string): void {
+    this.queues.get(name)?.[0]?.wake();
   }
 
-  callAll(): void {
-    for (const line of this.lines.values()) line.forEach((place) => place.call());
+  wakeAll(): void {
+    for (const queue of this.queues.values()) queue.forEach((waiter) => waiter.wake());
   }
 
   /**
    * Calls those whose time is over, and the first of each line, in case a call was lost.
    *
-   * @param isHere whether this process knows that the key is still in use
+   * @param isInUse whether this process knows that the key is still in use
    */
-  callDue(isHere: (key: string) => boolean): void {
+  wakeDue(isInUse: (key: string) => boolean): void {
     const now = performance.now();
-    for (const line of this.lines.values()) {
-      line.forEach((place, at) => {
-        if (place.until <= now || (at === 0 && !isHere(place.waiting.key))) place.call();
+    for (const queue of this.queues.values()) {
+      queue.forEach((waiter, at) => {
+        if (waiter.until <= now || (at === 0 && !isInUse(waiter.options.key))) waiter.wake();
       });
     }
     this.changed();
@@ -138,10 +140,10 @@ export interface Slot {
 
 /** Lets so many tasks run at a time. Those that were sent first go first. */
 export class Slots {
-  private readonly lines = new Lines();
+  private readonly queues = new WaitQueues();
   private count = 0;
 
-  constructor(private readonly most: () => number) {}
+  constructor(private readonly limit: () => number) {}
 
   get taken(): number {
     return this.count;
@@ -153,7 +155,7 @@ export class Slots {
     return {
       take: async (until = Infinity) => {
         if (isTaken) return true;
-        if (this.lines.length > 0 || this.count >= this.most()) {
+        if (this.queues.length > 0 || this.count >= this.limit()) {
           isTaken = await this.wait(sentAt, until, signal);
         } else {
           this.count += 1;
@@ -165,28 +167,28 @@ export class Slots {
         if (!isTaken) return;
         isTaken = false;
         this.count -= 1;
-        this.lines.call('');
+        this.queues.wake('');
       },
     };
   }
 
   /** There may be more slots, or deliveries returned to their queue. */
-  callAll(): void {
-    this.lines.callAll();
+  wakeAll(): void {
+    this.queues.wakeAll();
   }
 
   private async wait(sentAt: number, until: number, signal: AbortSignal): Promise<boolean> {
-    const place = this.lines.join('', { key: '', rank: sentAt, bytes: 0, hasSlot: false });
+    const waiter = this.queues.join('', { key: '', rank: sentAt, bytes: 0, hasSlot: false });
     try {
       do {
-        await place.called();
+        await waiter.woken();
         if (signal.aborted) throw new ClosedError('closed');
         if (performance.now() >= until) return false;
-      } while (this.count >= this.most());
+      } while (this.count >= this.limit());
       this.count += 1;
       return true;
     } finally {
-      this.lines.leave('', place);
+      this.queues.leave('', waiter);
     }
   }
 }

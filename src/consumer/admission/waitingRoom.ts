@@ -5,7 +5,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
 import type { QueueCounters } from '../../queues/counters';
 import type { TaskLeases } from '../../tasks/leases';
-import { Lines, memoryOf, type Place, type Slot, Slots } from './waitQueues';
+import { WaitQueues, memoryOf, type Waiter, type Slot, Slots } from './waitQueues';
 import { TenantLimits, type TenantSlot } from './tenantLimits';
 
 export interface WaitingRoomOptions {
@@ -31,7 +31,7 @@ export type Entered = Extract<AcquireLeaseResult, { kind: 'acquired' }> | Withou
  * How often waiting tasks try to go on without a call, ms. Notifications may be lost, and processes of earlier versions
  * send none.
  */
-const CALL_EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 /** Delay of a requeued delivery, ms. */
 export const REQUEUE_DELAY_MS = 30_000;
 /** How much longer than for a lease a task waits for its key or tenant, where it uses no slot; and the longest, ms. */
@@ -41,7 +41,7 @@ const MAX_KEY_WAIT_MS = 4 * 60_000;
  * The same for a message without an id: if its process dies, only the content tells whether it had its turn. It gets an
  * id when it is requeued.
  */
-const MAX_NAMELESS_WAIT_MS = 5000;
+const MAX_WAIT_WITHOUT_ID_MS = 5000;
 /** Delay of a task that has waited there for too long, ms: RabbitMQ delivers it anew. One delay queue has it. */
 const RENEWAL_MS = 800;
 
@@ -49,15 +49,15 @@ const RENEWAL_MS = 800;
 export class WaitingRoom {
   readonly slots: Slots;
   /** Tasks that wait for others with the same key, or of the same tenant, without a slot. */
-  readonly keyLines = new Lines();
+  readonly keyQueues = new WaitQueues();
   /** Undefined when tenants have no limits. */
   private readonly tenantLimits: TenantLimits | undefined;
   private readonly stopListening: () => void;
-  private readonly calls: NodeJS.Timeout;
+  private readonly pollTimer: NodeJS.Timeout;
 
   constructor(private readonly options: WaitingRoomOptions) {
     const { redis, queueId, taskLeases, prefetch } = options;
-    const { keyLines } = this;
+    const { keyQueues } = this;
     const slots = (this.slots = new Slots(prefetch));
     const { tenantAtOnce: atOnce = 0, tenantPerMinute: perMinute = 0 } = options.settings;
     if (atOnce > 0 || perMinute > 0) {
@@ -67,23 +67,23 @@ export class WaitingRoom {
         atOnce,
         perMinute,
         owner,
-        lines: keyLines,
+        waitQueues: keyQueues,
       });
     }
     this.stopListening = redis.listen(redis.keys.changedTasks(queueId), (key) =>
-      keyLines.call(key),
+      keyQueues.wake(key),
     );
-    this.calls = setInterval(() => {
+    this.pollTimer = setInterval(() => {
       // If Redis lost its data, it does not know of the task that has the key.
-      keyLines.callDue((key) => taskLeases.find(key) !== undefined);
-      slots.callAll();
-    }, CALL_EVERY_MS).unref();
+      keyQueues.wakeDue((key) => taskLeases.find(key) !== undefined);
+      slots.wakeAll();
+    }, POLL_INTERVAL_MS).unref();
   }
 
   /** Deliveries may have returned to their queue. */
-  callAll(): void {
-    this.slots.callAll();
-    this.keyLines.callAll();
+  wakeAll(): void {
+    this.slots.wakeAll();
+    this.keyQueues.wakeAll();
   }
 
   /** The slot of a task, to be given to `enter` and freed at its end. */
@@ -95,7 +95,7 @@ export class WaitingRoom {
   stop(): void {
     this.tenantLimits?.stop();
     this.stopListening();
-    clearInterval(this.calls);
+    clearInterval(this.pollTimer);
   }
 
   /**
@@ -110,24 +110,24 @@ export class WaitingRoom {
     { signal, span }: { readonly signal: AbortSignal; readonly span?: ConsumerSpan },
     isNew: boolean,
   ): Promise<Entered> {
-    const { keyLines } = this;
+    const { keyQueues } = this;
     const { taskLeases, settings, queueCounters, emit, waitForRedis, redis, queueId } =
       this.options;
-    const line = redis.keys.task(queueId, task.key);
-    let place: Place | undefined;
+    const waitKey = redis.keys.task(queueId, task.key);
+    let waiter: Waiter | undefined;
     try {
       for (;;) {
         if ('enter' in slot) {
-          const leftMs = () => holdTimeLeft(task, maxLineWait(task, settings));
+          const leftMs = () => holdTimeLeft(task, maxKeyWait(task, settings));
           if (!(await slot.enter(leftMs))) {
             const delayMs = leftMs() > 0 ? REQUEUE_DELAY_MS : RENEWAL_MS;
             return { kind: 'lease_wait_timeout', delayMs };
           }
         }
-        const ask = () =>
-          taskLeases.acquireLease(task, keyLines.isBehind(line, task.firstSeen, place));
-        const found = await waitForRedis(ask, signal);
-        const result = isNew ? found : withoutDoubt(found);
+        const tryToLease = () =>
+          taskLeases.acquireLease(task, keyQueues.isBehind(waitKey, task.firstSeen, waiter));
+        const found = await waitForRedis(tryToLease, signal);
+        const result = isNew ? found : asKnownDuplicate(found);
         if (result.kind !== 'lease_held' && result.kind !== 'waiting_for_key') {
           span?.acquired(task, result);
           queueCounters.acquired(task, result);
@@ -140,46 +140,46 @@ export class WaitingRoom {
         emit('waiting_for_lease', { key: task.key, askAgainMs });
         const leftMs = holdTimeLeft(task, maxLeaseWait(task, result, settings));
         const needsKey = result.kind === 'waiting_for_key';
-        if (leftMs <= 0 || (needsKey && !place && keyLines.isFull)) {
-          const delayMs = needsKey && place ? RENEWAL_MS : REQUEUE_DELAY_MS;
+        if (leftMs <= 0 || (needsKey && !waiter && keyQueues.isFull)) {
+          const delayMs = needsKey && waiter ? RENEWAL_MS : REQUEUE_DELAY_MS;
           return { kind: 'lease_wait_timeout', delayMs };
         }
         // An execution of this process has its own.
         const usesSlot = !needsKey && !taskLeases.find(task.key);
         if (usesSlot) await slot.take();
         else slot.free();
-        place ??= keyLines.join(line, {
+        waiter ??= keyQueues.join(waitKey, {
           key: task.key,
           // If its process dies, one that waits for the lease goes on with the task before the others.
           rank: needsKey ? task.firstSeen : -Infinity,
           bytes: memoryOf(task.delivery),
           hasSlot: usesSlot,
         });
-        place.until = performance.now() + leftMs;
-        await place.called();
+        waiter.until = performance.now() + leftMs;
+        await waiter.woken();
       }
     } finally {
-      if (place) keyLines.leave(line, place);
+      if (waiter) keyQueues.leave(waitKey, waiter);
     }
   }
 }
 
-function withoutDoubt(found: AcquireLeaseResult): AcquireLeaseResult {
+function asKnownDuplicate(found: AcquireLeaseResult): AcquireLeaseResult {
   if (found.kind === 'superseded') return { kind: 'duplicate', state: found.state };
   if (found.kind === 'dead_letter_published') return { kind: 'duplicate', state: 'dead_lettered' };
   return found;
 }
 
 function maxLeaseWait(task: Task, result: Waiting, settings: ConsumerSettings): number {
-  if (result.kind === 'waiting_for_key') return maxLineWait(task, settings);
+  if (result.kind === 'waiting_for_key') return maxKeyWait(task, settings);
   // An execution that runs in another process uses a slot as one of this process does, and its end should be settled at
   // once.
   return result.running ? settings.taskTimeoutMs : settings.holdMs;
 }
 
-function maxLineWait({ messageId, seenBefore }: Task, { holdMs }: ConsumerSettings): number {
+function maxKeyWait({ messageId, seenBefore }: Task, { holdMs }: ConsumerSettings): number {
   return messageId === '' && !seenBefore
-    ? Math.min(holdMs, MAX_NAMELESS_WAIT_MS)
+    ? Math.min(holdMs, MAX_WAIT_WITHOUT_ID_MS)
     : Math.min(KEY_WAIT_FACTOR * holdMs, MAX_KEY_WAIT_MS);
 }
 

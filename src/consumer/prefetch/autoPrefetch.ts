@@ -18,10 +18,10 @@ const SHRINKAGE = 0.8;
 export interface Load {
   readonly prefetch: number;
   /** Bounds of the prefetch: the batch size, and the trigger's Prefetch. */
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
   /** Deliveries in hand. */
-  readonly inHand: number;
+  readonly inFlight: number;
   /** Running and waiting calls of everything that uses the rate limit. */
   readonly calls: number;
   readonly waiting: number;
@@ -33,10 +33,11 @@ export interface Load {
  * all slots are used, there may be too few. Some calls always wait, so that the rate limit is fully used.
  */
 export function nextPrefetch(load: Load): number {
-  const { prefetch, least, most, inHand, calls, waiting } = load;
+  const { prefetch, min, max, inFlight, calls, waiting } = load;
   const portion = waiting / Math.max(1, calls + waiting);
-  if (portion > MANY_WAIT) return Math.max(least, Math.floor(prefetch * SHRINKAGE));
-  if (portion < FEW_WAIT && inHand >= prefetch) return Math.min(most, Math.ceil(prefetch * GROWTH));
+  if (portion > MANY_WAIT) return Math.max(min, Math.floor(prefetch * SHRINKAGE));
+  if (portion < FEW_WAIT && inFlight >= prefetch)
+    return Math.min(max, Math.ceil(prefetch * GROWTH));
   return prefetch;
 }
 
@@ -51,9 +52,9 @@ export interface AutoPrefetchOptions {
   readonly rateLimit: string | undefined;
   readonly queueId: string;
   readonly workflowId: string;
-  readonly least: number;
-  readonly most: number;
-  inHand(): number;
+  readonly min: number;
+  readonly max: number;
+  inFlight(): number;
   /** Whether single tasks are tried, so that the others wait in the queue. */
   isOutage(): boolean;
   /** The prefetch follows the rate limit. */
@@ -63,7 +64,7 @@ export interface AutoPrefetchOptions {
 /** Adjusts the prefetch of a consumer to its rate limits, and to outages. The value is kept across reconnects. */
 export class AutoPrefetch {
   /** Without an outage. */
-  private usual: number;
+  private target: number;
   /** Rate limits that may limit the consumer, and how it knows them. */
   private known: {
     readonly by: 'trigger' | 'queue' | 'workflow';
@@ -75,28 +76,28 @@ export class AutoPrefetch {
   private successes: number[] = [];
 
   constructor(private readonly options: AutoPrefetchOptions) {
-    const { rateLimit, most } = options;
+    const { rateLimit, max } = options;
     this.known = { by: 'trigger', names: rateLimit === undefined ? [] : [rateLimit] };
-    this.usual = most;
+    this.target = max;
   }
 
   /** Chooses the first prefetch. To be called before the first task is taken. */
   async prepare(): Promise<void> {
-    const { least, most } = this.options;
+    const { min, max } = this.options;
     if (this.isPrepared) return;
     this.isPrepared = true;
     // Without Redis no task runs, so the names can be read later.
     await this.readNames().catch(() => undefined);
-    if (this.known.names.length > 0) this.usual = Math.min(most, Math.max(least, START));
+    if (this.known.names.length > 0) this.target = Math.min(max, Math.max(min, START));
   }
 
   get prefetch(): number {
-    return this.options.isOutage() ? 1 : this.usual;
+    return this.options.isOutage() ? 1 : this.target;
   }
 
-  /** An execution has succeeded. @param beganAt ms of the monotonic clock */
-  succeeded(beganAt: number): void {
-    this.successes.push(beganAt);
+  /** An execution has succeeded. @param startedAt ms of the monotonic clock */
+  succeeded(startedAt: number): void {
+    this.successes.push(startedAt);
   }
 
   /**
@@ -104,7 +105,7 @@ export class AutoPrefetch {
    *
    * @param prefetch of the channel now
    */
-  async steer(
+  async adjust(
     consumerChannel: Pick<ConsumerChannel, 'resize'>,
     prefetch: number,
     signal: AbortSignal,
@@ -112,15 +113,17 @@ export class AutoPrefetch {
     for (let current = prefetch; ;) {
       await sleep(EVERY_MS, signal);
       if (signal.aborted) return;
-      const usual = await this.nextUsual();
+      const target = await this.nextTarget();
       // After a decrease deliveries of earlier consumers may still run.
-      const others = Math.max(0, this.options.inHand() - current);
-      const next = this.options.isOutage() ? 1 : Math.max(usual - others, Math.min(current, usual));
+      const others = Math.max(0, this.options.inFlight() - current);
+      const next = this.options.isOutage()
+        ? 1
+        : Math.max(target - others, Math.min(current, target));
       if (next === current || signal.aborted) continue;
       // Before the deliveries come that need the slots.
-      const isNew = usual !== this.usual;
-      this.usual = usual;
-      if (isNew) this.options.changed(usual);
+      const isNew = target !== this.target;
+      this.target = target;
+      if (isNew) this.options.changed(target);
       try {
         // With a single active consumer the one for single tries would stay the only one that gets messages.
         if (current === 1) await consumerChannel.resize(0);
@@ -134,21 +137,28 @@ export class AutoPrefetch {
   }
 
   /** While Redis is unavailable or a rate limit is closed, the prefetch stays. */
-  private async nextUsual(): Promise<number> {
-    const { least, most, inHand } = this.options;
+  private async nextTarget(): Promise<number> {
+    const { min, max, inFlight } = this.options;
     const minuteAgo = performance.now() - MINUTE_MS;
-    this.successes = this.successes.filter((beganAt) => beganAt > minuteAgo);
-    if (this.options.isOutage()) return this.usual;
+    this.successes = this.successes.filter((startedAt) => startedAt > minuteAgo);
+    if (this.options.isOutage()) return this.target;
     try {
       await this.readNames();
-      if (this.known.names.length === 0) return most;
+      if (this.known.names.length === 0) return max;
       const found = await this.waitedFor();
-      if (!found.every(isOpen)) return this.usual;
+      if (!found.every(isOpen)) return this.target;
       const calls = found.reduce((sum, state) => sum + state.calls, 0);
       const waiting = found.reduce((sum, state) => sum + state.waiting, 0);
-      return nextPrefetch({ prefetch: this.usual, least, most, inHand: inHand(), calls, waiting });
+      return nextPrefetch({
+        prefetch: this.target,
+        min,
+        max,
+        inFlight: inFlight(),
+        calls,
+        waiting,
+      });
     } catch {
-      return this.usual;
+      return this.target;
     }
   }
 

@@ -166,7 +166,7 @@ export function laneForTenant(tenant: string | null | undefined, lanes: number):
 }
 
 /** Cost of a task when neither its message nor the trigger estimates its tokens. */
-const USUAL_TOKENS = 1000;
+const DEFAULT_TOKENS = 1000;
 /** Highest cost of a task: with a huge estimate one message could keep a tenant from its turn forever. */
 const MAX_TOKENS = 1_000_000;
 /** How often an empty lane is checked, ms: another process may have filled it. */
@@ -196,7 +196,7 @@ export class LanePoller {
 
   constructor(private readonly options: LanePollerOptions) {
     const { router } = options;
-    this.scheduler = router.scheduler(USUAL_TOKENS);
+    this.scheduler = router.scheduler(DEFAULT_TOKENS);
     this.emptyUntil = Array.from({ length: router.lanes }, () => 0);
   }
 
@@ -247,15 +247,15 @@ export class LanePoller {
 /** Estimated tokens of a task, divided by the weight of its tenant. */
 export function costOf(delivery: Delivery, settings: LanePollerOptions['settings']): number {
   const { body } = delivery;
-  const { tenant: told, estimate } = body.length > MAX_REFERENCE_BYTES ? {} : looselyRead(body);
-  const tenant = tenantOf(delivery, told, settings.tenantFrom);
+  const { tenant: declared, estimate } = body.length > MAX_REFERENCE_BYTES ? {} : looselyRead(body);
+  const tenant = tenantOf(delivery, declared, settings.tenantFrom);
   const fallback = settings.rateLimit?.estimate;
   const input = count(estimate?.input_tokens) ?? fallback?.input ?? 0;
   const output = count(estimate?.output_tokens) ?? fallback?.output ?? 0;
   // A tenant may be called "constructor".
   const { weights } = settings;
   const weight = typeof tenant === 'string' && Object.hasOwn(weights, tenant) && weights[tenant];
-  return Math.min(input + output || USUAL_TOKENS, MAX_TOKENS) / (weight || 1);
+  return Math.min(input + output || DEFAULT_TOKENS, MAX_TOKENS) / (weight || 1);
 }
 
 interface Loose {

@@ -288,8 +288,8 @@ export class Settlement {
     request: RetryRequest,
     result: SettleResult,
   ): Promise<RecordedState> {
-    const answer = await this.options.taskState.scheduleRetry(task, lease, request);
-    if (answer !== 'recorded') return notRecorded(answer);
+    const status = await this.options.taskState.scheduleRetry(task, lease, request);
+    if (status !== 'recorded') return notRecorded(status);
     return { result, publish: () => this.publishRetry(task, request.retry) };
   }
 
@@ -302,8 +302,8 @@ export class Settlement {
     const ran = cause.error !== undefined || by === 'dead_letter';
     const failure = await this.failureOf(task, cause, ran);
     const deadLetterRecord = { deadId: randomUUID(), reason, failure };
-    const answer = await this.options.taskState.recordDeadLetter(task, lease, deadLetterRecord, by);
-    if (answer !== 'recorded') return notRecorded(answer);
+    const status = await this.options.taskState.recordDeadLetter(task, lease, deadLetterRecord, by);
+    if (status !== 'recorded') return notRecorded(status);
     return {
       result: { kind: 'dead_lettered', reason },
       publish: () => this.publishDeadLetter(task, deadLetterRecord),
@@ -332,7 +332,7 @@ export class Settlement {
 }
 
 /** The task had ended already, or another process has it. */
-function notRecorded(answer: Exclude<RecordResult, 'recorded'>): RecordedState {
-  if (answer === 'outcome_pending') return answer;
-  return answer === 'lease_lost' ? undefined : { result: { kind: answer } };
+function notRecorded(status: Exclude<RecordResult, 'recorded'>): RecordedState {
+  if (status === 'outcome_pending') return status;
+  return status === 'lease_lost' ? undefined : { result: { kind: status } };
 }

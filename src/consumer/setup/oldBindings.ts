@@ -21,7 +21,7 @@ const read = (text: string) => JSON.parse(text) as TopologySettings;
 
 /** RabbitMQ may count a consumer for a moment after it has closed, ms. */
 const CLOSED_CONSUMER_MS = 3000;
-const ASK_AGAIN_MS = 100;
+const POLL_INTERVAL_MS = 100;
 
 /**
  * Removes the bindings that a trigger made with earlier settings. Without that a changed routing key would add tasks
@@ -118,6 +118,6 @@ async function leaveQueue(
       };
     }
     if (performance.now() > until) return undefined;
-    await sleep(ASK_AGAIN_MS);
+    await sleep(POLL_INTERVAL_MS);
   }
 }

@@ -59,13 +59,13 @@ export function consumerTimeout(
   version: string,
 ): number | undefined {
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  const canAsk = major > 4 || (major === 4 && minor >= 3);
-  if (canAsk && lanes === 0) return taskTimeoutMs + MARGIN_MS;
+  const canSetTimeout = major > 4 || (major === 4 && minor >= 3);
+  if (canSetTimeout && lanes === 0) return taskTimeoutMs + MARGIN_MS;
   if (taskTimeoutMs + MARGIN_MS <= brokerTimeoutMs) return undefined;
   const minutes = (ms: number) => ms / 60_000;
   throw new ValidationError(
     'Task Timeout',
     `is ${minutes(taskTimeoutMs)} minutes, but RabbitMQ ${version} takes a delivery back after ${minutes(brokerTimeoutMs)}`,
-    `Set it to ${minutes(brokerTimeoutMs - MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canAsk ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
+    `Set it to ${minutes(brokerTimeoutMs - MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canSetTimeout ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
   );
 }

@@ -15,7 +15,7 @@ type Access<Settings> = readonly [
 const name = ([settings]: Access<object>) => sha256(JSON.stringify(settings));
 
 /** Each takes a channel or, with Fair Queues, some. Servers allow 2,047 on a connection, some hosted ones 128. */
-const MOST_CONSUMERS = 50;
+const MAX_CONSUMERS = 50;
 
 /**
  * The connections on which this process consumes. Nothing is published on them: RabbitMQ blocks publishing connections
@@ -23,7 +23,7 @@ const MOST_CONSUMERS = 50;
  */
 const brokerConnections = new SharedPool<Access<BrokerSettings>, BrokerConnection>({
   name,
-  most: MOST_CONSUMERS,
+  maxUsers: MAX_CONSUMERS,
   open: ([settings, ...how]) => BrokerConnection.open(settings, 'consume', ...how),
   close: (connection) => connection.close(),
 });

@@ -4,7 +4,7 @@
 -- KEYS: the hash of a task, or the first key of a group.
 -- ARGV: the field that tells its work from others, and how that begins; fence of the run (of a group ''); then the name
 --   and the amount of each field to add.
--- Answer: what the work has cost so far, and its place in a group (''); nothing when nothing was added.
+-- Reply: what the work has cost so far, and its place in a group (''); nothing when nothing was added.
 -- include redis/fields
 local key, identity, beginning, fence = KEYS[1], ARGV[1], ARGV[2], ARGV[3]
 local work = read_fields(key, identity, 'first_seen', 'earlier', 'group')

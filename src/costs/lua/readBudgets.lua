@@ -1,7 +1,7 @@
 -- Reads how much of the budgets of a day is used. Those without a limit are left out.
 --
 -- KEYS: budgets, limits, refused, usage and shares of the day (`Keys.costs`). ARGV: the smallest share that counts, such as
---   0.8. Answer: for each its name; what was spent, and its limit (billionths of a dollar); 1 when it has refused a call at
+--   0.8. Reply: for each its name; what was spent, and its limit (billionths of a dollar); 1 when it has refused a call at
 --   this limit, else 0; and the name of the workflow with this id ('' for none).
 local budgets, limits, refused, usage, shares = unpack(KEYS)
 -- Version 1.0 does not write them.

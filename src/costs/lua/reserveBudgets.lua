@@ -4,7 +4,7 @@
 -- KEYS: those of a day (`Keys.costs`): budgets, limits, running, refused, sums, shares.
 -- ARGV: the reservation; what the call may cost; how long the reservation lasts, and the day is kept (ms); then for each
 --   budget its name, its limit, and what is spent ('': what is counted for the day).
--- Answer: reserved | wait (there may be room when running calls end) | used_up, number of the budget from 0, spent.
+-- Reply: reserved | wait (there may be room when running calls end) | used_up, number of the budget from 0, spent.
 -- include costs/runningCosts
 local BUDGETS, LIMITS, RUNNING, REFUSED, SUMS, SHARES = unpack(KEYS)
 local reservation, cost, lease_ms, keep_ms = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]

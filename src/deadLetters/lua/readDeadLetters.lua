@@ -2,7 +2,7 @@
 -- before, because others may have been removed meanwhile.
 --
 -- KEYS: order and summaries of the index. ARGV: that entry and its time (ms) ('' and -inf for the first part), how many.
--- Answer: the last entry and its time, then the summaries; nothing at the end.
+-- Reply: the last entry and its time, then the summaries; nothing at the end.
 local order, before, time, count = KEYS[1], ARGV[1], ARGV[2], tonumber(ARGV[3])
 local rank = redis.call('ZRANK', order, before)
 local from = rank and rank + 1 or redis.call('ZCOUNT', order, '-inf', time)

@@ -2,7 +2,7 @@
 --
 -- KEYS: those of a group. ARGV: writer; then three for each child: index, what is known of it (JSON), its message
 --   (JSON).
--- Answer: opening | lost (another fan-out registers the group, or has registered it).
+-- Reply: opening | lost (another fan-out registers the group, or has registered it).
 -- include redis/fields
 local base, children, unpublished = KEYS[1], KEYS[2], KEYS[3]
 local group = read_fields(base, 'state', 'writer', 'ttl')

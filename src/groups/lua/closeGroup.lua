@@ -1,7 +1,7 @@
 -- Checks a group, and closes it when its deadline has passed.
 --
 -- KEYS: those of a group. ARGV: fields that the join needs too.
--- Answer: gone (deleted or expired) | joined | wait ms (until its deadline) | closed plan join closed_at (ms since
+-- Reply: gone (deleted or expired) | joined | wait ms (until its deadline) | closed plan join closed_at (ms since
 --   1970) and the values of the fields.
 -- include groups/closeGroup
 local group = read_fields(base, 'state', 'due', 'joined', 'plan', 'join', 'closed')

@@ -3,7 +3,7 @@
 --
 -- KEYS: the task hash. ARGV: fence; the group whose join ends for the task ('' for none); the group that was started
 --   ('' for none).
--- Answer: 1, or 0 when the run no longer owns the task.
+-- Reply: 1, or 0 when the run no longer owns the task.
 -- include redis/fields
 local key, delegated_to, group = KEYS[1], ARGV[2], ARGV[3]
 local task = read_fields(key, 'state', 'fence', 'child_groups', 'callbacks')
@@ -11,9 +11,9 @@ if (task.state ~= 'running' and task.state ~= 'waiting') or task.fence ~= ARGV[1
 if delegated_to ~= '' then
   redis.call('HSET', key, 'delegated_to', delegated_to)
   if task.callbacks then
-    local told = cjson.decode(task.callbacks)
-    for to in pairs(told) do told[to] = 'passed on' end
-    redis.call('HSET', key, 'callbacks', cjson.encode(told))
+    local notified = cjson.decode(task.callbacks)
+    for to in pairs(notified) do notified[to] = 'passed on' end
+    redis.call('HSET', key, 'callbacks', cjson.encode(notified))
   end
 end
 local groups = task.child_groups or ''

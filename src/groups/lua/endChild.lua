@@ -4,7 +4,7 @@
 -- KEYS: those of a group.
 -- ARGV: nonce of its group; index; end (done | dead_lettered | canceled | unpublished); what is known of the end
 --   (JSON); the same as a failure ('' for a success); its result (JSON, '' for none).
--- Answer: counted | already | late | unknown (the group does not exist); then the id of the queue whose join is due now
+-- Reply: counted | already | late | unknown (the group does not exist); then the id of the queue whose join is due now
 --   and not sent yet, '' for none.
 -- include groups/closeGroup
 local MAX_FAILURES = 20
@@ -12,7 +12,7 @@ local nonce, index, ending, completion, failure, result = unpack(ARGV)
 local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended')
 if not group.state or string.sub(group.writer, 1, #nonce) ~= nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
-local function answer(kind)
+local function reply(kind)
   return {kind, is_closed and group.joined ~= '1' and group.queue_id or ''}
 end
 
@@ -31,12 +31,12 @@ if not is_first then
     redis.call('HDEL', base, 'joined')
     group.joined = nil
   end
-  return answer('already')
+  return reply('already')
 end
 redis.call('HDEL', unpublished, index)
 if is_closed then
   redis.call('HINCRBY', base, 'late', 1)
-  return answer('late')
+  return reply('late')
 end
 local count = redis.call('HINCRBY', base, ending, 1)
 local failure_count = tonumber(group.failure_count)
@@ -57,4 +57,4 @@ if closed_by then
   close(closed_by)
   is_closed = true
 end
-return answer('counted')
+return reply('counted')

@@ -3,7 +3,7 @@
 --
 -- KEYS: those of a group. ARGV: nonce of its join, state of the task (done | canceled | dead_lettered), how long a dead
 --   letter may wait for its replay (ms).
--- Answer: 1 or 0.
+-- Reply: 1 or 0.
 -- include redis/clock
 -- include redis/fields
 local nonce = ARGV[1]

@@ -5,7 +5,7 @@
 --   group is remembered after its join (ms); id of the queue of the join; successes that are enough ('' for all); 1
 --   when the other children are stopped then (else 0); ttl ms; what asks for the group ('' when it belongs to whoever
 --   knows its id); 1 when version 1.0, which did not store that, may have registered it (else 0); where that asks.
--- Answer: opening | open | closed | taken (by another fan-out).
+-- Reply: opening | open | closed | taken (by another fan-out).
 -- include redis/clock
 -- include redis/fields
 local origin, may_be_former, place = ARGV[10], ARGV[11] == '1', ARGV[12]

@@ -1,6 +1,6 @@
 -- The group is registered completely: from now on its children may be published.
 --
--- KEYS: those of a group. ARGV: writer. Answer: open | lost (another fan-out registers the group, or has registered
+-- KEYS: those of a group. ARGV: writer. Reply: open | lost (another fan-out registers the group, or has registered
 --   it).
 -- include redis/fields
 local group = read_fields(KEYS[1], 'state', 'writer', 'total')

@@ -1,6 +1,6 @@
 -- An execution takes a group that has ended. Until then it is remembered as the one that waits for the group.
 --
--- KEYS: those of a group. ARGV: the execution (JSON). Answer: the plan of the group ({} when it does not exist); '' when
+-- KEYS: those of a group. ARGV: the execution (JSON). Reply: the plan of the group ({} when it does not exist); '' when
 --   it has not ended.
 -- include redis/clock
 -- include redis/fields

@@ -12,7 +12,7 @@
 -- ARGV: the installation; TTL of the hash (ms); time to confirm an event (ms); number of notes; two for each note (alert
 -- id, text); four for each change: status (firing | resolved | dropped | restored), alert id, since when (ms), event (JSON).
 -- `restored`: it was firing before Redis lost the hash.
--- Answer: three lists (alert id and since when, for each firing alert; alert id and text, for each note; field and
+-- Reply: three lists (alert id and since when, for each firing alert; alert id and text, for each note; field and
 -- event, for each event to emit), when the hash was created (microseconds since 1970), and its key. Another time than
 -- before means that Redis has lost the hash.
 -- include redis/clock
@@ -28,7 +28,7 @@ redis.call('HSETNX', hash, 'made', int(now_us))
 for note = 5, first_change - 1, 2 do redis.call('HSET', hash, 'note:' .. ARGV[note], ARGV[note + 1]) end
 
 local events = {}
-local function hand_out(field, event)
+local function deliver_event(field, event)
   redis.call('HSET', hash, field, int(now_ms + confirm_ms) .. ' ' .. event)
   events[#events + 1] = field
   events[#events + 1] = event
@@ -47,7 +47,7 @@ for i = 1, #before, 2 do
 end
 for _, each in pairs(oldest) do
   local deadline, event = string.match(each.value, '^(%d+) (.*)$')
-  if tonumber(deadline) <= now_ms then hand_out(each.field, event) end
+  if tonumber(deadline) <= now_ms then deliver_event(each.field, event) end
 end
 
 local function add_event(status, alert, since, event)
@@ -56,7 +56,7 @@ local function add_event(status, alert, since, event)
     redis.call('HSET', hash, field, '0 ' .. event)
   else
     oldest[alert] = {}
-    hand_out(field, event)
+    deliver_event(field, event)
   end
 end
 

@@ -5,7 +5,7 @@
 -- ARGV: when the task that started last was sent (ms; `unknown`; '' when none started); id of the consumer; how many of
 --   its tasks run, and how many wait in its memory; how long that holds (ms); 1 if an execution succeeded (else 0);
 --   failures since then, and the last error; how many counts; two for each count: name, how many more; three for each
---   message that returns later: 1 for a retry (else 0), its id, in how many ms. Answer: 1.
+--   message that returns later: 1 for a retry (else 0), its id, in how many ms. Reply: 1.
 -- The state has `in:<consumer>`: `<ms since 1970 until which it holds> <running> <waiting>`; and `failures` since the
 -- last success, `failing_since` (ms since 1970) and `error`, unless the last execution succeeded.
 -- include redis/minutes
@@ -27,9 +27,9 @@ if ARGV[7] ~= '0' then
   redis.call('HSETNX', now, 'failing_since', int(now_ms))
   redis.call('HSET', now, 'error', ARGV[8])
 end
-local in_hand = 'in:' .. ARGV[2]
-if ARGV[3] == '0' and ARGV[4] == '0' then redis.call('HDEL', now, in_hand)
-else redis.call('HSET', now, in_hand, int(now_ms + ARGV[5]) .. ' ' .. ARGV[3] .. ' ' .. ARGV[4]) end
+local in_flight = 'in:' .. ARGV[2]
+if ARGV[3] == '0' and ARGV[4] == '0' then redis.call('HDEL', now, in_flight)
+else redis.call('HSET', now, in_flight, int(now_ms + ARGV[5]) .. ' ' .. ARGV[3] .. ' ' .. ARGV[4]) end
 -- A consumer that crashed does not take back what it reported.
 local state = redis.call('HGETALL', now)
 for at = 1, #state, 2 do

@@ -2,7 +2,7 @@
 --
 -- KEYS: the state of the queue, its retries, and its other messages that return later (see addCounts); its tasks at a Wait
 --   node (sorted set); the rate limits that models use in its executions (set).
--- Answer: the rate limits; tasks that run, or stand at a Wait node; tasks that wait in the memory of consumers or return
+-- Reply: the rate limits; tasks that run, or stand at a Wait node; tasks that wait in the memory of consumers or return
 --   later; retries; failures since the last success, since when (ms since 1970, '' without one), and the last error.
 -- include redis/clock
 local state = redis.call('HGETALL', KEYS[1])

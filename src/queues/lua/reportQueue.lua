@@ -2,7 +2,7 @@
 -- report stays.
 --
 -- KEYS: the hash of reports. ARGV: id of the queue; only when it has stopped: the answer to its last report.
--- Answer: time of the report, ms since 1970.
+-- Reply: time of the report, ms since 1970.
 -- include redis/clock
 local last, before = ARGV[2], redis.call('HGET', KEYS[1], ARGV[1]) or '0'
 -- Two reports within a millisecond must differ, else the end of one consumer counts for both.

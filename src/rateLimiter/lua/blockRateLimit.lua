@@ -8,7 +8,7 @@
 --
 -- KEYS: those of a rate limit. ARGV: ms ('' when unknown); id of the reservation whose call was refused, or a new one;
 --   what the provider answered; overloaded ('': its limit was reached, so fewer calls are made from now on).
--- Answer: ms until the block is over, or -1 when the rate limit does not exist.
+-- Reply: ms until the block is over, or -1 when the rate limit does not exist.
 -- include rateLimiter/window
 -- include rateLimiter/aimd
 -- include rateLimiter/rateLimitCounts

@@ -5,7 +5,7 @@
 --
 -- KEYS: those of a rate limit. ARGV: limits (JSON); keep | update (when it exists); new | lost | unsure (what is known
 --   of an earlier one).
--- Answer: created warm_up_ms | updated | exists.
+-- Reply: created warm_up_ms | updated | exists.
 -- include rateLimiter/window
 if limits then
   write()

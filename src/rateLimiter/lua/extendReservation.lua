@@ -3,7 +3,7 @@
 --
 -- KEYS: those of a rate limit. ARGV: lease ms; then five for each reservation: id, tenant, requests, input and output
 --   tokens as reserved.
--- Answer: for each reservation extended | restored | ended | unknown (the rate limit does not exist).
+-- Reply: for each reservation extended | restored | ended | unknown (the rate limit does not exist).
 -- include rateLimiter/window
 local function extend(id, tenant, reserved, expires_at)
   local record = load(id)
@@ -26,12 +26,12 @@ local function extend(id, tenant, reserved, expires_at)
 end
 
 local expires_at = now_ms + tonumber(ARGV[1])
-local answers = {}
+local replies = {}
 for k = 1, (#ARGV - 1) / 5 do
   local at = 1 + (k - 1) * 5
   local reserved = {r = tonumber(ARGV[at + 3]), i = tonumber(ARGV[at + 4]), o = tonumber(ARGV[at + 5])}
   local tenant = limits and limits.tenantShare < 1 and ARGV[at + 2] or ''
-  answers[k] = limits and extend(ARGV[at + 1], tenant, reserved, expires_at) or 'unknown'
+  replies[k] = limits and extend(ARGV[at + 1], tenant, reserved, expires_at) or 'unknown'
 end
 if limits then write() end
-return answers
+return replies

@@ -1,6 +1,6 @@
 -- Pauses a rate limit, resumes it, or ends a block. Calls that wait find out when they ask again.
 --
--- KEYS: those of a rate limit. ARGV: pause | resume | unblock. Answer: 1, or 0 when the rate limit does not exist.
+-- KEYS: those of a rate limit. ARGV: pause | resume | unblock. Reply: 1, or 0 when the rate limit does not exist.
 -- include rateLimiter/window
 if not limits then return 0 end
 if ARGV[1] == 'pause' then

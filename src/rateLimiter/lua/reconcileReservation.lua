@@ -5,7 +5,7 @@
 --   again when nothing is learned.
 -- ARGV: for each call nine: id, tenant, reserved input and output tokens, used requests, input and output tokens ('': as
 --   reserved), result (good | failed | refused), what the answer said about the provider's limits (JSON, '': nothing).
--- Answer: for each call ended | already | unknown (no such reservation; the usage is charged) | none (the rate limit
+-- Reply: for each call ended | already | unknown (no such reservation; the usage is charged) | none (the rate limit
 --   does not exist).
 -- include rateLimiter/window
 -- include rateLimiter/providerLimits
@@ -26,7 +26,7 @@ end
 --
 -- Also returns when it was granted, and the usage for people. What a failed call used is often unknown: it is charged as
 -- reserved, to be safe, but not shown as used. That of a whole task (`task-`) may have made calls before it failed.
-local function reconcile(id, tenant, used, reserved_tokens, result, said)
+local function reconcile(id, tenant, used, reserved_tokens, result, reported_limits)
   local record = load(id)
   if record and record.s == 'ended' then return 'already' end
   local is_known = record and record.s ~= 'waiting'
@@ -34,7 +34,7 @@ local function reconcile(id, tenant, used, reserved_tokens, result, said)
   if is_known then
     tenant = record.t
     if record.s == 'running' then hold(record, -1) else refund(record.ended, {i = record.i, o = record.o}, tenant) end
-    if said ~= '' and not limits.strict then correct(record, cjson.decode(said), result == 'refused') end
+    if reported_limits ~= '' and not limits.strict then correct(record, cjson.decode(reported_limits), result == 'refused') end
     if provider and (provider.counts ~= 'kept' or result == 'refused') then
       settle(record, {r = used.r or record.r, i = used.i or record.i, c = used.o or record.c})
     end
@@ -62,19 +62,19 @@ local function reconcile(id, tenant, used, reserved_tokens, result, said)
   return 'ended', reserved.at, shown
 end
 
-local answers = {}
+local replies = {}
 for k = 1, #ARGV / 9 do
   local at = (k - 1) * 9
   if not limits then
-    answers[k] = 'none'
+    replies[k] = 'none'
   else
     local function number(n) return tonumber(ARGV[at + n]) end
     local used = {r = number(5), i = number(6), o = number(7)}
     local tenant = ARGV[at + 2]
     local share_of = limits.tenantShare < 1 and tenant or ''
-    local ended_as, said = ARGV[at + 8], ARGV[at + 9]
-    local result, granted_at, shown = reconcile(ARGV[at + 1], share_of, used, {i = number(3), o = number(4)}, ended_as, said)
-    answers[k] = result
+    local ended_as, reported_limits = ARGV[at + 8], ARGV[at + 9]
+    local result, granted_at, shown = reconcile(ARGV[at + 1], share_of, used, {i = number(3), o = number(4)}, ended_as, reported_limits)
+    replies[k] = result
     if result ~= 'already' then count_usage(shown, tenant) end
     if ended_as == 'good' and result == 'ended' then
       if not limiter.answered then set_state('answered', 1) end
@@ -87,4 +87,4 @@ end
 write()
 write_provider()
 write_counts()
-return answers
+return replies

@@ -1,6 +1,6 @@
 -- Ends reservations whose calls were certainly not sent, and waits. Safe to repeat.
 --
--- KEYS: those of a rate limit. ARGV: ids. Answer: for each id ended | already (its call was counted, or the id is
+-- KEYS: those of a rate limit. ARGV: ids. Reply: for each id ended | already (its call was counted, or the id is
 --   unknown) | none (the rate limit does not exist).
 -- include rateLimiter/window
 -- include rateLimiter/providerLimits
@@ -16,8 +16,8 @@ local function release(id)
   return 'ended'
 end
 
-local answers = {}
-for k, id in ipairs(ARGV) do answers[k] = limits and release(id) or 'none' end
+local replies = {}
+for k, id in ipairs(ARGV) do replies[k] = limits and release(id) or 'none' end
 write()
 write_provider()
-return answers
+return replies

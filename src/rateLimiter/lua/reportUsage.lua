@@ -3,7 +3,7 @@
 --
 -- KEYS: those of a rate limit. ARGV: id of the reservation; id of the call, which is added once; used requests, input and
 --   output tokens.
--- Answer: noted | ended (its usage is charged already) | unknown (no such reservation) | none (the rate limit does not
+-- Reply: noted | ended (its usage is charged already) | unknown (no such reservation) | none (the rate limit does not
 --   exist).
 -- include rateLimiter/window
 if not limits then return 'none' end

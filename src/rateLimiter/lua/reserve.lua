@@ -10,12 +10,12 @@
 -- ARGV: for each call ten: id, tenant, has its run started (0 or 1), requests, input and output tokens, tokens of the
 --   answer that the provider counts when the call arrives, lease ms, share of each limit that it may take, calls that
 --   wait for this one in their process.
--- Answer: for each call a list.
+-- Reply: for each call a list.
 --
--- | answer | meaning |
+-- | reply | meaning |
 -- |---|---|
 -- | granted requests input output waited (0 or 1) | reserved |
--- | wait constraint ms ask_again_ms | no room; `line`: only because others asked earlier |
+-- | wait constraint ms poll_ms | no room; `line`: only because others asked earlier |
 -- | oversized constraint limit asked | can never be granted |
 -- | blocked ms reason | the provider refused a call; with a reason: for longer than a minute |
 -- | warming_up ms | Redis may have lost earlier calls |
@@ -61,14 +61,14 @@ local function until_left(account, metrics, span, missing)
   return math.max(1000, last - now_ms)
 end
 
--- Calls `act(constraint, limit, metrics, span, mirrored)` for each limit of a minute or day, until it returns something.
+-- Calls `visit(constraint, limit, metrics, span, mirrored)` for each limit of a minute or day, until it returns something.
 -- `mirrored`: its name, when the provider says what is left of it.
-local function each_limit(act)
+local function each_limit(visit)
   for span, it in pairs(SPANS) do
     for _, name in ipairs({'requests', 'input', 'output', 'total'}) do
       local mirrored = span == 'm' and mirrored_limit(name)
       local limit = mirrored or limits[it.name][name]
-      local found = limit and act(name .. '_' .. it.name, limit, METRICS_OF[name], span, mirrored and name)
+      local found = limit and visit(name .. '_' .. it.name, limit, METRICS_OF[name], span, mirrored and name)
       if found then return found end
     end
   end
@@ -76,8 +76,8 @@ end
 
 local function oversized(n, max_share)
   return each_limit(function(constraint, limit, metrics, _, mirrored)
-    local asked = mirrored and price(mirrored, n) or sum_of(n, metrics)
-    if asked > limit * max_share then return {'oversized', constraint, int(limit * max_share), int(asked)} end
+    local requested = mirrored and price(mirrored, n) or sum_of(n, metrics)
+    if requested > limit * max_share then return {'oversized', constraint, int(limit * max_share), int(requested)} end
   end)
 end
 
@@ -152,40 +152,40 @@ local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
   if limiter.paused then return {'paused'} end
   if state('warm_until') > now_ms then return {'warming_up', int(state('warm_until') - now_ms)} end
   if blocked_ms() > 0 then return {'blocked', int(blocked_ms()), state('next_try') > 0 and limiter.blocked_reason or ''} end
-  local place = place_of(id, has_started, record)
-  local found = obstacles(n, place.before, tenant)
+  local position = position_of(id, has_started, record)
+  local found = obstacles(n, position.before, tenant)
   if #found == 0 then return grant(id, n, tenant, lease_ms, record and true or false) end
   -- The longest wait counts. The answer names the longest one that is not only due to others.
   local name, ms, own_ms = 'line', 1, -1
   -- `is_exact`: the time when there is room is known. `gets_place`: the wait is short enough to keep others waiting for
   -- it.
-  local is_exact, gets_place = true, true
+  local is_exact, joins_queue = true, true
   for _, obstacle in ipairs(found) do
     ms = math.max(ms, obstacle.ms)
     if obstacle.is_own and obstacle.ms > own_ms then name, own_ms = obstacle.name, obstacle.ms end
     if obstacle.name ~= 'requests_minute' then is_exact = false end
-    if obstacle.name == 'tenant_share' or string.sub(obstacle.name, -4) == '_day' then gets_place = false end
+    if obstacle.name == 'tenant_share' or string.sub(obstacle.name, -4) == '_day' then joins_queue = false end
   end
-  local ask_again = ask_again_ms(ms, place.rank, is_exact)
-  if gets_place then wait_in_line(id, place, n, ask_again, behind) else stop_waiting(id) end
+  local poll_ms = poll_interval_ms(ms, position.rank, is_exact)
+  if joins_queue then enqueue_waiter(id, position, n, poll_ms, behind) else stop_waiting(id) end
   if not record then count('waits:' .. name) end
-  return {'wait', name, int(math.ceil(ms)), int(ask_again)}
+  return {'wait', name, int(math.ceil(ms)), int(poll_ms)}
 end
 
-local answers = {}
+local replies = {}
 for k = 1, #ARGV / 10 do
   local at = (k - 1) * 10
   if not limits then
-    answers[k] = {'unknown'}
+    replies[k] = {'unknown'}
   else
     local function number(n) return tonumber(ARGV[at + n]) end
     local n = {r = number(4), i = number(5), o = number(6), c = number(7)}
     if not limits.strict and KEYS[5 + k] ~= LIMITER then n.o = math.min(n.o, usual(KEYS[5 + k]) or n.o) end
     local tenant = limits.tenantShare < 1 and ARGV[at + 2] or ''
-    answers[k] = reserve(ARGV[at + 1], tenant, ARGV[at + 3] == '1', n, number(8), number(9), number(10))
+    replies[k] = reserve(ARGV[at + 1], tenant, ARGV[at + 3] == '1', n, number(8), number(9), number(10))
   end
 end
 write()
 write_provider()
 write_counts()
-return answers
+return replies

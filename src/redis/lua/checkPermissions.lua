@@ -2,7 +2,7 @@
 -- the first task. It deletes what it creates; if it is interrupted, its key expires after a second.
 --
 -- KEYS: a key that nothing else uses. ARGV: a channel that nothing else uses.
--- Answer: 1, or an error that names the commands that are not allowed.
+-- Reply: 1, or an error that names the commands that are not allowed.
 local key = KEYS[1]
 local CALLS = {
   {'TIME'},
@@ -18,13 +18,13 @@ local CALLS = {
 }
 local refused, is_refused, other = {}, {}, nil
 for _, call in ipairs(CALLS) do
-  local name, answer = call[1], redis.pcall(unpack(call))
-  local problem = type(answer) == 'table' and answer.err
+  local name, reply = call[1], redis.pcall(unpack(call))
+  local problem = type(reply) == 'table' and reply.err
   if problem and (problem:find("can't run this command") or problem:find('permissions to run')) then
     if not is_refused[name] then refused[#refused + 1] = name end
     is_refused[name] = true
   elseif problem then
-    other = other or answer
+    other = other or reply
   end
 end
 if other then return other end

@@ -7,7 +7,7 @@
 -- ARGV: id and secret of a new one; 1 to sign with it from now on, 0 to use it only when there is none; how long the
 --   secret before it stays valid (ms); `made` as the caller knows it ('' for none); then two for each secret that the
 --   caller knows: id, secret as stored. A hash with another `made` has lost them and gets them back.
--- Answer: the time, ms since 1970; `made`, when the hash was created; id of the secret that signs; then two for each
+-- Reply: the time, ms since 1970; `made`, when the hash was created; id of the secret that signs; then two for each
 --   valid secret: id, secret as stored.
 -- include redis/clock
 local hash, new_id, new_secret, must_replace, known_made = KEYS[1], ARGV[1], ARGV[2], ARGV[3] == '1', ARGV[5]
@@ -17,10 +17,10 @@ if known_made ~= '' and known_made ~= made then
   for i = 6, #ARGV, 2 do redis.call('HSETNX', hash, ARGV[i], ARGV[i + 1]) end
 end
 local signing_id
-local answer = {int(now_ms), made, ''}
+local reply = {int(now_ms), made, ''}
 local function add(id, secret)
-  answer[#answer + 1] = id
-  answer[#answer + 1] = secret
+  reply[#reply + 1] = id
+  reply[#reply + 1] = secret
 end
 local all = redis.call('HGETALL', hash)
 for i = 1, #all, 2 do
@@ -43,5 +43,5 @@ if not signing_id then
   redis.call('HSET', hash, new_id, new_secret)
   add(new_id, new_secret)
 end
-answer[3] = signing_id
-return answer
+reply[3] = signing_id
+return reply

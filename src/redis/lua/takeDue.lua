@@ -2,7 +2,7 @@
 -- crashes.
 --
 -- KEYS: the checks of a queue (sorted set). ARGV: how many at most, ms until another process may take them.
--- Answer: ms until the next check ('' for none); list of the groups or task keys that were taken.
+-- Reply: ms until the next check ('' for none); list of the groups or task keys that were taken.
 -- include redis/clock
 local checks = KEYS[1]
 local taken = redis.call('ZRANGEBYSCORE', checks, '-inf', int(now_ms), 'LIMIT', 0, ARGV[1])

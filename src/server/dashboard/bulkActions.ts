@@ -9,12 +9,12 @@ import { replay } from '../../deadLetters/replay';
 import { withPublisher } from '../../rabbitmq/publisher';
 import type { WithRedis } from '../../redis/client';
 
-export type ActKind = 'replay' | 'discard';
+export type ActionKind = 'replay' | 'discard';
 
 /** Some dead letters of a queue, as the address of a page names them. */
 export interface Selection {
   readonly queue: string;
-  readonly kind?: ActKind | undefined;
+  readonly kind?: ActionKind | undefined;
   readonly cause?: string | undefined;
   /** Text in the error. */
   readonly text?: string | undefined;
@@ -32,9 +32,9 @@ export function filterOf({ cause, text, id }: Selection): DeadLetterFilter {
 }
 
 /** A replay or discard that somebody started. */
-export interface Act {
+export interface BulkAction {
   readonly id: string;
-  readonly kind: ActKind;
+  readonly kind: ActionKind;
   readonly selection: Selection;
   readonly count: number;
   /** How many dead letters fitted the selection when it began. */
@@ -47,7 +47,7 @@ export interface Act {
   problem: string | undefined;
 }
 
-export interface ActOptions {
+export interface ActionOptions {
   readonly by: string;
   readonly limit?: number | undefined;
   /** Tasks per second. */
@@ -55,44 +55,47 @@ export interface ActOptions {
 }
 
 const MAX_KEYS = 1000;
-const MAX_ACTS = 100;
+const MAX_ACTIONS = 100;
 
 /** Runs acts in the background. Each is printed and kept in the log, with the name of the person. */
-export class Acts {
-  private readonly acts = new Map<string, { readonly act: Act; readonly stop: AbortController }>();
+export class BulkActions {
+  private readonly actions = new Map<
+    string,
+    { readonly action: BulkAction; readonly stop: AbortController }
+  >();
 
   constructor(
     private readonly withRedis: WithRedis,
     private readonly print: (entry: object) => void,
   ) {}
 
-  get(id: string): Act | undefined {
-    return this.acts.get(id)?.act;
+  get(id: string): BulkAction | undefined {
+    return this.actions.get(id)?.action;
   }
 
   /** @param by name of the person who stops it */
   stop(id: string, by: string): void {
-    const { act, stop } = this.acts.get(id) ?? {};
-    if (!act || !stop || act.end !== undefined || stop.signal.aborted) return;
+    const { action, stop } = this.actions.get(id) ?? {};
+    if (!action || !stop || action.end !== undefined || stop.signal.aborted) return;
     stop.abort();
-    this.logLater({ act: `${act.kind} stopped`, by, queue: act.selection.queue });
+    this.logLater({ act: `${action.kind} stopped`, by, queue: action.selection.queue });
   }
 
   /** Ends all acts; what they have not done stays in the queue. */
   stopAll(): void {
-    for (const { stop } of this.acts.values()) stop.abort();
+    for (const { stop } of this.actions.values()) stop.abort();
   }
 
   async start(
-    kind: ActKind,
+    kind: ActionKind,
     source: DeadLetterQueue,
     selection: Selection,
-    { by, limit, rate }: ActOptions,
-  ): Promise<Act> {
+    { by, limit, rate }: ActionOptions,
+  ): Promise<BulkAction> {
     const filter = filterOf(selection);
     const { deadLetters, matched } = await browse(source, { filter, limit: MAX_KEYS });
     const count = Math.min(matched, limit ?? Infinity);
-    const act: Act = {
+    const action: BulkAction = {
       id: randomUUID(),
       kind,
       selection,
@@ -106,12 +109,12 @@ export class Acts {
     // First, so that nothing happens that is not in the log.
     await this.log({ act: kind, by, ...selection, count });
     const stop = new AbortController();
-    const [oldest] = this.acts.keys();
-    if (this.acts.size >= MAX_ACTS && oldest !== undefined) this.acts.delete(oldest);
-    this.acts.set(act.id, { act, stop });
+    const [oldest] = this.actions.keys();
+    if (this.actions.size >= MAX_ACTIONS && oldest !== undefined) this.actions.delete(oldest);
+    this.actions.set(action.id, { action, stop });
     const control = {
       signal: stop.signal,
-      onProgress: (progress: Act['progress']) => (act.progress = { ...progress }),
+      onProgress: (progress: BulkAction['progress']) => (action.progress = { ...progress }),
     };
     const running =
       kind === 'replay'
@@ -121,25 +124,25 @@ export class Acts {
         : discard(source, { filter, limit }, () => undefined, control);
     running.then(
       (result) => {
-        act.progress = result;
-        act.end = stop.signal.aborted ? 'Stopped' : 'Done';
-        act.problem = ('problem' in result && result.problem) || undefined;
+        action.progress = result;
+        action.end = stop.signal.aborted ? 'Stopped' : 'Done';
+        action.problem = ('problem' in result && result.problem) || undefined;
         this.logLater({
           act: `${kind} ended`,
           by,
           queue: selection.queue,
-          end: act.end,
-          ...act.progress,
+          end: action.end,
+          ...action.progress,
         });
       },
       (error: unknown) => {
-        act.end = 'Failed';
-        act.problem = formatError(error);
+        action.end = 'Failed';
+        action.problem = formatError(error);
         const { queue } = selection;
-        this.logLater({ act: `${kind} failed`, by, queue, problem: act.problem });
+        this.logLater({ act: `${kind} failed`, by, queue, problem: action.problem });
       },
     );
-    return act;
+    return action;
   }
 
   async log(entry: LogEntry): Promise<void> {

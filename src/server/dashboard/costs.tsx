@@ -9,7 +9,7 @@ import { selectionLink } from './deadLetters';
 import { figure, Live, Table } from './layout';
 
 /** Rows of each table. */
-export const MOST = 20;
+export const MAX_ROWS = 20;
 
 /** @param vhost that of this page; the tasks of others have no page here */
 export const Costs = ({ vhost, ...report }: CostReport & { vhost: string }) => {
@@ -26,7 +26,7 @@ export const Costs = ({ vhost, ...report }: CostReport & { vhost: string }) => {
       {budgets.length > 0 && (
         <Table<BudgetUse>
           caption={captionOf('Budgets', budgets.length)}
-          rows={budgets.slice(0, MOST)}
+          rows={budgets.slice(0, MAX_ROWS)}
           columns={[
             {
               title: 'Budget',
@@ -65,7 +65,7 @@ function useOf({ share, isUsedUp }: BudgetUse): string {
 }
 
 const captionOf = (title: string, count: number) =>
-  count > MOST ? `${title}, the first ${MOST} of ${figure(count)}` : title;
+  count > MAX_ROWS ? `${title}, the first ${MAX_ROWS} of ${figure(count)}` : title;
 
 /** The dearest first. Tenants and tasks have only their cost. */
 function Spending<Row extends Partial<UsageReport> & Pick<UsageReport, 'cost_usd'>>(props: {
@@ -87,7 +87,7 @@ function Spending<Row extends Partial<UsageReport> & Pick<UsageReport, 'cost_usd
   return (
     <Table<Row>
       caption={captionOf(`By ${title.toLowerCase()}`, count)}
-      rows={rows.slice(0, MOST)}
+      rows={rows.slice(0, MAX_ROWS)}
       columns={[
         { title, cell: name },
         { title: 'Cost', cell: formatCost },

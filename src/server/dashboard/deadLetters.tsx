@@ -1,9 +1,9 @@
 import type { FC } from 'hono/jsx';
 
-import type { LoggedAct } from '../../deadLetters/auditLog';
+import type { AuditEntry } from '../../deadLetters/auditLog';
 import type { Browsed, CauseCount } from '../../deadLetters/browse';
 import type { DeadLetter, DeadLetterSummary } from '../../deadLetters/deadLetter';
-import type { Act, ActKind, Selection } from './bulkActions';
+import type { BulkAction, ActionKind, Selection } from './bulkActions';
 import { counted, figure, Live, Table, Time } from './layout';
 
 /** The address of a page about some dead letters of a queue. */
@@ -15,7 +15,7 @@ export function selectionLink(page: string, selection: Selection): string {
 }
 
 /** Lead to the question whether to replay or discard them. */
-export const actLinks = (selection: Selection) => (
+export const actionLinks = (selection: Selection) => (
   <>
     <a class="button" href={selectionLink('act', { ...selection, kind: 'replay' })}>
       Replay…
@@ -98,7 +98,7 @@ export const DeadLetters: FC<DeadLettersProps> = (props) => {
             { title: 'Last', cell: ({ last }) => <Time at={last} /> },
             {
               title: 'Actions',
-              cell: ({ cause }) => (mayAct ? actLinks({ ...selection, cause }) : '–'),
+              cell: ({ cause }) => (mayAct ? actionLinks({ ...selection, cause }) : '–'),
             },
           ]}
         />
@@ -138,16 +138,16 @@ export const DeadLetters: FC<DeadLettersProps> = (props) => {
   );
 };
 
-const VERBS: Readonly<Record<ActKind, string>> = { replay: 'Replay', discard: 'Discard' };
+const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', discard: 'Discard' };
 
-interface ConfirmActProps {
-  readonly kind: ActKind;
+interface ConfirmActionProps {
+  readonly kind: ActionKind;
   readonly selection: Selection;
   readonly count: number;
 }
 
 /** Says what would happen to how many, before anything happens. */
-export const ConfirmAct: FC<ConfirmActProps> = ({ kind, selection, count }) => (
+export const ConfirmAction: FC<ConfirmActionProps> = ({ kind, selection, count }) => (
   <>
     <p>
       {kind === 'replay'
@@ -197,14 +197,14 @@ export const ConfirmAct: FC<ConfirmActProps> = ({ kind, selection, count }) => (
   </>
 );
 
-interface ActProgressProps {
-  readonly act: Act;
+interface ActionProgressProps {
+  readonly act: BulkAction;
   readonly mayAct: boolean;
   /** What became of replayed tasks, by their state. */
   readonly states: ReadonlyMap<string, number>;
 }
 
-export const ActProgress: FC<ActProgressProps> = ({ act, mayAct, states }) => {
+export const ActionProgress: FC<ActionProgressProps> = ({ act, mayAct, states }) => {
   const { kind, selection, progress, end, problem } = act;
   const changed = (kind === 'replay' ? progress.replayed : progress.discarded) ?? 0;
   const left = act.matched - changed - (progress.done ?? 0);
@@ -246,11 +246,11 @@ export const ActProgress: FC<ActProgressProps> = ({ act, mayAct, states }) => {
 };
 
 /** Who replayed, discarded or stopped what. */
-export const Log: FC<{ acts: readonly LoggedAct[] }> = ({ acts }) =>
+export const Log: FC<{ acts: readonly AuditEntry[] }> = ({ acts }) =>
   acts.length === 0 ? (
     <p>Nobody has replayed or discarded anything yet.</p>
   ) : (
-    <Table<LoggedAct>
+    <Table<AuditEntry>
       caption="The latest first"
       rows={acts}
       columns={[
@@ -263,7 +263,7 @@ export const Log: FC<{ acts: readonly LoggedAct[] }> = ({ acts }) =>
     />
   );
 
-function detailsOf({ act: _act, by: _by, queue: _queue, ...details }: LoggedAct['act']): string {
+function detailsOf({ act: _act, by: _by, queue: _queue, ...details }: AuditEntry['act']): string {
   const parts = Object.entries(details).flatMap(([name, value]) => {
     if (value === null || value === '') return [];
     return [`${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`];

@@ -1,8 +1,8 @@
 import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
-import type { Person } from './session';
+import type { User } from './session';
 
-export interface PageSettings {
+export interface DashboardSettings {
   /** Shown on each page, such as `production`. */
   readonly name: string;
   /** Address of the n8n editor, without a slash at its end; empty: no links to executions. */
@@ -11,8 +11,8 @@ export interface PageSettings {
 
 /** All links are relative and no address has a second segment, so that the page works below any path. */
 export const Layout: FC<
-  PropsWithChildren<{ title: string; settings: PageSettings; person?: Person | undefined }>
-> = ({ title, settings, person, children }) => (
+  PropsWithChildren<{ title: string; settings: DashboardSettings; user?: User | undefined }>
+> = ({ title, settings, user, children }) => (
   <html lang="en">
     <head>
       <meta charset="utf-8" />
@@ -26,13 +26,13 @@ export const Layout: FC<
       <header>
         <a href="./">Agent Swarm</a>
         {settings.name && <strong class="badge">{settings.name}</strong>}
-        {person && <span>{person.mayAct ? person.name : `${person.name}, read-only`}</span>}
-        {person && !person.isFromProxy && (
+        {user && <span>{user.mayAct ? user.name : `${user.name}, read-only`}</span>}
+        {user && !user.isFromProxy && (
           <form method="post" action="logout">
             <button>Log out</button>
           </form>
         )}
-        {person && (
+        {user && (
           <form action="task" role="search">
             <label>
               Task <input name="key" required placeholder="Key or ID" />
@@ -124,9 +124,9 @@ export const Chart: FC<{
   limit?: number | undefined;
   bad?: boolean;
 }> = ({ title, values, limit, bad }) => {
-  const most = Math.max(...values, limit ?? 0, 1);
+  const max = Math.max(...values, limit ?? 0, 1);
   const width = WIDTH / values.length;
-  const y = (value: number) => HEIGHT - (value / most) * HEIGHT;
+  const y = (value: number) => HEIGHT - (value / max) * HEIGHT;
   const bars = values.map(
     (value, at) =>
       `M${(at * width).toFixed(1)} ${HEIGHT}V${y(value).toFixed(1)}h${width.toFixed(1)}V${HEIGHT}`,

@@ -5,9 +5,9 @@ import type { CauseCount } from '../../deadLetters/browse';
 import type { QueueSnapshot, RateLimitSnapshot } from '../../monitoring/snapshot';
 import { selectionLink } from './deadLetters';
 import { Chart, counted, figure, Live, Table, Time } from './layout';
-import type { Look, Problem } from './watcher';
+import type { Status, Problem } from './watcher';
 
-export const Overview: FC<Look> = (props) => {
+export const Overview: FC<Status> = (props) => {
   const { snapshot, problems, queueHours, deadLetters, rateLimitHours } = props;
   const troubled = new Set(problems.map(({ of, name }) => `${of} ${name}`));
   const mark = (of: string, name: string) => (troubled.has(`${of} ${name}`) ? '✖' : '✓');
@@ -165,10 +165,10 @@ const consumersOf = ({ consumers, workflows = [] }: QueueSnapshot) =>
     ? `${figure(consumers)}, of ${workflows.length} workflows: ${workflows.map(({ name }) => name).join(', ')}`
     : figure(consumers);
 
-const failedOf = (hour: ReturnType<Look['queueHours']['get']>) =>
+const failedOf = (hour: ReturnType<Status['queueHours']['get']>) =>
   (hour?.retried ?? []).map((count, at) => count + (hour?.deadLettered[at] ?? 0));
 
-type RateLimitProps = RateLimitSnapshot & { hours: Look['rateLimitHours'] };
+type RateLimitProps = RateLimitSnapshot & { hours: Status['rateLimitHours'] };
 
 const Requests: FC<RateLimitProps> = ({ name, state, hours }) => (
   <Chart
@@ -198,13 +198,13 @@ const CONSTRAINTS: Readonly<Record<string, string>> = {
 /** The limit that most calls had to wait for, such as "input tokens per minute, 82 %". */
 function mainObstacle({ counts }: RateLimitSnapshot): string {
   const waits = Object.entries(counts).filter(([name]) => name.startsWith('waits:'));
-  const [most] = waits.sort(([, one], [, other]) => other - one);
-  if (!most) return 'nothing';
+  const [longest] = waits.sort(([, one], [, other]) => other - one);
+  if (!longest) return 'nothing';
   const total = waits.reduce((sum, [, count]) => sum + count, 0);
-  const constraint = most[0].slice('waits:'.length);
+  const constraint = longest[0].slice('waits:'.length);
   const limit = constraint
     .replace(/^(input|output)/, '$1 tokens')
     .replace(/^total/, 'tokens')
     .replace('_', ' per ');
-  return `${CONSTRAINTS[constraint] ?? limit}, ${Math.round((100 * most[1]) / total)} %`;
+  return `${CONSTRAINTS[constraint] ?? limit}, ${Math.round((100 * longest[1]) / total)} %`;
 }

@@ -13,8 +13,8 @@ import { secureHeaders } from 'hono/secure-headers';
 import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readCosts, readDay } from '../../costs/report';
-import { readActs } from '../../deadLetters/auditLog';
-import { browse, browseForPeople, browseWhole } from '../../deadLetters/browse';
+import { readAuditLog } from '../../deadLetters/auditLog';
+import { browse, browseForDisplay, browseWhole } from '../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
 import { cancelTask, stopTask } from '../../tasks/reportOutcome';
 import { withRedisOf } from '../../redis/client';
@@ -26,37 +26,37 @@ import {
   registeredQueues,
 } from '../../queues/queues';
 import { getTask } from '../../tasks/getTask';
-import { type ActKind, Acts, filterOf, type Selection } from './bulkActions';
-import { Costs, MOST } from './costs';
+import { type ActionKind, BulkActions, filterOf, type Selection } from './bulkActions';
+import { Costs, MAX_ROWS } from './costs';
 import {
-  ActProgress,
-  ConfirmAct,
+  ActionProgress,
+  ConfirmAction,
   DeadLetters,
   Log,
   nameOf,
   selectionLink,
   shortened,
 } from './deadLetters';
-import { Layout, type PageSettings } from './layout';
+import { Layout, type DashboardSettings } from './layout';
 import { Overview } from './overview';
-import { type Passwords, type Person, Sessions, type SignIn } from './session';
+import { type Passwords, type User, Sessions, type SignIn } from './session';
 import { ChooseTask, findTasks, TaskPage } from './task';
 import { Watcher } from './watcher';
 
-export interface PageOptions extends PageSettings {
+export interface DashboardOptions extends DashboardSettings {
   readonly broker: BrokerSettings;
   readonly redis: RedisSettings;
   readonly passwords: Passwords;
   readonly signIn?: SignIn | undefined;
   /** Where the server listens, such as `127.0.0.1:8780`. Undefined when each start has another port. */
-  readonly address: string | undefined;
+  readonly ownHost: string | undefined;
   /** There are no routes that change anything. */
   readonly readOnly: boolean;
   /** Receives what people did. */
   logAct(entry: object): void;
 }
 
-export interface PageRoutes {
+export interface DashboardRoutes {
   readonly app: Hono<Env>;
   /** Part of the link that logs the first person in; undefined when there is a password. */
   readonly login: string | undefined;
@@ -64,7 +64,7 @@ export interface PageRoutes {
 }
 
 interface Env {
-  Variables: { person: Person };
+  Variables: { person: User };
 }
 
 /** Largest form, in bytes. Everybody who reaches the page can send one. */
@@ -81,23 +81,23 @@ const SCRIPT = readFileSync(join(__dirname, 'browser.js'), 'utf8');
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]'];
 
 /** The page for people: an overview, dead letters by cause, and the history of a task. */
-export function pageRoutes(options: PageOptions): PageRoutes {
-  const { broker, redis, readOnly, passwords, address } = options;
+export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
+  const { broker, redis, readOnly, passwords, ownHost } = options;
   const sessions = new Sessions(
     passwords,
     `${redis.prefix}\n${broker.vhost}`,
-    address,
+    ownHost,
     options.signIn,
   );
   const watcher = new Watcher(broker, redis);
   const withRedis = withRedisOf(redis);
-  const acts = new Acts(withRedis, options.logAct);
+  const actions = new BulkActions(withRedis, options.logAct);
   const app = new Hono<Env>();
 
   const page = (context: Context<Env>, title: string, content: Child) =>
     context.html(
       html`<!doctype html>${(
-          <Layout title={title} settings={options} person={context.get('person')}>
+          <Layout title={title} settings={options} user={context.get('person')}>
             {content}
           </Layout>
         )}`,
@@ -191,9 +191,9 @@ export function pageRoutes(options: PageOptions): PageRoutes {
   app.use(async (context, next) => {
     // Links are relative, so they would lead nowhere from there.
     if (context.req.path.slice(1).includes('/')) return context.notFound();
-    const person = await sessions.person(context);
-    if (!person) return context.redirect('login', 303);
-    context.set('person', person);
+    const user = await sessions.user(context);
+    if (!user) return context.redirect('login', 303);
+    context.set('person', user);
     return await next();
   });
 
@@ -209,7 +209,7 @@ export function pageRoutes(options: PageOptions): PageRoutes {
   });
 
   app.get('/', async (context) => {
-    return page(context, 'Overview', <Overview {...await watcher.look()} />);
+    return page(context, 'Overview', <Overview {...await watcher.status()} />);
   });
 
   /** The dead-letter queue of a queue. Those of other environments in the same virtual host are not found. */
@@ -231,7 +231,7 @@ export function pageRoutes(options: PageOptions): PageRoutes {
   app.get('/dead-letters', async (context) => {
     const selection = selectionOf(context.req.query());
     const filter = filterOf(selection);
-    const found = await browseForPeople(await sourceOf(selection.queue), { filter });
+    const found = await browseForDisplay(await sourceOf(selection.queue), { filter });
     const content = <DeadLetters {...found} selection={selection} mayAct={mayAct(context)} />;
     return page(context, `Dead letters of ${selection.queue}`, content);
   });
@@ -279,36 +279,36 @@ export function pageRoutes(options: PageOptions): PageRoutes {
   app.get('/costs', async (context) => {
     const { day } = context.req.query();
     const report = await withRedis((client) =>
-      readCosts(client, day ? readDay(day) : undefined, MOST),
+      readCosts(client, day ? readDay(day) : undefined, MAX_ROWS),
     );
     const content = <Costs {...report} vhost={broker.vhost} />;
     return page(context, `Costs on ${report.day} (UTC)`, content);
   });
 
   app.get('/progress', async (context) => {
-    const act = acts.get(context.req.query('act') ?? '');
-    if (!act)
+    const action = actions.get(context.req.query('act') ?? '');
+    if (!action)
       return page(context, 'Unknown', <p>The server was restarted. See the dead letters.</p>);
     const states = new Map<string, number>();
-    if (act.kind === 'replay' && act.end !== undefined) {
+    if (action.kind === 'replay' && action.end !== undefined) {
       const queueId = await withRedis((client) =>
-        queueIdOfQueue(client, act.selection.queue, broker.vhost),
+        queueIdOfQueue(client, action.selection.queue, broker.vhost),
       );
       const all = await withRedis((client) =>
-        Promise.all(act.keys.map((key) => getTask(client, { queueId, key }))),
+        Promise.all(action.keys.map((key) => getTask(client, { queueId, key }))),
       );
       for (const { state } of all) states.set(state, (states.get(state) ?? 0) + 1);
     }
-    const content = <ActProgress act={act} states={states} mayAct={mayAct(context)} />;
+    const content = <ActionProgress act={action} states={states} mayAct={mayAct(context)} />;
     return page(
       context,
-      `${act.kind === 'replay' ? 'Replay' : 'Discard'} of ${act.selection.queue}`,
+      `${action.kind === 'replay' ? 'Replay' : 'Discard'} of ${action.selection.queue}`,
       content,
     );
   });
 
   app.get('/log', async (context) => {
-    const found = await withRedis((client) => readActs(client, MAX_LOGGED));
+    const found = await withRedis((client) => readAuditLog(client, MAX_LOGGED));
     return page(context, 'Who replayed and discarded what', <Log acts={found} />);
   });
 
@@ -318,10 +318,10 @@ export function pageRoutes(options: PageOptions): PageRoutes {
     app.use('/cancel', onlyIfAllowed);
     app.get('/act', async (context) => {
       const selection = selectionOf(context.req.query());
-      const kind = actKind(context.req.query('kind'));
+      const kind = actionKind(context.req.query('kind'));
       const options = { filter: filterOf(selection), limit: 0 };
       const { matched } = await browse(await sourceOf(selection.queue), options);
-      const content = <ConfirmAct kind={kind} selection={selection} count={matched} />;
+      const content = <ConfirmAction kind={kind} selection={selection} count={matched} />;
       const title = kind === 'replay' ? 'Replay tasks' : 'Discard tasks';
       return page(context, `${title} of ${selection.queue}`, content);
     });
@@ -334,16 +334,16 @@ export function pageRoutes(options: PageOptions): PageRoutes {
       // Not more than the person has confirmed: others may have arrived since.
       const limit = positive('count', given.count);
       if (!Number.isInteger(limit)) throw new ValidationError('count', 'is not whole', RELOAD);
-      const act = await acts.start(given.kind, await sourceOf(selection.queue), selection, {
+      const action = await actions.start(given.kind, await sourceOf(selection.queue), selection, {
         by: context.get('person').name,
         limit,
         rate: given.rate ? positive('rate', given.rate) : undefined,
       });
-      return context.redirect(`progress?act=${act.id}`, 303);
+      return context.redirect(`progress?act=${action.id}`, 303);
     });
     app.post('/stop', async (context) => {
       const { act = '' } = await readForm(context);
-      acts.stop(act, context.get('person').name);
+      actions.stop(act, context.get('person').name);
       return context.redirect(`progress?act=${encodeURIComponent(act)}`, 303);
     });
     app.post('/cancel', async (context) => {
@@ -353,13 +353,13 @@ export function pageRoutes(options: PageOptions): PageRoutes {
         queueId: await withRedis((client) => queueIdOfQueue(client, queue, broker.vhost)),
       };
       const { name: by } = context.get('person');
-      await acts.log({ act: 'cancel', by, queue, key, stop: stop !== undefined });
+      await actions.log({ act: 'cancel', by, queue, key, stop: stop !== undefined });
       await withRedis((client) => (stop === undefined ? cancelTask : stopTask)(client, task));
       return context.redirect(selectionLink('task', { queue, key }), 303);
     });
   }
 
-  return { app, login: sessions.linkToken, close: () => acts.stopAll() };
+  return { app, login: sessions.linkToken, close: () => actions.stopAll() };
 }
 
 const LINK_ENDS =
@@ -388,7 +388,8 @@ function positive(field: string, text = ''): number {
   throw new ValidationError(field, `is "${text.slice(0, 80)}", not a number above 0`, RELOAD);
 }
 
-const actKind = (given: string | undefined): ActKind => (given === 'discard' ? given : 'replay');
+const actionKind = (given: string | undefined): ActionKind =>
+  given === 'discard' ? given : 'replay';
 
 async function onlyIfAllowed(context: Context<Env>, next: () => Promise<void>) {
   if (context.get('person').mayAct) return await next();

@@ -9,7 +9,7 @@ import { ValidationError } from '../../core/errors';
 import { sha256 } from '../../core/json';
 
 /** Somebody who has logged in. */
-export interface Person {
+export interface User {
   readonly name: string;
   /** False: may only read. */
   readonly mayAct: boolean;
@@ -128,10 +128,10 @@ export class Sessions {
     }
     // The link is for whoever may act: a viewer leaves it.
     if (mayAct) this.token = undefined;
-    const person: Person = { name: name.trim().slice(0, MAX_NAME) || 'somebody', mayAct };
+    const user: User = { name: name.trim().slice(0, MAX_NAME) || 'somebody', mayAct };
     const until = Date.now() + SESSION_SECONDS * 1000;
     const isSecure = [new URL(context.req.url).protocol, context.req.header('x-forwarded-proto')];
-    await setSignedCookie(context, this.cookie, JSON.stringify([person, until]), this.secret, {
+    await setSignedCookie(context, this.cookie, JSON.stringify([user, until]), this.secret, {
       httpOnly: true,
       // Not Strict: a link in an alert must open the page, not the login.
       sameSite: 'Lax',
@@ -147,7 +147,7 @@ export class Sessions {
   }
 
   /** Whom a proxy has signed in. */
-  signedIn(context: Context): Person | undefined {
+  signedIn(context: Context): User | undefined {
     const { address = '' } = getConnInfo(context).remote;
     const given = this.signIn && context.req.header(this.signIn.header);
     if (!given || !this.proxies.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4')) return;
@@ -156,13 +156,13 @@ export class Sessions {
     return name === '' ? undefined : { name, mayAct: true, isFromProxy: true };
   }
 
-  async person(context: Context): Promise<Person | undefined> {
+  async user(context: Context): Promise<User | undefined> {
     const signedIn = this.signedIn(context);
     if (signedIn) return signedIn;
     const cookie = await getSignedCookie(context, this.secret, this.cookie);
     if (!cookie) return undefined;
-    const [person, until] = JSON.parse(cookie) as [Person, number];
-    return Date.now() < until ? person : undefined;
+    const [user, until] = JSON.parse(cookie) as [User, number];
+    return Date.now() < until ? user : undefined;
   }
 }
 

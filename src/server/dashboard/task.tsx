@@ -10,7 +10,7 @@ import { currentQueues, deadQueueBehind, registeredQueues, tasksNamed } from '..
 import { eventOf, type HistoryEvent, type TaskReport } from '../../tasks/getTask';
 import { WAITS } from '../../tasks/waits';
 import { formatProgress } from '../../tasks/taskProgress';
-import { actLinks, selectionLink } from './deadLetters';
+import { actionLinks, selectionLink } from './deadLetters';
 import { Table, Time } from './layout';
 
 /** Several tasks that fit, or none. */
@@ -114,7 +114,7 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
           </label>
         </form>
       )}
-      {deadLetter && mayAct && <p>{actLinks({ queue, key, id: deadLetter.id })}</p>}
+      {deadLetter && mayAct && <p>{actionLinks({ queue, key, id: deadLetter.id })}</p>}
       <Table<HistoryEvent>
         caption="History"
         rows={report.history}

@@ -24,7 +24,7 @@ interface DeadLetters {
   readonly topCause: CauseCount | undefined;
 }
 
-export interface Look {
+export interface Status {
   readonly snapshot: Snapshot;
   /** The most urgent first. */
   readonly problems: readonly Problem[];
@@ -39,8 +39,8 @@ type QueueHour = Awaited<ReturnType<typeof readQueueMinutes>>;
 type RateLimitHour = Awaited<ReturnType<typeof readRateLimitMinutes>>;
 
 /** A look is shown to everybody for this long, ms, and 20 times as long as it took. */
-const LOOK_MS = 4000;
-const LOOK_SHARE = 20;
+const REFRESH_MS = 4000;
+const REFRESH_SHARE = 20;
 /** With more dead letters their causes are only counted on their own page. */
 const MAX_COUNTED = 10_000;
 
@@ -58,7 +58,7 @@ const MIN_FAILURES = 3;
 
 /** Looks at all queues and rate limits, once for all people who have the page open. */
 export class Watcher {
-  private looking: Promise<Look> | undefined;
+  private refreshing: Promise<Status> | undefined;
   private freshUntil = 0;
   private before: Snapshot | undefined;
   private since = new Map<string, Date>();
@@ -69,18 +69,18 @@ export class Watcher {
     private readonly redis: RedisSettings,
   ) {}
 
-  async look(): Promise<Look> {
-    if (this.looking && performance.now() < this.freshUntil) return await this.looking;
-    const began = performance.now();
+  async status(): Promise<Status> {
+    if (this.refreshing && performance.now() < this.freshUntil) return await this.refreshing;
+    const startedAt = performance.now();
     this.freshUntil = Infinity;
-    this.looking = this.lookNow().finally(() => {
+    this.refreshing = this.refresh().finally(() => {
       const now = performance.now();
-      this.freshUntil = now + Math.max(LOOK_MS, LOOK_SHARE * (now - began));
+      this.freshUntil = now + Math.max(REFRESH_MS, REFRESH_SHARE * (now - startedAt));
     });
-    return await this.looking;
+    return await this.refreshing;
   }
 
-  private async lookNow(): Promise<Look> {
+  private async refresh(): Promise<Status> {
     const snapshot = await collectSnapshot(this.redis, this.broker);
     const earlier = { snapshot: this.before, notes: new Map<string, string>() };
     this.before = snapshot;
@@ -119,7 +119,7 @@ export class Watcher {
   private async readHours({
     queues,
     rateLimits,
-  }: Snapshot): Promise<Pick<Look, 'queueHours' | 'rateLimitHours'>> {
+  }: Snapshot): Promise<Pick<Status, 'queueHours' | 'rateLimitHours'>> {
     const [queueHours, rateLimitHours] = await withRedis(this.redis, (client) =>
       Promise.all([
         hoursOf(

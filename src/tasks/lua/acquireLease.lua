@@ -9,10 +9,10 @@
 --   it was sent (ms, ''), 1 for a retry (else 0), its place among those that wait for the key (ms since 1970; '' when
 --   another one in its process is before it), the names of its messages if it is a conversation (else ''). Owner prefix
 --   and arrival name the holder of the lease, so that a call whose answer was lost can be repeated.
--- Answer: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
+-- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
 --   snooze (0: none).
 --
--- | answer | meaning |
+-- | reply | meaning |
 -- |---|---|
 -- | acquired fence crashes attempt_info first_seen waited | run the task; crashes is 0 unless the lease of its last run has just expired; with waited (1) it runs alone |
 -- | lease_held ms running (0 or 1) | another delivery of the task has the lease, and this one must not be dropped |
@@ -157,7 +157,7 @@ local function acquire(key, delivery)
     end
     if left <= 0 then return take_over(not task.released and not task.idle) end
     if is_message(task.id) or is_message(task.previous_id) or is_lost_retry then
-      expect_call(key, task, channel)
+      register_wake_channel(key, task, channel)
       return {'lease_held', int(left), task.execution and not task.idle and '1' or '0'}
     end
     if is_own then return {'superseded', int(left), state} end
@@ -196,13 +196,13 @@ local function acquire(key, delivery)
   return {'duplicate', state}
 end
 
-local answers = {}
+local replies = {}
 for i, key in ipairs(KEYS) do
   local at = 10 * i - 2
-  answers[i] = acquire(key, {
+  replies[i] = acquire(key, {
     id = ARGV[at + 1], seen = ARGV[at + 2] == '1', fingerprint = ARGV[at + 3], owner = ARGV[5] .. ARGV[at + 4], replays = ARGV[at + 5],
     group = ARGV[at + 6], sent = ARGV[at + 7], is_retry = ARGV[at + 8] == '1', rank = ARGV[at + 9],
     lines = ARGV[at + 10],
   })
 end
-return answers
+return replies

@@ -5,7 +5,7 @@
 -- KEYS: the task hash of each, all with one hash tag.
 -- ARGV: how long the end is remembered (ms); then four for each key: fence, fingerprint, the outcome that this settles
 --   (`ended` for the end of an execution), message id.
--- Answer: for each key done | already | other (work) | outcome_pending (another outcome decides) | outcome_settled
+-- Reply: for each key done | already | other (work) | outcome_pending (another outcome decides) | outcome_settled
 --   (another outcome has decided, or the execution did not get the task).
 -- include tasks/endTask
 -- include redis/fields
@@ -13,7 +13,7 @@
 -- include tasks/messageName
 -- include tasks/notDone
 local ttl = ARGV[1]
-local answers = {}
+local replies = {}
 for i, key in ipairs(KEYS) do
   local at = 1 + (i - 1) * 4
   local fence, fingerprint, is_end = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3] == 'ended'
@@ -24,21 +24,21 @@ for i, key in ipairs(KEYS) do
     -- So that a redelivery of its message is recognised.
     local name, past = name_of(ARGV[at + 4], fingerprint), task.past and task.past .. '\n' or ''
     if not string.find(past, name, 1, true) then redis.call('HSET', key, 'past', past .. name) end
-    answers[i] = 'other'
+    replies[i] = 'other'
   elseif task.state == 'done' then
     extend_ttl(key, ttl)
-    answers[i] = 'already'
+    replies[i] = 'already'
   elseif is_end and task.state == 'running' and task.fence == fence and outcome and outcome ~= 'complete' and outcome ~= 'ended' then
-    answers[i] = 'outcome_pending'
+    replies[i] = 'outcome_pending'
   elseif is_end and outcome ~= 'complete' and is_not_done(task, fence) then
-    answers[i] = 'outcome_settled'
+    replies[i] = 'outcome_settled'
   else
     if not task.state then redis.call('HSET', key, 'fence', fence, 'fingerprint', fingerprint) end
     if task.state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
     redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'not_done', 'reason', 'error',
       'idle')
     end_task(key, task, 'done', ttl)
-    answers[i] = 'done'
+    replies[i] = 'done'
   end
 end
-return answers
+return replies

@@ -4,18 +4,18 @@
 --
 -- KEYS: the task hash of each lease, all with one hash tag. ARGV: ms until this process ends ('' when its runs
 --   continue); the fence of each.
--- Answer: for each key 1 when the lease was given back, else 0.
+-- Reply: for each key 1 when the lease was given back, else 0.
 -- include redis/clock
 -- include redis/fields
 local ends_in = ARGV[1]
-local answers = {}
+local replies = {}
 for i, key in ipairs(KEYS) do
   local task = read_fields(key, 'state', 'fence', 'idle', 'lease_until')
-  answers[i] = 0
+  replies[i] = 0
   if task.state == 'running' and task.fence == ARGV[i + 1] and (task.idle or ends_in ~= '') then
     local lease_until = math.min(tonumber(task.lease_until) or 0, now_ms + (task.idle and 0 or tonumber(ends_in)))
     redis.call('HSET', key, 'lease_until', int(lease_until), 'released', 1)
-    answers[i] = 1
+    replies[i] = 1
   end
 end
-return answers
+return replies

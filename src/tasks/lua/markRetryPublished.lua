@@ -1,6 +1,6 @@
 -- Marks the retry message of a task as published.
 --
--- KEYS: the task hash. ARGV: id of the retry message. Answer: 1, or 0 when the task has another state by now.
+-- KEYS: the task hash. ARGV: id of the retry message. Reply: 1, or 0 when the task has another state by now.
 -- include redis/fields
 local task = read_fields(KEYS[1], 'state', 'retry_id')
 if (task.state ~= 'retrying' and task.state ~= 'waiting') or task.retry_id ~= ARGV[1] then return 0 end

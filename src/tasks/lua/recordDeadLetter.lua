@@ -4,7 +4,7 @@
 -- KEYS: the task hash.
 -- ARGV: fence, dead letter id, reason, failure context (JSON), message id of the delivery, fingerprint, how long the
 --   task is remembered (ms), the outcome that this settles (`ended` for the end of an execution).
--- Answer: dead_lettered, or an answer of shared/endRun.
+-- Reply: dead_lettered, or an answer of shared/endRun.
 -- include tasks/endRun
 local key, fence, dead_id, fingerprint, ttl = KEYS[1], ARGV[1], ARGV[2], ARGV[6], ARGV[7]
 local task = read_fields(key, 'state', 'fence', 'outcome', 'dead_id', 'fingerprint', 'envelope', 'call', 'answers',
@@ -15,9 +15,9 @@ if other then return other end
 redis.call('HSET', key, 'state', 'dead_lettered', 'fence', fence, 'dead_id', dead_id, 'reason', ARGV[3], 'failure', ARGV[4], 'from', ARGV[5],
   'fingerprint', fingerprint, 'published', 0, 'ended', int(now_ms))
 -- A replay after the budget was raised must not pay for them again. They expire soon.
-if ARGV[3] ~= 'budget_exceeded' then delete_answers(key, task) end
+if ARGV[3] ~= 'budget_exceeded' then delete_responses(key, task) end
 local is_json, failure = pcall(cjson.decode, ARGV[4])
 if is_json and type(failure) == 'table' and failure.message then redis.call('HSET', key, 'error', failure.message) end
 extend_ttl(key, ttl)
-if task.callbacks then call_back(key, task.callbacks) end
+if task.callbacks then schedule_callbacks(key, task.callbacks) end
 return 'dead_lettered'

@@ -1,7 +1,7 @@
 -- Gives back a lease that was not used, so that no crash is counted. Other work of the same key waits until the
 -- message is back.
 --
--- KEYS: the task hash. ARGV: fence; ms until the message is back. Answer: 1, or 0 when another run has the lease.
+-- KEYS: the task hash. ARGV: fence; ms until the message is back. Reply: 1, or 0 when another run has the lease.
 -- include redis/clock
 -- include redis/fields
 local task = read_fields(KEYS[1], 'state', 'fence')

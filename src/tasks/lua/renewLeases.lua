@@ -2,13 +2,13 @@
 --
 -- KEYS: the task hash of each lease, all with one hash tag.
 -- ARGV: lease ms, how long the task is remembered (ms); then four for each key: fence, owner, message id, fingerprint.
--- Answer: three for each key: renewed | idle (renewed, and the execution that it shared has failed) | silent (renewed, and
+-- Reply: three for each key: renewed | idle (renewed, and the execution that it shared has failed) | silent (renewed, and
 --   nothing was heard for long of the process that runs its execution) | restored (Redis had lost the task) | lost; an
 --   outcome that was reported, or ''; its data, or ''.
 -- include redis/fields
 -- include redis/lease
 local lease_ms, ttl = tonumber(ARGV[1]), tonumber(ARGV[2])
-local answers = {}
+local replies = {}
 for i, key in ipairs(KEYS) do
   local at = 2 + (i - 1) * 4
   local fence = ARGV[at + 1]
@@ -33,8 +33,8 @@ for i, key in ipairs(KEYS) do
   elseif task.state == 'canceled' then
     outcome = 'cancel'
   end
-  answers[#answers + 1] = result
-  answers[#answers + 1] = outcome
-  answers[#answers + 1] = task.outcome_data or ''
+  replies[#replies + 1] = result
+  replies[#replies + 1] = outcome
+  replies[#replies + 1] = task.outcome_data or ''
 end
-return answers
+return replies

@@ -11,7 +11,7 @@
 -- ARGV: outcome (`ended` for the end of an execution), its data (JSON, ''), fence, first digits of the fingerprint,
 --   task key, channel of outcomes, how long an end is remembered (ms), 1 for an execution that ended well (else 0),
 --   the result of a Complete that comes after another one or after the end of the task ('' for none).
--- Answer: recorded | already | stale (the run no longer owns the task) | other (the key belongs to other work by now);
+-- Reply: recorded | already | stale (the run no longer owns the task) | other (the key belongs to other work by now);
 --   then the state of the task, or for `already` the outcome that counts and is not settled yet; then its place in a
 --   group when this ended it, or when it was done (else '').
 -- include tasks/countEnd

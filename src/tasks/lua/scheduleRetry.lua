@@ -5,7 +5,7 @@
 -- ARGV: fence, new state (retrying | waiting), message id of the delivery, id of the retry message, delay ms, attempts
 --   (runs that failed), snoozes, fingerprint, how long the task is remembered (ms), entry of the history (JSON),
 --   envelope (the task as JSON, '' for none), the outcome that this settles (`ended` for the end of an execution).
--- Answer: retry_scheduled, or an answer of shared/endRun.
+-- Reply: retry_scheduled, or an answer of shared/endRun.
 -- include tasks/endRun
 -- include tasks/history
 -- include tasks/messageName

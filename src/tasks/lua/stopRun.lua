@@ -1,6 +1,6 @@
 -- Stops the execution that works on a task at its calls of models, because the task begins again with more messages.
 --
--- KEYS: the task hash. ARGV: fence of the run; channel of stops; task key. Answer: 1, or 0 when the run has ended, or goes
+-- KEYS: the task hash. ARGV: fence of the run; channel of stops; task key. Reply: 1, or 0 when the run has ended, or goes
 --   on because it has sent tasks to others: begun again, it would send them twice.
 -- include redis/fields
 local task = read_fields(KEYS[1], 'state', 'fence', 'child_groups')

@@ -3,9 +3,9 @@
 --
 -- KEYS: the task hash; the set of pending outcomes of its queue. Both with one hash tag.
 -- ARGV: lease ms, owner, task key, 1 when its end was counted in its group (else 0).
--- Answer: a list. `attempt_info` stands for four values, as in acquireLease.
+-- Reply: a list. `attempt_info` stands for four values, as in acquireLease.
 --
--- | answer | meaning |
+-- | reply | meaning |
 -- |---|---|
 -- | outcome_pending envelope fence outcome outcome_data attempt_info | settle this outcome |
 -- | retry_unpublished envelope retry_id delay_ms attempt_info | publish the retry again |

@@ -15,7 +15,7 @@ export interface Urls {
 /** Consumes a queue: dedupe on, a lease for each task, one run a task that ends at once. */
 export type Consume = (
   queue: string,
-  inHand: number,
+  inFlight: number,
   emit: engineFace.EmitEvent,
 ) => Promise<engineFace.Consumer>;
 
@@ -28,9 +28,9 @@ export function engineOf({ brokerUrl, storeUrl }: Urls, build: string): Consume 
   const at = (url: string) => ({ host: '127.0.0.1', port: Number(new URL(url).port) });
   const broker = brokerSchema.parse({ hosts: [at(brokerUrl)] });
   const redis = redisSchema.parse({ kind: 'standalone', ...at(storeUrl) });
-  return (queue, inHand, emit) =>
+  return (queue, inFlight, emit) =>
     Consumer.start({
-      settings: consumerSchema.parse({ topology: { queue }, prefetch: inHand, batchSize: 1 }),
+      settings: consumerSchema.parse({ topology: { queue }, prefetch: inFlight, batchSize: 1 }),
       broker,
       redis,
       host: { start: () => Promise.resolve({ kind: 'succeeded' }) },

@@ -14,7 +14,7 @@ export type SideName = 'engine' | 'amqplib' | 'bullmq' | 'beside';
 export interface Given extends Urls {
   readonly name: SideName;
   /** Messages in hand at once: prefetch of a consumer, concurrency of a worker. */
-  readonly inHand: number;
+  readonly inFlight: number;
   /** Folder of the built pack. */
   readonly build: string;
 }
@@ -47,7 +47,7 @@ function startClock(): () => Taken {
 }
 
 /** Consume and ack, and nothing else: what the broker and its client can do at most. */
-async function amqplib({ brokerUrl, inHand }: Given): Promise<Side> {
+async function amqplib({ brokerUrl, inFlight }: Given): Promise<Side> {
   const connection = await connect(brokerUrl);
   return {
     async declare(queue) {
@@ -58,7 +58,7 @@ async function amqplib({ brokerUrl, inHand }: Given): Promise<Side> {
     },
     async work(queue, messages) {
       const channel = await connection.createChannel();
-      await channel.prefetch(inHand);
+      await channel.prefetch(inFlight);
       const taken = await new Promise<Taken>((resolve, reject) => {
         const stop = startClock();
         let acked = 0;
@@ -76,14 +76,14 @@ async function amqplib({ brokerUrl, inHand }: Given): Promise<Side> {
 }
 
 /** A BullMQ worker whose jobs end at once; they were added with deduplication. */
-function bullmq({ storeUrl, inHand }: Given): Side {
+function bullmq({ storeUrl, inFlight }: Given): Side {
   const connection = { host: '127.0.0.1', port: Number(new URL(storeUrl).port) };
   // It never limits.
   const limiter = { max: 1_000_000_000, duration: 1000 };
   return {
     declare: () => Promise.resolve(),
     async work(queue, messages) {
-      const options = { connection, concurrency: inHand, limiter, autorun: false };
+      const options = { connection, concurrency: inFlight, limiter, autorun: false };
       const worker = new Worker(queue, () => Promise.resolve(), options);
       await worker.waitUntilReady();
       let completed = 0;
@@ -103,11 +103,11 @@ function bullmq({ storeUrl, inHand }: Given): Side {
   };
 }
 
-function engine({ build, inHand, ...urls }: Given): Side {
+function engine({ build, inFlight, ...urls }: Given): Side {
   const consume = engineOf(urls, build);
   return {
     async declare(queue) {
-      const consumer = await consume(queue, inHand, () => undefined);
+      const consumer = await consume(queue, inFlight, () => undefined);
       await consumer.close();
     },
     async work(queue, messages) {
@@ -115,7 +115,7 @@ function engine({ build, inHand, ...urls }: Given): Side {
       const over = new Promise<Taken>((resolve, reject) => {
         let stop = startClock();
         let done = 0;
-        consumer = consume(queue, inHand, (name, event) => {
+        consumer = consume(queue, inFlight, (name, event) => {
           const { result } = event as Partial<ConsumerEvents['settled']>;
           // `ready`: the broker has answered to `consume`.
           if (name === 'ready') stop = startClock();

@@ -49,13 +49,13 @@ async function senders(world: SwarmWorld): Promise<Record<string, Node[]>> {
 /** Declares the queue `tasks`, and publishes a workflow for each path: Webhook, what sends, and the answer 202. */
 export async function publishWebhooks(world: SwarmWorld, paths: readonly string[]): Promise<void> {
   await world.plain.declare('tasks');
-  for (const [way, between] of Object.entries(await senders(world))) {
-    if (!paths.includes(way)) continue;
+  for (const [variant, between] of Object.entries(await senders(world))) {
+    if (!paths.includes(variant)) continue;
     const hook: Node = {
       name: 'Webhook',
       type: 'n8n-nodes-base.webhook',
       typeVersion: 2,
-      parameters: { httpMethod: 'POST', path: way, responseMode: 'responseNode', options: {} },
+      parameters: { httpMethod: 'POST', path: variant, responseMode: 'responseNode', options: {} },
     };
     const answer: Node = {
       name: 'Answer',
@@ -63,9 +63,9 @@ export async function publishWebhooks(world: SwarmWorld, paths: readonly string[
       typeVersion: 1.1,
       parameters: { respondWith: 'noData', options: { responseCode: 202 } },
     };
-    const draft = chain(way, [hook, ...between, answer]);
+    const draft = chain(variant, [hook, ...between, answer]);
     for (const node of draft.nodes)
-      if (node.name === 'Webhook') Object.assign(node, { webhookId: way });
+      if (node.name === 'Webhook') Object.assign(node, { webhookId: variant });
     await world.n8n.api.activate(await world.n8n.api.createWorkflow(draft));
   }
 }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { readActs } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/deadLetters/auditLog';
 import type { Browsed } from '../../../src/deadLetters/browse';
 import type { DeadLetterSummary, DeadLetter } from '../../../src/deadLetters/deadLetter';
 import type { Replayed } from '../../../src/deadLetters/replay';
@@ -117,7 +117,7 @@ test('the log names who replayed and discarded what', async () => {
   await program('discard', '--all', ...redisOf(world));
   await program('discard', '--all', '--dry-run', ...redisOf(world));
   const redis = await RedisClient.open(world.redis, 'fail_fast');
-  const acts = (await readActs(redis, 10)).map(({ act }) => act);
+  const acts = (await readAuditLog(redis, 10)).map(({ act }) => act);
   redis.close();
   expect(acts.reverse()).toEqual([
     { act: 'replay', by: 'ada', queue: QUEUE, tenant: 'red' },

@@ -1,6 +1,6 @@
 import type { FoundTask } from '../../../src/cli/task';
 import type { RunEnd } from '../../../src/domain/outcome';
-import { readActs } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/deadLetters/auditLog';
 import { withRedis } from '../../../src/redis/client';
 import { redisOf, runCli } from '../../support/cli';
 import { TestHost, worldForEachTest } from '../../support/world';
@@ -159,7 +159,7 @@ test('--cancel drops a task, and --stop its execution, too', async () => {
   expect((await program('task', 'a', '--cancel')).out).toMatch(/^a in queue work of \S+: canceled/);
   expect((await program('task', 'b', '--stop', '--by', 'ada')).out).toContain(': canceled');
   expect([await stops('a'), await stops('b')]).toEqual([undefined, '1']);
-  expect(await withRedis(world.redis, (redis) => readActs(redis, 1))).toMatchObject([
+  expect(await withRedis(world.redis, (redis) => readAuditLog(redis, 1))).toMatchObject([
     { act: { act: 'cancel', by: 'ada', key: 'b', stop: true } },
   ]);
 });

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { Lines, Slots } from '../../../src/consumer/admission/waitQueues';
+import { WaitQueues, Slots } from '../../../src/consumer/admission/waitQueues';
 import { TenantLimits, type TenantSlot } from '../../../src/consumer/admission/tenantLimits';
 import type { ConsumerOptions } from '../../../src/domain/settings';
 import type { DeliveryItem } from '../../../src/domain/host';
@@ -132,9 +132,9 @@ test('when Redis loses its data, the limit of a tenant holds, and its running ta
 test('no more tasks of a tenant start within a window than its limit, and each at the first moment', async () => {
   const windowMs = 700;
   await withRedis(world.redis, async (redis) => {
-    const lines = new Lines();
+    const waitQueues = new WaitQueues();
     const limits = new TenantLimits({
-      ...{ redis, lines, windowMs, atOnce: 0, perMinute: 2, queueId: 'q', owner: 'me' },
+      ...{ redis, waitQueues, windowMs, atOnce: 0, perMinute: 2, queueId: 'q', owner: 'me' },
       settings: { leaseMs: 10_000, taskTimeoutMs: 60_000 },
       waitForRedis: (act) => act(),
       onUnavailable: () => undefined,

@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { readActs } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/deadLetters/auditLog';
 import { withRedis } from '../../../src/redis/client';
 import { engineWorld } from '../../support/engineProcess';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/deadLetterWorld';
@@ -71,7 +71,7 @@ describe('Dead Letter', () => {
     await act('discard', { deadLetters: 'all', options });
     const { executionId } = await act('discard', { deadLetters: 'all' });
     await act('replay', { deadLetters: 'all' });
-    const acts = await withRedis(world.redis, (redis) => readActs(redis, 10));
+    const acts = await withRedis(world.redis, (redis) => readAuditLog(redis, 10));
     expect(acts.map(({ act }) => act)).toEqual([
       {
         act: 'discard',

@@ -45,5 +45,5 @@ test.each([
 ])('a conversation that %s: answered, next, later', (_what, task, given, answered, next, later) => {
   const messages = messagesOf(given) as unknown as Parameters<typeof recognise>[0];
   const found = recognise(messages, { ...known, ...task }, false);
-  expect([found.answered, found.next, found.later].map(namesOf)).toEqual([answered, next, later]);
+  expect([found.handled, found.next, found.later].map(namesOf)).toEqual([answered, next, later]);
 });

@@ -6,7 +6,7 @@ import {
   withTimeout,
 } from '../../../src/core/retryWhileUnavailable';
 import { SharedPool } from '../../../src/core/sharedPool';
-import { Turns } from '../../../src/core/semaphore';
+import { Semaphore } from '../../../src/core/semaphore';
 
 const away = (message = 'away') => new UnavailableError('unreachable', message, 'wait');
 const refused = () => new RejectedError('conflict', 'no', 'change it');
@@ -48,11 +48,11 @@ test('a time limit throws the last error when it leaves no time for another atte
 });
 
 describe('a pool of connections', () => {
-  const loggedPool = (most?: number) => {
+  const loggedPool = (maxUsers?: number) => {
     const log: string[] = [];
     const pool = new SharedPool<string, string>({
       name: (settings) => settings,
-      most,
+      maxUsers,
       open(settings) {
         log.push(`open ${settings}`);
         return settings === 'bad' ? Promise.reject(away()) : Promise.resolve(settings);
@@ -87,10 +87,10 @@ describe('a pool of connections', () => {
 
 test('requests that take turns do not wait for one that hangs longer than 5 s, or that fails', async () => {
   jest.useFakeTimers();
-  const turns = new Turns(1);
+  const turns = new Semaphore(1);
   const log: string[] = [];
   const act = (name: string, work: Promise<void>) =>
-    turns.take(() => {
+    turns.run(() => {
       log.push(name);
       return work;
     });

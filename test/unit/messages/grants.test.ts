@@ -1,4 +1,4 @@
-import { withoutRights, withRightsAgain } from '../../../src/messages/grants';
+import { withoutGrants, withGrantsAgain } from '../../../src/messages/grants';
 
 const RIGHTS = {
   'x-swarm-claims': 'claim:a',
@@ -14,13 +14,13 @@ test.each([
 ])(
   'a dead letter of %s that was moved twice has no payloads and no group until it is replayed',
   (_version, rights) => {
-    const once = withoutRights({ ...OTHERS, ...DEAD, ...rights });
-    const twice = withoutRights({ ...once, ...DEAD });
+    const once = withoutGrants({ ...OTHERS, ...DEAD, ...rights });
+    const twice = withoutGrants({ ...once, ...DEAD });
     expect(twice).toEqual({
       ...OTHERS,
       'x-swarm-rights': '[]',
       'x-swarm-given-up': expect.any(String) as string,
     });
-    expect(withRightsAgain({ ...twice, ...DEAD })).toEqual({ ...OTHERS, ...DEAD, ...rights });
+    expect(withGrantsAgain({ ...twice, ...DEAD })).toEqual({ ...OTHERS, ...DEAD, ...rights });
   },
 );

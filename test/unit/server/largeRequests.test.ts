@@ -15,7 +15,7 @@ test('a large request whose thread ends before it answers is refused with 503', 
     traceparent: undefined,
     base: '',
   };
-  const answer = await requests.answer(request);
+  const answer = await requests.respond(request);
   expect(answer).toMatchObject({ status: 503, json: { error: 'internal_error' } });
   await requests.close();
   expect(problems).toHaveLength(1);

@@ -42,8 +42,8 @@ export const getCostsOperation: Operation = {
       const withRedis = await requireRedis(context);
       return async (index) => {
         const { groupBy, day, date = '' } = values(index);
-        const asked = day === 'date' ? date : dayBefore(day === 'today' ? 0 : 1);
-        const report = await withRedis((redis) => readCosts(redis, readDay(asked)));
+        const requested = day === 'date' ? date : dayBefore(day === 'today' ? 0 : 1);
+        const report = await withRedis((redis) => readCosts(redis, readDay(requested)));
         const rows = {
           model: report.models,
           queue: report.queues,

@@ -53,7 +53,7 @@ interface Target {
    */
   isRepeat(options: object): boolean;
   /** Adds to the log of the page what the item has changed. That is done, so it does not matter if Redis is away. */
-  log(act: 'replay' | 'discard', details: object): Promise<void>;
+  log(action: 'replay' | 'discard', details: object): Promise<void>;
 }
 
 /** An operation on the dead letters of a queue, one item after the other. */
@@ -97,16 +97,16 @@ export function deadQueueOperation<F extends Form, O extends Form>(
       if (queue === undefined) {
         throw new ValidationError('Queue', 'is empty', 'Enter the queue whose tasks failed.');
       }
-      const isRepeat = (asked: object) => {
-        const request = JSON.stringify([queue, asked]);
+      const isRepeat = (options: object) => {
+        const request = JSON.stringify([queue, options]);
         const isKnown = known.has(request);
         known.add(request);
         return isKnown;
       };
-      const log: Target['log'] = async (act, details) => {
+      const log: Target['log'] = async (action, details) => {
         const { name = '' } = context.getWorkflow();
         const by = `workflow ${name}, execution ${context.getExecutionId()}`;
-        const entry = { act, by, queue: of ?? queue, ...details };
+        const entry = { act: action, by, queue: of ?? queue, ...details };
         await withRedis?.((redis) => logAct(redis, entry)).catch(() => undefined);
       };
       const target = { queue: { broker, queue, withRedis }, ofTask, isRepeat, log };

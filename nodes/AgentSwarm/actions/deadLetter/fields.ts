@@ -106,13 +106,13 @@ export function selectionOf(form: FormValues<typeof selectionFields>): Partial<D
   );
 }
 
-/** @param most how many dead letters the operation takes if nobody says it */
-export const changeOptions = (most: string) => ({
+/** @param max how many dead letters the operation takes if nobody says it */
+export const changeOptions = (max: string) => ({
   // Earlier versions of the package know it only here, and would act if it stood elsewhere.
   dryRun: field.flag('Dry Run', 'Whether to only count the dead letters and change nothing', {
     default: true,
   }),
-  maxDeadLetters: field.number('Max Dead Letters', `The oldest first. ${most}`, {
+  maxDeadLetters: field.number('Max Dead Letters', `The oldest first. ${max}`, {
     min: 1,
     default: 100,
   }),

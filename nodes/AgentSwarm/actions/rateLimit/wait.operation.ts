@@ -72,7 +72,7 @@ export const waitForCapacityOperation = rateLimitOperation({
     return async (index, name) => {
       const item = values(index);
       const minutes = item.maxWaitMinutes ?? MAX_WAIT_MINUTES;
-      const result = await waitForReservation(rateLimits, name, askOf(item), {
+      const result = await waitForReservation(rateLimits, name, requestOf(item), {
         maxMs: toTime(maxWait.displayName, minutes, MINUTE_MS, DAY_MS),
         signal: context.getExecutionCancelSignal(),
         initialLimits: readLimits(context.getNodeParameter('options.initialLimits', index, {})),
@@ -92,7 +92,7 @@ export const waitForCapacityOperation = rateLimitOperation({
   },
 });
 
-function askOf(item: FormValues<typeof fields>) {
+function requestOf(item: FormValues<typeof fields>) {
   return toSettings(askSchema, propertiesOf(fields), { ...item, ...item.options }, (take) => ({
     id: randomUUID(),
     requests: take('requests'),

@@ -35,7 +35,7 @@ import {
   taskOf,
   maxRoundsOf,
   maxRoundsOption,
-  warnOfCircle,
+  warnOfLoop,
 } from './fields';
 
 const DEFAULTS = dispatchSchema.parse({});
@@ -214,7 +214,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       settings,
     }),
   );
-  warnOfCircle(context, highest, settings.maxRounds);
+  warnOfLoop(context, highest, settings.maxRounds);
   const tasks = results.flatMap((result, index) => {
     if (!result.ok) return [];
     const { key: name, exchange, routing_key, message_id } = result;

@@ -40,7 +40,7 @@ import {
   unlessEmpty,
   maxRoundsOf,
   maxRoundsOption,
-  warnOfCircle,
+  warnOfLoop,
 } from './fields';
 
 const DEFAULTS = groupSchema.parse({});
@@ -311,7 +311,7 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
         dryRun: token?.test,
       }),
     );
-    warnOfCircle(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
     // Without a task, a known group may be one of others that has the same Group ID.
     if (token || !group.known) {
       await reach.add([{ kind: 'group', name: group.group_id }]).catch(() => undefined);

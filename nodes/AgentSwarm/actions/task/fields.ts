@@ -207,7 +207,7 @@ export const maxRoundsOf = (context: IExecuteFunctions, given: unknown): unknown
   given ?? (isVersion2(context) ? MAX_ROUNDS : undefined);
 
 /** Warns of a circle that nothing ends, in the execution and, now and then, in n8n's log. */
-export function warnOfCircle(
+export function warnOfLoop(
   context: IExecuteFunctions,
   round: number,
   maxRounds: number | undefined,

@@ -7,14 +7,14 @@
 -- ARGV: most at once (0: any number); most in the window (0: any number); window ms; lease ms; process; channel on which
 --   waiting processes are called; then three for each task: key, id of its start, when it was sent (ms; '' to renew the
 --   place of a task that runs).
--- Answer: for each 0 when it may begin, ms until it can, or -1 when a call or some seconds must pass.
+-- Reply: for each 0 when it may begin, ms until it can, or -1 when a call or some seconds must pass.
 -- include redis/clock
 local at_once, in_window, window_ms, lease_ms = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local process, channel = ARGV[5], ARGV[6]
 -- How long after its time a process that does not ask again keeps its turn.
 local PATIENCE_MS = 3000
 
-local function keep_place(running, task)
+local function renew_permit(running, task)
   redis.call('ZADD', running, int(now_ms + lease_ms), task)
   extend_ttl(running, lease_ms)
 end
@@ -47,7 +47,7 @@ end
 
 local function enter(running, starts, waiting, task, start, sent)
   if sent == '' then
-    keep_place(running, task)
+    renew_permit(running, task)
     return '0'
   end
   local ms, is_any, is_first = wait_ms(running, starts, task), others(waiting, sent)
@@ -59,7 +59,7 @@ local function enter(running, starts, waiting, task, start, sent)
     return int(ms)
   end
   redis.call('HDEL', waiting, process)
-  keep_place(running, task)
+  renew_permit(running, task)
   if in_window > 0 then
     redis.call('ZADD', starts, int(now_ms), start)
     extend_ttl(starts, window_ms)
@@ -68,9 +68,9 @@ local function enter(running, starts, waiting, task, start, sent)
   return '0'
 end
 
-local answers = {}
+local replies = {}
 for i = 1, #KEYS / 3 do
   local at, key = 6 + 3 * (i - 1), 3 * (i - 1)
-  answers[i] = enter(KEYS[key + 1], KEYS[key + 2], KEYS[key + 3], ARGV[at + 1], ARGV[at + 2], ARGV[at + 3])
+  replies[i] = enter(KEYS[key + 1], KEYS[key + 2], KEYS[key + 3], ARGV[at + 1], ARGV[at + 2], ARGV[at + 3])
 end
-return answers
+return replies

@@ -5,7 +5,7 @@
 --   task hash.
 -- ARGV: most at once (0: any number); channel; then two for each task: key; id of its start when it did not begin, so that
 --   it does not count (else '').
--- Answer: 1.
+-- Reply: 1.
 -- include redis/fields
 local at_once, channel = tonumber(ARGV[1]), ARGV[2]
 for i = 1, #KEYS / 3 do

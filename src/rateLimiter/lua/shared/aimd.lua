@@ -35,9 +35,9 @@ local function accepted_requests() return counter('rm:') - counter('pm:') end
 local function decrease(is_new_period)
   if not adaptive then return end
   if limits.minute.requests then
-    local least = math.max(1, limits.minute.requests / 10)
+    local lower_bound = math.max(1, limits.minute.requests / 10)
     local accepted = accepted_requests()
-    set_state('rate', string.format('%.3f', math.max(least, math.min(max_requests() or accepted, accepted))))
+    set_state('rate', string.format('%.3f', math.max(lower_bound, math.min(max_requests() or accepted, accepted))))
   end
   if is_new_period and not limits.calls then
     local pending = math.max(1, counter('cl:'))

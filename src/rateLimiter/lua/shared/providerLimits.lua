@@ -53,7 +53,7 @@ local function price(name, n)
 end
 -- Tokens of pending answers that did not count on arrival: those produced so far, and those still to come while the
 -- next answer lasts, less what is refilled meanwhile. An answer of unknown age has half of E[x^2] / E[x] left.
-local function open_answers(limit, is_open)
+local function pending_responses(limit, is_open)
   local open, left = counter('open:'), provider.square / (2 * provider.mean)
   local per_ms = provider.mean / provider.ms
   local produced = per_ms * math.max(0, open * (now_ms - state('created')) - counter('starts:'))
@@ -64,14 +64,14 @@ end
 -- same time. Answers free requests, and the ms until `missing` more are free.
 local function each_second(copy, limit, missing)
   local step = math.ceil(limit / 60 / MAX_SENT)
-  local most = math.max(1, math.floor(limit / 60 / step))
-  local span = (most * step + step - 1) * SPANS.m.ms / limit + JITTER_MS
+  local max_count = math.max(1, math.floor(limit / 60 / step))
+  local span = (max_count * step + step - 1) * SPANS.m.ms / limit + JITTER_MS
   copy.sent, copy.rest = copy.sent or {}, copy.rest or 0
   -- Later ones are from before the clock was set back.
   while copy.sent[1] and math.abs(now_ms - copy.sent[1]) >= span do table.remove(copy.sent, 1) end
   local nth = math.ceil((missing or 1) / step)
   local first = copy.sent[math.min(nth, #copy.sent)] or now_ms
-  return (most - #copy.sent) * step + copy.rest, first + span * math.ceil(nth / most) - now_ms, step
+  return (max_count - #copy.sent) * step + copy.rest, first + span * math.ceil(nth / max_count) - now_ms, step
 end
 -- What a call may take now.
 local function available(name, n)
@@ -84,7 +84,7 @@ local function available(name, n)
   if counter('cl:') == 0 and copy.level > 0.98 * full_level(name) then return limit end
   local free = copy.level
   if name == 'output' or name == 'total' then
-    local produced, to_come = open_answers(limit, n.c < n.o)
+    local produced, to_come = pending_responses(limit, n.c < n.o)
     free = free - produced - to_come
   end
   if provider.refill == 'continuous' then return free - BUCKET_RESERVE * full_level(name) end
@@ -109,7 +109,7 @@ local function take(record)
       copy.rest = (copy.rest > 0 and copy.rest or step) - 1
     end
     copy.level = copy.level - price(name, record)
-    local produced = provider.counts == 'produced' and name ~= 'requests' and open_answers(copy.limit) or 0
+    local produced = provider.counts == 'produced' and name ~= 'requests' and pending_responses(copy.limit) or 0
     record.m[name], record.e[name] = copy.level - produced - copy.shift, copy.ends
   end
 end
@@ -128,28 +128,28 @@ local function settle(record, used)
 end
 
 -- An answer said `said` (src/domain/reportedLimits.ts) about the time when its request arrived.
-local function correct(record, said, was_refused)
+local function correct(record, reported_limits, was_refused)
   provider = provider or {at = now_ms, n = 0, mean = 500, square = 500000, ms = 10000, limits = {}}
-  provider.refill, provider.counts = said.refill, said.counts
-  for name, told in pairs(said.limits) do
+  provider.refill, provider.counts = reported_limits.refill, reported_limits.counts
+  for name, reported_limit in pairs(reported_limits.limits) do
     local copy = provider.limits[name]
-    local ends, size = record.at + (told.resetMs or SPANS.m.ms) + GUARD_MS, told.limit
+    local ends, size = record.at + (reported_limit.resetMs or SPANS.m.ms) + GUARD_MS, reported_limit.limit
     -- The time until the bucket is full tells its size. Times in whole seconds are not exact.
-    if said.refill == 'continuous' and told.resetMs then
-      size = math.max(1, told.remaining + told.resetMs * told.limit / SPANS.m.ms)
-      if size > 0.9 * told.limit then size = told.limit end
+    if reported_limits.refill == 'continuous' and reported_limit.resetMs then
+      size = math.max(1, reported_limit.remaining + reported_limit.resetMs * reported_limit.limit / SPANS.m.ms)
+      if size > 0.9 * reported_limit.limit then size = reported_limit.limit end
     end
-    if copy then copy.size, copy.evenly = size, told.evenly end
+    if copy then copy.size, copy.evenly = size, reported_limit.evenly end
     if not copy then
-      provider.limits[name] = {limit = told.limit, size = size, level = told.remaining, shift = 0, newest = record.at, ends = ends, evenly = told.evenly}
+      provider.limits[name] = {limit = reported_limit.limit, size = size, level = reported_limit.remaining, shift = 0, newest = record.at, ends = ends, evenly = reported_limit.evenly}
     elseif record.at > copy.newest then
-      if told.limit ~= copy.limit then
-        local level = provider.refill == 'minute' and copy.level + told.limit - copy.limit or math.min(copy.level, told.limit)
+      if reported_limit.limit ~= copy.limit then
+        local level = provider.refill == 'minute' and copy.level + reported_limit.limit - copy.limit or math.min(copy.level, reported_limit.limit)
         copy.shift = copy.shift + level - copy.level
-        copy.limit, copy.level, copy.newest = told.limit, level, now_ms
+        copy.limit, copy.level, copy.newest = reported_limit.limit, level, now_ms
       elseif record.m and record.m[name] and is_same_minute(record, name) then
         if ends > now_ms and ends < copy.ends then copy.ends = ends end
-        local wrong = told.remaining - record.m[name] - copy.shift - (was_refused and price(name, record) or 0)
+        local wrong = reported_limit.remaining - record.m[name] - copy.shift - (was_refused and price(name, record) or 0)
         -- More may be left because earlier calls arrived later. In a minute nothing is gained by believing it.
         if wrong > 0 then
           local is_own_limit = mirrored_limit(name) < copy.limit

@@ -13,18 +13,18 @@ local LATER = 10000000000000
 
 -- While nothing waits, this costs one command for the whole script.
 local waiting = limits and redis.call('ZCARD', WAITERS) or 0
-local function place_of(id, has_started, record)
-  local first_asked = record and record.a or now_ms
-  local place = {
-    rank = 0, first_asked = first_asked, has_started = has_started, score = first_asked + (has_started and 0 or LATER),
+local function position_of(id, has_started, record)
+  local first_requested = record and record.a or now_ms
+  local position = {
+    rank = 0, first_requested = first_requested, has_started = has_started, score = first_requested + (has_started and 0 or LATER),
     before = {r = 0, i = 0, o = 0, c = 0, calls = 0},
   }
-  if waiting == 0 then return place end
+  if waiting == 0 then return position end
   local rank = redis.call('ZRANK', WAITERS, id)
-  if not rank or not record or record.b ~= has_started then rank = redis.call('ZCOUNT', WAITERS, '-inf', int(place.score)) end
-  if rank == 0 then return place end
-  place.rank = rank
-  local before = place.before
+  if not rank or not record or record.b ~= has_started then rank = redis.call('ZCOUNT', WAITERS, '-inf', int(position.score)) end
+  if rank == 0 then return position end
+  position.rank = rank
+  local before = position.before
   for _, other in ipairs(redis.call('ZRANGE', WAITERS, 0, math.min(rank, MAX_READ) - 1)) do
     local needs = other ~= id and load(other)
     if needs then
@@ -35,7 +35,7 @@ local function place_of(id, has_started, record)
   if rank > MAX_READ then
     for metric, n in pairs(before) do before[metric] = math.ceil(n * rank / MAX_READ) end
   end
-  return place
+  return position
 end
 local function stop_waiting(id)
   if waiting > 0 and redis.call('ZREM', WAITERS, id) == 1 then
@@ -43,7 +43,7 @@ local function stop_waiting(id)
     forget(id)
   end
 end
-local function ask_again_ms(ms, rank, is_exact)
+local function poll_interval_ms(ms, rank, is_exact)
   local turn_ms = is_exact and ms or math.max(MIN_MS, math.min(state('grant_gap'), 500) * (rank + 1) / 2)
   return math.ceil(math.max(10, math.min(ms, turn_ms, MAX_MS)))
 end
@@ -53,9 +53,9 @@ local function measure_gap()
   set_state('granted_at', int(now_ms))
 end
 -- `behind`: calls of the same process that wait for this one.
-local function wait_in_line(id, place, n, ask_again, behind)
-  waiting = waiting + redis.call('ZADD', WAITERS, int(place.score), id)
+local function enqueue_waiter(id, position, n, poll_ms, behind)
+  waiting = waiting + redis.call('ZADD', WAITERS, int(position.score), id)
   redis.call('PEXPIREAT', WAITERS, int(now_ms + MAX_MS + GRACE_MS + 1000))
-  local record = {s = 'waiting', a = place.first_asked, b = place.has_started, r = n.r, i = n.i, o = n.o, c = n.c, q = behind}
-  save(id, record, now_ms + ask_again + GRACE_MS)
+  local record = {s = 'waiting', a = position.first_requested, b = position.has_started, r = n.r, i = n.i, o = n.o, c = n.c, q = behind}
+  save(id, record, now_ms + poll_ms + GRACE_MS)
 end

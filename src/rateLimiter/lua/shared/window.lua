@@ -83,12 +83,12 @@ end
 
 -- Everything is counted for all tenants together ('') and for its own tenant.
 local function accounts(tenant) return tenant == '' and {''} or {'', tenant} end
-local function each_cell(at, tenant, act)
+local function each_cell(at, tenant, visit)
   for name, span in pairs(SPANS) do
     if name == 'm' or has_day_limits then
       local number = math.floor(at / span.cell_ms)
       for _, account in ipairs(accounts(tenant)) do
-        act(name .. int(number) .. ':' .. account, name .. ':' .. account, (number + 1) * span.cell_ms + span.ms)
+        visit(name .. int(number) .. ':' .. account, name .. ':' .. account, (number + 1) * span.cell_ms + span.ms)
       end
     end
   end

@@ -6,8 +6,8 @@ local function lengthen_lease(key, task, ms)
   redis.call('HSET', key, 'lease_until', lease_until)
   return lease_until
 end
--- `hear_of_execution(key, ms)`: the process that runs the execution of a task renews the lease every third of `ms`. If it
+-- `record_heartbeat(key, ms)`: the process that runs the execution of a task renews the lease every third of `ms`. If it
 -- is not heard of until `heard_until`, it has vanished.
-local function hear_of_execution(key, ms)
+local function record_heartbeat(key, ms)
   redis.call('HSET', key, 'heard_until', int(now_ms + 8 * ms))
 end

@@ -3,7 +3,7 @@
 --
 -- `order_of(key, delivery, task)` compares a delivery with the work that the key names now:
 --
--- | answer | when |
+-- | reply | when |
 -- |---|---|
 -- | nil | it belongs to the current work |
 -- | duplicate state | it belongs to earlier work |
@@ -24,7 +24,7 @@
 local MAX_PAST = 4000
 -- How long others wait for earlier work of which nothing is heard, ms.
 local AHEAD_MS = 60000
-local ASK_AGAIN_MS = 1000
+local POLL_MS = 1000
 
 local function has(list, name) return list and string.find('\n' .. list .. '\n', '\n' .. name .. '\n', 1, true) end
 
@@ -37,7 +37,7 @@ end
 -- The order of messages of a conversation that are a part of the current work, or have more than that. Its run was
 -- stopped for them, or after a crash they came to several processes. So nobody else can take it over, and it is not waited
 -- for. Returns nil when they have nothing in common.
-local function order_of_lines(key, delivery, task)
+local function order_of_messages(key, delivery, task)
   local state, current, common, all = task.state, ' ' .. task.lines .. ' ', 0, 0
   local has_succeeded = task.outcome == 'complete'
     or task.outcome == 'ended' and string.find(task.outcome_data or '', '"kind":"succeeded"', 1, true)
@@ -50,8 +50,8 @@ local function order_of_lines(key, delivery, task)
   end
   if common == 0 then return nil end
   if state == 'running' and now_ms < (tonumber(task.lease_until) or 0) then
-    expect_call(key, task, channel)
-    return 'waiting_for_key', int(ASK_AGAIN_MS)
+    register_wake_channel(key, task, channel)
+    return 'waiting_for_key', int(POLL_MS)
   end
   if not is_done or common < all then return 'next' end
   -- Its process vanished before it settled this.
@@ -82,7 +82,7 @@ local function order_of(key, delivery, task)
     or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
   if same_content and (is_known or delivery.replays ~= '') then return nil end
   if delivery.lines ~= '' and task.lines and delivery.replays == '' then
-    local order, detail = order_of_lines(key, delivery, task)
+    local order, detail = order_of_messages(key, delivery, task)
     if order then return order, detail end
   end
 
@@ -90,7 +90,7 @@ local function order_of(key, delivery, task)
   if is_ahead and not rank then
     -- It was the first of its process, and comes again behind others.
     redis.call('HDEL', key, 'ahead')
-    call_waiting(key, task)
+    wake_waiters(key, task)
     task.ahead, is_ahead = nil, false
   end
   local other_is_ahead = not rank
@@ -105,20 +105,20 @@ local function order_of(key, delivery, task)
   if state == 'running' then
     -- After the grace period no message is left that could take over an expired lease. A reported outcome must be
     -- settled first.
-    wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + grace) and ASK_AGAIN_MS
+    wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + grace) and POLL_MS
   elseif not ended then
     local retry_at = tonumber(task.retry_at) or 0
-    wait = (task.outcome or now_ms <= retry_at + grace) and math.max(ASK_AGAIN_MS, retry_at - now_ms)
+    wait = (task.outcome or now_ms <= retry_at + grace) and math.max(POLL_MS, retry_at - now_ms)
   elseif state == 'dead_lettered' and task.published ~= '1' then
     -- Whoever publishes its dead letter needs its state.
-    wait = now_ms <= ended + grace and ASK_AGAIN_MS
+    wait = now_ms <= ended + grace and POLL_MS
   end
-  if not wait and other_is_ahead then wait = ASK_AGAIN_MS end
+  if not wait and other_is_ahead then wait = POLL_MS end
   if not wait then return 'next' end
   if not other_is_ahead then
     redis.call('HSET', key, 'ahead', name, 'ahead_sent', int(rank), 'ahead_until', int(now_ms + wait + AHEAD_MS))
   end
-  expect_call(key, task, channel)
+  register_wake_channel(key, task, channel)
   return 'waiting_for_key', int(wait)
 end
 
@@ -143,7 +143,7 @@ local function start_next(key, task, is_replay)
   local kept = (is_replay or task.lines and not task.ended) and read_fields(key, unpack(KEPT)) or {}
   redis.call('DEL', key)
   -- Now another is the next one.
-  call_waiting(key, task)
+  wake_waiters(key, task)
   if past ~= '' then redis.call('HSET', key, 'past', past) end
   if lines then redis.call('HSET', key, 'past_lines', lines) end
   if earlier then redis.call('HSET', key, 'earlier', earlier) end

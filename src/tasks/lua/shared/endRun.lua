@@ -2,7 +2,7 @@
 -- Checks that a run still decides about its task, and removes its lease. `settled` is the outcome that the run settles,
 -- `ended` for the end of its execution. Returns nil, or why the run decides nothing:
 --
--- | answer | meaning |
+-- | reply | meaning |
 -- |---|---|
 -- | done | a success was recorded, maybe just now |
 -- | canceled | the task was canceled |

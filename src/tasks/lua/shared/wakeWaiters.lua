@@ -1,9 +1,9 @@
 -- Those who wait for the key of a task, in any process, are told on a channel when they should ask for it again. The task
--- needs its field `call`, the channel. `expect_call(key, task, channel)` remembers it, `call_waiting(key, task)` tells
+-- needs its field `call`, the channel. `register_wake_channel(key, task, channel)` remembers it, `wake_waiters(key, task)` tells
 -- them.
-local function expect_call(key, task, channel)
+local function register_wake_channel(key, task, channel)
   if task.call ~= channel then redis.call('HSET', key, 'call', channel) end
 end
-local function call_waiting(key, task)
+local function wake_waiters(key, task)
   if task.call then redis.call('PUBLISH', task.call, key) end
 end

@@ -133,7 +133,7 @@ export class SimulatedProcess {
   loseChannel(): void {
     this.channel.close();
     this.closing.abort();
-    this.ctx.waitingRoom.callAll();
+    this.ctx.waitingRoom.wakeAll();
     for (const ack of this.calls.filter(({ name }) => name === 'ack')) this.remove(ack);
     this.channel = new SimulatedChannel(this.options.broker, ++epochs);
     this.closing = new AbortController();

@@ -1,14 +1,17 @@
 import fc from 'fast-check';
 
 import { CircuitBreaker } from '../../../../src/consumer/admission/circuitBreaker';
-import { isServerUnavailable, type ServerSign } from '../../../../src/domain/failures';
+import { isServerUnavailable, type HealthSignal } from '../../../../src/domain/failures';
 import type { RunError } from '../../../../src/domain/outcome';
 
 const PAUSE_MS = 1000;
 const newBreaker = () => new CircuitBreaker((tries) => tries * PAUSE_MS);
 
 /** Runs executions one after the other. Returns how often the circuit opened. */
-function runAll(breaker: CircuitBreaker, all: readonly [task: string, sign: ServerSign][]): number {
+function runAll(
+  breaker: CircuitBreaker,
+  all: readonly [task: string, sign: HealthSignal][],
+): number {
   let opened = 0;
   for (const [task, sign] of all) {
     const wasOpen = breaker.isOpen;
@@ -18,7 +21,7 @@ function runAll(breaker: CircuitBreaker, all: readonly [task: string, sign: Serv
   return opened;
 }
 
-const failures = (count: number, tasks = count): [string, ServerSign][] =>
+const failures = (count: number, tasks = count): [string, HealthSignal][] =>
   Array.from({ length: count }, (_, at) => [String(at % tasks), 'unavailable']);
 
 function openBreaker(): CircuitBreaker {
@@ -37,7 +40,7 @@ test('ten failures in a row open the circuit, if they are of more than two tasks
   expect([1, 2, 3].map((tasks) => runAll(newBreaker(), failures(200, tasks)))).toEqual([0, 0, 1]);
 });
 
-test.each<ServerSign>(['available', 'other'])(
+test.each<HealthSignal>(['available', 'other'])(
   'an execution that ends with "%s" between failures keeps the circuit closed',
   (sign) => {
     expect(runAll(newBreaker(), [...failures(9), ['good', sign], ...failures(9)])).toBe(0);

@@ -12,8 +12,8 @@ test('two consumers of a rate limit use at least 90 % of it, and keep at most as
       const sum = () => both.reduce((total, one) => total + one, 0);
       for (let step = 0; step < 60; step += 1) {
         const running = Math.min(sum(), calls);
-        const load = { least: 1, most: 500, calls: running, waiting: sum() - running };
-        both = both.map((prefetch) => nextPrefetch({ ...load, prefetch, inHand: prefetch }));
+        const load = { min: 1, max: 500, calls: running, waiting: sum() - running };
+        both = both.map((prefetch) => nextPrefetch({ ...load, prefetch, inFlight: prefetch }));
       }
       expect(sum()).toBeLessThanOrEqual(2 * calls);
       expect(sum()).toBeGreaterThanOrEqual(0.9 * calls);
@@ -78,9 +78,9 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
       rateLimit: undefined,
       queueId: 'queue',
       workflowId: 'workflow',
-      least: 1,
-      most: 100,
-      inHand: () => size,
+      min: 1,
+      max: 100,
+      inFlight: () => size,
       isOutage: () => false,
       changed: () => undefined,
     });
@@ -88,7 +88,7 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
     await autoPrefetch.prepare();
     size = autoPrefetch.prefetch;
     const resize = (to: number) => Promise.resolve(void (size = to));
-    const steering = autoPrefetch.steer({ resize }, size, stopped.signal);
+    const steering = autoPrefetch.adjust({ resize }, size, stopped.signal);
     for (let at = 0; at < 40; at += 4) {
       const [began, running] = [performance.now(), size];
       await jest.advanceTimersByTimeAsync(4000);

@@ -2,7 +2,7 @@ import type { INode, IRun } from 'n8n-workflow';
 
 import { beforeExecutionEnd, onExecutionEnd } from '../../../../nodes/executions/executionEnd';
 import { refuseResult } from '../../../../nodes/executions/refusedResults';
-import { FinalAnswers } from '../../../../nodes/RateLimitedChatModel/finalResponses';
+import { FinalResponses } from '../../../../nodes/RateLimitedChatModel/finalResponses';
 import type { CallNames } from '../../../../src';
 
 const named = (exact: string): CallNames => ({ exact, similar: '' });
@@ -33,14 +33,14 @@ function newExecution() {
 /** What is asked again after the end of an execution. */
 async function askedAgain(
   act: (
-    answers: FinalAnswers,
+    answers: FinalResponses,
     end: ReturnType<typeof newExecution>['end'],
     context: ReturnType<typeof newExecution>['context'],
   ) => Promise<void>,
 ): Promise<string[]> {
   const { context, end } = newExecution();
   const forgotten: string[] = [];
-  const answers = new FinalAnswers(context, 'Root', async (names) => {
+  const answers = new FinalResponses(context, 'Root', async (names) => {
     forgotten.push(...names.map(({ exact }) => exact));
   });
   await act(answers, end, context);
