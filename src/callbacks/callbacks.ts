@@ -2,16 +2,16 @@ import { createHmac } from 'node:crypto';
 
 import { mask, messageOf } from '../core/errors';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import { DAY_MS, HOUR_MS, currentTime } from '../core/time';
+import { DAY_MS, HOUR_MS, currentTime, isoTime } from '../core/time';
 import type { DeadLetterCause, Task } from '../domain/task';
 import type { EmitEvent } from '../domain/events';
-import { reportUsageIn } from '../domain/usage';
 import { resultOf } from '../domain/outcome';
 import type { Headers } from '../domain/message';
 import { sha256 } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { DueSet, scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { decodeTask } from '../redis/taskRecord';
 import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } from './urls';
 import { callbacksIn } from '../messages/decode';
 
@@ -169,14 +169,15 @@ export class Callbacks {
 }
 
 /** The same fields as the status of a task over HTTP. */
-function endOf({ state, ended, reason, error, result, ...used }: DueCallback) {
+function endOf(callback: DueCallback) {
+  const { state, endedAt, result, reason, error, usage } = decodeTask(callback);
   return {
     state,
-    ended_at: new Date(Number(ended)).toISOString(),
+    ended_at: isoTime(endedAt),
     result: resultOf(result).result,
     reason,
     message: error,
-    usage: reportUsageIn(used),
+    usage,
   };
 }
 

@@ -8,6 +8,7 @@ import { delayQueueTopology } from '../rabbitmq/delayQueues';
 import { type RedisClient, withRedis } from '../redis/client';
 import { findKeys } from '../redis/sampleKeys';
 import { MIN_OVERLAP_MS, signerOf } from '../redis/signingKeys';
+import { readTaskAt } from '../redis/taskRecord';
 import { queuesOf, registeredQueues, type RegisteredQueue } from '../queues/queues';
 import {
   brokerSettings,
@@ -122,11 +123,9 @@ async function countTasks(redis: RedisClient): Promise<ReadonlyMap<string, numbe
   const tasks = await findKeys(redis, redis.keys.anyTask(), Infinity, Infinity);
   while (tasks.length > 0) {
     const some = tasks.splice(-1000);
-    const states = await redis.ask((client) =>
-      Promise.all(some.map((key) => client.hget(key, 'state'))),
-    );
+    const records = await Promise.all(some.map((key) => readTaskAt(redis, key, 'state')));
     for (const [at, key] of some.entries()) {
-      const name = `${startOf(key)} ${states[at]}`;
+      const name = `${startOf(key)} ${records[at]?.state}`;
       counts.set(name, (counts.get(name) ?? 0) + 1);
     }
   }

@@ -14,6 +14,7 @@ import {
 import { decode } from '../messages/decode';
 import type { Delivery } from '../domain/message';
 import type { RedisClient, WaitForRedis } from '../redis/client';
+import { readTask, type TaskRecord } from '../redis/taskRecord';
 import type { Deliveries, SessionChannel } from './deliveries';
 import type { TaskLeases } from '../tasks/leases';
 import { memoryOf } from './admission/waitQueues';
@@ -330,19 +331,21 @@ export class Conversations {
 
   private async known(name: string, signal: AbortSignal): Promise<LastTask> {
     const { redis, queueId, waitForRedis } = this.ctx;
-    const key = redis.keys.task(queueId, name);
-    const fields = await waitForRedis(
-      () => redis.ask((client) => client.hmget(key, ...FIELDS)),
-      signal,
-    );
-    return Object.fromEntries(FIELDS.map((field, at) => [field, fields[at] ?? ''])) as LastTask;
+    return await waitForRedis(() => readTask(redis, { queueId, key: name }, ...FIELDS), signal);
   }
 }
 
-const FIELDS = ['state', 'published', 'id', 'fingerprint', 'lines', 'past_lines'] as const;
+const FIELDS = [
+  'state',
+  'isPublished',
+  'messageId',
+  'fingerprint',
+  'conversationMessages',
+  'pastConversationMessages',
+] as const;
 
-/** The last task of a conversation, as Redis has it. `acquireLease.lua` describes the fields. */
-type LastTask = Readonly<Record<(typeof FIELDS)[number], string>>;
+/** The record of the last task of a conversation. */
+type LastTask = TaskRecord<(typeof FIELDS)[number]>;
 
 interface Recognised {
   /** Their task has ended, or has a later message. */
@@ -363,9 +366,11 @@ interface Recognised {
  */
 export function recognise(
   messages: readonly Message[],
-  { state, published, id, fingerprint, lines, past_lines: past }: LastTask,
+  last: LastTask,
   beginsAgain: boolean,
 ): Recognised {
+  const { state, isPublished, messageId: id = '', fingerprint = '' } = last;
+  const { conversationMessages: current = '', pastConversationMessages: past = '' } = last;
   const others = [...messages];
   const take = (names: string, fits: (message: Message) => boolean) =>
     names.split(' ').flatMap((name) => {
@@ -374,17 +379,16 @@ export function recognise(
     });
   const isNamed = ({ name }: Message) => hasId(name);
   const isOver = state === 'done' || state === 'canceled';
-  const isPublished = published === '1';
-  const handled = [...take(past, isNamed), ...(isOver ? take(lines, isNamed) : [])];
+  const handled = [...take(past, isNamed), ...(isOver ? take(current, isNamed) : [])];
   const begun =
     isOver || (beginsAgain && !isPublished)
       ? []
-      : take(lines, (one) => isNamed(one) || (!isPublished && one.task.seenBefore));
-  const isWhole = begun.length === lines.split(' ').length;
+      : take(current, (one) => isNamed(one) || (!isPublished && one.task.seenBefore));
+  const isWhole = begun.length === current.split(' ').length;
   // A whole task is asked for as if it had come again itself: its retry or dead letter may be lost.
   if (isPublished && !isWhole) handled.push(...begun.splice(0));
   // Its sender repeated it.
-  const names = new Set([past, isOver || begun.length > 0 ? lines : ''].join(' ').split(' '));
+  const names = new Set([past, isOver || begun.length > 0 ? current : ''].join(' ').split(' '));
   for (const one of [...others]) {
     if (!isNamed(one)) continue;
     if (names.has(one.name)) handled.push(...others.splice(others.indexOf(one), 1));

@@ -4,8 +4,8 @@ import { ClosedError, retryWhileUnavailable, sleep } from '../core/retryWhileUna
 import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { readTask } from '../redis/taskRecord';
 import { dayOf, KEEP_MS } from './recordCosts';
-import { USED } from '../domain/usage';
 
 /** A limit in money, in billionths of a dollar. */
 export interface Budget {
@@ -82,16 +82,11 @@ async function reserve(
   cost: number,
   budgets: readonly Budget[],
 ): Promise<string[]> {
-  const { keys } = redis;
-  const { budgets: spent, limits, running, refused, sums, shares } = keys.costs(day);
+  const { budgets: spent, limits, running, refused, sums, shares } = redis.keys.costs(day);
   const requested = budgets.map(async ({ name, limit, task }) => [
     name,
     limit,
-    task
-      ? ((await redis.ask((client) =>
-          client.hget(keys.task(task.queueId, task.key), `${USED}cost`),
-        )) ?? 0)
-      : '',
+    task ? (await readTask(redis, task, 'cost')).cost : '',
   ]);
   const args = [id, cost, LEASE_MS, KEEP_MS, ...(await Promise.all(requested)).flat()];
   return (await redis.run(

@@ -8,12 +8,13 @@ import {
   retryWhileUnavailable,
   type RetryWhileUnavailableOptions,
 } from '../core/retryWhileUnavailable';
-import { reportUsed, USED_FIELDS, type UsageReport } from '../domain/usage';
+import type { UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
 import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { readTask } from '../redis/taskRecord';
 import { resultOf } from '../domain/outcome';
 
 /** The end of a child, as its group stores it. */
@@ -47,35 +48,25 @@ export class GroupProgress {
    * Counts the recorded end of a task. Does nothing if it has not ended, or if the join of its own children replaces
    * it.
    */
-  async countTask(child: GroupMembership, { queueId, key: name }: TaskName): Promise<void> {
-    const { redis } = this;
-    const key = redis.keys.task(queueId, name);
-    const fields = ['state', 'reason', 'error', 'result', 'delegated_to', ...USED_FIELDS];
-    const [state, reason, error, outcomeData, delegate, ...used] = await this.wait(() =>
-      redis.ask((client) => client.hmget(key, ...fields)),
+  async countTask(child: GroupMembership, task: TaskName): Promise<void> {
+    const { state, reason, error, usage, ...record } = await this.wait(() =>
+      readTask(this.redis, task, 'state', 'reason', 'error', 'result', 'delegatedTo', 'usage'),
     );
-    const usage = reportUsed(used);
     if (state === 'done') {
-      if (delegate == null) {
-        const { result, claims } = resultOf(outcomeData);
+      if (record.delegatedTo === undefined) {
+        const { result, claims } = resultOf(record.result);
         await this.count(child, { end: state, claims, usage }, result);
       }
       return;
     }
     if (state !== 'dead_lettered' && state !== 'canceled') return;
-    await this.count(child, {
-      end: state,
-      reason: reason ?? undefined,
-      message: error ?? undefined,
-      usage,
-    });
+    await this.count(child, { end: state, reason, message: error, usage });
   }
 
   /** Records the end of a join task in its group. Does nothing if the task has not ended. */
-  async countJoin({ group, nonce }: GroupName, { queueId, key }: TaskName): Promise<void> {
+  async countJoin({ group, nonce }: GroupName, task: TaskName): Promise<void> {
     const { redis, keepDeadMs } = this;
-    const task = redis.keys.task(queueId, key);
-    const state = await this.wait(() => redis.ask((client) => client.hget(task, 'state')));
+    const { state } = await this.wait(() => readTask(redis, task, 'state'));
     if (state !== 'done' && state !== 'canceled' && state !== 'dead_lettered') return;
     await this.wait(() =>
       redis.run(endJoinScript, redis.keys.group(group), [nonce, state, keepDeadMs]),

@@ -13,7 +13,7 @@ export class Keys {
     this.base = `${prefix}:${WIRE_VERSION}`;
   }
 
-  /** Hash: the state of a task. `acquireLease.lua` lists its fields. */
+  /** Hash: the record of a task. `taskRecord.ts` lists its fields. */
   readonly task = (queueId: string, key: string) => `${this.ofQueue(queueId)}:task:${short(key)}`;
   /** Pattern of the keys of all tasks. */
   readonly anyTask = () =>

@@ -1,6 +1,7 @@
 import { readJoinKey } from '../domain/groups';
 import { DAY_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
+import { readTask } from '../redis/taskRecord';
 import { registeredQueues } from '../queues/queues';
 
 /** A task by its key, a group by its id, or a stored payload by its claim. */
@@ -92,6 +93,15 @@ export async function createdBy(
   };
 }
 
+const MESSAGE_FIELDS = [
+  'fingerprint',
+  'deadLetterId',
+  'messageId',
+  'messageIds',
+  'historyBeforeReplay',
+  'pastMessages',
+] as const;
+
 /**
  * Others may send tasks with a key that somebody chose. Which of them the key names now is told by the messages of the
  * task. Before it has begun nothing tells it, so it may only be looked at.
@@ -106,16 +116,12 @@ async function chosenTasks(
   const found = new Map<string, string | undefined>();
   for (const [name, to, message] of sent) {
     for (const { queueId, queue } of queues.filter((one) => ['', one.queue].includes(to))) {
-      const [begun, deadId, id, ids, earlier, past] = await redis.ask((client) =>
-        client.hmget(
-          redis.keys.task(queueId, name),
-          ...['fingerprint', 'dead_id', 'id', 'ids', 'earlier', 'past'],
-        ),
-      );
-      const messages = [id, ids, earlier && past].join('\n');
+      const record = await readTask(redis, { queueId, key: name }, ...MESSAGE_FIELDS);
+      const { messageId, messageIds, historyBeforeReplay, pastMessages } = record;
+      const messages = [messageId, messageIds, historyBeforeReplay && pastMessages].join('\n');
       const location = JSON.stringify([name, queue]);
-      if (messages.includes(message)) found.set(location, deadId ?? '');
-      else if (!begun && !found.has(location)) found.set(location, undefined);
+      if (messages.includes(message)) found.set(location, record.deadLetterId ?? '');
+      else if (!record.fingerprint && !found.has(location)) found.set(location, undefined);
     }
   }
   return ({ name, queue, deadLetter, isChange }) => {

@@ -1,12 +1,13 @@
 import { type CallbackReport, reportCallbacks } from '../callbacks/urls';
 import { parseMembership } from '../domain/groups';
-import { reportUsageIn, type UsageReport } from '../domain/usage';
+import type { UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
 import { type Attempt, attemptsOf, type TaskName } from '../domain/task';
 import { getGroup, type GroupReport } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
 import type { RedisClient } from '../redis/client';
+import { readWholeTask, type TaskRecord } from '../redis/taskRecord';
 import { earlierQueues } from '../queues/queues';
 import { progressIn, type TaskProgress } from './taskProgress';
 import { type TaskWait, waitOf } from './waits';
@@ -37,28 +38,24 @@ export interface HistoryEvent {
   readonly reason?: string | undefined;
 }
 
-/** @param found the hash of the task */
-export function readHistory(
-  found: Readonly<Record<string, string>>,
-  groups: readonly GroupReport[],
-): HistoryEvent[] {
-  const { state, sent, ended, history, reason, error, attempts = '0' } = found;
-  const { first_seen: first, last_started: last, retry_id: retry } = found;
+function readHistory(record: TaskRecord, groups: readonly GroupReport[]): HistoryEvent[] {
+  const { state, sentAt, endedAt, history, reason, error, failedAttempts } = record;
+  const { firstSeenAt: first, lastStartedAt: last, retryId: retry } = record;
   const tried = attemptsOf(history).map(eventOf);
   if (last !== undefined) {
     // If a retry is scheduled, the last entry is the end of the last run. Entries are not sorted by time, because the
     // clocks of hosts differ.
     const end = retry === undefined ? undefined : tried.at(-1);
-    const attempt = Number(attempts) + (end?.event === 'failed' ? 0 : 1);
+    const attempt = failedAttempts + (end?.event === 'failed' ? 0 : 1);
     tried.splice(end ? -1 : tried.length, 0, { at: isoTime(last), event: 'delivered', attempt });
   }
   const events: HistoryEvent[] = [];
-  if (sent) events.push({ at: isoTime(sent), event: 'dispatched' });
-  events.push(...attemptsOf(found.earlier).map(eventOf));
+  if (sentAt) events.push({ at: isoTime(sentAt), event: 'dispatched' });
+  events.push(...attemptsOf(record.historyBeforeReplay).map(eventOf));
   if (first) events.push({ at: isoTime(first), event: 'delivered', attempt: 1 });
   events.push(...tried, ...groups.map((group) => ({ event: 'fanned_out', group }) as const));
-  if (ended === undefined) return events;
-  const at = isoTime(ended);
+  if (endedAt === undefined) return events;
+  const at = isoTime(endedAt);
   if (state === 'done' || state === 'canceled') events.push({ at, event: state });
   if (state === 'dead_lettered') events.push({ at, event: state, reason, error });
   return events;
@@ -132,26 +129,26 @@ export async function getTask(redis: RedisClient, { queueId, key }: TaskName): P
   const waits = await waitOf(redis, { queueId, key }, found);
   return {
     key,
-    state: (found.state ?? (waits ? 'queued' : 'unknown')) as TaskReport['state'],
+    state: found.state ?? (waits ? 'queued' : 'unknown'),
     waits_for: waits,
-    failed_attempts: Number(found.attempts ?? 0),
-    snoozes: Number(found.snoozes ?? 0),
-    crashes: Number(found.crashes ?? 0),
-    first_seen: isoTime(found.first_seen),
-    ended_at: isoTime(found.ended),
-    due_at: isoTime(found.retry_at),
-    lease_until: isoTime(found.lease_until),
+    failed_attempts: found.failedAttempts,
+    snoozes: found.snoozes,
+    crashes: found.crashes,
+    first_seen: isoTime(found.firstSeenAt),
+    ended_at: isoTime(found.endedAt),
+    due_at: isoTime(found.retryAt),
+    lease_until: isoTime(found.leaseUntil),
     execution: found.execution,
     outcome: found.outcome,
     reason: found.reason,
     message: found.error,
-    group: parseMembership(found.group)?.group,
+    group: parseMembership(found.membership)?.group,
     result,
     ...(claims && { claims }),
-    usage: reportUsageIn(found),
+    usage: found.usage,
     progress: progressIn(found),
     ...(found.callbacks && { callbacks: reportCallbacks(found.callbacks) }),
-    history: readHistory(found, await groupsOf(redis, found.child_groups)),
+    history: readHistory(found, await groupsOf(redis, found.childGroups)),
   };
 }
 
@@ -161,8 +158,8 @@ async function groupsOf(redis: RedisClient, childGroups = ''): Promise<GroupRepo
 }
 
 /** Finds tasks that ended before RabbitMQ moved, too: whoever sent one may still ask for it. */
-async function findTask(redis: RedisClient, { queueId, key }: TaskName) {
-  const read = (id: string) => redis.ask((client) => client.hgetall(redis.keys.task(id, key)));
+async function findTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskRecord> {
+  const read = (id: string) => readWholeTask(redis, { queueId: id, key });
   const found = await read(queueId);
   if (found.state !== undefined) return found;
   for (const id of await earlierQueues(redis, queueId)) {

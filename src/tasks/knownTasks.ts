@@ -1,5 +1,6 @@
 import { currentTime } from '../core/time';
 import type { WithRedis } from '../redis/client';
+import { readTask } from '../redis/taskRecord';
 import { currentQueues, type RegisteredQueue, registeredQueues } from '../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
@@ -17,29 +18,25 @@ export class KnownTasks {
   readonly isKnown: TaskQuestion = async (...task) => {
     const found = await this.find(...task);
     // Another task with the same key waits for this one to end. After that one, the same content is a new task.
-    if (!found || found.ahead != null) return false;
-    return found.ended == null || currentTime() - Number(found.ended) <= found.deduplicationMs;
+    if (!found || found.nextMessage !== undefined) return false;
+    return found.endedAt === undefined || currentTime() - found.endedAt <= found.deduplicationMs;
   };
 
   /** Whether the task has succeeded, so that its dead letter is not needed any more. */
   readonly isDone: TaskQuestion = async (...task) => (await this.find(...task))?.state === 'done';
 
-  /**
-   * Reads only these fields: the whole hash may contain a message and a long history. Finds nothing when it is not clear
-   * which queue has the task: its trigger knows.
-   */
+  /** Finds nothing when several queues could have the task: only its trigger knows which. */
   private async find(queue: string, key: string, fingerprint: string) {
     const queues = await (this.queues ??= this.withRedis(registeredQueues).then(currentQueues));
     const [known, ...others] = queues.filter(
       (one) => one.queue === queue && one.vhost === this.vhost,
     );
     if (!known || others.length > 0) return undefined;
-    const [found, state, ended, ahead] = await this.withRedis((redis) =>
-      redis.ask((client) =>
-        client.hmget(redis.keys.task(known.queueId, key), 'fingerprint', 'state', 'ended', 'ahead'),
-      ),
+    const task = { queueId: known.queueId, key };
+    const record = await this.withRedis((redis) =>
+      readTask(redis, task, 'fingerprint', 'state', 'endedAt', 'nextMessage'),
     );
-    if (found !== fingerprint) return undefined;
-    return { state, ended, ahead, deduplicationMs: known.consumer?.deduplicationMs ?? Infinity };
+    if (record.fingerprint !== fingerprint) return undefined;
+    return { ...record, deduplicationMs: known.consumer?.deduplicationMs ?? Infinity };
   }
 }

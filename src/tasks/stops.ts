@@ -1,5 +1,6 @@
 import type { TaskName } from '../domain/task';
 import type { WithRedis } from '../redis/client';
+import { readTask } from '../redis/taskRecord';
 
 /** How often the state of the task is read, ms: a message may be lost while a connection is down. */
 const CHECK_MS = 10_000;
@@ -15,12 +16,12 @@ export function watchForStop(
     end = resolve;
   });
   const watching = withRedis(async (redis) => {
-    const { keys } = redis;
-    const stopListening = redis.listen(keys.stops(queueId), (stopped) => {
+    const stopListening = redis.listen(redis.keys.stops(queueId), (stopped) => {
       if (stopped === key) onStop();
     });
     const check = async (): Promise<void> => {
-      if (await redis.ask((client) => client.hget(keys.task(queueId, key), 'stop'))) onStop();
+      const { isStopped } = await readTask(redis, { queueId, key }, 'isStopped');
+      if (isStopped) onStop();
     };
     const timer = setInterval(() => void check().catch(() => undefined), CHECK_MS).unref();
     await ended;

@@ -3,6 +3,7 @@ import { isoTime } from '../core/time';
 import type { LiveToken } from '../domain/task';
 import { type WithRedis, withRedisIfFast } from '../redis/client';
 import { luaScript } from '../redis/script';
+import type { TaskRecord } from '../redis/taskRecord';
 
 /** How far the current or last run has come, as its workflow reported it. */
 export interface TaskProgress {
@@ -54,10 +55,13 @@ export function readPercent(text: string | undefined): number | undefined {
 }
 
 /** @param found the hash of a task. @returns undefined when its last run reported none, or when it has ended */
-export function progressIn(found: Readonly<Record<string, string>>): TaskProgress | undefined {
-  const [, fence, at, progress] = /^(\d+) (\d+) (.*)$/s.exec(found.progress ?? '') ?? [];
-  if (progress === undefined || fence !== found.fence || found.ended !== undefined)
+export function progressIn(
+  record: TaskRecord<'progress' | 'fence' | 'endedAt'>,
+): TaskProgress | undefined {
+  const [, fence, at, progress] = /^(\d+) (\d+) (.*)$/s.exec(record.progress ?? '') ?? [];
+  if (progress === undefined || Number(fence) !== record.fence || record.endedAt !== undefined) {
     return undefined;
+  }
   return { ...(JSON.parse(progress) as TaskProgress), at: isoTime(at) };
 }
 

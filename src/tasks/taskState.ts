@@ -1,4 +1,3 @@
-import { reportUsed, USED_FIELDS } from '../domain/usage';
 import { parseOutcome, type TaskOutcome, type TaskOutcomeKind } from '../domain/outcome';
 import { serializeWaitingTask } from './pendingOutcomes';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
@@ -6,6 +5,7 @@ import type { DeadLetterRecord, Lease, RetryMessage, Task } from '../domain/task
 import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
+import { readTask, type TaskRecord } from '../redis/taskRecord';
 import { cancelTask } from './reportOutcome';
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
@@ -133,27 +133,20 @@ export class TaskStateStore {
   }
 
   /** The outcome that a node reported and that is not settled yet, if any. */
-  async pendingOutcome(task: Task): Promise<TaskOutcome | undefined> {
-    const { redis, waitForRedis } = this.options;
-    const key = this.keyOf(task);
-    const [outcome, data] = await waitForRedis(() =>
-      redis.ask((client) => client.hmget(key, 'outcome', 'outcome_data')),
+  async pendingOutcome({ key }: Task): Promise<TaskOutcome | undefined> {
+    const { redis, queueId, waitForRedis } = this.options;
+    const { outcome, outcomeData = '' } = await waitForRedis(() =>
+      readTask(redis, { queueId, key }, 'outcome', 'outcomeData'),
     );
-    return outcome ? parseOutcome(outcome, data ?? '') : undefined;
+    return outcome ? parseOutcome(outcome, outcomeData) : undefined;
   }
 
   /** Earlier attempts of a task, its last execution and its usage, as `failureContext` takes them. */
-  async attempts(task: Task) {
-    const { redis, waitForRedis } = this.options;
-    const key = this.keyOf(task);
-    const [history, execution, ...used] = await waitForRedis(() =>
-      redis.ask((client) => client.hmget(key, 'history', 'execution', ...USED_FIELDS)),
+  async attempts({ key }: Task): Promise<TaskRecord<'history' | 'execution' | 'usage'>> {
+    const { redis, queueId, waitForRedis } = this.options;
+    return await waitForRedis(() =>
+      readTask(redis, { queueId, key }, 'history', 'execution', 'usage'),
     );
-    return {
-      history: history ?? undefined,
-      execution: execution ?? undefined,
-      usage: reportUsed(used),
-    };
   }
 
   private async finishAll(entries: readonly Finish[]): Promise<string[]> {

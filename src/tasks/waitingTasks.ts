@@ -4,6 +4,7 @@ import type { RunHost } from '../domain/host';
 import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript, takeDueScript } from '../redis/dueSet';
+import { readTask } from '../redis/taskRecord';
 import type { RunEnd, TaskOutcome } from '../domain/outcome';
 import { tokenOf } from './token';
 import { recordOutcome } from './reportOutcome';
@@ -33,6 +34,8 @@ const MIN_BACKOFF_MS = 5000;
 const MAX_BACKOFF_MS = 3_600_000;
 /** A task that has waited for a time is checked again after this part of it. */
 const BACKOFF_FACTOR = 0.2;
+
+const WAIT_FIELDS = ['state', 'fence', 'fingerprint', 'execution', 'retryAt', 'batchSize'] as const;
 
 /**
  * Finds out how executions ended after a Wait node. n8n reports that end to no trigger, but its record of the execution
@@ -67,11 +70,15 @@ export class WaitingTasks extends Sweeper {
 
   private async check(key: string): Promise<void> {
     const { redis, queueId, host, waitLimitMs, endUnknown, unreadable } = this.options;
-    const task = redis.keys.task(queueId, key);
-    const [state, fence, fingerprint, execution, due, tasks] = await redis.ask((client) =>
-      client.hmget(task, 'state', 'fence', 'fingerprint', 'execution', 'retry_at', 'tasks'),
-    );
-    if (state === 'waiting' && fence && fingerprint) {
+    const {
+      state,
+      fence,
+      fingerprint,
+      execution,
+      retryAt = 0,
+      batchSize,
+    } = await readTask(redis, { queueId, key }, ...WAIT_FIELDS);
+    if (state === 'waiting' && fence !== undefined && fingerprint) {
       const end = execution
         ? await host.endOf?.(execution).catch((error: unknown): RunEnd => {
             unreadable(execution, error);
@@ -80,13 +87,13 @@ export class WaitingTasks extends Sweeper {
           })
         : undefined;
       if (end?.kind === 'waiting') {
-        const waitedMs = currentTime() - (Number(due) - waitLimitMs);
+        const waitedMs = currentTime() - (retryAt - waitLimitMs);
         await this.checkIn(key, nextCheck(waitedMs, end.untilMs));
         return;
       }
-      const token = tokenOf(queueId, { key, fence: Number(fence) }, fingerprint);
-      if (!end) endUnknown(key, execution ?? undefined);
-      else await recordOutcome(redis, token, outcomeOf(end, Number(tasks)));
+      const token = tokenOf(queueId, { key, fence }, fingerprint);
+      if (!end) endUnknown(key, execution);
+      else await recordOutcome(redis, token, outcomeOf(end, batchSize));
     }
     await this.remove(key);
   }

@@ -1,6 +1,7 @@
 import type { TaskName } from '../domain/task';
 import { reservationIdOf } from '../rateLimiter/reservation';
 import type { RedisClient } from '../redis/client';
+import type { TaskRecord } from '../redis/taskRecord';
 import { registeredQueues } from '../queues/queues';
 
 /** What a task waits for before its execution begins, and how people are told. */
@@ -21,7 +22,7 @@ export type TaskWait = keyof typeof WAITS;
 export async function waitOf(
   redis: RedisClient,
   { queueId, key }: TaskName,
-  { state, execution, idle, fence, released }: Readonly<Record<string, string>>,
+  { state, execution, isIdle, fence = 0, isReleased }: TaskRecord,
 ): Promise<TaskWait | undefined> {
   const { keys } = redis;
   if (state === undefined || state === 'retrying') {
@@ -33,11 +34,11 @@ export async function waitOf(
   const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
   const rateLimit = queue?.consumer?.rateLimit;
   if (rateLimit !== undefined) {
-    const call = `h:${reservationIdOf(queueId, { key, fence: Number(fence) })}`;
+    const call = `h:${reservationIdOf(queueId, { key, fence })}`;
     const [, counters = ''] = keys.rateLimit(rateLimit);
     const record = await redis.ask((client) => client.hget(counters, call));
     // One that is released comes back when the rate limit may have room.
-    if (released || record?.includes('"s":"waiting"')) return 'rate_limit';
+    if (isReleased || record?.includes('"s":"waiting"')) return 'rate_limit';
   }
-  return idle === undefined ? undefined : 'worker';
+  return isIdle ? 'worker' : undefined;
 }

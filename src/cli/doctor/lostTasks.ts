@@ -3,6 +3,7 @@ import type { BrokerSettings } from '../../domain/settings';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
 import type { RedisClient } from '../../redis/client';
 import { findKeys } from '../../redis/sampleKeys';
+import { readTaskAt } from '../../redis/taskRecord';
 import { queuesOf, type RegisteredQueue } from '../../queues/queues';
 import { readQueueState } from '../../queues/queueState';
 import { type Finding, Findings } from './findings';
@@ -31,13 +32,13 @@ export async function lostTaskFindings(
     const { queueId, queue } = registered;
     const start = redis.keys.task(queueId, '');
     const names = keys.filter((key) => key.startsWith(start));
-    const tasks = await redis.ask((client) =>
-      Promise.all(names.map((name) => client.hmget(name, 'retry_at', 'state', 'lease_until'))),
+    const records = await Promise.all(
+      names.map((name) => readTaskAt(redis, name, 'state', 'retryAt', 'leaseUntil')),
     );
     const overdue = names.filter((_name, at) => {
-      const [retryAt, state, leaseUntil] = tasks[at] ?? [];
-      const due = { retrying: retryAt, running: leaseUntil }[state ?? ''];
-      return due != null && Number(due) + OVERDUE_MS < now;
+      const { state, retryAt, leaseUntil } = records[at] ?? {};
+      const due = state === 'retrying' ? retryAt : state === 'running' ? leaseUntil : undefined;
+      return due !== undefined && due + OVERDUE_MS < now;
     });
     if (overdue.length === 0) continue;
     const { work } = queuesOf(registered);

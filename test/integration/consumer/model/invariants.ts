@@ -11,6 +11,7 @@ import {
 import { takePendingOutcomeScript } from '../../../../src/tasks/pendingOutcomes';
 import { reportOutcomeScript } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
+import { STORED_TASK_FIELDS } from '../../../../src/redis/taskRecord';
 import type { RealRedis } from './redis';
 
 type Field =
@@ -76,6 +77,10 @@ export class Invariants {
     tasks.forEach((key, index) => {
       const change = { before: before[index] ?? {}, after: after[index] ?? {} };
       this.remember(key, change.after);
+      for (const field of Object.keys(change.after)) {
+        if (STORED_TASK_FIELDS.has(field)) continue;
+        this.violations.push(`${script.name} wrote "${field}", which the task record lacks`);
+      }
       const call = readCall(script.name, args.map(String), index);
       const transition = { key, now, script: script.name, ...change, ...call };
       for (const invariant of brokenInvariants(transition)) {

@@ -1,0 +1,196 @@
+import type { TaskName, TaskState } from '../domain/task';
+import { reportUsageIn, USED, USED_FIELDS } from '../domain/usage';
+import type { RedisClient } from './client';
+
+/*
+ * The record of a task is one Redis hash (`Keys.task`). Only Lua scripts write it, and all other code reads it through
+ * this module. The stored field names are part of the released format and never change.
+ */
+
+/** A hash as Redis returns it. */
+type Stored = Readonly<Record<string, string | undefined>>;
+
+/** A property of the record: the hash fields that it is stored in, and how to decode them. */
+interface Field<T> {
+  readonly names: readonly string[];
+  decode(stored: Stored): T;
+}
+
+const text = (name: string): Field<string | undefined> => ({
+  names: [name],
+  decode: (stored) => stored[name],
+});
+
+const number = (name: string): Field<number | undefined> => ({
+  names: [name],
+  decode: (stored) => (stored[name] === undefined ? undefined : Number(stored[name])),
+});
+
+/** A missing counter is 0. */
+const counter = (name: string): Field<number> => ({
+  names: [name],
+  decode: (stored) => Number(stored[name] ?? 0),
+});
+
+/** Stored as 1. A missing flag is false. */
+const flag = (name: string): Field<boolean> => ({
+  names: [name],
+  decode: (stored) => stored[name] === '1',
+});
+
+/** Properties that end in `At` or `Until` are ms since 1970, by the clock of Redis. */
+const FIELDS = {
+  /** Undefined when Redis does not know the task. */
+  state: text('state') as Field<TaskState | undefined>,
+  /** Fencing token of the last lease. It only grows. */
+  fence: number('fence'),
+  /** Hash of the task's content. */
+  fingerprint: text('fingerprint'),
+  failedAttempts: counter('attempts'),
+  snoozes: counter('snoozes'),
+  /** Leases that expired. */
+  crashes: counter('crashes'),
+  firstSeenAt: number('first_seen'),
+  firstSnoozedAt: number('snoozed_at'),
+
+  // Messages
+  sentAt: number('sent'),
+  /** The message that holds the lease, and the one that held it before. */
+  messageId: text('id'),
+  previousMessageId: text('previous_id'),
+  /** All message IDs of the task, if it had several. */
+  messageIds: text('ids'),
+  /** Messages of earlier tasks with the same key. */
+  pastMessages: text('past'),
+  /** Names of the messages that a conversation merged into this task, and into earlier tasks; space-separated. */
+  conversationMessages: text('lines'),
+  pastConversationMessages: text('past_lines'),
+
+  // Lease and execution
+  owner: text('owner'),
+  leaseUntil: number('lease_until'),
+  /** The owner returned the lease before it expired. */
+  isReleased: flag('released'),
+  /** No execution is working on the task, for example while it is in n8n's own queue. */
+  isIdle: flag('idle'),
+  /** The task waited too long at a Wait node and must not run again. */
+  isTimedOut: flag('timed_out'),
+  /** ID of the last n8n execution, and the number of tasks that it started with. */
+  execution: text('execution'),
+  batchSize: counter('tasks'),
+  /** Without a heartbeat by then, the process that runs the execution counts as lost. */
+  heartbeatUntil: number('heard_until'),
+  /** Start of the last attempt, unless it was the first. */
+  lastStartedAt: number('last_started'),
+  /** Fences of attempts whose execution may succeed without having completed the task; space-separated. */
+  incompleteFences: text('not_done'),
+  /** `<fence> <ms since 1970> <JSON>`: what the attempt with this fence reported last. */
+  progress: text('progress'),
+
+  // A reported outcome that is not settled yet, and its data as JSON
+  outcome: text('outcome'),
+  outcomeData: text('outcome_data'),
+
+  // Retry, Wait node and dead letter
+  /** The message that the retry or dead letter replaces. */
+  replacedMessageId: text('from'),
+  /** RabbitMQ has confirmed the retry or dead letter. */
+  isPublished: flag('published'),
+  retryId: text('retry_id'),
+  retryAt: number('retry_at'),
+  /** The task as JSON, so that its outcome can be settled without its message. */
+  envelope: text('envelope'),
+  /** The task was at a Wait node, and is no longer batched with others. */
+  hasWaited: flag('waited'),
+  deadLetterId: text('dead_id'),
+  reason: text('reason'),
+  /** The failure context as JSON, and its message. */
+  failure: text('failure'),
+  error: text('error'),
+
+  // The next task with the same key, which waits for this one to end
+  nextMessage: text('ahead'),
+  nextSentAt: number('ahead_sent'),
+  nextReservedUntil: number('ahead_until'),
+  /** Pub/Sub channel that wakes the deliveries waiting for the key. */
+  wakeChannel: text('call'),
+
+  // Groups
+  /** The group that the task is a child of: see `parseMembership`. */
+  membership: text('group'),
+  /** Groups that the task fanned out; comma-separated. */
+  childGroups: text('child_groups'),
+  /** The group or hand-off whose end replaces the end of this task. */
+  delegatedTo: text('delegated_to'),
+
+  /** Callback recipients as JSON: see `scheduleCallbacks.lua`. */
+  callbacks: text('callbacks'),
+
+  // LLM requests
+  /** Key of the hash with the task's cached responses, while it has any. */
+  responseCacheKey: text('answers'),
+  /** No further request may start: a user stopped the task, or its conversation restarts with more messages. */
+  isStopped: flag('stop'),
+  /** Of all attempts. Undefined without a request. */
+  usage: { names: USED_FIELDS, decode: reportUsageIn },
+  /** The cost in `usage`, in billionths of a dollar. */
+  cost: counter(`${USED}cost`),
+
+  // End
+  endedAt: number('ended'),
+  /** See `resultOf`. */
+  result: text('result'),
+  /** Attempts, and those before a replay: see `attemptsOf`. */
+  history: text('history'),
+  historyBeforeReplay: text('earlier'),
+} satisfies Record<string, Field<unknown>>;
+
+export type TaskField = keyof typeof FIELDS;
+
+export type TaskRecord<F extends TaskField = TaskField> = {
+  readonly [K in keyof Pick<typeof FIELDS, F>]: ReturnType<(typeof FIELDS)[K]['decode']>;
+};
+
+const ALL_FIELDS = Object.keys(FIELDS) as TaskField[];
+
+const namesOf = (fields: readonly TaskField[]): string[] =>
+  fields.flatMap((field) => FIELDS[field].names);
+
+/** Every hash field that a script may write. */
+export const STORED_TASK_FIELDS: ReadonlySet<string> = new Set(namesOf(ALL_FIELDS));
+
+function decode<F extends TaskField>(stored: Stored, fields: readonly F[]): TaskRecord<F> {
+  const entries = fields.map((field) => [field, FIELDS[field].decode(stored)]);
+  return Object.fromEntries(entries) as TaskRecord<F>;
+}
+
+/** Decodes a copy of hash fields that a script has made. */
+export const decodeTask = (stored: Stored): TaskRecord => decode(stored, ALL_FIELDS);
+
+/** Reads only the given properties: the whole hash may contain a message and a long history. */
+export function readTask<F extends TaskField>(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  ...fields: readonly [F, ...F[]]
+): Promise<TaskRecord<F>> {
+  return readTaskAt(redis, redis.keys.task(queueId, key), ...fields);
+}
+
+/** Like `readTask`, for a Redis key that a scan found. */
+export async function readTaskAt<F extends TaskField>(
+  redis: RedisClient,
+  redisKey: string,
+  ...fields: readonly [F, ...F[]]
+): Promise<TaskRecord<F>> {
+  const names = namesOf(fields);
+  const values = await redis.ask((client) => client.hmget(redisKey, ...names));
+  const stored = Object.fromEntries(names.map((name, at) => [name, values[at] ?? undefined]));
+  return decode(stored, fields);
+}
+
+export async function readWholeTask(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+): Promise<TaskRecord> {
+  return decodeTask(await redis.ask((client) => client.hgetall(redis.keys.task(queueId, key))));
+}
