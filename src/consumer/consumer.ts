@@ -225,7 +225,7 @@ export class Consumer {
     this.lastStartFailed = false;
     this.reporter?.begin();
     emit('ready', { epoch: this.session.epoch, broker: version });
-    ctx.joinDispatchers.forEach((one) => one.request());
+    ctx.joins.request();
     return this.session;
   }
 

@@ -1,0 +1,152 @@
+import { Callbacks } from '../../callbacks/callbacks';
+import { type CallbackSettings, NO_CALLBACKS } from '../../callbacks/urls';
+import { type AgentSwarmError, messageOf } from '../../core/errors';
+import { retryWhileUnavailable } from '../../core/retryWhileUnavailable';
+import { currentTime } from '../../core/time';
+import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
+import type { EmitEvent } from '../../domain/events';
+import type { RunHost } from '../../domain/host';
+import type { BrokerSettings, ConsumerSettings } from '../../domain/settings';
+import type { WorkflowName } from '../../domain/task';
+import { GroupProgress } from '../../groups/progress';
+import type { TaskPayloads } from '../../payloads/taskPayloads';
+import type { QueueCounters } from '../../queues/counters';
+import { roundDelay } from '../../rabbitmq/delayQueues';
+import { type ConfirmingPublisher, withPublisher } from '../../rabbitmq/publisher';
+import type { RedisClient, WaitForRedis } from '../../redis/client';
+import { signerOf } from '../../redis/signingKeys';
+import { TaskStateStore } from '../../tasks/taskState';
+import { WaitingTasks } from '../../tasks/waitingTasks';
+import { decideNextState } from './retryPolicy';
+import { Settlement } from './settle';
+import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
+
+export interface SettlementPartOptions {
+  readonly settings: ConsumerSettings;
+  readonly broker: BrokerSettings;
+  readonly reloadCredentials?: { readonly broker: () => Promise<BrokerSettings> };
+  readonly redis: RedisClient;
+  readonly queue: string;
+  readonly queueId: string;
+  /** ID of the dead-letter queue. */
+  readonly deadQueueId: string;
+  readonly host: RunHost;
+  readonly workflow: WorkflowName;
+  readonly callbacks?: CallbackSettings | undefined;
+  readonly payloads: TaskPayloads;
+  readonly queueCounters: QueueCounters;
+  readonly delayRoute: SettlementPublisherOptions['delayRoute'];
+  readonly waitForRedis: WaitForRedis;
+  readonly emit: EmitEvent;
+  /** Called when Redis is unavailable. */
+  onUnavailable(error: unknown): void;
+  /** Whether a dead letter is in the dead-letter queue. */
+  hasDeadLetter(id: string): Promise<boolean>;
+  isOutage(): boolean;
+}
+
+/** Everything that follows the result of a task: its state, retries, dead letters, groups and callbacks. */
+export interface SettlementPart {
+  readonly settlement: Settlement;
+  readonly publisher: SettlementPublisher;
+  readonly groupProgress: GroupProgress;
+  readonly callbacks: Callbacks;
+  readonly waitingTasks: WaitingTasks;
+  stop(): void;
+}
+
+export function createSettlement(options: SettlementPartOptions): SettlementPart {
+  const { settings, redis, emit, waitForRedis, onUnavailable } = options;
+  const onBrokerUnavailable = (error: AgentSwarmError) =>
+    emit('unavailable', { server: 'rabbitmq', error: error.message });
+  const publisher = createPublisher(options, onBrokerUnavailable);
+  const groupProgress = new GroupProgress(
+    redis,
+    { refused: 'wait', onUnavailable },
+    settings.deadLetterPayloadMs,
+  );
+  const callbacks = new Callbacks({ ...options, ...(options.callbacks ?? NO_CALLBACKS) });
+  const waitLimitMs = roundDelay(settings.waitLimitMs);
+  const waitingTasks = createWaitingTasks(options, waitLimitMs);
+  const settlement = new Settlement({
+    ...options,
+    taskState: new TaskStateStore({ ...options, deduplicationMs: 2 * settings.deduplicationMs }),
+    publisher,
+    groupProgress,
+    callbacks,
+    waitLimitMs,
+    decideNextState: (result, { task, attemptInfo }) =>
+      decideNextState(result, {
+        task,
+        attemptInfo,
+        policy: settings.retry,
+        isOutage: options.isOutage(),
+        now: currentTime(),
+        random: Math.random(),
+      }),
+    hasDeadLetter: (id) =>
+      retryWhileUnavailable(() => options.hasDeadLetter(id), {
+        refused: 'wait',
+        onUnavailable: onBrokerUnavailable,
+      }),
+    suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitingTasks.add(key, untilMs)),
+  });
+  return {
+    settlement,
+    publisher,
+    groupProgress,
+    callbacks,
+    waitingTasks,
+    stop() {
+      waitingTasks.stop();
+      callbacks.stop();
+    },
+  };
+}
+
+function createPublisher(
+  options: SettlementPartOptions,
+  onUnavailable: (error: AgentSwarmError) => void,
+): SettlementPublisher {
+  const { settings, broker, redis, queue, delayRoute, payloads } = options;
+  const signer = signerOf(redis);
+  const deadLetterIndex = new DeadLetterIndex((use) => use(redis), options.deadQueueId);
+  // The pool shares the connection with every node of this process that has the same credential.
+  const usePublisher = <T>(use: (publisher: ConfirmingPublisher) => Promise<T>) =>
+    withPublisher(broker, use, options.reloadCredentials?.broker);
+  return new SettlementPublisher({
+    publisher: {
+      publish: (message) =>
+        usePublisher((one) => one.publish(signer.sign(message), { onBlocked: onUnavailable })),
+      checkExchange: (name) => usePublisher((one) => one.checkExchange(name)),
+    },
+    queue,
+    deadExchange: settings.topology.deadExchange,
+    delayRoute,
+    payloads,
+    onUnavailable,
+    async indexDeadLetter(message) {
+      const { messageId, properties, ...signed } = signer.sign(message);
+      const deadLetter = { ...signed, properties: { ...properties, messageId } };
+      // A dead letter that the index misses is added when the index is read.
+      await deadLetterIndex.add(deadLetter).catch(() => undefined);
+    },
+  });
+}
+
+function createWaitingTasks(options: SettlementPartOptions, waitLimitMs: number): WaitingTasks {
+  const { settings, queueCounters, emit } = options;
+  return new WaitingTasks({
+    ...options,
+    waitLimitMs,
+    everyMs: settings.leaseMs / 3,
+    endUnknown(key, execution) {
+      queueCounters.endUnknown();
+      emit('end_unknown', { key, execution });
+    },
+    unreadable(execution, error) {
+      const message = `the record of execution ${execution} cannot be read: ${messageOf(error)}`;
+      emit('internal_error', { messageId: undefined, error: message });
+    },
+  });
+}
