@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { isTool } from '../executions/hostExecution';
+import { isTool } from '../internals/execution';
 
 /** What goes on in the place of an item. */
 interface Sent {

@@ -2,7 +2,7 @@ import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-wor
 
 import type { WithRedis } from '../../src';
 import { DeliveryFinder } from '../executions/deliveryFinder';
-import { isTool } from '../executions/hostExecution';
+import { isTool } from '../internals/execution';
 import { type FieldLabels, withLabel } from '../shared/errors';
 import {
   type Field,

@@ -13,7 +13,7 @@ import {
 } from '../../src';
 import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
 import { field } from '../shared/fields';
-import { isTool } from '../executions/hostExecution';
+import { isTool } from '../internals/execution';
 import { nameOfCaller, nameOfExecution } from '../executions/origin';
 import { requireRedis } from './credentials';
 

@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { isTool } from '../executions/hostExecution';
+import { isTool } from '../internals/execution';
 import { field, type Property, propertiesOf, shownIf } from '../shared/fields';
 import type { Operation } from './operation';
 

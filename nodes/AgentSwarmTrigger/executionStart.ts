@@ -14,8 +14,8 @@ import {
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
-import { hostExecution } from '../executions/hostExecution';
-import { takeOwnNodes } from '../executions/ownNodes';
+import { hostExecution } from '../internals/execution';
+import { takeOwnNodes } from '../internals/workflowNodes';
 import { keepConnections } from '../executions/runHost';
 import { MINUTE_MS, toMs } from '../shared/parameters';
 import { traceOfDelivery } from '../executions/origin';

@@ -2,10 +2,10 @@ import type { IRun } from 'n8n-workflow';
 
 import { type CallNames, messageOf } from '../../src';
 import { beforeExecutionEnd } from '../executions/executionEnd';
-import { hostExecution } from '../executions/hostExecution';
+import { hostExecution } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';
 import { fieldsOf } from './langchain';
-import type { StoredResponse } from './interceptModel';
+import type { StoredResponse } from '../internals/interceptModel';
 
 /** The tool with which n8n's agents give an answer that an output parser reads. */
 const FINAL_TOOL = 'format_final_json_response';

@@ -1,6 +1,6 @@
 import type { INode, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { runningNode } from '../executions/ownNodes';
+import { runningNode } from '../internals/workflowNodes';
 import { nodeError } from '../shared/errors';
 import { expressionsInFixed } from '../shared/parameters';
 import {

@@ -9,7 +9,7 @@ import {
   watchForStop,
   type WithRedis,
 } from '../../src';
-import { endWithError, runningNode } from '../executions/ownNodes';
+import { endWithError, runningNode } from '../internals/workflowNodes';
 import { observeCall } from './responseHeaders';
 import { nameCall } from './promptHashes';
 import { FinalResponses } from './finalResponses';
@@ -22,7 +22,7 @@ import {
   type StartParams,
   type View,
 } from './langchain';
-import { planCall, type StoredResponse, untilAborted } from './interceptModel';
+import { planCall, type StoredResponse, untilAborted } from '../internals/interceptModel';
 
 export interface TaskOptions {
   readonly token: LiveToken;

@@ -12,7 +12,7 @@ import { redisOf } from '../shared/credentials';
 import { firstOf, nodeErrorOf } from '../shared/errors';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
-import { isTest } from '../executions/hostExecution';
+import { isTest } from '../internals/execution';
 import { CallCosts } from './callCosts';
 import { type CallTasks, tasksOfCall } from './tasksOfCall';
 import { baseUrlOf, type Estimating, providerOf, readRequest } from './estimate';
@@ -24,8 +24,8 @@ import {
   parentContext,
   type StartParams,
 } from './langchain';
-import { followPlans } from './interceptModel';
-import { gateOwnRetries } from './ownRetries';
+import { followPlans } from '../internals/interceptModel';
+import { gateOwnRetries } from '../internals/modelRetries';
 import { RateLimitCallback, traceOfRun } from './rateLimitCallback';
 import { readBudget, readGateSettings, readPrices, tenantOfAll } from './settings';
 import { TaskCalls } from './reuseAndStop';

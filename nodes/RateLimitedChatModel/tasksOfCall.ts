@@ -2,7 +2,7 @@ import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import type { LiveToken } from '../../src';
 import { DeliveryFinder, liveTokenOf } from '../executions/deliveryFinder';
-import { isTest } from '../executions/hostExecution';
+import { isTest } from '../internals/execution';
 import { parentContext } from './langchain';
 
 /** The tasks for which a model is called. */

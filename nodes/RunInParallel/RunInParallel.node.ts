@@ -7,7 +7,7 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
-import { runAgain } from '../executions/resume';
+import { runAgain } from '../internals/resume';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';

@@ -20,7 +20,7 @@ import { requireRedis } from '../AgentSwarm/credentials';
 import { failedItem } from '../AgentSwarm/itemResults';
 import { Run } from '../AgentSwarm/operation';
 import { followResumed } from '../executions/executionEnd';
-import { isTest, recordOf } from '../executions/hostExecution';
+import { isTest, recordOf } from '../internals/execution';
 import { brokerOf } from '../shared/credentials';
 import { nodeError } from '../shared/errors';
 import { nameOfExecution, placeOf } from '../executions/origin';

@@ -13,7 +13,7 @@ import {
   type WithRedis,
 } from '../../src';
 import { nodeError } from '../shared/errors';
-import { isTest, isTool, recordOf } from './hostExecution';
+import { isTest, isTool, recordOf } from '../internals/execution';
 
 type StartContext = Pick<IExecuteFunctions, 'getNode' | 'getParentNodes' | 'getExecutionContext'>;
 export type FinderContext = StartContext &

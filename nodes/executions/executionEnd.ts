@@ -9,7 +9,7 @@ import {
 } from '../../src';
 import { type FinderContext, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { readRunError } from './runError';
-import { hostExecution, isTest } from './hostExecution';
+import { hostExecution, isTest } from '../internals/execution';
 
 /**
  * How a run ended, from the result that n8n gives: the whole result in regular mode, and a small one in queue mode,

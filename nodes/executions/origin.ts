@@ -2,7 +2,7 @@ import type { IExecuteFunctions, IRunExecutionData } from 'n8n-workflow';
 
 import { type Origin, readTraceparent, sha256 } from '../../src';
 import { type Caller, type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
-import { hostExecution, isTest, isTool, recordOf } from './hostExecution';
+import { hostExecution, isTest, isTool, recordOf } from '../internals/execution';
 import type { Parameters, Read } from '../shared/parameters';
 import { isVersion2 } from '../shared/versions';
 

@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { messageOf, type RunError } from '../../src';
 import { beforeExecutionEnd, endOf } from './executionEnd';
-import { hostExecution } from './hostExecution';
+import { hostExecution } from '../internals/execution';
 
 interface Refusal {
   /** ms since 1970. */

@@ -10,8 +10,8 @@ import type {
 
 import type { DeliveryItem, RunEnd, RunHost } from '../../src';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
-import { hostExecution } from './hostExecution';
-import { resumeExecution } from './resume';
+import { hostExecution } from '../internals/execution';
+import { resumeExecution } from '../internals/resume';
 
 /** Runs tasks as executions of n8n: one `emit` is one execution, however many items it has. */
 export function n8nRuns(context: ITriggerFunctions): RunHost {

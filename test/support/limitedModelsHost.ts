@@ -1,5 +1,5 @@
 import { providerOf } from '../../nodes/RateLimitedChatModel/estimate';
-import { gateOwnRetries } from '../../nodes/RateLimitedChatModel/ownRetries';
+import { gateOwnRetries } from '../../nodes/internals/modelRetries';
 import { DEFAULTS } from '../../nodes/RateLimitedChatModel/settings';
 import { attachToModel, limitNameOf } from '../../nodes/RateLimitedChatModel/supplyModel';
 import type { ProviderLimits } from '../../src';

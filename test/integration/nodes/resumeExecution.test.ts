@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { resumeExecution } from '../../../nodes/executions/resume';
+import { resumeExecution } from '../../../nodes/internals/resume';
 import { newAuthority } from '../../support/authority';
 
 test('n8n with a certificate for its public name is called at its own port, and a refusal says where', async () => {

@@ -1,5 +1,5 @@
 import { currentTime, readCosts, readDay, ValidationError } from '../../../../src';
-import { isTool } from '../../../executions/hostExecution';
+import { isTool } from '../../../internals/execution';
 import { field } from '../../../shared/fields';
 import { DAY_MS } from '../../../shared/parameters';
 import { requireRedis } from '../../credentials';

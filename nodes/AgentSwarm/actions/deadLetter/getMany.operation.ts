@@ -1,6 +1,6 @@
 import { browse, browseWhole } from '../../../../src';
 import { field } from '../../../shared/fields';
-import { isTool } from '../../../executions/hostExecution';
+import { isTool } from '../../../internals/execution';
 import { limitFields } from '../../operation';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';

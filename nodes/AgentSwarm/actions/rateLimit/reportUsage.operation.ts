@@ -7,7 +7,7 @@ import {
 } from '../../../../src';
 import { liveTokenOf } from '../../../executions/deliveryFinder';
 import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
-import { isTest } from '../../../executions/hostExecution';
+import { isTest } from '../../../internals/execution';
 import { toMs } from '../../../shared/parameters';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { rateLimitField } from '../../../shared/rateLimitFields';

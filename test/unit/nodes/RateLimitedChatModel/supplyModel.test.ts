@@ -1,5 +1,5 @@
 import type { BlockingCallback } from '../../../../nodes/RateLimitedChatModel/langchain';
-import { gateOwnRetries } from '../../../../nodes/RateLimitedChatModel/ownRetries';
+import { gateOwnRetries } from '../../../../nodes/internals/modelRetries';
 import { attachToModel, limitNameOf } from '../../../../nodes/RateLimitedChatModel/supplyModel';
 import { sha256 } from '../../../../src';
 import { newCallback, request } from '../../../support/rateLimitCallback';

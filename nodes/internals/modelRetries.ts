@@ -1,5 +1,5 @@
-import { fieldsOf } from './langchain';
-import type { RateLimitCallback } from './rateLimitCallback';
+import { fieldsOf } from '../RateLimitedChatModel/langchain';
+import type { RateLimitCallback } from '../RateLimitedChatModel/rateLimitCallback';
 
 /** The part of LangChain's callers that repeats requests. */
 interface Retrying {

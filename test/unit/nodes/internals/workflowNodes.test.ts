@@ -1,4 +1,4 @@
-import { endWithError, takeOwnNodes } from '../../../../nodes/executions/ownNodes';
+import { endWithError, takeOwnNodes } from '../../../../nodes/internals/workflowNodes';
 
 test('an execution that ends with an error changes no other one of the same workflow', () => {
   const published = { name: 'Agent', onError: 'continueRegularOutput', retryOnFail: true };

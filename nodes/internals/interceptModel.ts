@@ -1,4 +1,4 @@
-import { fieldsOf } from './langchain';
+import { fieldsOf } from '../RateLimitedChatModel/langchain';
 
 /** An answer of a model as data. */
 export interface StoredResponse {

@@ -9,7 +9,7 @@ import type {
 } from 'n8n-workflow';
 
 import type { WaitingExecution } from '../../src';
-import { hostExecution, recordOf } from './hostExecution';
+import { hostExecution, recordOf } from './execution';
 
 /** What n8n sets the same way. */
 type Environment = Readonly<Record<string, string | undefined>>;

@@ -1,4 +1,4 @@
-import { isTest } from '../../../../nodes/executions/hostExecution';
+import { isTest } from '../../../../nodes/internals/execution';
 
 const source = (mode: string) => ({ version: 1, establishedAt: 1, source: mode });
 const calledBy = (mode: string) => ({ executionId: '1', executionContext: source(mode) });

@@ -1,4 +1,4 @@
-import { resumeUrl } from '../../../../nodes/executions/resume';
+import { resumeUrl } from '../../../../nodes/internals/resume';
 
 const WAITING = { execution: '17', node: 'a1b2', secret: 'f00d' };
 const PUBLIC = 'https://n8n.example.com/automation/webhook-waiting';
