@@ -11,7 +11,7 @@ import { type DeliveryChannel, type DeliveryContext, processDelivery } from './p
 export interface DeliveriesContext extends DeliveryContext {
   readonly emit: EmitEvent;
   /**
-   * Removes headers that strangers wrote, and the rights of moved dead letters.
+   * Removes headers that untrusted publishers wrote, and the grants of moved dead letters.
    *
    * @throws ClosedError when the signal aborts first: the delivery is back in its queue
    */
@@ -45,7 +45,7 @@ export class Deliveries {
     try {
       return await this.ctx.verified(delivery, channel.signal);
     } catch (error) {
-      // It is unknown which of its headers a stranger wrote.
+      // It is unknown which of its headers an untrusted publisher wrote.
       await this.failed(error, withoutOwnHeaders(delivery), channel);
       return undefined;
     }

@@ -104,7 +104,8 @@ async function processLeased(
   const leasedRun = new LeasedRun(leased, ctx.runs);
   const held: Held = {};
   try {
-    // Before it can end in any way. Its run may hand them over to another task.
+    // Register callback recipients before the task can settle, and before the run starts: Fan Out and Hand Off transfer
+    // them to another task.
     await ctx.callbacks.expect(task, signal);
     const refused = await admit(leased, slot, signal, ctx, held);
     if (refused?.kind === 'not_yet') {

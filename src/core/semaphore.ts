@@ -1,11 +1,10 @@
-/** After this time an act no longer counts, ms: one that hangs must not hold up the others. */
+/** A permit is released after this time, ms, so that a hanging operation cannot block the others. */
 const LONG_MS = 5000;
 
-/** Lets a few callers act at a time, in the order in which they came. */
+/** Limits how many operations run at a time. Waiting operations start in FIFO order. */
 export class Semaphore {
   private readonly waiting: (() => void)[] = [];
 
-  /** @param permits how many may act at a time */
   constructor(private permits: number) {}
 
   async run<T>(operation: () => Promise<T>): Promise<T> {

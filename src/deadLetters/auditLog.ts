@@ -1,7 +1,7 @@
 import { isObject } from '../core/json';
 import type { RedisClient } from '../redis/client';
 
-/** What somebody did to dead letters: on the page, at the command line, or in a workflow. */
+/** An action on dead letters: in the dashboard, in the CLI, or in a workflow. */
 export interface Act {
   /** Such as `replay`, `replay stopped` and `replay ended`. */
   readonly act: string;
@@ -17,13 +17,13 @@ export interface AuditEntry {
   readonly act: Act;
 }
 
-/** Older acts are removed. */
+/** Older entries are removed. */
 const MAX_ACTIONS = 1000;
 /** Longer texts and lists are cut: a filter may have any length. */
 const MAX_TEXT = 300;
 const MAX_LIST = 20;
 
-/** Adds an act to the log. If the connection is lost meanwhile, it may be there twice. */
+/** Adds an action to the audit log. If the connection is lost meanwhile, it may be there twice. */
 export async function logAct(redis: RedisClient, act: Act): Promise<void> {
   const text = JSON.stringify(act, (_name, value: unknown) => {
     if (typeof value === 'string') return value.slice(0, MAX_TEXT);

@@ -23,9 +23,9 @@ export interface Discarded {
 
 /**
  * Removes dead letters permanently. Passes each with all of its content to `onDiscard` first, which is the last chance
- * to save it. Removes them together at the end, so that an act that fails or is stopped removes none.
+ * to save it. Removes them together at the end, so that a discard that fails or is stopped removes none.
  *
- * @param onDiscard not called for a dry run; an error thrown here ends the act
+ * @param onDiscard not called for a dry run; an error thrown here ends the discard
  * @throws ValidationError for an invalid filter
  * @throws AgentSwarmError when the queue does not exist or RabbitMQ is unavailable
  */

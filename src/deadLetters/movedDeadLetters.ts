@@ -9,7 +9,7 @@ import { withoutGrants } from '../messages/grants';
 
 /**
  * Makes a dead letter that came without a replay a plain task. Whoever may use RabbitMQ can move or copy it, and must not
- * make its payloads, its group and the rights of its agent work again. In its own queue a header keeps them for a replay,
+ * make its payloads, its group and the grants of its agent work again. In its own queue a header keeps them for a replay,
  * in case the task fails once more. A trigger whose queue is for the dead letters of another one gets them as they are.
  *
  * @throws UnavailableError while Redis is unavailable

@@ -52,7 +52,7 @@ const replaySchema = selectionSchema.extend({
 export type ReplayOptions = z.input<typeof replaySchema>;
 
 export interface Replayed {
-  /** Id of this act, in the header `x-swarm-replay-batch` of each replay. */
+  /** ID of this batch, in the header `x-swarm-replay-batch` of each replay. */
   readonly batch: string;
   readonly looked_at: number;
   readonly matched: number;
@@ -181,7 +181,7 @@ class Replay {
     const known = await this.queue.withRedis((redis) => signerOf(redis).verified(given));
     const delivery = { ...known, headers: withGrantsAgain(known.headers) };
     const summary = readDeadLetter(delivery);
-    // A task that this act replayed may have failed again already. Replaying it again could go on forever.
+    // A task that this batch replayed may have failed again already. Replaying it again could go on forever.
     const isOwnReplay = delivery.headers[HEADER.replayBatch] === this.batch;
     if (isOwnReplay || !this.matches(summary)) return true;
     progress.matched += 1;

@@ -6,9 +6,9 @@ import { brokerCause, lossCause } from '../rabbitmq/errors';
 import { type DeadLetterQueue, readDeadLetterId } from './deadLetter';
 import { DeadLetterIndex, type IndexReader } from './deadLetterIndex';
 
-/** For an act that takes long. */
+/** Controls a long-running replay or discard. */
 export interface ActControl<Progress> {
-  /** Stops the act within a second. What it has not removed stays in the queue, perhaps in another order. */
+  /** Stops it within a second. What it has not removed stays in the queue, perhaps in another order. */
   readonly signal?: AbortSignal | undefined;
   /** Called for each dead letter. */
   onProgress?(progress: Progress): void;

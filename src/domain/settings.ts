@@ -93,7 +93,7 @@ export const messageSchema = z.object({
 
 export type MessageSettings = z.infer<typeof messageSchema>;
 
-/** Messages that belong together, such as the lines of a chat, are one task after a pause. */
+/** Debouncing: related messages, such as those of a chat, are merged into one task after a quiet interval. */
 export const conversationSchema = z.object({
   /** What names the conversation of a message. */
   from: messagePath,

@@ -62,7 +62,7 @@ export interface TaskDetails {
   readonly now?: number;
   /** Who is called back when it has ended: see `recipientOf`. */
   readonly callbacks?: readonly string[] | undefined;
-  /** Its place in a group. */
+  /** Its group membership. */
   readonly child?: GroupMembership | undefined;
   /** Key of the task that has made it. */
   readonly parent?: string | undefined;

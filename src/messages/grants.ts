@@ -5,7 +5,7 @@ import { claimsIn } from './claims';
 
 /**
  * Says which of these stored payloads the sender may use itself. Only they are passed on to the task that names them:
- * a name that merely stands in a text gives no right.
+ * a name that merely stands in a text grants nothing.
  */
 export type PassOn = (claims: readonly string[]) => Promise<readonly string[]>;
 
@@ -62,11 +62,11 @@ export function grantsOf(headers: Headers): readonly string[] | undefined {
 }
 
 /**
- * Whether a task with these rights joins the group that its key names. Anyone can give a task such a key, so the key
+ * Whether a task with these grants joins the group that its key names. Anyone can give a task such a key, so the key
  * alone does not count. Version 1.0 did not say it.
  */
-export function mayJoin(grants: readonly string[] | undefined): boolean {
-  return !grants || grants.includes(JOINS);
+export function mayJoin(rights: readonly string[] | undefined): boolean {
+  return !rights || rights.includes(JOINS);
 }
 
 /** The group that a task joins. */
@@ -74,7 +74,7 @@ export function joinedGroup(headers: Headers, key: string): GroupName | undefine
   return mayJoin(readHeader(headers)) ? readJoinKey(key) : undefined;
 }
 
-/** What a task was given, and its place in a group. */
+/** What a task was given, and its group membership. */
 const GIVEN = [HEADER.claims, HEADER.rights, HEADER.child];
 /** Headers of earlier attempts. A task that runs again counts them from zero. */
 export const ENDED: readonly string[] = [HEADER.reason, HEADER.failure, HEADER.attempt];

@@ -43,8 +43,8 @@ export function signerIn({ headers }: Delivery): string | undefined {
 }
 
 /**
- * Removes the headers that only this package writes, unless the signature of the message is valid. A stranger passes on
- * no rights, and a header says so: this package signs the next message of the task.
+ * Removes the headers that only this package writes, unless the signature of the message is valid. An untrusted publisher
+ * passes on no grants, and a header says so: this package signs the next message of the task.
  */
 export function withoutForgedHeaders(delivery: Delivery, keys: SigningKeys): Delivery {
   const { body } = delivery;
@@ -92,7 +92,7 @@ function textOf(headers: Headers): string {
     .join('');
 }
 
-/** This package writes no tables. One of a stranger may have no way to become a text. */
+/** This package writes no tables. A table from another publisher may not be convertible to a string. */
 function textIn(value: unknown): string {
   try {
     return String(value);

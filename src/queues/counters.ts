@@ -17,7 +17,7 @@ import { errorOf, healthSignalOf, classifyError } from '../domain/failures';
 
 /** How often counts are written, ms: a process that is killed loses as much. */
 const WRITE_EVERY_MS = 1000;
-/** While tasks are in hand, ms: what a process reported that is gone counts for three times as long. */
+/** Heartbeat interval while tasks are in flight, ms. The last report of a dead process expires after three intervals. */
 const REPORT_EVERY_MS = 10_000;
 const MAX_ERROR = 300;
 

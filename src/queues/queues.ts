@@ -48,11 +48,11 @@ export interface RegisteredQueue {
   readonly replacedBy?: string | undefined;
   /** How many lanes may have tasks. */
   readonly lanes: number;
-  /** The last sign of life of its consumers; absent if they were of version 1.0.0. */
+  /** The last heartbeat of its consumers; absent if they were of version 1.0.0. */
   readonly report?: QueueReport | undefined;
 }
 
-/** The last sign of life of the consumers of a queue. */
+/** The last heartbeat of the consumers of a queue. */
 interface QueueReport {
   /** ms since 1970, by the clock of Redis. */
   readonly at: number;

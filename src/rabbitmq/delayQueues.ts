@@ -37,7 +37,7 @@ const SAFELY = {
  * `swarm.return` sends it to the return queue of its queue, named by the last word of the routing key.
  *
  * A return queue keeps nothing and passes everything on. It is there because RabbitMQ tries again only after minutes
- * when a queue refuses a message, such as a full one, and has 32 messages of a queue in hand at most. So a queue that
+ * when a queue refuses a message, such as a full one, and has 32 messages of a queue in flight at most. So a queue that
  * refuses holds up its own messages, and not those of the shared delay queues (measured).
  *
  * After the delay infrastructure of NServiceBus (https://docs.particular.net/transports/rabbitmq/delayed-delivery),

@@ -135,7 +135,7 @@ export class ConfirmingPublisher implements Publisher {
         for (let lane = 0; ; lane += 1) total += await ready(laneOf(queue, lane));
       } catch (error) {
         // A publisher does not know the number of lanes: the first one that does not exist ends them. From 4.2.6 on
-        // RabbitMQ does not tell a user without rights to it that it does not exist.
+        // RabbitMQ does not tell a user without permission for it that it does not exist.
         const cause = brokerCause(error, this.connection.settings);
         if (['not_found', 'permission_denied'].includes(cause.code)) return total;
         throw cause;

@@ -79,7 +79,7 @@ const PAUSED_MS = 2000;
 /** All waiting calls may start when a block ends. Their attempts are spread over this time, ms. */
 const JITTER_MS = 1000;
 
-/** What a call is told before the first one in its line has asked. */
+/** The reason for waiting until the head of the wait queue has a reply from Redis. */
 const BEHIND_OTHERS: Waits = { kind: 'wait', constraint: 'line', ms: 1, askAgainMs: 1 };
 
 interface Waiter {
@@ -119,7 +119,7 @@ class WaitQueue {
     return this.first() === waiter;
   }
 
-  /** Resolves when the place is the first one, after `ms`, or when the signal aborts. */
+  /** Resolves when the waiter is the head, after `ms`, or when the signal aborts. */
   async untilFirst(waiter: Waiter, ms: number, signal: AbortSignal | undefined): Promise<void> {
     if (this.isFirst(waiter)) return;
     const woken = new AbortController();
@@ -181,7 +181,7 @@ export async function waitForReservation(
       ? rateLimits.reserveOrCreate(rateLimit, now, initialLimits)
       : rateLimits.reserve(rateLimit, now);
   };
-  // When this fails, the reservation or its place among the waiting calls expires.
+  // When this fails, the reservation or its position in the wait queue expires.
   const release = () => rateLimits.release(rateLimit, ask.id).catch(() => undefined);
 
   try {

@@ -15,7 +15,7 @@ interface Outage {
 
 /**
  * A circuit breaker (M. Nygard, Release It!): it opens when the executions of a queue fail in a row because a server is
- * unavailable. Then single executions are tried, with growing pauses, until one succeeds. No I/O.
+ * unavailable. Then single executions are tried, with exponential backoff, until one succeeds. No I/O.
  *
  * "In a row" is by their beginning, not by their end. When 100 tasks start together and 30 fail at once, these 30 end
  * before the first success.
@@ -30,7 +30,7 @@ export class CircuitBreaker {
   private latestOther = 0;
   private current: Outage | undefined;
 
-  /** @param backoffMs the pause after so many failed tries, from 1 on */
+  /** @param backoffMs the backoff after so many failed trials, from 1 on */
   constructor(private readonly backoffMs: (tries: number) => number) {}
 
   get isOpen(): boolean {

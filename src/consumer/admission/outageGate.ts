@@ -12,7 +12,7 @@ import { errorOf, healthSignalOf } from '../../domain/failures';
 
 /** The pauses between two tries grow from a second to a minute. Each costs only one execution. */
 const BACKOFF = { baseMs: 1000, factor: 4, capMs: 60_000 };
-/** Longest that a delivery waits here, ms: longer than a pause, so that the next task to try is always in hand. */
+/** Longest that a delivery waits here, ms: longer than the backoff, so that a task is always in flight for the next trial. */
 const MAX_HOLD_MS = 90_000;
 /** How often a waiting delivery checks whether it may run, ms. */
 const CHECK_EVERY_MS = 500;

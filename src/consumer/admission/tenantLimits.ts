@@ -24,7 +24,7 @@ export interface TenantLimitsOptions {
   readonly windowMs?: number;
 }
 
-/** A task that has a place among those of its tenant, or asks for one. */
+/** A permit of a tenant that a task holds or requests. */
 interface Permit {
   readonly tenant: string;
   readonly key: string;
@@ -41,7 +41,7 @@ interface ReleasedPermit extends Permit {
 /** The slot of a task whose tenant has limits. */
 export interface TenantSlot extends Slot {
   /**
-   * Takes the slot, and a place among the tasks of the tenant. Until there is one, the task waits without a slot.
+   * Takes the slot and a permit of the tenant. Until a permit is free, the task waits without a slot.
    *
    * @param leftMs how long it may wait on; 0 or less when it may not
    * @returns false when it has waited for long enough, and has neither
@@ -52,20 +52,21 @@ export interface TenantSlot extends Slot {
   begin(): void;
 }
 
-/** Tasks that wait for long leave together and come back. The next of a line stay meanwhile, to keep the order; ms. */
+/** Waiters are requeued when their hold time ends. A tenant's first 50 may stay 30 s longer, to keep the order. */
 const HEAD_LENGTH = 50;
 const HEAD_GRACE_MS = 30_000;
-/** How long the note of a waiting task counts, ms: until it has come back from a delay queue. */
+/** How long Redis shows a task as waiting for its tenant, ms: until it has returned from a delay queue. */
 const WAIT_RECORD_TTL_MS = 5 * 60_000;
 /** What `tenantPerMinute` counts, ms. */
 const MINUTE_MS = 60_000;
 
 /**
- * Lets so many tasks of a tenant run at once, and begin in a minute. Redis counts them for all processes. Here the tasks
- * stand in the line of their tenant, and only the first of a line asks. Tasks without a tenant have no limit.
+ * Limits how many tasks of a tenant run at once and start per minute. The permits are in Redis, shared by all processes.
+ * Each tenant has a wait queue in this process, and only its head requests a permit.
+ * Tasks without a tenant have no limit.
  */
 export class TenantLimits {
-  /** How many tasks of a line run here, or ask whether they may. */
+  /** Permits that this process holds or is requesting, by wait queue. */
   private readonly localPermits = new Map<string, number>();
   private readonly renewer: Renewer<Permit>;
   private readonly acquisitions = new Batcher<Permit, number>((all) => this.acquireAll(all));
@@ -102,7 +103,7 @@ export class TenantLimits {
       },
       begin: () => {
         hasStarted = true;
-        // The end of an earlier task with this key may have freed the place.
+        // The end of an earlier task with this key may have released the permit.
         void this.acquireAll([permit], true).catch(() => undefined);
       },
       free: () => {
@@ -110,7 +111,7 @@ export class TenantLimits {
         if (!stopRenewing) return;
         stopRenewing();
         stopRenewing = undefined;
-        // If Redis does not learn of it, the place expires.
+        // If the release does not reach Redis, the permit expires.
         this.releases.call({ ...permit, hasStarted }).catch(() => undefined);
         const waitKey = this.waitKeyOf(permit);
         this.count(waitKey, -1);
@@ -144,7 +145,7 @@ export class TenantLimits {
         if (leftMs() + spareMs <= 0 || (!waiter && waitQueues.isFull)) return false;
         if (!waiter) {
           waiter = waitQueues.join(waitKey, { key: '', rank: permit.sent, bytes, hasSlot: false });
-          // Only for those who look it up.
+          // Only for lookups, which show what the task waits for.
           this.waitRecords.call(permit).catch(() => undefined);
         }
         waiter.until = performance.now() + leftMs();
@@ -156,13 +157,13 @@ export class TenantLimits {
     }
   }
 
-  /** @returns 0 when it has a slot and a place; ms until there is a place, or -1 when that is unknown */
+  /** @returns 0 when the task has a slot and a permit; else ms until a permit is free, or -1 when that is unknown */
   private async tryToEnter(permit: Permit, slot: Slot, signal: AbortSignal): Promise<number> {
     const waitKey = this.waitKeyOf(permit);
     this.count(waitKey, 1);
     let waitMs = -1;
     try {
-      // First the slot: whoever has a place begins at once, so the starts of a minute are those of the executions.
+      // Take the slot first. Otherwise a task could wait after getting its permit, and starts would be counted too early.
       const { taskTimeoutMs } = this.options.settings;
       if (!(await slot.take(performance.now() + taskTimeoutMs / 2))) return waitMs;
       waitMs = await this.options.waitForRedis(() => this.acquisitions.call(permit), signal);

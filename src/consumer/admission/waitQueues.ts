@@ -2,28 +2,28 @@ import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { Delivery } from '../../domain/message';
 
 interface WaiterOptions {
-  /** What it waits for, as `isInUse` knows it. */
+  /** The task key that the waiter needs, as passed to `isInUse`. */
   readonly key: string;
-  /** The lowest goes first, and of equal ones the one that came first. */
+  /** The lowest rank goes first. Equal ranks are FIFO. */
   readonly rank: number;
-  /** Memory that it takes. */
+  /** Memory that the waiting delivery uses. */
   readonly bytes: number;
   readonly hasSlot: boolean;
 }
 
-/** The place of one in a line. */
+/** An entry in a wait queue. */
 export class Waiter {
   private isWoken = false;
   private resolve = (): void => undefined;
-  /** When it is called even if it is not the first, ms of the monotonic clock. */
+  /** When the waiter is woken even if it is not the head, ms of the monotonic clock. */
   until = Infinity;
 
   constructor(readonly options: WaiterOptions) {}
 
   /**
-   * Resolves when it may be possible to go on, or to wait no longer.
+   * Resolves when the waiter should check its condition and its deadline again.
    *
-   * @param at when to resolve without a call, ms of the monotonic clock; 0: never
+   * @param at when to resolve without a wake-up, ms of the monotonic clock; 0: never
    */
   async woken(at = 0): Promise<void> {
     const timer =
@@ -39,24 +39,24 @@ export class Waiter {
   }
 }
 
-/** Memory of those that wait, bytes. Beyond it they wait in the delay queues. */
+/** Memory limit of all waiters, bytes. Further deliveries wait in the delay queues instead. */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
-/** What a message takes beside its body. */
+/** Memory overhead of a message, in addition to its body. */
 const MESSAGE_BYTES = 2048;
 
 /** Memory that a waiting delivery takes, bytes. */
 export const memoryOf = ({ body }: Delivery): number => MESSAGE_BYTES + body.length;
 
 /**
- * Lines of those that wait for others. Whoever comes first in a line is called, and called again when what they wait
- * for may have happened.
+ * Named in-process wait queues, ordered by rank. A waiter is woken when it becomes the head of its queue, and again
+ * whenever its condition may have changed. Wake-ups can be spurious, so waiters check in a loop.
  */
 export class WaitQueues {
   private readonly queues = new Map<string, Waiter[]>();
-  /** How many wait without a slot, and the memory that all take. */
+  /** The number of waiters without a slot, and the memory of all waiters. */
   length = 0;
   bytes = 0;
-  /** Called when one comes, and now and then. */
+  /** Called when a waiter joins, and on each periodic `wakeDue`. */
   changed: () => void = () => undefined;
 
   join(name: string, options: WaiterOptions): Waiter {
@@ -82,7 +82,7 @@ export class WaitQueues {
     this.bytes -= waiter.options.bytes;
   }
 
-  /** Whether one without a slot waits before this one, which may have no place yet. */
+  /** Whether a waiter without a slot is ahead of this delivery, which may not have joined the queue yet. */
   isBehind(name: string, rank: number, waiter?: Waiter): boolean {
     const first = this.queues.get(name)?.find(({ options }) => options.rank > -Infinity);
     return (
@@ -100,7 +100,7 @@ export class WaitQueues {
     return this.bytes > MAX_WAITING_BYTES;
   }
 
-  /** Calls the first of a line. */
+  /** Wakes the head of a queue. */
   wake(name: string): void {
     this.queues.get(name)?.[0]?.wake();
   }
@@ -110,7 +110,7 @@ export class WaitQueues {
   }
 
   /**
-   * Calls those whose time is over, and the first of each line, in case a call was lost.
+   * Wakes waiters whose deadline has passed, and the head of each queue in case a notification was lost.
    *
    * @param isInUse whether this process knows that the key is still in use
    */
@@ -128,7 +128,7 @@ export class WaitQueues {
 /** The right of a delivery to run its task. */
 export interface Slot {
   /**
-   * Does nothing while it has the slot.
+   * Does nothing if the delivery already holds the slot.
    *
    * @param until when to give up, ms of the monotonic clock
    * @returns whether it has the slot
@@ -138,7 +138,7 @@ export interface Slot {
   free(): void;
 }
 
-/** Lets so many tasks run at a time. Those that were sent first go first. */
+/** A semaphore for running tasks, with a limit that can change. Tasks are admitted in the order in which they were sent. */
 export class Slots {
   private readonly queues = new WaitQueues();
   private count = 0;
@@ -172,7 +172,7 @@ export class Slots {
     };
   }
 
-  /** There may be more slots, or deliveries returned to their queue. */
+  /** Call it when the limit has grown, or when deliveries have returned to RabbitMQ. */
   wakeAll(): void {
     this.queues.wakeAll();
   }

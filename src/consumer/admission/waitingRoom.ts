@@ -28,7 +28,7 @@ type Waiting = Extract<AcquireLeaseResult, { kind: 'lease_held' | 'waiting_for_k
 export type Entered = Extract<AcquireLeaseResult, { kind: 'acquired' }> | WithoutRun;
 
 /**
- * How often waiting tasks try to go on without a call, ms. Notifications may be lost, and processes of earlier versions
+ * How often waiting tasks poll without a notification, ms. Notifications may be lost, and processes of earlier versions
  * send none.
  */
 const POLL_INTERVAL_MS = 2000;
@@ -144,13 +144,13 @@ export class WaitingRoom {
           const delayMs = needsKey && waiter ? RENEWAL_MS : REQUEUE_DELAY_MS;
           return { kind: 'lease_wait_timeout', delayMs };
         }
-        // An execution of this process has its own.
+        // Hold a slot while another process runs the task. If this process runs it, that run already holds one.
         const usesSlot = !needsKey && !taskLeases.find(task.key);
         if (usesSlot) await slot.take();
         else slot.free();
         waiter ??= keyQueues.join(waitKey, {
           key: task.key,
-          // If its process dies, one that waits for the lease goes on with the task before the others.
+          // If the lease holder dies, a redelivery of its task must go before other tasks with the same key.
           rank: needsKey ? task.firstSeen : -Infinity,
           bytes: memoryOf(task.delivery),
           hasSlot: usesSlot,

@@ -20,7 +20,7 @@ export interface Load {
   /** Bounds of the prefetch: the batch size, and the trigger's Prefetch. */
   readonly min: number;
   readonly max: number;
-  /** Deliveries in hand. */
+  /** Deliveries in flight. */
   readonly inFlight: number;
   /** Running and waiting calls of everything that uses the rate limit. */
   readonly calls: number;
@@ -28,8 +28,8 @@ export interface Load {
 }
 
 /**
- * The next prefetch. By Little's law a consumer needs rate x duration deliveries in hand; more would only wait for the
- * rate limit. Neither needs to be measured: when many calls wait, too many deliveries are in hand; when few wait and
+ * The next prefetch. By Little's law a consumer needs rate x duration deliveries in flight; more would only wait for the
+ * rate limit. Neither needs to be measured: when many calls wait, too many deliveries are in flight; when few wait and
  * all slots are used, there may be too few. Some calls always wait, so that the rate limit is fully used.
  */
 export function nextPrefetch(load: Load): number {
@@ -120,7 +120,7 @@ export class AutoPrefetch {
         ? 1
         : Math.max(target - others, Math.min(current, target));
       if (next === current || signal.aborted) continue;
-      // Before the deliveries come that need the slots.
+      // Raise the slot limit before the prefetch, so that the extra deliveries find free slots.
       const isNew = target !== this.target;
       this.target = target;
       if (isNew) this.options.changed(target);

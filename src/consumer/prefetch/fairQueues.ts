@@ -175,7 +175,7 @@ const CHECK_EMPTY_MS = 1000;
 export interface LanePollerOptions {
   readonly router: TenantRouter;
   readonly settings: Pick<ConsumerSettings, 'weights' | 'rateLimit' | 'tenantFrom'>;
-  /** Highest number of deliveries in hand. */
+  /** Highest number of deliveries in flight. */
   slots(): number;
   /** The next message of a lane; undefined when it has none. */
   pull(lane: number): Promise<Delivery | undefined>;

@@ -1,7 +1,7 @@
 -- Checks that a run still owns its task, and keeps the task for it.
 --
 -- KEYS: the task hash. ARGV: fence, lease ms.
--- Reply: 1, state, first_seen (ms), its place in a group ('' for none), the group whose join ends for it ('' for
+-- Reply: 1, state, first_seen (ms), its group membership ('' for none), the group whose join ends for it ('' for
 --   none), who is called back at its end (JSON, see shared/scheduleCallbacks). Or 0 and why: the state, or the outcome that was reported.
 -- include redis/fields
 -- include redis/lease

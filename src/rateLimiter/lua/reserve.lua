@@ -3,7 +3,7 @@
 --
 -- Calls that must wait are granted in the order in which they asked, and those whose run has started go first. What
 -- they need is reserved for them while they ask again in time. Waits for a day limit or a tenant's share are long and
--- do not hold up other calls: those calls get no place.
+-- do not hold up other calls: those calls do not join the wait queue.
 --
 -- KEYS: those of a rate limit, then for each call the lengths of answers of its kind (hash), or the rate limit key
 --   again when nothing is learned.

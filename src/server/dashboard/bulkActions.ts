@@ -57,7 +57,7 @@ export interface ActionOptions {
 const MAX_KEYS = 1000;
 const MAX_ACTIONS = 100;
 
-/** Runs acts in the background. Each is printed and kept in the log, with the name of the person. */
+/** Runs replays and discards in the background. Each is printed and kept in the audit log, with the user's name. */
 export class BulkActions {
   private readonly actions = new Map<
     string,
@@ -81,7 +81,7 @@ export class BulkActions {
     this.logLater({ act: `${action.kind} stopped`, by, queue: action.selection.queue });
   }
 
-  /** Ends all acts; what they have not done stays in the queue. */
+  /** Stops all actions; what they have not done stays in the queue. */
   stopAll(): void {
     for (const { stop } of this.actions.values()) stop.abort();
   }

@@ -5,8 +5,8 @@
 -- ARGV: lease ms; deduplication window ms; max crashes; grace ms (how long an overdue message is waited for); owner
 --   prefix; 1 when executions may wait in a queue of n8n (else ''); 1 when other content under a known key is an error
 --   (else 0); channel on which those are called that wait for a key. Then ten for each key: message id ('' for none),
---   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), place in a group (''), when
---   it was sent (ms, ''), 1 for a retry (else 0), its place among those that wait for the key (ms since 1970; '' when
+--   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), group membership (''), when
+--   it was sent (ms, ''), 1 for a retry (else 0), its rank among those that wait for the key (ms since 1970; '' when
 --   another one in its process is before it), the names of its messages if it is a conversation (else ''). Owner prefix
 --   and arrival name the holder of the lease, so that a call whose answer was lost can be repeated.
 -- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first

@@ -3,7 +3,7 @@
 -- KEYS: the task hash; the set of pending outcomes of its queue; those of shared/countEnd.
 -- ARGV: how long the cancel is remembered (ms); channel of outcomes; task key; channel of stops, if an execution that
 --   works on the task must stop, too (else '').
--- Reply: canceled | already | done | dead_lettered; then its place in a group, '' for none and when the task had
+-- Reply: canceled | already | done | dead_lettered; then its group membership, '' for none and when the task had
 --   ended.
 -- include tasks/countEnd
 -- include tasks/endTask

@@ -1,9 +1,9 @@
--- Whoever sent a task may be called back when it has ended. The field `callbacks` of the task is a JSON object: by
--- `<address> <task_id>` the end that was told (ms since 1970; '' before one), then what came of it; or `passed on`, when
--- another task calls them instead.
+-- The sender of a task may get a callback when the task has ended. The task's field `callbacks` is a JSON object keyed by
+-- `<URL> <task_id>`. Each value is the end time that was announced (ms since 1970; '' before the end), followed by the
+-- result of the callback; or `passed on`, when another task sends the callback instead.
 --
--- `schedule_callbacks(key, callbacks)` makes the calls due for the current end of a task, each once. A call has the facts of that
--- end, because the task may run again or be forgotten before the receiver answers.
+-- `schedule_callbacks(key, callbacks)` makes each callback due once for the current end of a task. The entry is a snapshot
+-- of that end, because the task may run again or expire before the receiver responds.
 -- include redis/clock
 -- include redis/fields
 local CALLBACK_TTL_MS = 90 * 86400000

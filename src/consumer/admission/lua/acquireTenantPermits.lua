@@ -2,12 +2,12 @@
 -- processes with waiting tasks the one goes first whose task was sent first.
 --
 -- KEYS: three for each task, all with one hash tag: tasks of its tenant that run (sorted set: keys by the time when their
---   places expire, ms), its starts (sorted set: ids by their time, ms), and the first task that waits in each process
+--   permits expire, ms), its starts (sorted set: ids by their time, ms), and the first task that waits in each process
 --   (hash: when it was sent, and until when that counts, ms).
 -- ARGV: most at once (0: any number); most in the window (0: any number); window ms; lease ms; process; channel on which
---   waiting processes are called; then three for each task: key, id of its start, when it was sent (ms; '' to renew the
---   place of a task that runs).
--- Reply: for each 0 when it may begin, ms until it can, or -1 when a call or some seconds must pass.
+--   waiting processes are notified; then three for each task: key, id of its start, when it was sent (ms; '' to renew the
+--   permit of a running task).
+-- Reply: for each 0 when it may begin, ms until it can, or -1 when it must wait for a notification or poll.
 -- include redis/clock
 local at_once, in_window, window_ms, lease_ms = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local process, channel = ARGV[5], ARGV[6]

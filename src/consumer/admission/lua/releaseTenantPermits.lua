@@ -1,5 +1,5 @@
--- Frees the places that tasks have among those of their tenants, and calls processes where others wait for them. A task
--- that still runs keeps its place: this was a copy of it, or another process has taken it over.
+-- Releases the tenant permits of tasks, and notifies the processes that wait for one. A task that is still running keeps
+-- its permit: the caller had a duplicate of it, or another process has taken it over.
 --
 -- KEYS: three for each task, all with one hash tag: tasks of its tenant that run, its starts (see acquireTenantPermits), and the
 --   task hash.

@@ -1,4 +1,4 @@
--- The calls that wait: which is first, how much those before it need, and when to ask again. A call keeps its place
+-- The calls that wait: which is first, how much those before it need, and when to ask again. A call keeps its position
 -- while it asks again in time. Otherwise it is deleted when its record expires, so that nothing is reserved for a
 -- process that has crashed.
 --

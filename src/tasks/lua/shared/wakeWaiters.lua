@@ -1,6 +1,6 @@
--- Those who wait for the key of a task, in any process, are told on a channel when they should ask for it again. The task
--- needs its field `call`, the channel. `register_wake_channel(key, task, channel)` remembers it, `wake_waiters(key, task)` tells
--- them.
+-- Deliveries that wait for the key of a task, in any process, are woken through a Pub/Sub channel.
+-- `register_wake_channel(key, task, channel)` stores the channel in the task's field `call`, and `wake_waiters(key, task)`
+-- publishes to it. Both need that field in `task`.
 local function register_wake_channel(key, task, channel)
   if task.call ~= channel then redis.call('HSET', key, 'call', channel) end
 end
