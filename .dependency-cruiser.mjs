@@ -18,6 +18,7 @@ export const LEVELS = {
   ],
   nodes: [
     ['shared'],
+    ['internals'],
     ['executions'],
     ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],
     ['RunInParallel'],
@@ -48,6 +49,11 @@ export default {
     // ESLint's rule for cycles skips `import type`.
     rule('no-import-cycles', {}, { circular: true }),
     ...Object.entries(LEVELS).flatMap(layerRules),
+    rule(
+      'undeclared-properties-stay-in-the-adapter',
+      { pathNot: '^nodes/internals/' },
+      { path: '^nodes/internals/context\\.ts$' },
+    ),
     rule(
       'consumer-subfolders-are-independent',
       { path: '^src/consumer/([^/]+)/' },

@@ -36,6 +36,32 @@ const calls = (name, message) => ({
   message,
 });
 
+const NO_DEFAULT_EXPORT = [
+  { selector: 'ExportDefaultDeclaration', message: 'Export by name.' },
+  { selector: 'ExportSpecifier[exported.name="default"]', message: 'Export by name.' },
+];
+
+/** Patterns for the names through which undeclared internals of n8n and LangChain are reached. */
+const INTERNALS = [
+  ...[
+    'additionalData',
+    'runExecutionData',
+    'IRunExecutionData',
+    'nodeExecutionStack',
+    'executeData',
+    'parentNode',
+  ],
+  ...[
+    '_generate',
+    '_stream\\w+',
+    '_llmType',
+    '_convert\\w+',
+    'lc_\\w+',
+    'clientConfig',
+    'onFailedAttempt',
+  ],
+];
+
 export default defineConfig(
   globalIgnores(['dist/', 'coverage/']),
   {
@@ -46,11 +72,7 @@ export default defineConfig(
     },
     rules: {
       eqeqeq: ['error', 'always', { null: 'ignore' }],
-      'no-restricted-syntax': [
-        'error',
-        { selector: 'ExportDefaultDeclaration', message: 'Export by name.' },
-        { selector: 'ExportSpecifier[exported.name="default"]', message: 'Export by name.' },
-      ],
+      'no-restricted-syntax': ['error', ...NO_DEFAULT_EXPORT],
       'max-lines': ['error', { max: 500, skipBlankLines: true, skipComments: true }],
       '@typescript-eslint/consistent-type-imports': 'error',
       '@typescript-eslint/switch-exhaustiveness-check': [
@@ -134,6 +156,24 @@ export default defineConfig(
       // Off: want ['main'], where @n8n/community-nodes/node-connection-type-literal wants NodeConnectionTypes.
       'n8n-nodes-base/node-class-description-inputs-wrong-regular-node': 'off',
       'n8n-nodes-base/node-class-description-outputs-wrong': 'off',
+    },
+  },
+  {
+    files: ['nodes/**/*.ts'],
+    ignores: ['nodes/internals/**'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...NO_DEFAULT_EXPORT,
+        {
+          selector: `Identifier[name=/^(${INTERNALS.join('|')})$/]`,
+          message: 'Use internals of n8n and LangChain through nodes/internals.',
+        },
+        {
+          selector: 'MemberExpression[object.object.name="process"][object.property.name="env"]',
+          message: "Read n8n's settings with n8nSetting.",
+        },
+      ],
     },
   },
   {

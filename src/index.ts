@@ -80,6 +80,11 @@ export { takeGroup } from './groups/continuation';
 export type { Continuation, FanOutWork } from './groups/fanOut';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';
+export {
+  type MissingInternal,
+  MISSING_INTERNALS_RENEWAL_MS,
+  recordMissingInternals,
+} from './monitoring/missingInternals';
 export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
 export { checkPayloadSize, deletePayload, loadPayload, storePayload } from './payloads/payloads';
 export type * from './payloads/payloads';

@@ -6,6 +6,7 @@ import {
 } from 'n8n-workflow';
 
 import { followResumed } from '../executions/executionEnd';
+import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
@@ -34,6 +35,7 @@ export class AgentSwarm implements INodeType {
         { description: 'Choose another operation, or update n8n-nodes-agent-swarm.' },
       );
     }
+    checkNode(this);
     followResumed(this, () => redisIfChosen(this));
     return [await chosen.execute(this)];
   }

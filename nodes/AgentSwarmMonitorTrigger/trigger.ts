@@ -12,6 +12,8 @@ import {
   registerTrigger,
   sleep,
 } from '../../src';
+import { refuseEngine2 } from '../internals/engine';
+import { isCancellation } from '../internals/execution';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { toSettings } from '../shared/fields';
@@ -62,6 +64,7 @@ export function testMonitor(context: ITriggerFunctions): ITriggerResponse {
  * are an alert.
  */
 export async function startMonitor(context: ITriggerFunctions): Promise<ITriggerResponse> {
+  refuseEngine2(context);
   const settings = readMonitorSettings(context);
   const id = `${context.getWorkflow().id ?? ''}/${context.getNode().id}`;
   if (context.getActivationMode() === 'activate') {
@@ -122,7 +125,7 @@ async function startWorkflow(
  * @throws any other error, which kept n8n from starting it
  */
 function ignoreCancellation(error: unknown): void {
-  if (!/ExecutionCancelledError$/.test((error as Error | undefined)?.name ?? '')) throw error;
+  if (!isCancellation(error)) throw error;
 }
 
 /**

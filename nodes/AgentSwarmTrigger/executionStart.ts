@@ -14,9 +14,10 @@ import {
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
-import { hostExecution } from '../internals/execution';
+import { checkExecutionStart } from '../internals/checks';
+import { canFollowExecution, n8nTraceparent, runningWorkflow } from '../internals/execution';
 import { takeOwnNodes } from '../internals/workflowNodes';
-import { keepConnections } from '../executions/runHost';
+import { keepConnections } from '../internals/savedExecution';
 import { MINUTE_MS, toMs } from '../shared/parameters';
 import { traceOfDelivery } from '../executions/origin';
 import { DEFAULTS, readOptions } from './options';
@@ -30,13 +31,14 @@ import { DEFAULTS, readOptions } from './options';
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
-  // A manual retry must run although its task was dead-lettered. Without hooks nothing would ever stop the renewal of
-  // the leases.
-  const { hooks } = hostExecution(context);
-  if (context.getMode() !== 'trigger' || !hooks?.addHandler) return items;
+  // A manual retry must run although its task was dead-lettered.
+  if (context.getMode() !== 'trigger') return items;
+  checkExecutionStart(context);
+  // Nothing would ever stop the renewal of the leases.
+  if (!canFollowExecution(context)) return items;
   keepConnections(context);
   takeOwnNodes(context);
-  warnOfDetached(context, hooks.workflowData?.nodes ?? []);
+  warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
   const endSpans = startSpans(context, items);
   const hinting = hintAtSharing(context, items).catch(() => undefined);
   const following = follow(context, items);
@@ -90,15 +92,14 @@ function startSpans(
   items: readonly INodeExecutionData[],
 ): (end: RunEnd) => void {
   const execution = context.getExecutionId();
-  const headers: Record<string, string> = {};
-  hostExecution(context).otel?.injectTraceHeaders(execution, context.getNode().name, headers);
+  const hostTraceparent = n8nTraceparent(context);
   const spans = items.map(({ json }) => {
     const { task_id: taskId, swarm } = json as unknown as DeliveryItem;
     return startExecutionSpan({
       execution,
       taskId,
       traceparent: traceOfDelivery(swarm),
-      hostTraceparent: headers.traceparent,
+      hostTraceparent,
     });
   });
   return (end) => spans.forEach((endSpan) => endSpan(end));

@@ -1,6 +1,7 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { parseJson, triggerSchema, type TriggerSettings, ValidationError } from '../../src';
+import { n8nSetting } from '../internals/environment';
 import { dataSchemaOf, propertiesOf, type Take, toSettings } from '../shared/fields';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, splitList, toFraction } from '../shared/parameters';
 import { nameIn, requiredName } from '../shared/queueFields';
@@ -109,7 +110,7 @@ const SPARE_SECONDS = 5;
 
 /** How long a closing trigger may wait for its runs: n8n ends the process when its grace period is over. */
 function shutdownMs(): number {
-  const grace = Number(process.env.N8N_GRACEFUL_SHUTDOWN_TIMEOUT ?? GRACE_SECONDS);
+  const grace = Number(n8nSetting('N8N_GRACEFUL_SHUTDOWN_TIMEOUT') ?? GRACE_SECONDS);
   return Math.min(Math.max(0, (grace || GRACE_SECONDS) - SPARE_SECONDS), 600) * 1000;
 }
 

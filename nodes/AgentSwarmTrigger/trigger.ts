@@ -24,6 +24,8 @@ import {
 } from '../../src';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { n8nRuns, toNodeItems } from '../executions/runHost';
+import { checkActivation } from '../internals/checks';
+import { refuseEngine2 } from '../internals/engine';
 import { triggerErrorOf } from '../shared/errors';
 import { noRateLimit } from '../shared/rateLimitErrors';
 import { readConsumerSettings, readTestJson } from './settings';
@@ -33,6 +35,8 @@ import { readConsumerSettings, readTestJson } from './settings';
  * starts the trigger, it would give up after a few errors, so the engine retries forever instead.
  */
 export async function consumeQueue(context: ITriggerFunctions): Promise<ITriggerResponse> {
+  refuseEngine2(context);
+  checkActivation(context);
   const { conversation, ...settings } = readConsumerSettings(context);
   const workflow = context.getWorkflow();
   const name = `${workflow.id ?? ''}/${context.getNode().id}`;

@@ -20,6 +20,8 @@ import {
   ValidationError,
   type WithRedis,
 } from '../../src';
+import type { InternalId } from '../internals/catalog';
+import { describeMissing } from '../internals/report';
 import { nodeError } from '../shared/errors';
 import { DAY_MS, MINUTE_MS } from '../shared/parameters';
 import type { CallTasks } from './tasksOfCall';
@@ -33,6 +35,8 @@ export interface CallCostsOptions extends Pick<PaidCall, 'workflow' | 'tenant'> 
   readonly prices: OwnPrices | undefined;
   readonly budget: BudgetSettings;
   readonly tasks: CallTasks;
+  /** False when the provider is only a guess, so that a published price may be wrong. */
+  readonly isProviderKnown?: boolean;
   readonly withRedis: WithRedis;
 }
 
@@ -71,6 +75,11 @@ export class CallCosts {
     expected: { readonly input: number; readonly output: number },
     waiting: { readonly maxMs: number; readonly signal: AbortSignal },
   ): Promise<Spending> {
+    const { budget, tasks, prices, isProviderKnown = true } = this.options;
+    if (tasks.hiddenBy && budget.perTask !== undefined) {
+      throw unenforceable(BUDGET_LABELS.perTask, tasks.hiddenBy);
+    }
+    if (!isProviderKnown && !prices) this.refuseIfBudgeted('model_identity');
     const budgets = this.budgets();
     if (budgets.length === 0) return { day: dayOf() };
     const cost = this.costOf([model], { ...expected, by: 'estimate' });
@@ -90,6 +99,12 @@ export class CallCosts {
       case 'used_up':
         throw await this.usedUp(result.budget as NamedBudget, result.spent, cost);
     }
+  }
+
+  /** @throws ValidationError when a budget applies, which cannot be enforced without this internal */
+  refuseIfBudgeted(missing: InternalId): void {
+    const [budget] = this.budgets();
+    if (budget) throw unenforceable(budget.label, missing);
   }
 
   /** The call was not made. Never rejects. */
@@ -194,6 +209,14 @@ export class CallCosts {
     const description = `The model was not called. Raise ${label}${fitsAnotherDay ? ', or wait until 00:00 UTC' : ''}. Then replay the task if it was dead-lettered.`;
     return nodeError(node, { message, description });
   }
+}
+
+function unenforceable(label: string, missing: InternalId): ValidationError {
+  return new ValidationError(
+    label,
+    `cannot be enforced, so the request was not sent. ${describeMissing(missing).replace(/\.$/, '')}`,
+    `Update n8n-nodes-agent-swarm, or go back to an n8n version that it supports. To send requests without this limit, clear ${label}.`,
+  );
 }
 
 /** As the execution view shows it. Null when the price is not known. */

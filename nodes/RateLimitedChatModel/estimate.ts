@@ -6,7 +6,7 @@ import {
   type LlmResult,
   type Message,
   type StartParams,
-} from './langchain';
+} from '../internals/langchain';
 
 /** The expected tokens of a call. */
 export interface ModelRequest {
@@ -277,55 +277,4 @@ function lengthOf({ text, message }: Generation): number {
   const calls = Array.isArray(message?.tool_calls) ? message.tool_calls : [];
   const response = text || (typeof message?.content === 'string' ? message.content : '');
   return response.length + (calls.length === 0 ? 0 : charsOf(calls));
-}
-
-/** LangChain's names of model types, and the names of their providers in OpenTelemetry's semantic conventions. */
-const PROVIDERS: Readonly<Record<string, string>> = {
-  azure_openai: 'azure.ai.openai',
-  chat_bedrock_converse: 'aws.bedrock',
-  // Vertex AI. Gemini's own API is the next.
-  google: 'gcp.vertex_ai',
-  googlegenerativeai: 'gcp.gemini',
-};
-
-/**
- * Providers by the address of an OpenAI model: n8n uses this type also for DeepSeek, xAI, OpenRouter, Azure AI Foundry
- * and others.
- */
-const HOSTS: readonly (readonly [RegExp, string])[] = [
-  [/(^|\.)api\.openai\.com$/, 'openai'],
-  [/\.azure\.com$/, 'azure.ai.openai'],
-  [/^api\.deepseek\.com$/, 'deepseek'],
-  [/^api\.groq\.com$/, 'groq'],
-  [/^api\.x\.ai$/, 'x_ai'],
-];
-
-/** Other providers keep the name that LangChain has for them, such as `ollama`. */
-const NAME = /^[a-z0-9._-]{1,40}$/;
-
-/** The provider of a model, for traces. */
-export function providerOf(model: unknown): string {
-  const { _llmType: type } = fieldsOf(model);
-  if (typeof type !== 'function') return 'unknown';
-  try {
-    const named: unknown = (type as () => unknown).call(model);
-    const kind = typeof named === 'string' ? named.toLowerCase() : '';
-    if (kind === 'openai') return providerAt(baseUrlOf(model));
-    return PROVIDERS[kind] ?? (NAME.test(kind) ? kind : 'unknown');
-  } catch {
-    // Not a model of LangChain.
-    return 'unknown';
-  }
-}
-
-/** Where the requests of an OpenAI model go. It may be private, so it is shown nowhere. */
-export function baseUrlOf(model: unknown): string | undefined {
-  return name(fieldsOf(fieldsOf(model).clientConfig).baseURL);
-}
-
-/** Never returns the address itself, because it may be private. */
-function providerAt(baseUrl: string | undefined): string {
-  if (baseUrl === undefined) return 'openai';
-  const { hostname } = new URL(baseUrl);
-  return HOSTS.find(([host]) => host.test(hostname))?.[1] ?? 'openai_compatible';
 }

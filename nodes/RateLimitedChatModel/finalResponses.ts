@@ -2,15 +2,15 @@ import type { IRun } from 'n8n-workflow';
 
 import { type CallNames, messageOf } from '../../src';
 import { beforeExecutionEnd } from '../executions/executionEnd';
-import { hostExecution } from '../internals/execution';
+import { executionKey } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';
-import { fieldsOf } from './langchain';
+import { fieldsOf } from '../internals/langchain';
 import type { StoredResponse } from '../internals/interceptModel';
 
 /** The tool with which n8n's agents give an answer that an output parser reads. */
 const FINAL_TOOL = 'format_final_json_response';
 
-/** Errors of calls, by the hooks of the execution. */
+/** Errors of calls, by execution. */
 const failedCalls = new WeakMap<object, Set<string>>();
 
 interface TrackedResponse {
@@ -43,10 +43,10 @@ export class FinalResponses {
 
   /** A node that fails with the error of a call had no bad answer. */
   callFailed(error: unknown): void {
-    const { hooks } = hostExecution(this.context);
-    if (!hooks) return;
-    const known = failedCalls.get(hooks) ?? new Set();
-    failedCalls.set(hooks, known.add(messageOf(error)));
+    const execution = executionKey(this.context);
+    if (!execution) return;
+    const known = failedCalls.get(execution) ?? new Set();
+    failedCalls.set(execution, known.add(messageOf(error)));
   }
 
   private async ended({ data }: IRun): Promise<void> {
@@ -68,10 +68,10 @@ export class FinalResponses {
   }
 
   private isOfCall(error: object): boolean {
-    const { hooks = {} } = hostExecution(this.context);
+    const execution = executionKey(this.context) ?? {};
     const { message, description, messages } = error as Record<string, unknown>;
     const texts = [message, description, messages].flat().map(String);
-    return [...(failedCalls.get(hooks) ?? [])].some((one) =>
+    return [...(failedCalls.get(execution) ?? [])].some((one) =>
       texts.some((text) => one !== '' && text.includes(one)),
     );
   }

@@ -1,15 +1,11 @@
 import type { INode, ISupplyDataFunctions } from 'n8n-workflow';
 
+import { type BlockingCallback, fieldsOf, type Message } from '../internals/langchain';
+import { parentContext } from '../internals/subNode';
 import { runningNode } from '../internals/workflowNodes';
 import { nodeError } from '../shared/errors';
 import { expressionsInFixed } from '../shared/parameters';
-import {
-  type BlockingCallback,
-  executionView,
-  fieldsOf,
-  type Message,
-  parentContext,
-} from './langchain';
+import { executionView } from './executionView';
 
 /** A text that a person entered in mode Fixed, although it has an expression. */
 interface FixedPrompt {

@@ -1,5 +1,5 @@
 import { type CallNames, type LiveToken, sha256 } from '../../src';
-import { fieldsOf, type Message, type StartParams } from './langchain';
+import { fieldsOf, type Message, type StartParams } from '../internals/langchain';
 
 /** How far the clocks of hosts may differ, ms. */
 const CLOCKS_MS = 60_000;

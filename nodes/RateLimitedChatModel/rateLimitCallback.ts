@@ -38,7 +38,9 @@ import {
   readUsage,
   usageOfError,
 } from './estimate';
-import { type Entry, type LlmResult, parentContext, type View } from './langchain';
+import type { Entry, View } from './executionView';
+import type { LlmResult } from '../internals/langchain';
+import { parentContext } from '../internals/subNode';
 import type { GateSettings } from './settings';
 
 /**

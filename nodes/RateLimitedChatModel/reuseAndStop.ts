@@ -9,23 +9,30 @@ import {
   watchForStop,
   type WithRedis,
 } from '../../src';
-import { endWithError, runningNode } from '../internals/workflowNodes';
-import { observeCall } from './responseHeaders';
-import { nameCall } from './promptHashes';
-import { FinalResponses } from './finalResponses';
+import {
+  planCall,
+  type StoredResponse,
+  untilAborted,
+  wasFollowed,
+} from '../internals/interceptModel';
 import {
   type BlockingCallback,
   fieldsOf,
   type LlmResult,
   type Message,
-  parentContext,
   type StartParams,
-  type View,
-} from './langchain';
-import { planCall, type StoredResponse, untilAborted } from '../internals/interceptModel';
+} from '../internals/langchain';
+import { reportMissing } from '../internals/report';
+import { parentContext } from '../internals/subNode';
+import { endWithError, runningNode } from '../internals/workflowNodes';
+import type { View } from './executionView';
+import { FinalResponses } from './finalResponses';
+import { nameCall } from './promptHashes';
+import { observeCall } from './responseHeaders';
 
 export interface TaskOptions {
   readonly token: LiveToken;
+  readonly model: object;
   /** Whether the execution works on this task alone, so that it may be ended for its sake. */
   readonly isAlone: boolean;
   readonly reusesResponses: boolean;
@@ -34,6 +41,8 @@ export interface TaskOptions {
 interface Call {
   readonly names: CallNames | undefined;
   readonly isReused: boolean;
+  /** Of a reused response: passes the gate after all, if the model sent the request anyway. */
+  enterIfSent?(): Promise<void> | undefined;
   end(): void;
 }
 
@@ -75,6 +84,8 @@ export class TaskCalls {
       handleLLMEnd: async (result, id) => {
         // Read before the first `await`: n8n's own callback removes the message afterwards.
         const response = responseIn(result);
+        const entering = this.calls.get(id)?.enterIfSent?.();
+        if (entering) await entering;
         await Promise.all([gate.handleLLMEnd(result, id), this.ended(id, response)]);
       },
       handleLLMError: async (error, id) => {
@@ -113,9 +124,16 @@ export class TaskCalls {
     const stopping = new AbortController();
     const { signal } = stopping;
     const stored = answer === undefined ? undefined : (JSON.parse(answer) as StoredResponse);
-    const forgetPlan = planCall(id, { response: stored, signal });
+    const plan = { response: stored, signal };
+    const forgetPlan = planCall(id, plan);
     if (stored) {
-      this.calls.set(id, { names, isReused: true, end: forgetPlan });
+      // The request was paid for, so it must count toward the rate limit and the budgets.
+      const enterIfSent = () => {
+        if (wasFollowed(plan, task.model)) return undefined;
+        reportMissing(this.context, 'model_methods');
+        return enter();
+      };
+      this.calls.set(id, { names, isReused: true, enterIfSent, end: forgetPlan });
       this.view.enter({ model }).ended({ reused: true });
       return;
     }

@@ -4,7 +4,7 @@ import { DOLLAR, type OwnPrices, type RateLimitLimits, ValidationError } from '.
 import { MINUTE_MS } from '../shared/parameters';
 import { nameIn } from '../shared/queueFields';
 import { MAX_WAIT_MINUTES, readLimits } from '../shared/rateLimitFields';
-import { fieldsOf } from './langchain';
+import { fieldsOf } from '../internals/langchain';
 
 export interface GateSettings {
   /** Undefined: the one of the model and its key. */

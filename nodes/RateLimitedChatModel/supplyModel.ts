@@ -1,48 +1,35 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import {
-  beginCall,
-  rateLimiterFor,
-  type RedisSettings,
-  sha256,
-  ValidationError,
-  withRedis,
-} from '../../src';
+import { beginCall, rateLimiterFor, type RedisSettings, withRedis } from '../../src';
 import { redisOf } from '../shared/credentials';
-import { firstOf, nodeErrorOf } from '../shared/errors';
+import { nodeErrorOf } from '../shared/errors';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
+import { checkSubNode } from '../internals/checks';
 import { isTest } from '../internals/execution';
-import { CallCosts } from './callCosts';
-import { type CallTasks, tasksOfCall } from './tasksOfCall';
-import { baseUrlOf, type Estimating, providerOf, readRequest } from './estimate';
-import { refuseFixedPrompts } from './fixedPrompts';
+import { announcing, canIntercept, intercept } from '../internals/interceptModel';
+import { type BlockingCallback, fieldsOf, type StartParams } from '../internals/langchain';
+import { addCallback } from '../internals/modelCallbacks';
 import {
-  type BlockingCallback,
-  executionView,
-  fieldsOf,
-  parentContext,
-  type StartParams,
-} from './langchain';
-import { followPlans } from '../internals/interceptModel';
+  baseUrlOf,
+  hasIdentity,
+  limitNameOf,
+  providerOf,
+  usesResponsesApi,
+} from '../internals/modelIdentity';
 import { gateOwnRetries } from '../internals/modelRetries';
+import { reportMissing } from '../internals/report';
+import { parentContext } from '../internals/subNode';
+import { CallCosts } from './callCosts';
+import { type Estimating, readRequest } from './estimate';
+import { executionView } from './executionView';
+import { refuseFixedPrompts } from './fixedPrompts';
 import { RateLimitCallback, traceOfRun } from './rateLimitCallback';
-import { readBudget, readGateSettings, readPrices, tenantOfAll } from './settings';
 import { TaskCalls } from './reuseAndStop';
+import { readBudget, readGateSettings, readPrices, tenantOfAll } from './settings';
+import { type CallTasks, tasksOfCall } from './tasksOfCall';
 
-/**
- * The callback of each node in a list of callbacks. A list lives longer than a callback when a node returns the same
- * model again.
- */
-const attached = new WeakMap<unknown[], Map<string, BlockingCallback>>();
-
-/**
- * Adds the rate limit as the first callback of a model, once for each node.
- *
- * Changes the existing lists of callbacks instead of assigning a new one: binding tools creates another model from the
- * fields of the first, with its list, and would ignore a new one. If a node in between assigned its own list (Model
- * Selector), both lists are changed.
- */
+/** Makes the requests of a model pass the gate, once for each node. */
 export function attachToModel(
   model: unknown,
   node: string,
@@ -53,40 +40,7 @@ export function attachToModel(
 ): void {
   const limiting = callbackOf(gate, model, estimating);
   const modelOf = (params?: StartParams) => readRequest([], params, model, estimating).model;
-  const callback = checked(calls?.around(limiting, modelOf) ?? limiting);
-  if (calls) followPlans(model);
-  for (const list of callbackLists(model)) {
-    const byNode = attached.get(list) ?? new Map<string, BlockingCallback>();
-    attached.set(list, byNode);
-    const earlier = byNode.get(node);
-    const at = earlier ? list.indexOf(earlier) : -1;
-    if (at >= 0) list[at] = callback;
-    else list.unshift(callback);
-    byNode.set(node, callback);
-  }
-}
-
-/** @throws ValidationError when the model has no list of callbacks, without which its calls cannot be delayed */
-function callbackLists(model: unknown): Set<unknown[]> {
-  const notLimited = (problem: string) =>
-    new ValidationError(
-      'Model',
-      `${problem}, so its calls cannot be limited`,
-      'Connect a chat model of n8n to this node.',
-    );
-  if (typeof model !== 'object' || model === null) throw notLimited('is missing');
-  const holder = model as { callbacks?: unknown };
-  holder.callbacks ??= [];
-  const { callbacks } = holder;
-  if (!Array.isArray(callbacks)) throw notLimited('keeps its callbacks in an unknown form');
-  const lists = new Set<unknown[]>([callbacks as unknown[]]);
-  for (const fields of [fieldsOf(model).fields, fieldsOf(model).lc_kwargs]) {
-    if (typeof fields !== 'object' || fields === null) continue;
-    const source = fields as { callbacks?: unknown };
-    source.callbacks ??= callbacks;
-    if (Array.isArray(source.callbacks)) lists.add(source.callbacks as unknown[]);
-  }
-  return lists;
+  addCallback(model, node, announcing(checked(calls?.around(limiting, modelOf) ?? limiting)));
 }
 
 function callbackOf(
@@ -116,8 +70,7 @@ function callbackOf(
  */
 function explainMissingApi(error: unknown, model: unknown): void {
   const isCompatible = providerOf(model) === 'openai_compatible';
-  if (!isCompatible || fieldsOf(model).useResponsesApi !== true || !(error instanceof Error))
-    return;
+  if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
   if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
   error.message = `Switch off Use Responses API in the OpenAI node, because this server may not have it: ${error.message}`;
 }
@@ -133,6 +86,7 @@ export async function supplyModel(
   const node = context.getNode();
   const model: unknown = await context.getInputConnectionData('ai_languageModel', itemIndex);
   try {
+    checkSubNode(context);
     const settings = readGateSettings(context, itemIndex);
     const redis = await redisOf(context);
     followResumed(parentContext(context), () =>
@@ -150,6 +104,7 @@ export async function supplyModel(
       prices: readPrices(context, itemIndex),
       budget: readBudget(context, itemIndex),
       tasks,
+      isProviderKnown: hasIdentity(model),
       withRedis: (operation) => withRedis(redis, operation),
       workflow: { id: workflowId, name },
       // An agent that is a tool has no items.
@@ -185,11 +140,17 @@ export async function supplyModel(
       },
       executionView(context),
     );
-    const calls = callsOfTask(context, itemIndex, tasks, redis);
+    const calls = callsOfTask(context, itemIndex, tasks, redis, model as object);
     attachToModel(model, node.name, gate, settings, calls, (callback) =>
       node.typeVersion > 2 ? refuseFixedPrompts(callback, context, itemIndex) : callback,
     );
-    gateOwnRetries(model, gate);
+    intercept(model, () => {
+      reportMissing(context, 'model_callbacks');
+      costs.refuseIfBudgeted('model_callbacks');
+    });
+    if (!gateOwnRetries(model, gate)) reportMissing(context, 'model_retries');
+    if (!canIntercept(model)) reportMissing(context, 'model_methods');
+    if (!hasIdentity(model)) reportMissing(context, 'model_identity');
     const closeFunction = async (): Promise<void> => {
       calls?.close();
       gate.close();
@@ -209,14 +170,15 @@ function callsOfTask(
   itemIndex: number,
   { tasks, isAlone }: CallTasks,
   redis: RedisSettings,
+  model: object,
 ): TaskCalls | undefined {
   if (context.getMode() === 'retry') return undefined;
   const [token, ...others] = tasks;
   if (!token || others.length > 0) return undefined;
   const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
   // An expression may give a text.
-  const reusesResponses = reuse === true || reuse === 'true';
-  const task = { token, isAlone, reusesResponses };
+  const reusesResponses = (reuse === true || reuse === 'true') && canIntercept(model);
+  const task = { token, model, isAlone, reusesResponses };
   return new TaskCalls(
     context,
     (operation) => withRedis(redis, operation),
@@ -250,50 +212,4 @@ function queueIdOf(context: ISupplyDataFunctions): string | undefined {
 function executionsOf(context: ISupplyDataFunctions): string[] {
   const parent = context.getExecutionContext?.()?.parentExecutionId;
   return [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : []));
-}
-
-/** Where the models of n8n's nodes keep their key. */
-const KEYS = ['apiKey', 'azureOpenAIApiKey', 'anthropicApiKey'];
-/** What n8n writes there when a model authenticates in another way, or not at all (seen in n8n 2.40). */
-const PLACEHOLDERS = ['databricks-oauth', 'lemonade-placeholder-key'];
-/** Their limits belong to a resource, a region or a project, and their keys may change from run to run. */
-const WITHOUT_KEY = ['azure.ai.openai', 'aws.bedrock', 'gcp.vertex_ai'];
-/** Together they say where the requests of a model go. */
-const URL_FIELDS = [
-  'baseURL',
-  'baseUrl',
-  'apiUrl',
-  'serverURL',
-  'endpointHost',
-  'azureOpenAIEndpoint',
-  'azureOpenAIApiInstanceName',
-  'region',
-  'location',
-  'projectId',
-];
-
-/**
- * The name of the rate limit that applies to a model when nobody chose one: the same for everything that uses the same
- * key and model. Contains 12 hex digits of a hash of the key, never the key itself.
- */
-export function limitNameOf(model: unknown, modelName: string): string {
-  const provider = providerOf(model);
-  const key = WITHOUT_KEY.includes(provider) ? undefined : keyOf(model);
-  return `${provider}:${modelName}:${sha256(key ?? urlOf(model)).slice(0, 12)}`;
-}
-
-function keyOf(model: unknown): string | undefined {
-  const fields = fieldsOf(model);
-  return firstOf(KEYS, (name) => {
-    const key = fields[name];
-    return typeof key === 'string' && key !== '' && !PLACEHOLDERS.includes(key) ? key : undefined;
-  });
-}
-
-function urlOf(model: unknown): string {
-  const own = fieldsOf(model);
-  const given = fieldsOf(own.lc_kwargs);
-  const sources = [own, fieldsOf(own.clientConfig), given, fieldsOf(given.authOptions)];
-  const parts = URL_FIELDS.map((name) => firstOf(sources, ({ [name]: part }) => part || undefined));
-  return parts.filter((part) => typeof part === 'string').join(' ');
 }

@@ -1,9 +1,17 @@
-import type { ISupplyDataFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
 import type { LiveToken } from '../../src';
-import { DeliveryFinder, liveTokenOf } from '../executions/deliveryFinder';
+import {
+  DeliveryFinder,
+  isStartedByTask,
+  liveTokenOf,
+  startNode,
+} from '../executions/deliveryFinder';
+import type { InternalId } from '../internals/catalog';
+import { canLookUpExecutions } from '../internals/checks';
 import { isTest } from '../internals/execution';
-import { parentContext } from './langchain';
+import { isMissing, reportMissing } from '../internals/report';
+import { parentContext } from '../internals/subNode';
 
 /** The tasks for which a model is called. */
 export interface CallTasks {
@@ -11,14 +19,34 @@ export interface CallTasks {
   readonly tasks: readonly LiveToken[];
   /** Whether the execution works on nothing else, so that it may be ended for the sake of this task. */
   readonly isAlone: boolean;
+  /** Set when the execution works on a task that cannot be found, because this internal is missing. */
+  readonly hiddenBy?: InternalId;
 }
 
 const NONE: CallTasks = { tasks: [], isAlone: false };
 
 export async function tasksOfCall(context: ISupplyDataFunctions): Promise<CallTasks> {
   if (isTest(context)) return NONE;
+  const caller = parentContext(context);
+  const found = await findTasks(caller);
+  const hiddenBy = found.tasks.length === 0 ? whyHidden(caller) : undefined;
+  if (hiddenBy === undefined) return found;
+  reportMissing(context, hiddenBy);
+  return { ...NONE, hiddenBy };
+}
+
+/** An execution of Agent Swarm Trigger always has a task. Undefined when having none is normal. */
+function whyHidden(caller: IExecuteFunctions): InternalId | undefined {
+  if (startNode(caller).name === undefined && isMissing('execution_record'))
+    return 'execution_record';
+  if (!isStartedByTask(caller)) return undefined;
+  if (!caller.getExecutionContext?.()?.parentExecutionId) return 'trigger_items';
+  // A sub-workflow may have outlived its caller, whose record is then gone.
+  return canLookUpExecutions(caller) ? undefined : 'execution_lookup';
+}
+
+async function findTasks(caller: IExecuteFunctions): Promise<CallTasks> {
   try {
-    const caller = parentContext(context);
     const finder = new DeliveryFinder(caller);
     const begun = await finder.begun();
     const own = begun.length > 1 ? await ownOf(finder, caller.getInputData().length) : undefined;

@@ -20,7 +20,10 @@ import { requireRedis } from '../AgentSwarm/credentials';
 import { failedItem } from '../AgentSwarm/itemResults';
 import { Run } from '../AgentSwarm/operation';
 import { followResumed } from '../executions/executionEnd';
-import { isTest, recordOf } from '../internals/execution';
+import { checkNode } from '../internals/checks';
+import { refuseEngine2 } from '../internals/engine';
+import { isTest } from '../internals/execution';
+import { executionIdentity } from '../internals/executionRecord';
 import { brokerOf } from '../shared/credentials';
 import { nodeError } from '../shared/errors';
 import { nameOfExecution, placeOf } from '../executions/origin';
@@ -45,6 +48,8 @@ type Plan = NonNullable<Awaited<ReturnType<typeof takeGroup>>>;
  * items, finds its groups, and returns their children. So does the next attempt of the execution's own task.
  */
 export async function runInParallel(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
+  refuseEngine2(context);
+  checkNode(context);
   followResumed(context, () => requireRedis(context));
   const run = new Run(context, form);
   const send = sender(run);
@@ -108,7 +113,7 @@ async function take(context: IExecuteFunctions, { id }: SentGroup): Promise<Plan
   const waiting = {
     execution: context.getExecutionId(),
     node: context.getNode().id,
-    secret: recordOf(context)?.resumeToken,
+    secret: executionIdentity(context).resumeToken,
   };
   return await withRedis((redis) => takeGroup(redis, id, waiting));
 }

@@ -1,9 +1,4 @@
-import type {
-  IDataObject,
-  IExecuteFunctions,
-  INodeExecutionData,
-  IRunExecutionData,
-} from 'n8n-workflow';
+import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
   checkToken,
@@ -13,7 +8,15 @@ import {
   type WithRedis,
 } from '../../src';
 import { nodeError } from '../shared/errors';
-import { isTest, isTool, recordOf } from '../internals/execution';
+import { isTest, isTool } from '../internals/execution';
+import {
+  type Caller,
+  callersOf,
+  firstNodeName,
+  inputCount,
+  type NodeOutput,
+  outputOf,
+} from '../internals/executionRecord';
 
 type StartContext = Pick<IExecuteFunctions, 'getNode' | 'getParentNodes' | 'getExecutionContext'>;
 export type FinderContext = StartContext &
@@ -23,7 +26,7 @@ export type FinderContext = StartContext &
 /** Finds the deliveries that items of one execution of a node belong to. */
 export class DeliveryFinder {
   private readonly items: readonly INodeExecutionData[];
-  private startItems: StartItems | undefined;
+  private startItems: NodeOutput | undefined;
   /** Read once: with 50,000 items each of them would read all. */
   private startDeliveries: ReadonlyMap<string, INodeExecutionData> | undefined;
   private callers: Promise<string[]> | undefined;
@@ -127,7 +130,7 @@ export class DeliveryFinder {
     return found.find((one) => begun.includes(one));
   }
 
-  private start(): StartItems {
+  private start(): NodeOutput {
     return (this.startItems ??= readStartItems(this.context));
   }
 
@@ -153,7 +156,7 @@ export class DeliveryFinder {
  */
 export function ownDeliveries(context: FinderContext): string[] {
   if (context.getExecutionContext?.()?.parentExecutionId) return [];
-  if (!startNode(context).type?.endsWith('.agentSwarmTrigger')) return [];
+  if (!isStartedByTask(context)) return [];
   const given = deliveriesOf(readStartItems(context).all);
   const own = deliveriesOf(context.getInputData()).filter((one) => given.includes(one));
   return own.length === 0 && given.length === 1 ? given : own;
@@ -214,38 +217,22 @@ export async function tokenIn(
   return { test: true };
 }
 
-/** The items that a run began with. */
-interface StartItems {
-  readonly all: readonly INodeExecutionData[];
-  /** The one that an item of this node comes from. */
-  paired(index: number): INodeExecutionData | undefined;
-}
-
 /** Nodes at which runs with a delivery begin: the trigger, and the start of a sub-workflow. */
 const START = /\.(agentSwarmTrigger|executeWorkflowTrigger)$/;
 
-/**
- * Reads the items from n8n's data proxy, as expressions do, but without the expression engine: 5 us for a paired item
- * instead of 0.4 to 0.8 ms (measured, n8n 2.40 on Node 24). Empty if n8n does not know them, as in a sub-workflow whose
- * start is not connected to this node.
- */
-function readStartItems(context: FinderContext): StartItems {
+/** The items that the execution started with. Empty in a sub-workflow whose start is not connected to this node. */
+function readStartItems(context: FinderContext): NodeOutput {
   const proxy = context.getWorkflowDataProxy(0);
   // The input of a tool is that of its agent, and n8n does not tell for which of the items the agent calls it.
-  const isUnclear = isTool(context) && (attempt(() => proxy.$input.all()) ?? []).length > 1;
+  const isUnclear = isTool(context) && inputCount(proxy) > 1;
   const trigger = startNode(context).name;
   const before = context
     .getParentNodes(context.getNode().name)
     .filter(({ type, disabled }) => START.test(type) && !disabled)
     .map(({ name }) => name);
   for (const name of new Set(trigger === undefined ? before : [trigger, ...before])) {
-    const items = attempt(() => {
-      // `true` for whole items: otherwise n8n returns only the JSON of an item whose JSON contains binary data.
-      const node = (proxy.$ as (name: string, whole: boolean) => NodeItems)(name, true);
-      const paired = (index: number) => attempt(() => node.pairedItem(index));
-      return { all: node.all(), paired: isUnclear ? () => undefined : paired };
-    });
-    if (items) return items;
+    const items = outputOf(proxy, name);
+    if (items) return isUnclear ? { all: items.all, paired: () => undefined } : items;
   }
   return { all: [], paired: () => undefined };
 }
@@ -257,66 +244,22 @@ function readStartItems(context: FinderContext): StartItems {
 export function startNode(context: StartContext): Partial<Record<'name' | 'type', string>> {
   const named = context.getExecutionContext?.()?.triggerNode;
   if (named) return named;
-  const nodes = Object.entries(recordOf(context)?.resultData.runData ?? {});
-  const name = nodes.find(([, [first]]) => first?.source.length === 0)?.[0];
+  const name = firstNodeName(context);
   const before = context.getParentNodes(context.getNode().name);
   return before.find((node) => node.name === name) ?? (name === undefined ? {} : { name });
 }
 
-/** What n8n's data proxy has for a node. Both methods may throw. */
-interface NodeItems {
-  all(): INodeExecutionData[];
-  pairedItem(index: number): INodeExecutionData | undefined;
-}
-
-/** Undefined when the node did not run, is in another workflow, or the pairing is lost. */
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
-}
-
-/** Limit for sub-workflows that call sub-workflows. */
-const MAX_CALLERS = 10;
-
-export interface Caller {
-  readonly id: string;
-  readonly run: IRunExecutionData;
-}
-
-/**
- * The runs that called this sub-workflow, the nearest first. n8n keeps a record of each run from its start, whatever it
- * saves in the end. There is none of a run that already ended, or is a test.
- */
-async function* callersOf(context: FinderContext): AsyncGenerator<Caller> {
-  let id = context.getExecutionContext?.()?.parentExecutionId;
-  for (let up = 0; id !== undefined && up < MAX_CALLERS; up += 1) {
-    let run: IRunExecutionData | undefined;
-    try {
-      run = await context.getExecutionDataById(id);
-    } catch {
-      // There is no record, or this version of n8n cannot read it.
-    }
-    if (!run) break;
-    yield { id, run };
-    id = run.parentExecution?.executionId;
-  }
-}
+/** Whether Agent Swarm Trigger started this execution, or the one that called this sub-workflow. */
+export const isStartedByTask = (context: StartContext): boolean =>
+  startNode(context).type?.endsWith('.agentSwarmTrigger') ?? false;
 
 /**
  * The deliveries of the run that called this sub-workflow. Its record contains the items that the run began with. A
  * caller that began without deliveries may itself be a sub-workflow.
  */
 async function callerDeliveries(context: FinderContext): Promise<string[]> {
-  for await (const { run } of callersOf(context)) {
-    // A new record has the items in what will run next, and one that was saved later in what has run.
-    const next = (run.executionData?.nodeExecutionStack ?? []).filter(({ source }) => !source);
-    const done = Object.values(run.resultData.runData)
-      .flat()
-      .filter(({ source }) => source.length === 0);
-    const found = deliveriesOf([...next, ...done].flatMap(({ data }) => data?.main?.[0] ?? []));
+  for await (const caller of callersOf(context)) {
+    const found = deliveriesOf(caller.startItems());
     if (found.length > 0) return found;
   }
   return [];

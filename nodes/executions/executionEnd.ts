@@ -9,7 +9,14 @@ import {
 } from '../../src';
 import { type FinderContext, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { readRunError } from './runError';
-import { hostExecution, isTest } from '../internals/execution';
+import {
+  afterExecution,
+  CANCELLATION,
+  canFollowExecution,
+  executionDeadline,
+  executionKey,
+  isTest,
+} from '../internals/execution';
 
 /**
  * How a run ended, from the result that n8n gives: the whole result in regular mode, and a small one in queue mode,
@@ -35,7 +42,7 @@ export function endOf(run: IRun | undefined): RunEnd {
     case 'waiting':
       return { kind: 'waiting', untilMs: timeOf(run.waitTill) };
     case 'canceled':
-      return endBy(error ?? { name: STOPPED, message: 'the execution was stopped' });
+      return endBy(error ?? { name: CANCELLATION.byUser, message: 'the execution was stopped' });
     default: {
       // n8n 2.0 gives successful runs the status `running` in regular mode. `finished` distinguishes them.
       if ((run as { readonly finished?: boolean }).finished && !error) return { kind: 'succeeded' };
@@ -58,10 +65,9 @@ export function timeOf(waitTill: Date | string | null | undefined): number | und
   return Number.isNaN(time) ? undefined : time;
 }
 
-const STOPPED = 'ManualExecutionCancelledError';
 const RETRYABLE: ReadonlyMap<string, string> = new Map([
-  ['TimeoutExecutionCancelledError', 'RunTimeout'],
-  ['SystemShutdownExecutionCancelledError', 'HostShutdown'],
+  [CANCELLATION.byTimeout, 'RunTimeout'],
+  [CANCELLATION.byShutdown, 'HostShutdown'],
 ]);
 
 /**
@@ -70,11 +76,11 @@ const RETRYABLE: ReadonlyMap<string, string> = new Map([
  */
 export function endBy(error: unknown, also: readonly unknown[] = []): RunEnd {
   const read = readRunError(error, also);
-  if (read.name === STOPPED) return { kind: 'stopped', error: read };
+  if (read.name === CANCELLATION.byUser) return { kind: 'stopped', error: read };
   return { kind: 'failed', error: { ...read, name: RETRYABLE.get(read.name) ?? read.name } };
 }
 
-/** What must be done before the end of an execution is reported, by its hooks. */
+/** What must be done before the end of an execution is reported, by execution. */
 const beforeEnds = new WeakMap<object, ((run: IRun) => Promise<unknown>)[]>();
 
 /** Calls `handler` when this execution has ended, and before anybody learns that: the next attempt may start at once. */
@@ -82,23 +88,22 @@ export function beforeExecutionEnd(
   context: object,
   handler: (run: IRun) => Promise<unknown>,
 ): void {
-  const { hooks } = hostExecution(context);
-  if (!hooks?.addHandler) return;
-  const handlers = beforeEnds.get(hooks);
+  const key = executionKey(context);
+  if (!key || !canFollowExecution(context)) return;
+  const handlers = beforeEnds.get(key);
   if (handlers) return void handlers.push(handler);
-  beforeEnds.set(hooks, [handler]);
+  beforeEnds.set(key, [handler]);
   // Nobody reports the end of a sub-workflow.
-  if (!followed.has(hooks))
-    hooks.addHandler('workflowExecuteAfter', (run) => prepareEnd(hooks, run));
+  if (!followed.has(key)) afterExecution(context, (run) => prepareEnd(key, run));
 }
 
-async function prepareEnd(hooks: object, run: IRun): Promise<void> {
-  const handlers = beforeEnds.get(hooks) ?? [];
-  beforeEnds.delete(hooks);
+async function prepareEnd(key: object, run: IRun): Promise<void> {
+  const handlers = beforeEnds.get(key) ?? [];
+  beforeEnds.delete(key);
   await Promise.allSettled(handlers.map((handler) => handler(run)));
 }
 
-/** Executions that already have a handler for their end, by their hooks. */
+/** Executions that already have a handler for their end. */
 const followed = new WeakSet<object>();
 
 /**
@@ -110,10 +115,11 @@ export function onExecutionEnd(
   context: Pick<IExecuteFunctions, 'getExecutionId' | 'getExecutionContext'>,
   ended: (end: RunEnd) => Promise<void>,
 ): void {
-  const { hooks, executionTimeoutTimestamp: deadline = Infinity } = hostExecution(context);
+  const key = executionKey(context);
+  const deadline = executionDeadline(context) ?? Infinity;
   const startedAt = context.getExecutionContext?.()?.establishedAt ?? Infinity;
-  if (!hooks?.addHandler || followed.has(hooks)) return;
-  followed.add(hooks);
+  if (!key || !canFollowExecution(context) || followed.has(key)) return;
+  followed.add(key);
   const execution = context.getExecutionId();
   const readEnd = (run: IRun): RunEnd => {
     const end = endOf(run);
@@ -124,8 +130,8 @@ export function onExecutionEnd(
     if (end.kind === 'stopped' && isTimeout) return timedOut(execution);
     return { ...end, error: keptOf(end.error, execution) };
   };
-  hooks.addHandler('workflowExecuteAfter', async (run) => {
-    await prepareEnd(hooks, run);
+  afterExecution(context, async (run) => {
+    await prepareEnd(key, run);
     await ended(readEnd(run)).catch(() => undefined);
   });
 }

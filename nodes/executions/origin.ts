@@ -1,8 +1,14 @@
-import type { IExecuteFunctions, IRunExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type Origin, readTraceparent, sha256 } from '../../src';
-import { type Caller, type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
-import { hostExecution, isTest, isTool, recordOf } from '../internals/execution';
+import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
+import { isTest, isTool, retriedExecution } from '../internals/execution';
+import {
+  type Caller,
+  earlierOutput,
+  executionIdentity,
+  type ExecutionIdentity,
+} from '../internals/executionRecord';
 import type { Parameters, Read } from '../shared/parameters';
 import { isVersion2 } from '../shared/versions';
 
@@ -94,27 +100,27 @@ export function originOfExecution(context: OriginContext): Origin {
 export function nameOfExecution(
   context: Pick<OriginContext, 'getExecutionId' | 'getExecutionContext'>,
 ): Exclude<Origin, 'event'> {
-  const formerName = `execution ${hostExecution(context).hooks?.retryOf ?? context.getExecutionId()}`;
-  const name = uniqueName(recordOf(context), formerName);
+  const formerName = `execution ${retriedExecution(context) ?? context.getExecutionId()}`;
+  const name = uniqueName(executionIdentity(context), formerName);
   // Only a process that started after the execution can repeat what version 1.0 did.
   const startedAt = context.getExecutionContext?.()?.establishedAt ?? Infinity;
   return { name, ...(name !== formerName && startedAt < performance.timeOrigin && { formerName }) };
 }
 
 /** The same name, from the record that n8n keeps of an execution. */
-export const nameOfCaller = ({ id, run }: Caller): string => uniqueName(run, `execution ${id}`);
+export const nameOfCaller = (caller: Caller): string =>
+  uniqueName(caller, `execution ${caller.id}`);
 
 /**
  * Execution ids repeat: n8n counts on from the number in a restored backup, and each n8n counts for itself. This name
  * does not, and is the same after a Wait node, when a person retries the execution, and when another worker takes it
  * over.
  */
-function uniqueName(record: IRunExecutionData | undefined, byId: string): string {
+function uniqueName({ resumeToken, firstOutput }: ExecutionIdentity, byId: string): string {
   // n8n stores this random text before an execution starts. It is hashed because it gives access to Wait nodes.
-  if (record?.resumeToken) return `execution ${sha256(record.resumeToken)}`;
+  if (resumeToken) return `execution ${sha256(resumeToken)}`;
   // n8n before 2.14 has none. A schedule gives out its time, which differs as well.
-  const runs = Object.values(record?.resultData.runData ?? {}).flat();
-  const started = runs.find(({ source }) => source.length === 0)?.data?.main;
+  const started = firstOutput();
   return started ? `${byId} ${sha256(JSON.stringify(started))}` : byId;
 }
 
@@ -134,7 +140,6 @@ export function placeOf(
 export function earlierKeys(
   context: Pick<IExecuteFunctions, 'isToolExecution' | 'getNode'>,
 ): ReadonlySet<unknown> {
-  const runs = recordOf(context)?.resultData.runData[context.getNode().name];
-  const items = isTool(context) ? [] : (runs ?? []).flatMap(({ data }) => data?.main?.[0] ?? []);
+  const items = isTool(context) ? [] : earlierOutput(context, context.getNode().name);
   return new Set(items.map(({ json }) => json.key));
 }

@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { messageOf, type RunError } from '../../src';
 import { beforeExecutionEnd, endOf } from './executionEnd';
-import { hostExecution } from '../internals/execution';
+import { executionKey } from '../internals/execution';
 
 interface Refusal {
   /** ms since 1970. */
@@ -10,7 +10,7 @@ interface Refusal {
   readonly message: string;
 }
 
-/** The last refused result of each delivery, by the hooks of the execution. */
+/** The last refused result of each delivery, by execution. */
 const refused = new WeakMap<object, Map<string, Refusal>>();
 
 /**
@@ -25,10 +25,10 @@ export function refuseResult(
   error: unknown,
   fail: (error: RunError) => Promise<unknown>,
 ): void {
-  const { hooks } = hostExecution(context);
-  if (!hooks) return;
-  const known = refused.get(hooks) ?? new Map<string, Refusal>();
-  refused.set(hooks, known);
+  const key = executionKey(context);
+  if (!key) return;
+  const known = refused.get(key) ?? new Map<string, Refusal>();
+  refused.set(key, known);
   const isFirst = !known.has(delivery);
   known.set(delivery, { at: Date.now(), message: messageOf(error) });
   if (!isFirst) return;
@@ -43,6 +43,6 @@ export function refuseResult(
 
 /** When results were refused in this execution, ms since 1970. */
 export function refusalsIn(context: object): number[] {
-  const { hooks } = hostExecution(context);
-  return [...((hooks && refused.get(hooks)?.values()) ?? [])].map(({ at }) => at);
+  const key = executionKey(context);
+  return [...((key && refused.get(key)?.values()) ?? [])].map(({ at }) => at);
 }

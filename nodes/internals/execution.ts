@@ -1,34 +1,53 @@
 import type {
   IExecuteFunctions,
   IRun,
-  IRunExecutionData,
   IWorkflowBase,
-  IWorkflowExecuteAdditionalData,
+  IWorkflowSettings,
   WorkflowExecuteMode,
 } from 'n8n-workflow';
 
-/** What n8n gives every node about its execution, without declaring it in its types (seen in 2.0 to 2.40). */
-interface HostExecution {
-  readonly hooks?: {
-    /** The execution that a person retries with this one. */
-    readonly retryOf?: string;
-    /** The workflow as this execution runs it. */
-    readonly workflowData?: IWorkflowBase;
-    addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
-  };
-  /** In a sub-workflow: how the execution started that called it first. */
-  readonly rootExecutionMode?: WorkflowExecuteMode;
-  /** ms since 1970. */
-  readonly executionTimeoutTimestamp?: number;
-  getRunExecutionData?(executionId: string): Promise<IRunExecutionData | undefined>;
-  /** The public address of waiting executions, without their id. */
-  readonly webhookWaitingBaseUrl?: string;
-  /** Where n8n records traces. */
-  readonly otel?: IWorkflowExecuteAdditionalData['otel'];
+import { additionalData, undeclared } from './context';
+
+/* What a node can learn about the execution that it runs in. */
+
+/** An object that all nodes of one execution share, as a key for WeakMaps. Undefined outside an execution. */
+export const executionKey = (context: object): object | undefined => additionalData(context).hooks;
+
+/** Whether `afterExecution` works. */
+export const canFollowExecution = (context: object): boolean =>
+  typeof additionalData(context).hooks?.addHandler === 'function';
+
+/** n8n calls and awaits the handler when the execution ends or stops at a Wait node, in the process that runs it. */
+export function afterExecution(context: object, handler: (run: IRun) => Promise<void>): void {
+  additionalData(context).hooks?.addHandler?.('workflowExecuteAfter', handler);
 }
 
-export function hostExecution(context: object): HostExecution {
-  return (context as { readonly additionalData?: HostExecution }).additionalData ?? {};
+/** When n8n stops the execution with a timeout, ms since 1970. Undefined without a timeout. */
+export const executionDeadline = (context: object): number | undefined =>
+  additionalData(context).executionTimeoutTimestamp;
+
+/** The ID of the execution that a user retries with this one. */
+export const retriedExecution = (context: object): string | undefined =>
+  additionalData(context).hooks?.retryOf;
+
+/** The workflow as this execution runs it. */
+export const runningWorkflow = (context: object): IWorkflowBase | undefined =>
+  additionalData(context).hooks?.workflowData;
+
+/** n8n 2.0 has no `getWorkflowSettings`. */
+export const workflowSettings = (
+  context: Partial<Pick<IExecuteFunctions, 'getWorkflowSettings'>>,
+): IWorkflowSettings =>
+  context.getWorkflowSettings?.() ?? undeclared(context).workflow?.settings ?? {};
+
+/** The trace context of n8n's own span of the running node. Undefined when n8n records no traces. */
+export function n8nTraceparent(
+  context: Pick<IExecuteFunctions, 'getExecutionId' | 'getNode'>,
+): string | undefined {
+  const headers: Record<string, string> = {};
+  const { otel } = additionalData(context);
+  otel?.injectTraceHeaders(context.getExecutionId(), context.getNode().name, headers);
+  return headers.traceparent;
 }
 
 /**
@@ -36,24 +55,29 @@ export function hostExecution(context: object): HostExecution {
  * items may still name a real delivery, because Debug in Editor pins such items.
  */
 export function isTest(context: { getMode(): WorkflowExecuteMode }): boolean {
-  const { executionData, parentExecution } = recordOf(context) ?? {};
+  const { executionData, parentExecution } = undeclared(context).runExecutionData ?? {};
   const modes = [
     context.getMode(),
-    hostExecution(context).rootExecutionMode,
+    additionalData(context).rootExecutionMode,
     // In a sub-workflow, in older versions of n8n and after a Wait node.
     parentExecution?.executionContext?.source,
-    // When a person retries a test.
+    // When a user retries a test.
     executionData?.runtimeData?.source,
   ];
   return modes.includes('manual') || modes.includes('evaluation');
-}
-
-/** What n8n has recorded of this execution so far. */
-export function recordOf(context: object): IRunExecutionData | undefined {
-  return (context as { readonly runExecutionData?: IRunExecutionData }).runExecutionData;
 }
 
 /** n8n makes a second type of each node that agents may use; older agents call the node itself. */
 export function isTool(context: Pick<IExecuteFunctions, 'isToolExecution' | 'getNode'>): boolean {
   return context.isToolExecution?.() || context.getNode().type.endsWith('Tool');
 }
+
+/** The names of the errors with which n8n cancels an execution. In queue mode only the name of an error is left. */
+export const CANCELLATION = {
+  byUser: 'ManualExecutionCancelledError',
+  byTimeout: 'TimeoutExecutionCancelledError',
+  byShutdown: 'SystemShutdownExecutionCancelledError',
+} as const;
+
+export const isCancellation = (error: unknown): boolean =>
+  (error as Partial<Error> | undefined)?.name?.endsWith('ExecutionCancelledError') ?? false;

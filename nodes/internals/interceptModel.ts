@@ -1,13 +1,19 @@
-import { fieldsOf } from '../RateLimitedChatModel/langchain';
+import { type BlockingCallback, fieldsOf } from './langchain';
 
-/** An answer of a model as data. */
+/*
+ * Wraps the methods with which a LangChain model sends a request. LangChain first calls the model's callbacks, where the
+ * gate waits and a plan is made, and then one of these methods with the same run ID. The wrapper follows the plan, and
+ * notices a request that no callback has seen.
+ */
+
+/** An LLM response as plain data. */
 export interface StoredResponse {
   readonly text: string;
   /** The fields of its message. */
   readonly message: Readonly<Record<string, unknown>>;
 }
 
-/** What happens to a call of a model. */
+/** What happens to an LLM request. */
 export interface CallPlan {
   /** Returned instead of a request. */
   readonly response?: StoredResponse | undefined;
@@ -15,13 +21,63 @@ export interface CallPlan {
   readonly signal: AbortSignal;
 }
 
-/** By the id that LangChain gives a call and its callbacks. */
+/** By the run ID that LangChain gives a request and its callbacks. */
 const plans = new Map<string, CallPlan>();
+/** Plans that reached the wrapper. */
+const followedPlans = new WeakSet<CallPlan>();
 
 /** @returns a function that forgets the plan */
 export function planCall(id: string, plan: CallPlan): () => void {
   plans.set(id, plan);
   return () => plans.delete(id);
+}
+
+/** Classes of models that have sent a request past the wrapper, through a method that is not known here. */
+const bypassing = new WeakSet<object>();
+
+/** Call it when the request has ended. A class whose model bypassed the wrapper is not intercepted again. */
+export function wasFollowed(plan: CallPlan, model: object): boolean {
+  if (!followedPlans.has(plan)) bypassing.add(model.constructor);
+  return followedPlans.has(plan);
+}
+
+/** Whether a model can be given a stored response instead of sending its request. */
+export function canIntercept(model: unknown): boolean {
+  const { _generate: generate, constructor } = fieldsOf(model);
+  const { _convertInputToPromptValue: convert } = (constructor ?? {}) as Partial<ModelClass>;
+  return (
+    typeof generate === 'function' &&
+    typeof convert === 'function' &&
+    !bypassing.has(constructor as object)
+  );
+}
+
+/** Run IDs that a callback has seen and the wrapper has not yet. */
+const announced = new Set<string>();
+/** Prompts and run managers that passed the wrapper. Some models call one wrapped method from the other. */
+const admitted = new WeakSet<object>();
+
+/** Tells the wrapper about each request that the callback sees. */
+export function announcing(callback: BlockingCallback): BlockingCallback {
+  const start = async (id: string, started: Promise<void>): Promise<void> => {
+    await started;
+    announced.add(id);
+  };
+  return {
+    ...callback,
+    handleChatModelStart: (llm, messages, id, ...rest) =>
+      start(id, callback.handleChatModelStart(llm, messages, id, ...rest)),
+    handleLLMStart: (llm, prompts, id, ...rest) =>
+      start(id, callback.handleLLMStart(llm, prompts, id, ...rest)),
+    handleLLMEnd(result, id) {
+      announced.delete(id);
+      return callback.handleLLMEnd(result, id);
+    },
+    handleLLMError(error, id) {
+      announced.delete(id);
+      return callback.handleLLMError(error, id);
+    },
+  };
 }
 
 type Generate = (messages: unknown, options: object, runManager: unknown) => unknown;
@@ -33,19 +89,25 @@ interface Model {
   withConfig(...given: unknown[]): unknown;
 }
 
-const followed = new WeakSet<object>();
+/** What each wrapped model does with a request that no callback has seen. */
+const bypassHandlers = new WeakMap<object, () => void>();
 
 /**
- * Makes a model follow the plans of its calls. Not with LangChain's `cache`: it serves no streams, and computes its key
- * from all settings of the model, the API key included.
+ * Wraps a model. Stored responses do not use LangChain's `cache`: it serves no streams, and computes its key from all
+ * settings of the model, the API key included.
+ *
+ * @param onBypass called before a request that no callback has seen; it may throw to prevent the request
  */
-export function followPlans(model: unknown): void {
-  if (typeof fieldsOf(model)._generate !== 'function' || followed.has(model as object)) return;
-  followed.add(model as object);
+export function intercept(model: unknown, onBypass: () => void): void {
+  if (typeof fieldsOf(model)._generate !== 'function') return;
+  const isWrapped = bypassHandlers.has(model as object);
+  bypassHandlers.set(model as object, onBypass);
+  if (isWrapped) return;
+  const bypassed = () => bypassHandlers.get(model as object)?.();
   const one = model as Model;
   const { _generate: generate, _streamResponseChunks: stream, withConfig } = one;
   one._generate = async function (messages, options, runManager) {
-    const plan = planOf(runManager);
+    const plan = admit(messages, runManager, bypassed);
     if (!plan) return await generate.call(this, messages, options, runManager);
     if (plan.response) return { generations: [generationOf(this, plan.response)], llmOutput: {} };
     const signal = joined(plan, options);
@@ -55,7 +117,7 @@ export function followPlans(model: unknown): void {
   // A model that cannot stream has the method of LangChain's base class, which LangChain recognises.
   if (stream && !isOfBaseClass(one, stream)) {
     one._streamResponseChunks = async function* (messages, options, runManager) {
-      const plan = planOf(runManager);
+      const plan = admit(messages, runManager, bypassed);
       if (plan?.response) {
         yield generationOf(this, plan.response);
         return;
@@ -69,12 +131,21 @@ export function followPlans(model: unknown): void {
   // OpenAI's model makes another one of its class for tools. Others bind this one.
   one.withConfig = function (...given) {
     const made = withConfig.apply(this, given);
-    followPlans(made);
+    if (made !== this) intercept(made, bypassed);
     return made;
   };
 }
 
-const planOf = (runManager: unknown) => plans.get(String(fieldsOf(runManager).runId));
+/** @returns the plan of the request, if it has one */
+function admit(messages: unknown, runManager: unknown, onBypass: () => void): CallPlan | undefined {
+  const id = String(fieldsOf(runManager).runId);
+  const parts = [messages, runManager].filter((part) => typeof part === 'object' && part !== null);
+  if (!announced.delete(id) && !parts.some((part) => admitted.has(part))) onBypass();
+  for (const part of parts) admitted.add(part);
+  const plan = plans.get(id);
+  if (plan) followedPlans.add(plan);
+  return plan;
+}
 
 function joined(plan: CallPlan, options: object): AbortSignal {
   const { signal } = options as { readonly signal?: AbortSignal };

@@ -1,5 +1,9 @@
-import { fieldsOf } from '../RateLimitedChatModel/langchain';
-import type { RateLimitCallback } from '../RateLimitedChatModel/rateLimitCallback';
+import { fieldsOf } from './langchain';
+
+interface RetryGate {
+  /** Resolves when the failed request may be sent again. */
+  repeat(error: unknown, maxRetries: number): Promise<void>;
+}
 
 /** The part of LangChain's callers that repeats requests. */
 interface Retrying {
@@ -14,8 +18,10 @@ interface Retrying {
  * Changes the callers of the model, those of the models inside it, and the fields from which a model with tools is
  * created. A model that creates a caller for each request gets a single attempt. Retries inside an SDK (AWS Bedrock,
  * Cohere) cannot be seen.
+ *
+ * @returns whether the model has a caller whose retries can be gated
  */
-export function gateOwnRetries(model: unknown, gate: RateLimitCallback): void {
+export function gateOwnRetries(model: unknown, gate: RetryGate): boolean {
   const own = fieldsOf(model);
   const callers = [own, fieldsOf(own.completions), fieldsOf(own.responses)].map(
     ({ caller }) => caller as Retrying | undefined,
@@ -26,9 +32,10 @@ export function gateOwnRetries(model: unknown, gate: RateLimitCallback): void {
   for (const caller of new Set(callers)) if (caller) wrap(caller, gate);
   // Undefined when nobody set it. LangChain then makes six.
   if ('maxRetries' in own) (model as { maxRetries: number }).maxRetries = 0;
+  return first !== undefined;
 }
 
-function wrap(holder: Retrying, gate: RateLimitCallback, otherwise?: Retrying): void {
+function wrap(holder: Retrying, gate: RetryGate, otherwise?: Retrying): void {
   const original = holder.onFailedAttempt ?? otherwise?.onFailedAttempt;
   if (typeof original !== 'function') return;
   const maxRetries = holder.maxRetries ?? otherwise?.maxRetries ?? Infinity;

@@ -9,10 +9,12 @@ import type {
 } from 'n8n-workflow';
 
 import type { WaitingExecution } from '../../src';
-import { hostExecution, recordOf } from './execution';
+import { nodeError } from '../shared/errors';
+import { additionalData, undeclared } from './context';
+import { type Environment, n8nSetting } from './environment';
+import { describeMissing, reportMissing } from './report';
 
-/** What n8n sets the same way. */
-type Environment = Readonly<Record<string, string | undefined>>;
+/* Resumes an execution that waits at Run in Parallel, through the URL that n8n has for Wait nodes. */
 
 const isOn = (value = ''): boolean => ['true', '1'].includes(value.toLowerCase());
 
@@ -28,7 +30,8 @@ export function resumeUrl(
   env: Environment = process.env,
 ): { readonly url: URL; readonly isOwn: boolean } {
   // This process does not continue executions then: those do that answer to the public address.
-  const isOwn = !isOn(env.N8N_DISABLE_PRODUCTION_MAIN_PROCESS) || publicUrl === undefined;
+  const isOwn =
+    !isOn(n8nSetting('N8N_DISABLE_PRODUCTION_MAIN_PROCESS', env)) || publicUrl === undefined;
   const base = isOwn ? ownUrl(env) : publicUrl;
   const path = [execution, node].map(encodeURIComponent).join('/');
   const url = new URL(`${base.replace(/\/+$/, '')}/${path}`);
@@ -38,12 +41,15 @@ export function resumeUrl(
 
 /** Not the public address: a proxy before it may ask for a login, or be out of reach from here. */
 function ownUrl(env: Environment): string {
-  const hasTls = env.N8N_PROTOCOL === 'https' && env.N8N_SSL_KEY && env.N8N_SSL_CERT;
-  const listensOn = env.N8N_LISTEN_ADDRESS ?? '::';
+  const hasTls =
+    n8nSetting('N8N_PROTOCOL', env) === 'https' &&
+    n8nSetting('N8N_SSL_KEY', env) &&
+    n8nSetting('N8N_SSL_CERT', env);
+  const listensOn = n8nSetting('N8N_LISTEN_ADDRESS', env) ?? '::';
   const address = ['::', '0.0.0.0', ''].includes(listensOn) ? '127.0.0.1' : listensOn;
   const host = address.includes(':') ? `[${address}]` : address;
-  const path = env.N8N_ENDPOINT_WEBHOOK_WAIT ?? 'webhook-waiting';
-  return `${hasTls ? 'https' : 'http'}://${host}:${env.N8N_PORT ?? '5678'}/${path}`;
+  const path = n8nSetting('N8N_ENDPOINT_WEBHOOK_WAIT', env) ?? 'webhook-waiting';
+  return `${hasTls ? 'https' : 'http'}://${host}:${n8nSetting('N8N_PORT', env) ?? '5678'}/${path}`;
 }
 
 /** Longest wait for an answer, ms. */
@@ -54,7 +60,7 @@ export async function resumeExecution(
   context: ITriggerFunctions,
   waiting: WaitingExecution,
 ): Promise<void> {
-  const { url, isOwn } = resumeUrl(waiting, hostExecution(context).webhookWaitingBaseUrl);
+  const { url, isOwn } = resumeUrl(waiting, additionalData(context).webhookWaitingBaseUrl);
   const status = await post(url, isOwn);
   // 409: it runs already, has ended, or n8n has not stored yet that it waits.
   if (status < 300 || status === 409) return;
@@ -83,10 +89,20 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
  * Answers n8n's call that continues an execution. n8n would now skip the node and pass on what this returns, paired
  * with its input by number. Instead the node runs again with its own input: it takes the results, or waits again if
  * somebody else has called.
+ *
+ * @throws NodeOperationError when the node is not disabled yet. n8n may then disable it later or on a copy, and its input
+ *   would pass on as if it were the results
  */
 export function runAgain(context: IWebhookFunctions): IWebhookResponseData {
-  const next = recordOf(context)?.executionData?.nodeExecutionStack[0];
-  if (!next) return {};
+  const next = undeclared(context).runExecutionData?.executionData?.nodeExecutionStack[0];
+  if (next?.node.disabled !== true) {
+    const missing = next ? 'resume_node' : 'execution_record';
+    reportMissing(context, missing);
+    throw nodeError(context.getNode(), {
+      message: `Run in Parallel cannot continue with its results. ${describeMissing(missing)}`,
+      description: 'Update n8n-nodes-agent-swarm, or go back to an n8n version that it supports.',
+    });
+  }
   next.node.disabled = false;
   return { workflowData: next.data.main as INodeExecutionData[][] };
 }

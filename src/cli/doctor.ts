@@ -11,6 +11,7 @@ import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
 import { claimFindings, findForeignQueues, redisFindings } from './doctor/redis';
+import { internalsFindings } from './doctor/internals';
 import { lostTaskFindings } from './doctor/lostTasks';
 import { sharedQueueFindings } from './doctor/sharedQueues';
 import {
@@ -81,7 +82,10 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
       queues = await registeredQueues(redis);
       clusters = await knownClusters(redis);
       foreign = await findForeignQueues(redis, queues);
-      return await redisFindings(redis, currentQueues(queues));
+      return [
+        ...(await redisFindings(redis, currentQueues(queues))),
+        ...(await internalsFindings(redis)),
+      ];
     }),
   );
   const own = queues.filter(({ vhost }) => vhost === broker.vhost);

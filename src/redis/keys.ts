@@ -24,7 +24,7 @@ export class Keys {
   /** Hash: counts of the tasks of a queue. */
   readonly counts = (queueId: string) => `${this.ofQueue(queueId)}:counts`;
   /**
-   * Where the tasks of a queue are that RabbitMQ does not show. A hash: what each consumer has in hand, and the failures
+   * Where the tasks of a queue are that RabbitMQ does not show. A hash: what each consumer has in flight, and the failures
    * since the last success. Sorted sets of messages by their return (ms since 1970): retries, then others.
    */
   now(queueId: string): readonly string[] {
@@ -181,8 +181,10 @@ export class Keys {
   readonly claim = (id: string) => `${this.base}:{${id}}:claim`;
   /** Set: what the tools of an AI agent created. */
   readonly created = (creator: string) => `${this.base}:{${short(creator)}}:created`;
-  /** Stream: what people did to dead letters. */
+  /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
+  /** Sorted set: internals that running n8n processes lack, by the expiry of the report. */
+  readonly missingInternals = () => `${this.base}:missing-internals`;
   /** Hash: secrets that sign messages and deliveries. */
   readonly signingKeys = () => `${this.base}:signing-keys`;
   /** Hash: the alerts of a monitor. */

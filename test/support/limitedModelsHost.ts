@@ -1,7 +1,8 @@
-import { providerOf } from '../../nodes/RateLimitedChatModel/estimate';
+import { providerOf } from '../../nodes/internals/modelIdentity';
 import { gateOwnRetries } from '../../nodes/internals/modelRetries';
 import { DEFAULTS } from '../../nodes/RateLimitedChatModel/settings';
-import { attachToModel, limitNameOf } from '../../nodes/RateLimitedChatModel/supplyModel';
+import { attachToModel } from '../../nodes/RateLimitedChatModel/supplyModel';
+import { limitNameOf } from '../../nodes/internals/modelIdentity';
 import type { ProviderLimits } from '../../src';
 import { serve } from './forked';
 import { WAYS, type Way } from './modelWays';

@@ -26,7 +26,16 @@ export async function startOwning<T>(start: (resources: Resources) => Promise<T>
       stops.push(stop);
     },
     async stop() {
-      for (const last of stops.splice(0).reverse()) await last();
+      // A failure must not leave the other servers running.
+      const errors: unknown[] = [];
+      for (const last of stops.splice(0).reverse()) {
+        try {
+          await last();
+        } catch (error) {
+          errors.push(error);
+        }
+      }
+      if (errors.length > 0) throw errors[0];
     },
   };
   try {

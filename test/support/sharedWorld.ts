@@ -6,7 +6,13 @@ import { signedIn } from './n8nHttp';
 import { startOwning, type Resources } from './owned';
 import { deleteVhost, newVhost } from './rabbitMqNode';
 import { shared, type SharedMode } from './sharedN8n';
-import { createWorld, REPOSITORY, type SwarmWorld, type SwarmWorldOptions } from './swarmWorld';
+import {
+  createWorld,
+  type Place,
+  REPOSITORY,
+  type SwarmWorld,
+  type SwarmWorldOptions,
+} from './swarmWorld';
 import type { WitnessOptions } from './witness';
 
 /**
@@ -27,18 +33,26 @@ export function joinSwarmWorld(mode: SharedMode, witness?: WitnessOptions): Prom
 /** A new n8n, which may be killed, with the shared servers, which may not. */
 export function startN8nWorld({
   witness,
+  lacksInternals,
   ...options
-}: Omit<SwarmWorldOptions, 'postgres'>): Promise<SwarmWorld & { readonly n8n: N8nHost }> {
+}: Omit<SwarmWorldOptions, 'postgres'> & Pick<Place, 'lacksInternals'>): Promise<
+  SwarmWorld & { readonly n8n: N8nHost }
+> {
   return startOwning(async (resources) => {
     const n8n = await resources.own(startN8n({ packDist: REPOSITORY, ...options }));
-    const world = await place(resources, n8n, witness);
+    const world = await place(resources, n8n, witness, lacksInternals);
     // n8n stops first, because its triggers still consume from the vhost.
     resources.onStop(() => n8n.stop());
     return { ...world, n8n };
   });
 }
 
-async function place(resources: Resources, n8n: RunningN8n, witness?: WitnessOptions) {
+async function place(
+  resources: Resources,
+  n8n: RunningN8n,
+  witness?: WitnessOptions,
+  lacksInternals?: boolean,
+) {
   const { broker, redisServer } = await shared('servers');
   const prefix = `e2e-${randomBytes(4).toString('hex')}`;
   const vhostUrl = await newVhost(broker, prefix);
@@ -50,6 +64,7 @@ async function place(resources: Resources, n8n: RunningN8n, witness?: WitnessOpt
     vhostUrl,
     prefix,
     witness,
+    lacksInternals,
     name: ` ${prefix}`,
   });
 }

@@ -86,12 +86,14 @@ export interface Place extends Pick<SwarmWorld, 'n8n' | 'broker' | 'redisServer'
   readonly witness?: WitnessOptions | undefined;
   /** Distinguishes its credentials from those of others in the same n8n. */
   readonly name?: string;
+  /** The test removes internals from n8n on purpose. */
+  readonly lacksInternals?: boolean | undefined;
 }
 
 /** Creates a witness, plain clients and credentials. */
 export async function createWorld(
   { own, onStop, stop }: Resources,
-  { n8n, broker, redisServer, vhostUrl, prefix, witness: seen, name = '' }: Place,
+  { n8n, broker, redisServer, vhostUrl, prefix, witness: seen, name = '', lacksInternals }: Place,
 ): Promise<SwarmWorld> {
   const witness = await own(startWitness(seen));
   const plain = await connectPlainBroker(vhostUrl, broker.node);
@@ -104,6 +106,11 @@ export async function createWorld(
     if (!testFailed()) return;
     const since = (await linesOf()).filter((line) => !before.has(line));
     process.stderr.write(`What n8n wrote meanwhile:\n${since.join('\n')}\n`);
+  });
+  onStop(async () => {
+    // Every end-to-end test also shows that the checks of n8n's internals raise no false alarm.
+    const reports = (await linesOf()).filter((line) => line.includes('Agent Swarm: On n8n '));
+    if (reports.length > 0 && !lacksInternals) throw new Error(reports.join('\n'));
   });
   const vhost = decodeURIComponent(new URL(vhostUrl).pathname.slice(1)) || '/';
   const draft = (of: CredentialDraft) => ({ ...of, name: of.name + name });

@@ -36,6 +36,9 @@ const QUEUE = 'models';
 const GOES_ON = ['Google Gemini', 'Mistral Cloud'];
 const TRIGGER = { name: 'Trigger', type: 'n8n-nodes-agent-swarm.agentSwarmTrigger' };
 
+/** What the package has logged about internals that a model lacks. */
+const missing: string[] = [];
+
 /** An execution of n8n for one delivery, as far as the model below an agent sees it. */
 function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatModel) {
   const ends: ((run: IRun) => Promise<void>)[] = [];
@@ -48,6 +51,8 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
   };
   const context = {
     parentNode: { name: 'Agent', type: 'agent', typeVersion: 1 },
+    runExecutionData: { resultData: { runData: {} } },
+    logger: { error: (text: string) => missing.push(text) },
     additionalData: { hooks: { addHandler: (_at: string, end: never) => ends.push(end) } },
     getNode: () => ({ id: 'm', name: 'Limited Model', type: 'model', typeVersion: 2 }),
     getInputConnectionData: async () => model,
@@ -143,7 +148,9 @@ async function start({ broker, redis }: Servers) {
     const reports = Object.entries(WAYS).map(
       async ([what, way]) => [what, await follow(name, what, way)] as const,
     );
-    return Object.fromEntries(await Promise.all(reports));
+    const all = Object.fromEntries(await Promise.all(reports));
+    if (missing.length > 0) throw new Error(missing.splice(0).join('\n'));
+    return all;
   };
 }
 

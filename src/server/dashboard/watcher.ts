@@ -3,13 +3,17 @@ import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { HOUR_MS, currentTime } from '../../core/time';
 import { browse, type CauseCount } from '../../deadLetters/browse';
 import { type AlertCheck, checkRules } from '../../monitoring/alertRules';
+import { readMissingInternals } from '../../monitoring/missingInternals';
 import { collectSnapshot, type QueueSnapshot, type Snapshot } from '../../monitoring/snapshot';
 import { type RedisClient, withRedis, withRedisOf } from '../../redis/client';
 
 /** Something that needs a person. */
 export interface Problem extends Omit<AlertCheck, 'alert'> {
-  /** `failing`: the last executions failed, and their tasks are tried again. */
-  readonly alert: AlertCheck['alert'] | 'failing';
+  /**
+   * `failing`: the last executions failed, and their tasks are retried. `missing_internal`: a feature is off in this n8n
+   * version.
+   */
+  readonly alert: AlertCheck['alert'] | 'failing' | 'missing_internal';
   /** When this server saw it first. */
   readonly since: Date;
   /** The most frequent cause of dead letters, or the last error. */
@@ -49,7 +53,15 @@ const MINUTES = 60;
 const SETTINGS = monitorSchema.parse({ watch: [...ALERT_TYPES] });
 /** Servers first, then what stops tasks, then what only slows them down. */
 const URGENCY = [
-  ...['_unavailable', 'no_consumers', 'outage', 'budget_used_up', 'dead_letters', 'failing'],
+  ...[
+    '_unavailable',
+    'missing_internal',
+    'no_consumers',
+    'outage',
+    'budget_used_up',
+    'dead_letters',
+    'failing',
+  ],
   ...['stalled', '_blocked'],
 ];
 
@@ -91,7 +103,10 @@ export class Watcher {
     const deadLetters = new Map(withDeadLetters.map(({ queueId }, at) => [queueId, counted[at]]));
     const deadLettersOf = ({ queueId }: QueueSnapshot) => deadLetters.get(queueId);
 
-    const found = checkRules(snapshot, SETTINGS, earlier)
+    const found = [
+      ...checkRules(snapshot, SETTINGS, earlier),
+      ...(await this.missingInternals(snapshot)),
+    ]
       .filter(({ condition }) => condition === 'problem')
       .map((check) => ({ ...check, since: this.since.get(check.id) ?? now }));
     this.since = new Map(found.map(({ id, since }) => [id, since]));
@@ -114,6 +129,22 @@ export class Watcher {
     };
     problems.sort((one, other) => urgency(one) - urgency(other));
     return { snapshot, problems, deadLetters, ...hours };
+  }
+
+  private async missingInternals({ sources }: Snapshot): Promise<Omit<Problem, 'since'>[]> {
+    // An unavailable Redis is a problem of its own.
+    if (!sources.redis.ok) return [];
+    const reports = await withRedis(this.redis, readMissingInternals).catch(() => []);
+    return reports.map(({ message, hint }) => ({
+      id: `missing_internal::${message}`,
+      alert: 'missing_internal',
+      of: 'server',
+      name: 'n8n',
+      vhost: this.broker.vhost,
+      condition: 'problem',
+      text: message,
+      hint,
+    }));
   }
 
   private async readHours({

@@ -1,6 +1,7 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import type { BlockingCallback } from '../../../nodes/RateLimitedChatModel/langchain';
+import type { BlockingCallback } from '../../../nodes/internals/langchain';
+import { forgetMissing } from '../../../nodes/internals/report';
 import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import { dayOf, type PaidCall, recordCosts } from '../../../src/costs/recordCosts';
 import { reportUsageOf, usageIn } from '../../../src/domain/usage';
@@ -152,6 +153,8 @@ test.each([
     addOutputData: () => undefined,
   } as unknown as ISupplyDataFunctions;
   await supplyModel(context, 0);
+  // This context has none of n8n's internals.
+  forgetMissing();
   const [limited] = callbacks;
   await limited?.handleLLMStart({}, ['question'], 'run');
   await limited?.handleLLMEnd({ generations: [[{ text: 'answer' }]] }, 'run');

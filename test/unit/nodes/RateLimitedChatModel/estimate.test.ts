@@ -1,8 +1,5 @@
-import {
-  providerOf,
-  readRequest,
-  readUsage,
-} from '../../../../nodes/RateLimitedChatModel/estimate';
+import { providerOf } from '../../../../nodes/internals/modelIdentity';
+import { readRequest, readUsage } from '../../../../nodes/RateLimitedChatModel/estimate';
 import { request } from '../../../support/rateLimitCallback';
 
 const estimate = (given: Parameters<typeof readRequest>[0], params = {}, model: unknown = {}) =>

@@ -1,5 +1,5 @@
 import { nameCall, similarPrompt } from '../../../../nodes/RateLimitedChatModel/promptHashes';
-import type { Message } from '../../../../nodes/RateLimitedChatModel/langchain';
+import type { Message } from '../../../../nodes/internals/langchain';
 import type { LiveToken } from '../../../../src';
 
 const SINCE = Date.parse('2026-12-24T12:00:00Z');

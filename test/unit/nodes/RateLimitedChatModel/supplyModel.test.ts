@@ -1,6 +1,7 @@
-import type { BlockingCallback } from '../../../../nodes/RateLimitedChatModel/langchain';
+import type { BlockingCallback } from '../../../../nodes/internals/langchain';
 import { gateOwnRetries } from '../../../../nodes/internals/modelRetries';
-import { attachToModel, limitNameOf } from '../../../../nodes/RateLimitedChatModel/supplyModel';
+import { attachToModel } from '../../../../nodes/RateLimitedChatModel/supplyModel';
+import { limitNameOf } from '../../../../nodes/internals/modelIdentity';
 import { sha256 } from '../../../../src';
 import { newCallback, request } from '../../../support/rateLimitCallback';
 

@@ -1,0 +1,98 @@
+/*
+ * This folder is the only code that uses undeclared internals of n8n and LangChain. They may change in any release, and
+ * most such changes raise no error. Whatever can be checked at run time is listed here; docs/n8n-internals.md also lists
+ * what cannot.
+ */
+
+export interface Internal {
+  /** Completes "On n8n <version>, …". */
+  readonly problem: string;
+  /** What does not work without it. */
+  readonly effect: string;
+}
+
+export const INTERNALS = {
+  trigger_execute: {
+    problem: "the trigger's execute method is not called, or cannot reach Redis",
+    effect:
+      'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process.',
+  },
+  execution_hooks: {
+    problem: 'additionalData.hooks.addHandler is missing',
+    effect:
+      'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process, and a rejected result does not fail its task.',
+  },
+  execution_record: {
+    problem: 'runExecutionData is missing',
+    effect:
+      'Run in Parallel cannot resume, and a test in a sub-workflow may be taken for a production execution.',
+  },
+  execution_lookup: {
+    problem: 'additionalData.getRunExecutionData is missing or returns an unknown format',
+    effect:
+      'The end of an execution after a Wait node is unknown, and a sub-workflow cannot find the task of its caller.',
+  },
+  resume_token: {
+    problem: 'runExecutionData.resumeToken is missing',
+    effect: 'n8n may reject the request that resumes an execution waiting at Run in Parallel.',
+  },
+  resume_node: {
+    problem: 'the waiting node is not disabled before it is resumed',
+    effect: 'Run in Parallel fails instead of continuing with its results.',
+  },
+  resume_url: {
+    problem: 'additionalData.webhookWaitingBaseUrl is missing',
+    effect: 'Run in Parallel cannot resume executions through separate webhook processes.',
+  },
+  execution_mode: {
+    problem: 'the mode of the root execution is unknown',
+    effect: 'A test that calls a sub-workflow may end a real task.',
+  },
+  execution_timeout: {
+    problem: 'additionalData.executionTimeoutTimestamp or hooks.workflowData is missing',
+    effect:
+      'A workflow timeout counts as a stop by a user, or after a Wait node as a success, and is not retried.',
+  },
+  execution_retry: {
+    problem: 'hooks.retryOf is missing',
+    effect: 'A manually retried execution may dispatch its tasks again.',
+  },
+  workflow_nodes: {
+    problem: 'workflow.nodes or executeData.node is missing',
+    effect: 'A stopped task keeps running in nodes with On Error: Continue or Retry On Fail.',
+  },
+  cancellation_errors: {
+    problem: 'the cancellation errors have other names',
+    effect: 'An execution that a user stops is retried.',
+  },
+  parent_node: {
+    problem: 'parentNode of a sub-node is missing',
+    effect:
+      'Rate-Limited Chat Model cannot tell which node and which task of a batch a request belongs to.',
+  },
+  trigger_items: {
+    problem: "a sub-node cannot read the trigger's items",
+    effect:
+      'Rate-Limited Chat Model finds no task: Reuse Answers and Stop Execution are off, and requests with Max Cost per Task fail.',
+  },
+  model_callbacks: {
+    problem: 'a chat model ignores its list of callbacks',
+    effect: 'Requests bypass the rate limit and are not priced, and requests with a budget fail.',
+  },
+  model_methods: {
+    problem:
+      'a chat model lacks or bypasses _generate, _streamResponseChunks or _convertInputToPromptValue',
+    effect: 'Reuse Answers is off, and Stop Execution cannot abort a request in flight.',
+  },
+  model_identity: {
+    problem: 'a chat model lacks _llmType or clientConfig',
+    effect:
+      'The provider is unknown, so prices may be wrong, and requests with a budget fail unless Prices is set.',
+  },
+  model_retries: {
+    problem: 'a chat model lacks caller.onFailedAttempt',
+    effect: "A model's own retries bypass the rate limit.",
+  },
+} as const satisfies Record<string, Internal>;
+
+export type InternalId = keyof typeof INTERNALS;

@@ -1,0 +1,75 @@
+import * as n8nWorkflow from 'n8n-workflow';
+import type { IExecuteFunctions, ISupplyDataFunctions, ITriggerFunctions } from 'n8n-workflow';
+
+import type { InternalId } from './catalog';
+import { additionalData, undeclared } from './context';
+import { isEngine2 } from './engine';
+import { n8nVersion } from './environment';
+import { CANCELLATION, canFollowExecution } from './execution';
+import { reportMissing, type ReportContext } from './report';
+
+/* Run-time checks for the places where n8n enters the package. They only read properties, and never throw. */
+
+/** Whether each internal is present. */
+type Presence = Partial<Record<InternalId, boolean>>;
+
+function report(context: ReportContext, presence: Presence): void {
+  for (const [id, isPresent] of Object.entries(presence)) {
+    if (!isPresent) reportMissing(context, id as InternalId);
+  }
+}
+
+/** When Agent Swarm Trigger starts to consume. */
+export function checkActivation(context: ITriggerFunctions): void {
+  const { getRunExecutionData, webhookWaitingBaseUrl } = additionalData(context);
+  report(context, {
+    execution_lookup: typeof getRunExecutionData === 'function',
+    resume_url: typeof webhookWaitingBaseUrl === 'string',
+    cancellation_errors: Object.values(CANCELLATION).every((name) => name in n8nWorkflow),
+  });
+}
+
+/** When an execution of Agent Swarm Trigger starts, in the process that runs it. */
+export function checkExecutionStart(context: IExecuteFunctions): void {
+  const { runExecutionData: record, workflow, executeData } = undeclared(context);
+  const data = additionalData(context);
+  const { name } = context.getNode();
+  checkNode(context);
+  report(context, {
+    workflow_nodes: workflow?.nodes?.[name] !== undefined && executeData?.node?.name === name,
+    // n8n defines both properties even when they have no value.
+    execution_timeout: 'executionTimeoutTimestamp' in data,
+    ...(data.hooks && { execution_retry: 'retryOf' in data.hooks }),
+    ...(record && {
+      execution_mode: record.executionData?.runtimeData?.source !== undefined,
+      resume_token: record.resumeToken !== undefined || predatesResumeToken(),
+    }),
+  });
+  if (data.hooks && !data.hooks.workflowData) reportMissing(context, 'execution_timeout');
+}
+
+const predatesResumeToken = (): boolean => /^2\.(\d|1[0-3])\./.test(n8nVersion() ?? '');
+
+/** When any node of the package runs. */
+export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): void {
+  // Its contexts have none of these internals, and the nodes that need them refuse it.
+  if (isEngine2(context)) return;
+  const record = undeclared(context).runExecutionData;
+  const rootMode =
+    additionalData(context).rootExecutionMode ?? record?.parentExecution?.executionContext?.source;
+  report(context, {
+    execution_hooks: canFollowExecution(context),
+    execution_record: record?.resultData?.runData !== undefined,
+    execution_mode: context.getMode() !== 'integrated' || !record || rootMode !== undefined,
+  });
+}
+
+/** When a sub-node supplies its data. */
+export function checkSubNode(context: ISupplyDataFunctions): void {
+  checkNode(context);
+  report(context, { parent_node: undeclared(context).parentNode !== undefined });
+}
+
+/** Whether a sub-workflow can read the record of its caller. */
+export const canLookUpExecutions = (context: object): boolean =>
+  typeof additionalData(context).getRunExecutionData === 'function';

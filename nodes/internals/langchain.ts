@@ -1,0 +1,56 @@
+/*
+ * The parts of LangChain's objects that the package reads. n8n decides the version of LangChain, so any of them may be
+ * missing.
+ */
+
+/** A chat message, including a response. */
+export interface Message {
+  readonly content?: unknown;
+  readonly tool_calls?: unknown;
+  readonly usage_metadata?: unknown;
+  readonly response_metadata?: unknown;
+}
+
+export interface Generation {
+  readonly text?: string;
+  readonly message?: Message;
+  readonly generationInfo?: unknown;
+}
+
+export interface LlmResult {
+  readonly generations?: readonly (readonly Generation[])[];
+  readonly llmOutput?: unknown;
+}
+
+/** The parameters of a request, as the model passes them to its callbacks. */
+export interface StartParams {
+  readonly invocation_params?: Fields;
+}
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Called before each LLM request, with its messages or prompts. */
+type StartHandler<T> = (
+  llm: unknown,
+  given: readonly T[],
+  runId: string,
+  parentRunId?: string,
+  params?: StartParams,
+) => Promise<void>;
+
+/**
+ * A callback that blocks: `awaitHandlers` makes the model wait for it, and `raiseError` makes its errors end the call.
+ * LangChain copies only the own functions of a plain object without a `name`.
+ */
+export interface BlockingCallback {
+  readonly awaitHandlers: true;
+  readonly raiseError: true;
+  readonly handleChatModelStart: StartHandler<readonly Message[]>;
+  readonly handleLLMStart: StartHandler<string>;
+  handleLLMEnd(result: LlmResult, runId: string): Promise<void>;
+  handleLLMError(error: unknown, runId: string): Promise<void>;
+}
+
+export function fieldsOf(value: unknown): Fields {
+  return typeof value === 'object' && value !== null ? (value as Fields) : {};
+}

@@ -1,0 +1,98 @@
+import type {
+  IConnections,
+  IExecuteFunctions,
+  IRunExecutionData,
+  ITriggerFunctions,
+  IWorkflowBase,
+} from 'n8n-workflow';
+
+import { additionalData } from './context';
+import { n8nSetting } from './environment';
+import { executionDeadline, runningWorkflow, workflowSettings } from './execution';
+import { reportMissing } from './report';
+
+/** What n8n's database says about an execution that had stopped at a Wait node. */
+export type SavedExecution =
+  | { readonly kind: 'succeeded' | 'timed_out' | 'unknown' }
+  /** `error` is undefined when n8n does not save failed executions. */
+  | { readonly kind: 'failed'; readonly error: unknown }
+  | { readonly kind: 'waiting'; readonly waitTill: Date | undefined };
+
+/**
+ * The record is the only source for the end of such an execution in every n8n version
+ * (docs/design.md#how-an-execution-ends). A missing record also tells the end if n8n deletes only successes, or only
+ * failures.
+ */
+export async function readSavedExecution(
+  context: ITriggerFunctions,
+  execution: string,
+): Promise<SavedExecution> {
+  const { getRunExecutionData } = additionalData(context);
+  if (!getRunExecutionData) return { kind: 'unknown' };
+  const record = await getRunExecutionData(execution);
+  if (!record) return endOfDeleted(context);
+  const { resultData, waitTill, executionData } = record;
+  if (resultData?.error) return { kind: 'failed', error: resultData.error };
+  if (!resultData?.runData) {
+    reportMissing(context, 'execution_lookup');
+    return { kind: 'unknown' };
+  }
+  // While a resumed execution runs, its record has no date, but still the nodes that are left.
+  if (waitTill || executionData?.nodeExecutionStack.length || isBetweenNodes(record)) {
+    return { kind: 'waiting', waitTill };
+  }
+  return { kind: isCutOff(record) ? 'timed_out' : 'succeeded' };
+}
+
+/** What n8n deletes is chosen by the workflow's settings, else by its environment, else nothing. */
+function endOfDeleted(context: ITriggerFunctions): SavedExecution {
+  const { saveDataSuccessExecution, saveDataErrorExecution } = workflowSettings(context);
+  const isDeleted = (kind: 'SUCCESS' | 'ERROR', chosen = 'DEFAULT') =>
+    (chosen === 'DEFAULT' ? n8nSetting(`EXECUTIONS_DATA_SAVE_ON_${kind}`) : chosen) === 'none';
+  const successes = isDeleted('SUCCESS', saveDataSuccessExecution);
+  if (successes === isDeleted('ERROR', saveDataErrorExecution)) return { kind: 'unknown' };
+  return successes ? { kind: 'succeeded' } : { kind: 'failed', error: undefined };
+}
+
+/** With "Save execution progress" a node that waited for several inputs is not yet among those that are left. */
+function isBetweenNodes({ resultData, executionData }: IRunExecutionData): boolean {
+  const last = resultData.runData[resultData.lastNodeExecuted ?? '']?.at(-1);
+  if (!last || Object.keys(executionData?.waitingExecution ?? {}).length === 0) return false;
+  return Date.now() - last.startTime - last.executionTime < 10_000;
+}
+
+const CONNECTIONS = 'agentSwarmConnections';
+
+/** Stores the connections of the workflow in the record of an execution that n8n may stop at a timeout. */
+export function keepConnections(context: IExecuteFunctions): void {
+  const workflow = runningWorkflow(context);
+  if (!executionDeadline(context) || !workflow || !recordsAllNodes(workflow)) return;
+  context.getContext('flow')[CONNECTIONS] = workflow.connections;
+}
+
+/** Whether each node that gets items is in the record. A node that returns nothing at all is not. */
+const recordsAllNodes = ({ settings, nodes }: IWorkflowBase) =>
+  settings?.executionOrder === 'v1' &&
+  !nodes.some(({ type, typeVersion }) => type.endsWith('.splitInBatches') && typeVersion === 1);
+
+/**
+ * Whether n8n stopped the execution at a timeout. Its record then looks like that of a success, but the node that was
+ * running is missing.
+ */
+function isCutOff({ resultData: { runData }, executionData }: IRunExecutionData): boolean {
+  const { contextData, waitingExecution = {} } = executionData ?? {};
+  const connections = (contextData?.flow?.[CONNECTIONS] ?? {}) as IConnections;
+  /** For each node how many inputs with items it got, without those that it ran with. */
+  const left: Record<string, number> = {};
+  const add = (node: string, inputs: number) => (left[node] = (left[node] ?? 0) + inputs);
+  for (const [name, runs] of Object.entries(runData)) {
+    for (const { data, source } of runs) {
+      add(name, -source.filter(Boolean).length);
+      data?.main?.forEach((items, output) => {
+        if (items?.length) connections[name]?.main?.[output]?.forEach(({ node }) => add(node, 1));
+      });
+    }
+  }
+  // A node that never gets all its inputs does not run in a success either.
+  return Object.keys(left).some((node) => Number(left[node]) > 0 && !(node in waitingExecution));
+}

@@ -1,0 +1,16 @@
+import {
+  type IExecuteFunctions,
+  type ISupplyDataFunctions,
+  NodeConnectionTypes,
+} from 'n8n-workflow';
+
+import { undeclared } from './context';
+
+/** The context of the node that uses a sub-node, with its items and connections. The sub-node itself has neither. */
+export function parentContext(context: ISupplyDataFunctions): IExecuteFunctions {
+  const { parentNode } = undeclared(context);
+  return Object.create(context, {
+    getInputData: { value: () => context.getInputData(0, NodeConnectionTypes.Main) },
+    getNode: { value: () => parentNode ?? context.getNode() },
+  }) as IExecuteFunctions;
+}

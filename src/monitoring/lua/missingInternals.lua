@@ -1,0 +1,13 @@
+-- Renews the reports of a process about missing n8n internals, and reads those of all processes.
+--
+-- KEYS: the reports (sorted set of JSON, scored by expiry in ms since 1970).
+-- ARGV: TTL of a report in ms, then the reports to renew. Without arguments nothing is written.
+-- Reply: the reports that have not expired.
+-- include redis/clock
+local key = KEYS[1]
+if #ARGV > 1 then
+  for i = 2, #ARGV do redis.call('ZADD', key, int(now_ms + ARGV[1]), ARGV[i]) end
+  redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now_ms))
+  extend_ttl(key, ARGV[1])
+end
+return redis.call('ZRANGEBYSCORE', key, '(' .. int(now_ms), '+inf')

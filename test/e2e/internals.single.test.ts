@@ -1,0 +1,210 @@
+import { join } from 'node:path';
+
+import type { InternalId } from '../../nodes/internals/catalog';
+import { brokerSchema } from '../../src';
+import type { Finding } from '../../src/cli/doctor/findings';
+import { closeIdleRedisClients } from '../../src/redis/client';
+import { startServer } from '../../src/server/server';
+import { runCli } from '../support/cli';
+import { launchBrowser } from '../support/editor';
+import type { N8nHost } from '../support/n8n';
+import type { CredentialReference } from '../support/n8nRecords';
+import { startProvider, type Provider } from '../support/provider';
+import { startN8nWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { watchTasks, type Tasks } from '../support/watchTasks';
+import { draft, inTurn, nodesOf, publish, type NodeDraft } from '../support/workflowNodes';
+
+/** A real n8n from which test/support/changedN8n.cjs removes internals, chosen by the name of the workflow. */
+let world: Omit<SwarmWorld, 'n8n'> & { readonly n8n: N8nHost };
+let provider: Provider;
+let openAi: CredentialReference;
+let tasks: Tasks;
+beforeAll(async () => {
+  const env = { NODE_OPTIONS: `--require "${join(__dirname, '../support/changedN8n.cjs')}"` };
+  world = await startN8nWorld({ mode: 'single', env, lacksInternals: true });
+  provider = await startProvider();
+  tasks = await watchTasks(world.keys);
+  const data = { apiKey: 'any', url: provider.url };
+  openAi = await world.n8n.api.createCredential({ name: 'model', type: 'openAiApi', data });
+});
+afterAll(async () => {
+  tasks?.stop();
+  await closeIdleRedisClients();
+  await provider?.stop();
+  await world?.stop();
+});
+
+const node = () => nodesOf(world.credentials, world.witness.url);
+const namesOf = (nodes: readonly NodeDraft[]) => nodes.map(({ name }) => name);
+const logLinesWith = (text: string) =>
+  world.n8n
+    .logs()
+    .split('\n')
+    .filter((line) => line.includes(text));
+
+async function doctor(): Promise<{ code: number; findings: Finding[] }> {
+  const flags = ['--redis', world.redisServer.url, '--prefix', world.keys.prefix, '--json'];
+  const env = { RABBITMQ_URL: `amqp://127.0.0.1:${world.broker.port}/${world.keys.prefix}` };
+  const { code, out } = await runCli(['doctor', ...flags], { env });
+  const findings = (JSON.parse(out) as Finding[]).filter(({ check }) => check === 'n8n_internals');
+  return { code, findings };
+}
+
+/** Waits until the doctor reports a missing internal with this text, and checks that n8n has logged it once. */
+async function reported(text: string): Promise<Finding> {
+  const finding = await until(`the report of ${text}`, async () =>
+    (await doctor()).findings.find(({ message }) => message.includes(text)),
+  );
+  expect(finding.message).toMatch(/^On n8n \d+\.\d+\.\d+, /);
+  expect(logLinesWith(`Agent Swarm: ${finding.message}`)).toHaveLength(1);
+  return finding;
+}
+
+/** Publishes a workflow with a chain behind Rate-Limited Chat Model, and sends it one task. */
+async function sendToChain(name: string, form: object, after: readonly NodeDraft[] = []) {
+  const queue = name.replaceAll(' ', '-');
+  const retries = { maxAttempts: after.length > 0 ? 3 : 1, initialBackoffSeconds: 0.1 };
+  const main = [node().trigger(queue, { retries }), node().chain(), ...after];
+  const model = node().model(openAi);
+  const nodes = [...main, node().limitedModel(queue, form), model];
+  const links = [
+    ...inTurn(...namesOf(main)),
+    { from: 'Model', to: 'Limited Model', as: 'ai_languageModel' } as const,
+    { from: 'Limited Model', to: 'Chain', as: 'ai_languageModel' } as const,
+  ];
+  await publish(world.n8n, draft(name, nodes, links));
+  const before = provider.calls.length;
+  await world.plain.publish(queue, { task_id: queue, intent: 'ask' });
+  return {
+    inState: (state: string) => tasks.inState(queue, state),
+    requests: () => provider.calls.length - before,
+  };
+}
+
+test('an n8n with all its internals enforces budgets, and nothing is reported', async () => {
+  const budget = { maxCostPerTask: 5, maxCostPerDay: 5 };
+  const task = await sendToChain('complete', { budget, reuseAnswers: true });
+  expect(await task.inState('done')).toMatchObject({ used_calls: '1' });
+  expect((await doctor()).findings).toEqual([]);
+  expect(logLinesWith('Agent Swarm: On n8n')).toEqual([]);
+});
+
+test.each<[InternalId, string, object, string]>([
+  ['trigger_items', 'Max Cost per Task', { maxCostPerTask: 5 }, "the trigger's items"],
+  ['model_callbacks', 'Max Cost per Day', { maxCostPerDay: 5 }, 'its list of callbacks'],
+  ['model_identity', 'Max Cost per Day', { maxCostPerDay: 5 }, 'clientConfig'],
+])(
+  'without %s, a request with %s fails unsent, and one without a budget is sent',
+  async (internal, label, budget, text) => {
+    const limited = await sendToChain(`without ${internal}`, { budget });
+    const { error } = await limited.inState('dead_lettered');
+    expect(error).toContain(`${label} cannot be enforced`);
+    expect(error).toContain(text);
+    expect(limited.requests()).toBe(0);
+
+    const unlimited = await sendToChain(`without ${internal} or budget`, {});
+    await unlimited.inState('done');
+    expect(unlimited.requests()).toBe(1);
+    await reported(text);
+  },
+);
+
+test('a model that sends a request despite its stored response is charged for every request', async () => {
+  const form = { reuseAnswers: true };
+  const task = await sendToChain('without model_methods', form, [node().stop()]);
+  expect(await task.inState('dead_lettered')).toMatchObject({ used_calls: '3' });
+  expect(task.requests()).toBe(3);
+  await reported('_generate');
+});
+
+test("an n8n that does not call the trigger's execute method is reported", async () => {
+  const nodes = [node().trigger('skipped'), node().effect()];
+  await publish(world.n8n, draft('without trigger_execute', nodes, inTurn(...namesOf(nodes))));
+  for (const id of ['a', 'b', 'c', 'd']) {
+    await world.plain.publish('skipped', { task_id: `skipped-${id}`, intent: 'x' });
+    await tasks.named(`skipped-${id}`, 'done');
+  }
+  await reported('execute method');
+});
+
+test('Run in Parallel fails rather than passing on its input when n8n resumes it differently', async () => {
+  const children = [node().trigger('children'), node().effect('child')];
+  await publish(world.n8n, draft('children', children, inTurn(...namesOf(children))));
+  const trigger = node().trigger('parent', { retries: { maxAttempts: 1 } });
+  const parallel = {
+    ...trigger,
+    name: 'Run in Parallel',
+    type: 'n8n-nodes-agent-swarm.runInParallel',
+    parameters: { childrenFrom: 'list', children: '={{ ["a"] }}', queue: 'children' },
+  };
+  const nodes = [trigger, parallel, node().effect('after')];
+  await publish(world.n8n, draft('without resume_node', nodes, inTurn(...namesOf(nodes))));
+  await world.plain.publish('parent', { task_id: 'parent', intent: 'x' });
+  await tasks.inState('parent', 'dead_lettered');
+  await reported('is not disabled');
+  expect(world.witness.counts().get('after')).toBeUndefined();
+});
+
+test('the doctor and the dashboard name the feature that is off and the n8n version', async () => {
+  await publish(world.n8n, draft('without execution_lookup', [node().trigger('lookup')], []));
+  const finding = await reported('getRunExecutionData');
+  expect(finding).toMatchObject({ level: 'problem', hint: expect.stringContaining('Update') });
+  expect(finding.message).toContain('after a Wait node is unknown');
+  expect((await doctor()).code).toBe(1);
+
+  const hosts = [{ host: '127.0.0.1', port: world.broker.port }];
+  const server = await startServer({
+    broker: brokerSchema.parse({ hosts, vhost: world.keys.prefix }),
+    redis: world.redis,
+    env: {},
+    listen: { host: '127.0.0.1', port: 0 },
+    page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
+    log: () => undefined,
+  });
+  const browser = await launchBrowser();
+  try {
+    const page = await browser.newPage();
+    await page.goto(server.loginUrl ?? '');
+    await page.fill('input[name=name]', 'ada');
+    await page.click('text=Open');
+    expect(await page.innerText('.verdict.bad')).toContain(finding.message);
+  } finally {
+    await browser.close();
+    await server.close();
+  }
+});
+
+describe("n8n's Engine 2.0", () => {
+  const REFUSAL = "This workflow is set to n8n's Engine 2.0, which Agent Swarm does not support";
+  const withEngine = (engineType: 'v1' | 'v2') => ({ executionOrder: 'v1', engineType }) as const;
+
+  test('a workflow that is set to it cannot be published', async () => {
+    const workflow = draft('engine', [node().trigger('engine')], [], withEngine('v2'));
+    await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
+  });
+
+  test('a published workflow that is switched to it stops, and its tasks wait without using an attempt', async () => {
+    const { api } = world.n8n;
+    const trigger = node().trigger('switched', { prefetch: 1, retries: { maxAttempts: 1 } });
+    const nodes = [trigger, node().effect()];
+    const { id } = await publish(world.n8n, draft('switched', nodes, inTurn(...namesOf(nodes))));
+    await api.updateWorkflow(id, { settings: withEngine('v2') });
+    const ids = ['first', 'second', 'third'];
+    for (const task of ids) await world.plain.publish('switched', { task_id: task, intent: 'x' });
+    await world.plain.waitForConsumers('switched', 0);
+    await until('the error', async () => {
+      const error = await api.rest<string | null>('GET', `/active-workflows/error/${id}`);
+      return error?.includes(REFUSAL);
+    });
+
+    const restored = await api.updateWorkflow(id, { settings: withEngine('v1') });
+    await api.deactivate(id);
+    await api.activate(restored);
+    for (const task of ids) {
+      expect(await tasks.named(`:task:${task}`, 'done')).toMatchObject({ attempts: '0' });
+      expect(world.witness.counts().get(task)).toBe(1);
+    }
+  });
+});

@@ -1,0 +1,25 @@
+import {
+  readMissingInternals,
+  recordMissingInternals,
+} from '../../../src/monitoring/missingInternals';
+import { withRedis } from '../../../src/redis/client';
+import { until } from '../../support/until';
+import { worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+const report = (internal: string) => ({ internal, message: `n8n lacks ${internal}.`, hint: '' });
+
+test('processes share equal reports, and a report that nobody renews disappears', async () => {
+  await withRedis(world.redis, async (redis) => {
+    expect(await readMissingInternals(redis)).toEqual([]);
+    expect(await world.keys.keys()).toEqual([]);
+    await recordMissingInternals(redis, [report('b'), report('a')]);
+    await recordMissingInternals(redis, [report('b')]);
+    expect(await readMissingInternals(redis)).toEqual([report('a'), report('b')]);
+
+    await recordMissingInternals(redis, [report('a')], 50);
+    await until('the expiry', async () => (await readMissingInternals(redis)).length === 1);
+    expect(await readMissingInternals(redis)).toEqual([report('b')]);
+    expect(await world.keys.client.pttl(redis.keys.missingInternals())).toBeGreaterThan(0);
+  });
+});

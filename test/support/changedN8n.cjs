@@ -1,0 +1,65 @@
+/**
+ * Preloaded into a real n8n, this stands in for a later version whose internals have changed. A workflow named
+ * "without <id>" runs without that internal of nodes/internals/catalog.ts; other workflows run as usual.
+ */
+const Module = require('node:module');
+
+const lacks = ({ name }, internal) => name?.startsWith(`without ${internal}`);
+
+/** Replaces a method. The replacement gets the bound original and the arguments. */
+function override({ prototype }, method, replacement) {
+  const original = prototype[method];
+  prototype[method] = function (...args) {
+    return replacement.call(this, () => original.apply(this, args), ...args);
+  };
+}
+
+function changeCore({ ExecuteContext, SupplyDataContext, TriggerContext, WorkflowExecute }) {
+  override(TriggerContext, 'getWorkflowSettings', function (original) {
+    if (lacks(this.workflow, 'execution_lookup')) delete this.additionalData.getRunExecutionData;
+    return original();
+  });
+  override(WorkflowExecute, 'executeNode', (original, workflow, node, ...rest) => {
+    const isSkipped = lacks(workflow, 'trigger_execute') && node.type.endsWith('Trigger');
+    const inputData = rest[7];
+    return isSkipped ? { data: inputData.main } : original();
+  });
+  override(SupplyDataContext, 'getWorkflowDataProxy', function (original) {
+    return lacks(this.workflow, 'trigger_items') ? {} : original();
+  });
+  // The model as Rate-Limited Chat Model gets it.
+  override(SupplyDataContext, 'getInputConnectionData', async function (original) {
+    const model = await original();
+    if (lacks(this.workflow, 'model_identity')) model.clientConfig = undefined;
+    return model;
+  });
+  // The model as its root node gets it.
+  override(ExecuteContext, 'getInputConnectionData', async function (original, type) {
+    const found = await original();
+    for (const model of type === 'ai_languageModel' ? [found].flat() : []) {
+      if (lacks(this.workflow, 'model_callbacks')) model.callbacks = undefined;
+      if (lacks(this.workflow, 'model_methods')) delete model._generate;
+    }
+    return found;
+  });
+}
+
+function changeWaitingWebhooks({ WaitingWebhooks }) {
+  override(WaitingWebhooks, 'disableNode', (original, { workflowData }) => {
+    if (!lacks(workflowData, 'resume_node')) original();
+  });
+}
+
+const changed = new Set();
+const load = Module._load;
+Module._load = function (request, ...rest) {
+  const exports = load.call(this, request, ...rest);
+  let change;
+  if (request === 'n8n-core') change = changeCore;
+  if (request.endsWith('/waiting-webhooks')) change = changeWaitingWebhooks;
+  if (change && !changed.has(change)) {
+    changed.add(change);
+    change(exports);
+  }
+  return exports;
+};

@@ -1,0 +1,125 @@
+import { INTERNALS, type InternalId } from '../../../../nodes/internals/catalog';
+import {
+  checkActivation,
+  checkExecutionStart,
+  checkNode,
+  checkSubNode,
+} from '../../../../nodes/internals/checks';
+import { forgetMissing } from '../../../../nodes/internals/report';
+import { readSavedExecution } from '../../../../nodes/internals/savedExecution';
+import { textOf } from '../../../support/pages';
+
+const mockCancellationErrors = { ManualExecutionCancelledError: true };
+jest.mock('n8n-workflow', () => {
+  const actual = jest.requireActual<object>('n8n-workflow');
+  return new Proxy(actual, {
+    has: (target, name) =>
+      name === 'ManualExecutionCancelledError' ? mockCancellationErrors[name] : name in target,
+  });
+});
+
+beforeEach(() => {
+  process.env.N8N_VERSION = '3.1.4';
+});
+afterEach(() => {
+  delete process.env.N8N_VERSION;
+  forgetMissing();
+});
+
+/** A context with every internal, except the one at this path. */
+function contextWithout(path = '', mode = 'trigger') {
+  const node = { name: 'Trigger' };
+  const error = jest.fn<undefined, [string, { internal: InternalId }]>();
+  const context = {
+    logger: { error },
+    getNode: () => node,
+    getMode: () => mode,
+    getCredentials: () => Promise.reject(new Error('no credential')),
+    additionalData: {
+      hooks: { addHandler: () => undefined, workflowData: {}, retryOf: undefined },
+      executionTimeoutTimestamp: undefined,
+      rootExecutionMode: 'trigger',
+      getRunExecutionData: () => Promise.resolve({ results: 'in another shape' }),
+      webhookWaitingBaseUrl: 'http://n8n/webhook-waiting',
+    },
+    runExecutionData: {
+      resumeToken: 'secret',
+      resultData: { runData: {} },
+      executionData: { runtimeData: { source: mode } },
+    },
+    workflow: { nodes: { Trigger: node }, settings: {} },
+    executeData: { node },
+    parentNode: node,
+  };
+  const steps = path.split('.');
+  const last = steps.pop() ?? '';
+  Reflect.deleteProperty(
+    steps.reduce<object>((at, step) => Reflect.get(at, step) as object, context),
+    last,
+  );
+  const reported = () => error.mock.calls.map(([, { internal }]) => internal);
+  return { context: context as never, error, reported };
+}
+
+const CHECKS = [checkActivation, checkExecutionStart, checkNode, checkSubNode];
+
+test('nothing is reported when every internal is present', () => {
+  const { context, reported } = contextWithout();
+  for (const check of CHECKS) check(context);
+  expect(reported()).toEqual([]);
+});
+
+test.each<[path: string, reported: InternalId, check: (context: never) => void, mode?: string]>([
+  ['additionalData.getRunExecutionData', 'execution_lookup', checkActivation],
+  ['additionalData.webhookWaitingBaseUrl', 'resume_url', checkActivation],
+  ['additionalData.hooks', 'execution_hooks', checkExecutionStart],
+  ['additionalData.hooks.addHandler', 'execution_hooks', checkNode],
+  ['additionalData.hooks.retryOf', 'execution_retry', checkExecutionStart],
+  ['additionalData.hooks.workflowData', 'execution_timeout', checkExecutionStart],
+  ['additionalData.executionTimeoutTimestamp', 'execution_timeout', checkExecutionStart],
+  ['additionalData.rootExecutionMode', 'execution_mode', checkNode, 'integrated'],
+  ['runExecutionData', 'execution_record', checkExecutionStart],
+  ['runExecutionData.resultData', 'execution_record', checkNode],
+  ['runExecutionData.resumeToken', 'resume_token', checkExecutionStart],
+  ['runExecutionData.executionData.runtimeData', 'execution_mode', checkExecutionStart],
+  ['workflow.nodes', 'workflow_nodes', checkExecutionStart],
+  ['executeData', 'workflow_nodes', checkExecutionStart],
+  ['parentNode', 'parent_node', checkSubNode],
+])(
+  'without %s, %s is logged once with its effect and the n8n version',
+  (...[path, id, check, mode]) => {
+    const { context, error, reported } = contextWithout(path, mode);
+    check(context);
+    check(context);
+    expect(reported()).toEqual([id]);
+    const { problem, effect } = INTERNALS[id];
+    expect(error.mock.calls[0]?.[0]).toContain(`On n8n 3.1.4, ${problem}. ${effect}`);
+  },
+);
+
+test('n8n before 2.14 is not expected to have a resume token', () => {
+  process.env.N8N_VERSION = '2.13.1';
+  const { context, reported } = contextWithout('runExecutionData.resumeToken');
+  checkExecutionStart(context);
+  expect(reported()).toEqual([]);
+});
+
+test('a renamed cancellation error is reported', () => {
+  const { context, reported } = contextWithout();
+  mockCancellationErrors.ManualExecutionCancelledError = false;
+  checkActivation(context);
+  mockCancellationErrors.ManualExecutionCancelledError = true;
+  expect(reported()).toEqual(['cancellation_errors']);
+});
+
+test('a saved execution in an unknown format is reported, and not taken for a success', async () => {
+  const { context, reported } = contextWithout();
+  expect(await readSavedExecution(context, '17')).toEqual({ kind: 'unknown' });
+  expect(reported()).toEqual(['execution_lookup']);
+});
+
+test('the manual lists every internal that is checked', () => {
+  const [checked = ''] = textOf('docs/n8n-internals.md').split('## Not checked');
+  const listed = checked.match(/(?<=^\| `)\w+(?=`)/gm);
+  expect(listed).toEqual(Object.keys(INTERNALS));
+});

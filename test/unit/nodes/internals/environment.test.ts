@@ -1,0 +1,32 @@
+import { mkdir, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { n8nSetting, n8nVersion } from '../../../../nodes/internals/environment';
+import { temporaryFolder } from '../../../support/temporaryFolder';
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+beforeEach(async () => {
+  folder = await temporaryFolder('environment');
+});
+afterEach(() => folder.remove());
+
+test('a setting is read as n8n reads it: from the variable, else from its file', async () => {
+  const file = join(folder.path, 'mode');
+  await writeFile(file, 'queue\n');
+  const read = (env: Record<string, string>) => n8nSetting('EXECUTIONS_MODE', env);
+  expect(read({})).toBeUndefined();
+  expect(read({ EXECUTIONS_MODE_FILE: file })).toBe('queue');
+  expect(read({ EXECUTIONS_MODE: 'regular', EXECUTIONS_MODE_FILE: file })).toBe('regular');
+  expect(read({ EXECUTIONS_MODE: ' "queue" ' })).toBe('queue');
+});
+
+test('the version is that of the running program, also behind a link, else that of the image', async () => {
+  const home = join(folder.path, 'n8n');
+  await mkdir(join(home, 'bin'), { recursive: true });
+  await writeFile(join(home, 'bin', 'n8n'), '');
+  await writeFile(join(home, 'package.json'), '{"name": "n8n", "version": "2.40.7"}');
+  await symlink(join(home, 'bin', 'n8n'), join(folder.path, 'link'));
+  expect(n8nVersion(join(folder.path, 'link'), { N8N_VERSION: 'latest' })).toBe('2.40.7');
+  expect(n8nVersion(join(folder.path, 'pm2'), { N8N_VERSION: '3.0.0' })).toBe('3.0.0');
+  expect(n8nVersion(join(folder.path, 'pm2'), {})).toBeUndefined();
+});
