@@ -71,7 +71,7 @@ export class Callbacks {
       channel: redis.keys.callbacksDue(queueId),
       ttlMs: TTL_MS,
       leaseMs: LEASE_MS,
-      patienceMs: 1000,
+      maxWaitMs: 1000,
       handle: (call, signal) => this.call(JSON.parse(call) as DueCallback, signal),
     });
     this.calls.request();

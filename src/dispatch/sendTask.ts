@@ -182,8 +182,8 @@ export async function sendTask(
   const claim = prepared.offload ? claims.at(-1) : undefined;
   try {
     if (delayMs > 0 && claims.length > 0) {
-      const lifeMs = delayMs + settings.payload.ttlMs;
-      await withRedis?.((redis) => extendPayloads(redis, claims, lifeMs));
+      const ttlMs = delayMs + settings.payload.ttlMs;
+      await withRedis?.((redis) => extendPayloads(redis, claims, ttlMs));
     }
     await publishSigned(message, publisher, signer);
     return { messageId: message.messageId, claim };

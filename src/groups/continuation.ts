@@ -37,7 +37,7 @@ const MAX_BACKOFF_MS = 60_000;
 /** What has waited for a time is tried again after this part of it. */
 const BACKOFF_FACTOR = 0.2;
 /** From then on an execution counts as ended if the host says so, ms. */
-const PATIENCE_MS = 600_000;
+const GIVE_UP_MS = 600_000;
 /** What keeps one execution from continuing usually keeps all, so it is told once in this time, ms. */
 const QUIET_MS = 600_000;
 
@@ -62,10 +62,10 @@ export function executionResumer(options: {
     };
     try {
       await host.resume?.(waiting);
-      if (waitedMs > PATIENCE_MS && (await isOver())) return undefined;
+      if (waitedMs > GIVE_UP_MS && (await isOver())) return undefined;
     } catch (error) {
       if (await isOver()) {
-        if (waitedMs > PATIENCE_MS) return undefined;
+        if (waitedMs > GIVE_UP_MS) return undefined;
       } else if (performance.now() >= quietUntil) {
         quietUntil = performance.now() + QUIET_MS;
         failed(execution, messageOf(error));

@@ -111,7 +111,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   }
   return await work.withRedis(async (redis) => {
     const parentTask = parent && (await readParentTask(redis, parent));
-    const membership = parentTask?.place;
+    const membership = parentTask?.membership;
     // An execution that continues ends its task itself, also in the group of that.
     const outer = continuation ? undefined : membership;
     const queueId = continuation
@@ -152,10 +152,10 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         const { index } = child;
         // With its index, so that two children with the same content are two tasks.
         const key = `child-${group}-${nonce}-${index}`;
-        const place = { group, nonce, index, depth };
+        const childMembership = { group, nonce, index, depth };
         return messageFor(
           child,
-          { key, child: place, parent: parent?.key, round },
+          { key, child: childMembership, parent: parent?.key, round },
           {
             settings: dispatchSettings,
             withRedis: (operation) => operation(redis),

@@ -61,9 +61,9 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
   const hops = [...work.hops, { ...here, note, at: new Date().toISOString() }];
   if (hops.length > MAX_HOPS) throw tooManyHops(hops.length);
   return await withRedis(async (redis) => {
-    const { since, place, delegate: delegated, callbacks } = await readParentTask(redis, task);
+    const { since, membership, delegate: delegated, callbacks } = await readParentTask(redis, task);
     const isReplaced = delegated !== undefined && delegated !== HANDED_OFF;
-    if (place && isReplaced) throw fannedOut(delegated);
+    if (membership && isReplaced) throw fannedOut(delegated);
     if (read.exchange !== '') await publisher.checkExchange(read.exchange);
     // `since` is part of the key because the task may come back to a queue where it was before. The content is not:
     // when a run is repeated, its message is a duplicate, even with other content.
@@ -74,7 +74,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
         key,
         fingerprint: sha256(key),
         hops,
-        child: place,
+        child: membership,
         callbacks: isReplaced ? [] : callbacks,
         parent: work.parent,
         round: (task.round ?? 0) + 1,
@@ -83,7 +83,8 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
       await signerOf(redis).ready(),
     );
     // Not before the message is sent: until then this run ends the task in its group.
-    if (place || (callbacks.length > 0 && !isReplaced)) await delegate(redis, task, HANDED_OFF);
+    if (membership || (callbacks.length > 0 && !isReplaced))
+      await delegate(redis, task, HANDED_OFF);
     return { task_id: reference.task_id, key, message_id: messageId, hops: hops.length };
   });
 }

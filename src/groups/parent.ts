@@ -15,7 +15,7 @@ interface ParentTask {
   /** ms since 1970: when its first attempt began. It tells the task from a later one with the same key. */
   readonly since: string;
   /** The group that it is a child of. */
-  readonly place: GroupMembership | undefined;
+  readonly membership: GroupMembership | undefined;
   /** What replaces the task in its own group: the join of a group, or the task that it was handed off as. */
   readonly delegate: string | undefined;
   /** Who is called back at its end. What replaces it takes them over. */
@@ -32,7 +32,7 @@ const LEASE_MS = 30_000;
 /** @throws ValidationError when the run no longer owns the task: another run may fan out instead */
 export async function readParentTask(redis: RedisClient, parent: Parent): Promise<ParentTask> {
   const key = redis.keys.task(parent.queueId, parent.key);
-  const [owns, state, since = '', place, delegated, callbacks = '{}'] = (await redis.run(
+  const [owns, state, since = '', membership, delegated, callbacks = '{}'] = (await redis.run(
     readParentScript,
     [key],
     [String(parent.fence), LEASE_MS],
@@ -40,7 +40,7 @@ export async function readParentTask(redis: RedisClient, parent: Parent): Promis
   if (owns !== '1') throw lostTask(parent, state);
   return {
     since,
-    place: parseMembership(place),
+    membership: parseMembership(membership),
     delegate: delegated || undefined,
     callbacks: Object.keys(JSON.parse(callbacks) as object),
   };

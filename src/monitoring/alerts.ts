@@ -177,11 +177,11 @@ export class AlertStore {
         [installation, TTL_MS, CONFIRM_MS, notes.size, ...[...notes].flat(), ...changed],
       ),
     );
-    const [firing, noted, events, createdAt, key] = reply as Reply;
+    const [firing, rawNotes, events, createdAt, key] = reply as Reply;
     this.key = key;
     return {
       firing: new Map(pairsOf(firing).map(([id, since]) => [id, Number(since)])),
-      notes: new Map(pairsOf(noted)),
+      notes: new Map(pairsOf(rawNotes)),
       createdAt: Number(createdAt),
       toEmit: pairsOf(events).map(([field, event]) => ({
         field,

@@ -17,7 +17,7 @@ export interface DueSetOptions {
    */
   readonly leaseMs: number;
   /** After this time more is taken, although some of what was taken last is not done, ms. Default: none is. */
-  readonly patienceMs?: number;
+  readonly maxWaitMs?: number;
   /**
    * Does what is due. The signal aborts when the lease expires: then it is taken again. Until then it must not block the
    * others.
@@ -67,7 +67,7 @@ export class DueSet extends Sweeper {
 
   /** @returns ms until the next member is due */
   private async handleDue(): Promise<number> {
-    const { redis, set, leaseMs, patienceMs } = this.options;
+    const { redis, set, leaseMs, maxWaitMs } = this.options;
     let nextMs = Infinity;
     for (;;) {
       const [next, found] = (await redis.run(takeDueScript, [set], [MAX, leaseMs])) as Due;
@@ -80,9 +80,9 @@ export class DueSet extends Sweeper {
         ),
       );
       // What takes longer schedules itself, and is found by the next regular look.
-      const waits = await (patienceMs === undefined
+      const waits = await (maxWaitMs === undefined
         ? handling
-        : Promise.race([handling, sleep(patienceMs).then((): number[] => [])]));
+        : Promise.race([handling, sleep(maxWaitMs).then((): number[] => [])]));
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next) + 1, ...waits);
       if (found.length < MAX) return nextMs;
     }

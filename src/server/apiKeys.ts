@@ -64,7 +64,7 @@ async function readClients(
   const all = Object.keys(queues);
   const found = new Map<string, Client>();
   const names = new Map<string, string>();
-  for (const [name, { queues: own = all, ...places }] of Object.entries(clients)) {
+  for (const [name, { queues: own = all, ...sources }] of Object.entries(clients)) {
     const unknown = own.find((queue) => !all.includes(queue));
     if (unknown !== undefined) {
       const hint = 'Add it to queues, or correct the name.';
@@ -80,7 +80,7 @@ async function readClients(
       throw new ValidationError(`clients.${name}`, problem, 'Rename one of them.');
     }
     names.set(keyPrefix(name), name);
-    for (const [source, key] of await readKeys(name, places, env)) {
+    for (const [source, key] of await readKeys(name, sources, env)) {
       if (key.length < MIN_KEY_LENGTH) {
         const hint = 'Create a key with: openssl rand -hex 24';
         throw new ValidationError(source, `has fewer than ${MIN_KEY_LENGTH} characters`, hint);
@@ -101,7 +101,7 @@ async function readKeys(
   client: string,
   { key_env: variable, key_file: file }: Omit<IntakeSettings['clients'][string], 'queues'>,
   env: Environment,
-): Promise<(readonly [place: string, key: string])[]> {
+): Promise<(readonly [source: string, key: string])[]> {
   if (variable !== undefined && env[variable] === undefined) {
     // It may be the key itself, which must not be shown.
     const shown = /^[A-Z][A-Z\d_]*$/.test(variable) ? ` (${variable})` : '';

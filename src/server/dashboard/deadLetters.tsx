@@ -198,33 +198,34 @@ export const ConfirmAction: FC<ConfirmActionProps> = ({ kind, selection, count }
 );
 
 interface ActionProgressProps {
-  readonly act: BulkAction;
+  readonly action: BulkAction;
   readonly mayAct: boolean;
   /** What became of replayed tasks, by their state. */
   readonly states: ReadonlyMap<string, number>;
 }
 
-export const ActionProgress: FC<ActionProgressProps> = ({ act, mayAct, states }) => {
-  const { kind, selection, progress, end, problem } = act;
+export const ActionProgress: FC<ActionProgressProps> = ({ action, mayAct, states }) => {
+  const { kind, selection, progress, end, problem } = action;
   const changed = (kind === 'replay' ? progress.replayed : progress.discarded) ?? 0;
-  const left = act.matched - changed - (progress.done ?? 0);
+  const left = action.matched - changed - (progress.done ?? 0);
   return (
     <Live id="progress">
       <p aria-live="polite">
-        {end === undefined ? 'Running' : end}: {figure(changed)} of {figure(act.count)}{' '}
+        {end === undefined ? 'Running' : end}: {figure(changed)} of {figure(action.count)}{' '}
         {kind === 'replay' ? 'replayed' : 'discarded'}.
       </p>
       {progress.done ? <p>{figure(progress.done)} had succeeded meanwhile and stay.</p> : ''}
       {problem && <p class="bad">{problem}</p>}
       {states.size > 0 && (
         <p>
-          What became of {act.count > act.keys.length ? `the first ${act.keys.length}` : 'them'}:{' '}
+          What became of{' '}
+          {action.count > action.keys.length ? `the first ${action.keys.length}` : 'them'}:{' '}
           {[...states].map(([state, count]) => `${count} ${state.replace('_', '-')}`).join(', ')}.
         </p>
       )}
       {end === undefined && mayAct && (
         <form method="post" action="stop">
-          <input type="hidden" name="act" value={act.id} />
+          <input type="hidden" name="act" value={action.id} />
           <button>Stop</button>
         </form>
       )}
@@ -246,13 +247,13 @@ export const ActionProgress: FC<ActionProgressProps> = ({ act, mayAct, states })
 };
 
 /** Who replayed, discarded or stopped what. */
-export const Log: FC<{ acts: readonly AuditEntry[] }> = ({ acts }) =>
-  acts.length === 0 ? (
+export const Log: FC<{ entries: readonly AuditEntry[] }> = ({ entries }) =>
+  entries.length === 0 ? (
     <p>Nobody has replayed or discarded anything yet.</p>
   ) : (
     <Table<AuditEntry>
       caption="The latest first"
-      rows={acts}
+      rows={entries}
       columns={[
         { title: 'Time', cell: ({ at }) => <Time at={at} /> },
         { title: 'Who', cell: ({ act }) => act.by ?? 'unknown' },

@@ -64,7 +64,7 @@ export interface DashboardRoutes {
 }
 
 interface Env {
-  Variables: { person: User };
+  Variables: { user: User };
 }
 
 /** Largest form, in bytes. Everybody who reaches the page can send one. */
@@ -97,12 +97,12 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
   const page = (context: Context<Env>, title: string, content: Child) =>
     context.html(
       html`<!doctype html>${(
-          <Layout title={title} settings={options} user={context.get('person')}>
+          <Layout title={title} settings={options} user={context.get('user')}>
             {content}
           </Layout>
         )}`,
     );
-  const mayAct = (context: Context<Env>) => !readOnly && context.get('person').mayAct;
+  const mayAct = (context: Context<Env>) => !readOnly && context.get('user').mayAct;
 
   app.use(
     secureHeaders({
@@ -193,7 +193,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     if (context.req.path.slice(1).includes('/')) return context.notFound();
     const user = await sessions.user(context);
     if (!user) return context.redirect('login', 303);
-    context.set('person', user);
+    context.set('user', user);
     return await next();
   });
 
@@ -299,7 +299,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       );
       for (const { state } of all) states.set(state, (states.get(state) ?? 0) + 1);
     }
-    const content = <ActionProgress act={action} states={states} mayAct={mayAct(context)} />;
+    const content = <ActionProgress action={action} states={states} mayAct={mayAct(context)} />;
     return page(
       context,
       `${action.kind === 'replay' ? 'Replay' : 'Discard'} of ${action.selection.queue}`,
@@ -309,7 +309,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
 
   app.get('/log', async (context) => {
     const found = await withRedis((client) => readAuditLog(client, MAX_LOGGED));
-    return page(context, 'Who replayed and discarded what', <Log acts={found} />);
+    return page(context, 'Who replayed and discarded what', <Log entries={found} />);
   });
 
   if (!readOnly) {
@@ -335,7 +335,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       const limit = positive('count', given.count);
       if (!Number.isInteger(limit)) throw new ValidationError('count', 'is not whole', RELOAD);
       const action = await actions.start(given.kind, await sourceOf(selection.queue), selection, {
-        by: context.get('person').name,
+        by: context.get('user').name,
         limit,
         rate: given.rate ? positive('rate', given.rate) : undefined,
       });
@@ -343,7 +343,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     });
     app.post('/stop', async (context) => {
       const { act = '' } = await readForm(context);
-      actions.stop(act, context.get('person').name);
+      actions.stop(act, context.get('user').name);
       return context.redirect(`progress?act=${encodeURIComponent(act)}`, 303);
     });
     app.post('/cancel', async (context) => {
@@ -352,7 +352,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
         key,
         queueId: await withRedis((client) => queueIdOfQueue(client, queue, broker.vhost)),
       };
-      const { name: by } = context.get('person');
+      const { name: by } = context.get('user');
       await actions.log({ act: 'cancel', by, queue, key, stop: stop !== undefined });
       await withRedis((client) => (stop === undefined ? cancelTask : stopTask)(client, task));
       return context.redirect(selectionLink('task', { queue, key }), 303);
@@ -392,6 +392,6 @@ const actionKind = (given: string | undefined): ActionKind =>
   given === 'discard' ? given : 'replay';
 
 async function onlyIfAllowed(context: Context<Env>, next: () => Promise<void>) {
-  if (context.get('person').mayAct) return await next();
+  if (context.get('user').mayAct) return await next();
   return context.text('You may only read.\n', 403);
 }
