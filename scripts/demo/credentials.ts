@@ -50,7 +50,7 @@ export async function createCredentials(
     redisCredential(servers.redis.url, names.keyPrefix),
     real
       ? openAiCredential('OpenAI', real.apiKey, real.url)
-      : openAiCredential('Stand-in provider', 'any', standIn?.url ?? ''),
+      : openAiCredential('Mock LLM', 'any', standIn?.url ?? ''),
   ];
   const credentials: Credentials = {};
   for (const draft of drafts) {

@@ -42,11 +42,18 @@ export async function placesToLook(
   ];
 }
 
-/** Omits the addresses of existing servers, because they may contain a password. */
-function topCommand({ servers, names }: World, places: DemoSettings['servers']): string {
-  const own = places.rabbitmq.kind !== 'url' && places.redis.kind !== 'url';
+/**
+ * Overrides the variables of the shell that the demo ignores. The URL of an existing server is left to the shell,
+ * because it may contain a password.
+ */
+export function topCommand(
+  { servers, names }: Pick<World, 'servers' | 'names'>,
+  places: DemoSettings['servers'],
+): string {
   return [
-    ...(own ? [`RABBITMQ_URL=${servers.rabbitmq.url} REDIS_URL=${servers.redis.url}`] : []),
+    'env -u RABBITMQ_MANAGEMENT_URL',
+    ...(places.rabbitmq.kind === 'own' ? [`RABBITMQ_URL=${servers.rabbitmq.url}`] : []),
+    ...(places.redis.kind === 'own' ? [`REDIS_URL=${servers.redis.url}`] : []),
     'npx n8n-nodes-agent-swarm top',
     ...(names.keyPrefix === 'swarm' ? [] : [`--prefix ${names.keyPrefix}`]),
   ].join(' ');

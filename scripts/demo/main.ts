@@ -3,7 +3,7 @@ import { countFigures } from './figures';
 import { placesToLook } from './lookAround';
 import { openPage } from './page';
 import { Progress } from './progress';
-import { readRealProvider, readSettings } from './settings';
+import { readSettings } from './settings';
 import { formatTable, isWrong } from './table';
 import { doTheWork } from './work';
 import { buildWorld, type World } from './world';
@@ -27,8 +27,8 @@ function interruption(): AbortSignal {
 
 async function runDemo(closing: Closing, signal: AbortSignal): Promise<number> {
   const settings = readSettings(process.env);
-  const realProvider = readRealProvider(process.env);
-  say('Starting RabbitMQ, Redis and n8n with the pack ...');
+  const realProvider = settings.provider;
+  say('Starting RabbitMQ, Redis and n8n with the package ...');
   const world = await buildWorld(settings, realProvider, closing);
   signal.throwIfAborted();
   introduce(world, realProvider?.url);
@@ -62,7 +62,7 @@ function introduce({ servers, n8n }: World, providerUrl: string | undefined): vo
     `  RabbitMQ  ${servers.rabbitmq.where}`,
     `  Redis     ${servers.redis.where}`,
     `  n8n       ${n8n.url}, ready after ${elapsed()}`,
-    `  LLM       ${providerUrl ?? 'a local stand-in with the API of OpenAI'}`,
+    `  LLM       ${providerUrl ?? 'a local mock of the OpenAI API'}`,
   ];
   say(lines.join('\n'));
 }

@@ -6,9 +6,12 @@ const place = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('own') }),
 ]);
 
+const provider = z.object({ apiKey: z.string(), url: z.string(), model: z.string().optional() });
+
 const settings = z.object({
   stayOpen: z.boolean(),
   documents: z.number().int().positive().optional(),
+  provider: provider.optional(),
   servers: z.object({ rabbitmq: place, redis: place }),
 });
 
@@ -16,20 +19,11 @@ const settings = z.object({
 export type Place = z.infer<typeof place>;
 export type DemoSettings = z.infer<typeof settings>;
 
-/** A real provider, used instead of the stand-in. */
-export interface RealProvider {
-  apiKey: string;
-  url: string;
-  model?: string;
-}
+/** A real provider, used instead of the mock LLM with `--openai`. */
+export type RealProvider = z.infer<typeof provider>;
 
 export function readSettings(env: NodeJS.ProcessEnv): DemoSettings {
   const text = env.AGENT_SWARM_DEMO;
   if (!text) throw new Error('Start the demo with npm run demo.');
   return settings.parse(JSON.parse(text));
-}
-
-export function readRealProvider(env: NodeJS.ProcessEnv): RealProvider | undefined {
-  const { OPENAI_API_KEY: apiKey, OPENAI_BASE_URL: url, OPENAI_MODEL: model } = env;
-  return apiKey ? { apiKey, url: url || 'https://api.openai.com/v1', model } : undefined;
 }

@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { cleanedUp } from './cleanUp.mjs';
+import { isolatedEnvironment } from './environment.mjs';
 import { repository } from './places.mjs';
 import { prepare } from './prepare.mjs';
 import { runVisibly } from './run.mjs';
@@ -54,7 +55,7 @@ export async function runJest(
       const [command, ...all] = enter([bin, JEST, ...options, ...args]);
       const code = await runVisibly(command, all, {
         cwd: repository,
-        env: { ...process.env, ...found, ...env },
+        env: { ...isolatedEnvironment(), ...found, ...env },
         ...(stdio && { stdio }),
         write,
       });

@@ -27,10 +27,10 @@ export async function announce(stages, more = []) {
   for (const notice of notices) say(`  ${notice}`);
 }
 
-/** Installs what a stage needs. Returns the environment variables by which later programs find it. */
-export async function prepare(stage) {
+/** Installs what the stages need. Returns the environment variables by which later programs find it. */
+export async function prepare(stages) {
   await dependencies(repository);
-  const { node, n8n, sources } = await planFor([stage]);
+  const { node, n8n, sources } = await planFor([stages].flat());
   const found = { ...(await images(sources)), ...(await programs(programsIn(sources))) };
   const node24Here = node ? await node24() : undefined;
   if (node24Here) found.AGENT_SWARM_NODE = node24Here.bin;

@@ -24,13 +24,34 @@ const SERVERS = {
   },
 };
 
-/** Whether a command of the Docker client succeeds. A daemon that does not answer counts as missing. */
+/**
+ * The output of a command of the Docker client, or undefined when it fails or does not respond.
+ *
+ * @type {(env: NodeJS.ProcessEnv, ...args: string[]) => Promise<string | undefined>}
+ */
 async function docker(env, ...args) {
-  if (!hasProgram('docker', env)) return false;
+  if (!hasProgram('docker', env)) return undefined;
   return await run('docker', args, { env, timeout: 5_000 }).then(
-    () => true,
-    () => false,
+    ({ stdout }) => stdout.trim(),
+    () => undefined,
   );
+}
+
+/**
+ * A daemon counts as remote unless the client reaches it through a local socket, and is then never contacted: the
+ * containers would run on somebody's server, and their ports would not be on this machine's 127.0.0.1.
+ *
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {Promise<'running' | 'remote' | 'unavailable'>}
+ */
+async function dockerDaemon(env) {
+  const isRemote = (endpoint) => Boolean(endpoint) && !/^(unix|npipe):/.test(endpoint);
+  if (isRemote(env.DOCKER_HOST)) return 'remote';
+  // Reads only the client's configuration.
+  const context = await docker(env, 'context', 'inspect', '--format', '{{.Endpoints.docker.Host}}');
+  if (isRemote(context)) return 'remote';
+  const version = await docker(env, 'version', '--format', '{{.Server.Version}}');
+  return version === undefined ? 'unavailable' : 'running';
 }
 
 function given({ url: variable, schemes }, env) {
@@ -45,20 +66,29 @@ function given({ url: variable, schemes }, env) {
 }
 
 /**
- * Where RabbitMQ and Redis come from, in this order: the given URL, if `urls` is set; the folder that its variable
- * names; Docker, if its daemon answers; programs of this machine.
+ * Where RabbitMQ and Redis come from, in this order: the exported URL, for the servers in `urls`; the folder that its
+ * variable names; Docker, if its daemon runs on this machine; programs of this machine.
+ *
+ * @param {{urls?: string[]}} needs
+ * @param {NodeJS.ProcessEnv} env
  */
-export async function planServers({ urls = false } = {}, env = process.env) {
-  const daemon = docker(env, 'version', '--format', '{{.Server.Version}}');
+export async function planServers({ urls = [] } = {}, env = process.env) {
+  let probe;
   const plan = async ([name, server]) => {
-    if (urls && env[server.url]) return [name, given(server, env)];
+    if (urls.includes(name)) return [name, given(server, env)];
     if (env[PROGRAMS[name].variable]) return [name, planProgram(name, env)];
-    if (await daemon) {
-      const missing = !(await docker(env, 'image', 'inspect', server.image));
+    probe = probe ?? dockerDaemon(env);
+    const daemon = await probe;
+    if (daemon === 'running') {
+      const missing = (await docker(env, 'image', 'inspect', server.image)) === undefined;
       return [name, { kind: 'docker', image: server.image, missing }];
     }
     const program = planProgram(name, env);
-    const text = program.text && `${program.text}; or a running Docker`;
+    const alternative =
+      daemon === 'remote'
+        ? 'Docker on this machine (the configured remote daemon is not used)'
+        : 'a running Docker';
+    const text = program.text && `${program.text}; or ${alternative}`;
     return [name, { ...program, text }];
   };
   return Object.fromEntries(await Promise.all(Object.entries(SERVERS).map(plan)));

@@ -3,13 +3,16 @@ import { planServers } from './servers.mjs';
 
 /**
  * What each stage needs besides node_modules. `node`: a Node that is new enough for n8n. `servers`: RabbitMQ and Redis
- * from any source, with `urls` also existing servers. `programs`: programs on this machine, because tests kill, freeze
- * and cluster them.
+ * in Docker or on this machine, except those listed in `urls`, which already run at an exported URL. `programs`:
+ * programs on this machine, because tests kill, freeze and cluster them.
  */
 const STAGES = {
   unit: {},
   promises: { servers: true },
-  demo: { node: true, n8n: true, servers: true, urls: true },
+  demo: { node: true, n8n: true, servers: true },
+  // Added to `demo` by its flags --rabbitmq and --redis.
+  existingRabbitMq: { urls: ['rabbitmq'] },
+  existingRedis: { urls: ['redis'] },
   integration: {
     node: true,
     programs: ['rabbitmq', 'redis', 'openssl', 'compose', 'prometheus'],
@@ -32,8 +35,9 @@ export async function planFor(names) {
   const stages = names.map((name) => STAGES[name]);
   const some = (need) => stages.some((stage) => stage[need]);
   const programs = new Set(stages.flatMap((stage) => stage.programs ?? []));
+  const urls = stages.flatMap((stage) => stage.urls ?? []);
   const sources = {
-    ...(some('servers') && (await planServers({ urls: some('urls') }))),
+    ...(some('servers') && (await planServers({ urls }))),
     ...Object.fromEntries([...programs].map((name) => [name, planProgram(name)])),
   };
   return { node: some('node'), n8n: some('n8n'), servers: some('servers'), sources };

@@ -44,8 +44,8 @@ export function formatMissing(faults) {
  * Entry point of `npm test` and `npm run demo`. Lists everything that is missing before any download, or loads the
  * module that does the work.
  *
- * This file, its importers and nodeRelease.mjs must also run in Node 12, which Ubuntu 22.04 has, to say that it is too
- * old. So they use no `?.`, no `??` and no `await` outside of functions. From Node 14 on, everything else that is
+ * This file, its importers and their static imports must also run in Node 12, which Ubuntu 22.04 has, to say that it is
+ * too old. So they use no `?.`, no `??` and no `await` outside of functions. From Node 14 on, everything else that is
  * missing is listed, too.
  *
  * @param command the command that was typed

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { buildPack } from './build.mjs';
+import { isolatedEnvironment } from './environment.mjs';
 import { mustHave } from './missing.mjs';
 import { repository } from './places.mjs';
 import { announce, prepare } from './prepare.mjs';
@@ -13,7 +14,7 @@ import { step } from './say.mjs';
 export async function runTool(file, args, stage = 'tool') {
   await mustHave([stage]);
   await announce([stage]);
-  const env = { ...process.env, ...(await prepare(stage)) };
+  const env = { ...isolatedEnvironment(), ...(await prepare(stage)) };
   await step('Building the pack', () => buildPack(repository));
   const tsx = join(repository, 'node_modules', 'tsx', 'dist', 'cli.mjs');
   const all = [tsx, join(repository, 'test', file), ...args];

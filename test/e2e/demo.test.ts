@@ -1,14 +1,44 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 
 const REPOSITORY = join(__dirname, '../..');
 
-/** Runs the demo without a terminal, and with servers of its own. */
-async function demo(...args: string[]): Promise<{ code: number | null; output: string }> {
-  const { RABBITMQ_URL: _r, REDIS_URL: _s, OPENAI_API_KEY: _k, NODE_ENV: _n, ...env } = process.env;
+/** A developer's shell, in which every exported server is the listener on this port. */
+function exportedVariables(port: number): Record<string, string> {
+  const url = `http://127.0.0.1:${port}`;
+  return {
+    OPENAI_API_KEY: 'key-of-the-test',
+    OPENAI_BASE_URL: `${url}/v1`,
+    RABBITMQ_URL: `amqp://127.0.0.1:${port}`,
+    RABBITMQ_MANAGEMENT_URL: url,
+    REDIS_URL: `redis://127.0.0.1:${port}`,
+    DOCKER_HOST: `tcp://127.0.0.1:${port}`,
+    DB_TYPE: 'postgresdb',
+    DB_POSTGRESDB_HOST: '127.0.0.1',
+    DB_POSTGRESDB_PORT: String(port),
+    EXECUTIONS_MODE: 'queue',
+    QUEUE_BULL_REDIS_HOST: '127.0.0.1',
+    QUEUE_BULL_REDIS_PORT: String(port),
+    N8N_OTEL_ENABLED: 'true',
+    N8N_OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    LANGSMITH_TRACING: 'true',
+    LANGSMITH_ENDPOINT: url,
+    HTTP_PROXY: url,
+    NODE_USE_ENV_PROXY: '1',
+  };
+}
+
+/** Runs the demo without a terminal. */
+async function demo(
+  args: string[],
+  exported: Record<string, string>,
+): Promise<{ code: number | null; output: string }> {
   const child = spawn(process.execPath, [join(REPOSITORY, 'scripts/demo.mjs'), ...args], {
     cwd: REPOSITORY,
-    env,
+    env: { ...process.env, ...exported },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let output = '';
@@ -31,9 +61,28 @@ const PROMISES = {
   'No summary is stored twice, unless n8n is killed at that moment': 1,
 };
 
-test('the demo kills n8n while its tasks run, and keeps all its promises', async () => {
-  const { code, output } = await demo('--once', '--documents', '60');
+test('the demo kills n8n while its tasks run, keeps all its promises, and connects to no server named in the environment', async () => {
+  let connections = 0;
+  const listener = createServer((socket) => {
+    connections += 1;
+    socket.destroy();
+  });
+  await once(listener.listen(0, '127.0.0.1'), 'listening');
+  const exported = exportedVariables((listener.address() as AddressInfo).port);
+  const { code, output } = await demo(['--once', '--documents', '60'], exported).finally(() =>
+    listener.close(),
+  );
   const rows = [...output.matchAll(/^ {2}✓ (\S.*?) {2,}(\d+)(?: of \d+)?$/gm)];
   const found = Object.fromEntries(rows.map(([, name, value]) => [name, Number(value)]));
-  expect({ code, found, output }).toEqual({ code: 0, found: PROMISES, output });
+  expect({ code, connections, found, output }).toEqual({
+    code: 0,
+    connections: 0,
+    found: PROMISES,
+    output,
+  });
+  expect(output.match(/^\w+(?= is ignored.* -- --\w+$)/gm)).toEqual([
+    'OPENAI_API_KEY',
+    'RABBITMQ_URL',
+    'REDIS_URL',
+  ]);
 });

@@ -1,4 +1,8 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+
 import { rabbitMqCredential, redisCredential } from '../../scripts/demo/credentials';
+import { topCommand } from '../../scripts/demo/lookAround';
 import { chooseNames } from '../../scripts/demo/names';
 
 test.each([
@@ -33,4 +37,100 @@ test('on servers that others use, queues and keys of the demo have names of thei
   const others = chooseNames({ rabbitmq: URL, redis: URL });
   expect(others.queues.documents).toMatch(/^demo-[0-9a-f]{8}\.documents$/);
   expect(others.keyPrefix).toMatch(/^demo-[0-9a-f]{8}$/);
+});
+
+describe('the options of the demo', () => {
+  const SCRIPTS = join(__dirname, '../../scripts');
+  const EXPORTED = {
+    OPENAI_API_KEY: 'secret',
+    OPENAI_BASE_URL: 'http://127.0.0.1:1/v1',
+    OPENAI_MODEL: 'small',
+    RABBITMQ_URL: 'amqp://me:secret@127.0.0.1:1',
+    REDIS_URL: 'redis://:secret@127.0.0.1:1',
+  };
+  const readOptions = (args: string[], env: object) =>
+    jest
+      .requireActual<{ readOptions(args: string[], env: object): Record<string, unknown> }>(
+        join(SCRIPTS, 'demo/options.mjs'),
+      )
+      .readOptions(args, env);
+
+  /** With a cache that cannot be written, so that options accepted by mistake install and start nothing. */
+  function demo(args: string[], env: object) {
+    const { status, stdout, stderr } = spawnSync(
+      process.execPath,
+      [join(SCRIPTS, 'demo.mjs'), ...args],
+      { env: { PATH: '', AGENT_SWARM_CACHE: process.execPath, ...env }, encoding: 'utf8' },
+    );
+    return { status, output: stdout + stderr };
+  }
+
+  test('without flags, exported variables are ignored, and one line each names the flag', () => {
+    expect(readOptions([], EXPORTED)).toEqual({
+      once: false,
+      help: false,
+      servers: { rabbitmq: OWN, redis: OWN },
+      notices: [
+        'OPENAI_API_KEY is ignored; the demo uses a mock LLM. To use it: npm run demo -- --openai',
+        'RABBITMQ_URL is ignored; the demo starts its own RabbitMQ. To use it: npm run demo -- --rabbitmq',
+        'REDIS_URL is ignored; the demo starts its own Redis. To use it: npm run demo -- --redis',
+      ],
+    });
+    expect(readOptions([], {}).notices).toEqual([]);
+  });
+
+  test.each([
+    ['--openai', { provider: { apiKey: 'secret', url: EXPORTED.OPENAI_BASE_URL, model: 'small' } }],
+    ['--rabbitmq', { rabbitmq: { kind: 'url', url: EXPORTED.RABBITMQ_URL } }],
+    ['--redis', { redis: { kind: 'url', url: EXPORTED.REDIS_URL } }],
+  ])('%s uses its own variable and no other', (flag, used) => {
+    const { provider, servers, notices } = readOptions([flag], EXPORTED);
+    expect({ provider, ...(servers as object) }).toEqual({ rabbitmq: OWN, redis: OWN, ...used });
+    expect(notices).toHaveLength(2);
+  });
+
+  test.each([
+    [['--documents', '60', '--once'], { documents: 60, once: true }],
+    [['--documents=1', '--openai'], { documents: 1 }],
+  ])('%j is accepted', (args, options) => {
+    expect(readOptions(args, EXPORTED)).toMatchObject(options);
+  });
+
+  test.each<[string[], object, RegExp]>([
+    [['--openai'], {}, /^--openai needs the environment variable OPENAI_API_KEY/],
+    [['--rabbitmq'], { RABBITMQ_URL: '' }, /^--rabbitmq needs .* RABBITMQ_URL/],
+    [['--redis'], {}, /^--redis needs the environment variable REDIS_URL/],
+    [['--openai'], { ...EXPORTED, OPENAI_BASE_URL: 'llm:80' }, /^OPENAI_BASE_URL must begin/],
+    [['--opnai'], EXPORTED, /^Unknown option --opnai\. The options are .*--openai/],
+    [['--openai=false'], EXPORTED, /^--openai takes no value/],
+    [['--redis', EXPORTED.REDIS_URL], EXPORTED, /^--redis takes no value: it reads REDIS_URL/],
+    [[EXPORTED.REDIS_URL], EXPORTED, /^Unexpected argument/],
+    [['--documents', '5'], EXPORTED, /^--documents takes a whole number from 60 to 5000/],
+    [['--documents'], {}, /^--documents takes a whole number/],
+    // What `npm run demo --openai` and `npm run demo --documents 60` pass on.
+    [[], { ...EXPORTED, npm_config_openai: 'true' }, /npm run demo -- --openai$/m],
+    [['60'], { npm_config_documents: 'true' }, /npm run demo -- --documents <count>$/m],
+  ])('%j is rejected before the setup, without printing a secret (%#)', (args, env, message) => {
+    const { status, output } = demo(args, env);
+    expect({ status, output }).toEqual({ status: 1, output: expect.stringMatching(message) });
+    expect(output).not.toContain('secret');
+  });
+
+  test('--help works on a machine that lacks what the demo needs', () => {
+    expect(demo(['--help'], {})).toEqual({
+      status: 0,
+      output: expect.stringMatching(/^Usage: npm run demo/),
+    });
+  });
+});
+
+test('the suggested top command takes from the shell only the URL that a flag has enabled', () => {
+  const servers = {
+    rabbitmq: { url: 'amqp://127.0.0.1:1', where: '' },
+    redis: { url: 'redis://:secret@127.0.0.1:2', where: '' },
+  };
+  const places = { rabbitmq: OWN, redis: URL };
+  expect(topCommand({ servers, names: chooseNames(places) }, places)).toMatch(
+    /^env -u RABBITMQ_MANAGEMENT_URL RABBITMQ_URL=amqp:\/\/127\.0\.0\.1:1 npx \S+ top --prefix demo-\w+$/,
+  );
 });

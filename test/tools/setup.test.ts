@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { statfsSync } from 'node:fs';
+import { existsSync, statfsSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -23,7 +23,7 @@ const { PROGRAMS } = jest.requireActual<{
   PROGRAMS: Record<'rabbitmq' | 'redis' | 'postgres', Program>;
 }>(moduleOf('places'));
 const { planServers, imageNotices } = jest.requireActual<{
-  planServers(needs: { urls?: boolean }, env: Env): Promise<Plan>;
+  planServers(needs: { urls?: string[] }, env: Env): Promise<Plan>;
   imageNotices(plan: Plan): string[];
 }>(moduleOf('servers'));
 
@@ -61,7 +61,7 @@ test('a Node that is too old is refused, with the command that installs a newer 
 });
 
 test('everything that is missing is listed at once, and nothing is installed', async () => {
-  const demo = [join(__dirname, '../../scripts/demo.mjs'), '--once'];
+  const demo = [join(__dirname, '../../scripts/demo.mjs'), '--once', '--rabbitmq'];
   const env = {
     PATH: folder.path,
     RABBITMQ_URL: 'localhost:5672',
@@ -115,20 +115,28 @@ test.each([
 );
 
 describe('RabbitMQ and Redis come from', () => {
-  const plan = (env: Env = {}, urls = true) => planServers({ urls }, { PATH: folder.path, ...env });
+  const plan = (env: Env = {}, urls: string[] = []) =>
+    planServers({ urls }, { PATH: folder.path, ...env });
   const named = () => ({
     AGENT_SWARM_RABBITMQ_BIN: folder.path,
     AGENT_SWARM_REDIS_BIN: folder.path,
   });
 
-  test('the given URLs, but not for tests, which would change the data there', async () => {
+  test('the exported URLs, each only when it is requested', async () => {
     await script('docker', 'exit 0');
     const given = { RABBITMQ_URL: 'amqps://host/vhost', REDIS_URL: 'redis://host:6380/2' };
-    expect(await plan(given)).toEqual({
+    expect(await plan(given, ['rabbitmq', 'redis'])).toEqual({
       rabbitmq: { kind: 'url', url: 'amqps://host/vhost' },
       redis: { kind: 'url', url: 'redis://host:6380/2' },
     });
-    expect((await plan(given, false)).rabbitmq.kind).toBe('docker');
+    expect(await plan(given, ['redis'])).toMatchObject({
+      rabbitmq: { kind: 'docker' },
+      redis: { kind: 'url' },
+    });
+    expect(await plan(given)).toMatchObject({
+      rabbitmq: { kind: 'docker' },
+      redis: { kind: 'docker' },
+    });
   });
 
   test('the named folders, even when there is Docker', async () => {
@@ -149,6 +157,32 @@ describe('RabbitMQ and Redis come from', () => {
     ]);
   });
 
+  /** A Docker client whose context has this endpoint. It creates the file `contacted` when it would connect. */
+  const dockerAt = (endpoint: string) =>
+    script(
+      'docker',
+      `if [ "$1" = context ]; then echo ${endpoint}; else : >${at('contacted')}; fi`,
+    );
+
+  test('Docker when its context is a socket on this machine', async () => {
+    await dockerAt(`unix://${at('docker.sock')}`);
+    expect((await plan()).rabbitmq.kind).toBe('docker');
+  });
+
+  test.each([
+    ['DOCKER_HOST', '', { DOCKER_HOST: 'tcp://127.0.0.1:1' }],
+    ['the Docker context', 'ssh://me@127.0.0.1:1', {}],
+  ])('this machine when %s names a remote daemon', async (_source, endpoint, env) => {
+    await dockerAt(endpoint);
+    jest.spyOn(PROGRAMS.rabbitmq, 'places').mockReturnValue([]);
+    jest.spyOn(PROGRAMS.redis, 'places').mockReturnValue([await script('bin/valkey-server', '')]);
+    expect(await plan(env)).toMatchObject({
+      rabbitmq: { kind: 'missing', text: expect.stringMatching(/remote daemon is not used/) },
+      redis: { kind: 'local' },
+    });
+    expect(existsSync(at('contacted'))).toBe(false);
+  });
+
   test('packages of this system, unless they are too old', async () => {
     await script('docker', 'echo "Cannot connect to the Docker daemon" >&2; exit 1');
     await script('apt-get', 'exit 1');
@@ -164,4 +198,31 @@ describe('RabbitMQ and Redis come from', () => {
       redis: { kind: 'local', named: false },
     });
   });
+});
+
+test("tests inherit the settings of the system and the project, but no service's URL or key", async () => {
+  const kept = {
+    HOME: folder.path,
+    AGENT_SWARM_KEEP: '1',
+    MODEL_RUNS: '5',
+    HTTPS_PROXY: 'http://127.0.0.1:1',
+  };
+  const dropped = [
+    ...['OPENAI_API_KEY', 'OPENAI_BASE_URL', 'ANTHROPIC_API_KEY', 'MODEL_API_KEY'],
+    ...['RABBITMQ_URL', 'RABBITMQ_MANAGEMENT_URL', 'REDIS_URL', 'DB_TYPE', 'N8N_ENCRYPTION_KEY'],
+    ...['LANGSMITH_TRACING', 'LANGCHAIN_TRACING_V2', 'OTEL_EXPORTER_OTLP_ENDPOINT'],
+  ];
+  const env = {
+    ...kept,
+    ...Object.fromEntries(dropped.map((name) => [name, 'exported'])),
+    NO_PROXY: 'intranet',
+  };
+  const printEnvInsteadOfJest = `
+    const { runJest } = await import(${JSON.stringify(moduleOf('jest'))});
+    await runJest('unit', [], { enter: ([node]) => [node, '-p', 'JSON.stringify(process.env)'] });`;
+  const args = ['--input-type=module', '-e', printEnvInsteadOfJest];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env });
+  const inherited = JSON.parse(stdout) as Env;
+  expect(dropped.filter((name) => name in inherited)).toEqual([]);
+  expect(inherited).toMatchObject({ ...kept, NO_PROXY: 'intranet,127.0.0.1,localhost' });
 });

@@ -1,0 +1,29 @@
+/**
+ * The variables that tests, benchmarks and the demo inherit from the shell. This is an allowlist because the CLI,
+ * n8n-core, LangChain and the providers' SDKs each read URLs and keys from variables of their own: with
+ * LANGSMITH_TRACING exported, for example, tests of the chat models would upload their traces.
+ */
+const INHERITED = [
+  // The system and the terminal.
+  /^(PATH|HOME|USER|LOGNAME|SHELL|TMPDIR|TMP|TEMP|TZ|LANG|LC_\w+|XDG_\w+|(DY)?LD_LIBRARY_PATH)$/,
+  /^(TERM|COLORTERM|NO_COLOR|FORCE_COLOR|CI|GITHUB_ACTIONS|DEBUG|PWDEBUG|DISPLAY)$/,
+  /^NODE_(OPTIONS|EXTRA_CA_CERTS|V8_COVERAGE)$/,
+  // Tests of the installation run npm, which must reach the user's registry.
+  /^(npm_\w+|https?_proxy|SSL_CERT_(FILE|DIR))$/i,
+  // The Docker client must select the daemon that servers.mjs has checked.
+  /^DOCKER_(HOST|CONTEXT|CONFIG|API_VERSION)$/,
+  // The settings of this repository's tests.
+  /^(AGENT_SWARM_\w+|MODEL_(RUNS|SEED|LENGTH|PATH|REPLAY)|RANDOM_(SECONDS|SEED))$/,
+];
+
+/**
+ * The environment for a test run, a benchmark or the demo. Requests to their own servers bypass the user's proxy.
+ *
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {NodeJS.ProcessEnv}
+ */
+export function isolatedEnvironment(env = process.env) {
+  const inherited = Object.entries(env).filter(([name]) => INHERITED.some((it) => it.test(name)));
+  const direct = [env.no_proxy || env.NO_PROXY, '127.0.0.1', 'localhost'].filter(Boolean).join(',');
+  return { ...Object.fromEntries(inherited), NO_PROXY: direct, no_proxy: direct };
+}
