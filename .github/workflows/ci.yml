@@ -27,5 +27,5 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: /opt/agent-swarm
-          key: n8n-${{ hashFiles('scripts/setup/n8nHost.mjs', 'scripts/setup/node24.mjs') }}
+          key: n8n-${{ hashFiles('scripts/setup/n8n*', 'scripts/setup/sqlite.mjs', 'scripts/setup/node24.mjs') }}
       - run: bash .ci/run

@@ -1,11 +1,9 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { buildPack } from '../setup/build.mjs';
 import { isolatedEnvironment } from '../setup/environment.mjs';
 import { repository } from '../setup/places.mjs';
 import { announce, prepare } from '../setup/prepare.mjs';
-import { step } from '../setup/say.mjs';
 
 /**
  * Runs the second stage, which is in TypeScript. On Ctrl-C it cleans up and exits by itself, so this process waits for
@@ -30,8 +28,7 @@ async function runDemo(node, env) {
  */
 export async function launch({ once, documents, provider, servers }, stages) {
   await announce(stages);
-  const env = { ...isolatedEnvironment(), ...(await prepare(stages)) };
-  await step('Building the pack', () => buildPack(repository));
+  const env = { ...isolatedEnvironment(), ...(await prepare(stages, { build: true })) };
   const stayOpen = !once && process.stdout.isTTY === true;
   env.AGENT_SWARM_DEMO = JSON.stringify({ stayOpen, documents, provider, servers });
   return await runDemo(env.AGENT_SWARM_NODE, env);

@@ -1,21 +1,32 @@
 const SIGNALS = ['SIGINT', 'SIGTERM'];
 
+/** @type {Set<() => void>} */
+const pending = new Set();
+
+/** Without a listener, a signal ends the process without the event 'exit'. */
+const interrupted = () => process.exit(130);
+const undoAll = () => pending.forEach((undo) => undo());
+
+/**
+ * Concurrent installations share one set of listeners, because Node warns about more than ten.
+ *
+ * @param {'on' | 'off'} method
+ */
+function listen(method) {
+  process[method]('exit', undoAll);
+  for (const signal of SIGNALS) process[method](signal, interrupted);
+}
+
 /** Runs `act` and then `undo`, even when `act` fails or the process exits or is interrupted. */
 export async function cleanedUp(act, undo) {
-  let undone = false;
-  const once = () => {
-    if (!undone) undo();
-    undone = true;
-  };
-  // Without a listener, a signal ends the process without the event 'exit'.
-  const interrupted = () => process.exit(130);
-  process.once('exit', once);
-  for (const signal of SIGNALS) process.once(signal, interrupted);
+  const entry = () => undo();
+  if (pending.size === 0) listen('on');
+  pending.add(entry);
   try {
     return await act();
   } finally {
-    process.removeListener('exit', once);
-    for (const signal of SIGNALS) process.removeListener(signal, interrupted);
-    once();
+    pending.delete(entry);
+    if (pending.size === 0) listen('off');
+    undo();
   }
 }

@@ -1,13 +1,19 @@
 import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
-import { delimiter, dirname, join } from 'node:path';
-import { cacheFolder, installedOnce, withLock } from './cache.mjs';
-import { hasPackages, unpacked } from './debianPackages.mjs';
-import { hasProgram } from './places.mjs';
+import { copyFile, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { cacheFolder, installedOnce } from './cache.mjs';
+import { copyLockTo, lockedVersion } from './n8nLock.mjs';
 import { npm } from './run.mjs';
 import { step } from './say.mjs';
+import { addonIn, sqliteAddon } from './sqlite.mjs';
+import { together } from './together.mjs';
 
-/** The version for which the pack is built and tested. `npm run test:matrix` also tests the oldest and the newest. */
+/** @typedef {import('./node24.mjs').NodeInstallation} NodeInstallation */
+
+/**
+ * The version for which the package is built and tested. `npm run test:matrix` also tests the oldest and the newest.
+ * After changing it, run `node scripts/setup/updateN8nLock.mjs`.
+ */
 export const N8N_VERSION = '2.40.7';
 
 const MANIFEST = {
@@ -20,13 +26,9 @@ const MANIFEST = {
   },
 };
 
-/** Programs that node-gyp needs. Their packages have the same names. */
-const COMPILERS = ['python3', 'make', 'g++'];
-
 const nameOf = (version) => `n8n-${version}`;
 /** The last file that the installation makes. */
-const isBuilt = (folder) =>
-  existsSync(join(folder, 'node_modules', 'sqlite3', 'build', 'Release', 'node_sqlite3.node'));
+const isBuilt = (folder) => existsSync(addonIn(folder));
 
 /** AGENT_SWARM_N8N names an existing installation of the default version. */
 const named = (version) =>
@@ -39,54 +41,58 @@ export function findN8n(version = N8N_VERSION) {
 }
 
 export const n8nNotice = (version = N8N_VERSION) =>
-  findN8n(version) ? undefined : `n8n ${version}: 2.8 GB under ${cacheFolder()}, up to 10 minutes`;
+  findN8n(version) ? undefined : `n8n ${version}: 2.8 GB under ${cacheFolder()}, several minutes`;
 
-/** sqlite3 is the only native module that n8n needs. It is downloaded prebuilt if possible, and compiled otherwise. */
-async function buildSqlite(folder, node) {
-  const include = join(node.dir, 'include');
-  const env = {
-    PATH: [dirname(node.bin), process.env.PATH].join(delimiter),
-    // Without warnings, so that the output of a failed build ends with its cause.
-    CFLAGS: '-w',
-    // Node from conda-forge has the headers of libuv in this folder, official builds have them one below.
-    CXXFLAGS: `-w -I${include}`,
-  };
-  if (existsSync(join(include, 'node', 'node.h'))) env.npm_config_nodedir = node.dir;
-  const build = (within) =>
-    npm(['rebuild', 'sqlite3', '--ignore-scripts=false'], { cwd: folder, env, within });
-  try {
-    await build();
-  } catch (error) {
-    if (COMPILERS.every((name) => hasProgram(name))) throw error;
-    if (!hasPackages()) {
-      const names = COMPILERS.join(', ');
-      throw new Error(`n8n's sqlite3 must be compiled: install ${names}`, { cause: error });
-    }
-    // With all dependencies, because a compiler expects its parts in one folder.
-    await build(join(await unpacked(COMPILERS.join(' '), { whole: true }), 'run'));
-  }
+/**
+ * Runs `npm install` for n8n in `folder`, without install scripts, because one of them would download a library. It
+ * follows a lock file in the folder, and unlike `npm ci` also accepts one that another npm version would write differently.
+ *
+ * @type {(folder: string, version: string, options?: string[]) => Promise<void>}
+ */
+export async function npmInstallN8n(folder, version, options = []) {
+  const manifest = { ...MANIFEST, dependencies: { n8n: version } };
+  await writeFile(join(folder, 'package.json'), JSON.stringify(manifest));
+  await npm(['install', '--ignore-scripts', '--no-audit', '--no-fund', ...options], {
+    cwd: folder,
+  });
 }
 
 /**
- * Installs n8n in a folder of the cache, without install scripts, because one of them would download a library. If its
- * sqlite3 cannot be built, the rest stays for the next try.
+ * Completes an installation with the addon for its sqlite3. The rename keeps other processes from loading a partial copy.
+ *
+ * @type {(folder: string, node: NodeInstallation) => Promise<void>}
+ */
+async function addSqliteAddon(folder, node) {
+  const manifest = join(folder, 'node_modules', 'sqlite3', 'package.json');
+  const { version } = JSON.parse(await readFile(manifest, 'utf8'));
+  const target = addonIn(folder);
+  const partial = `${target}.${process.pid}`;
+  await mkdir(dirname(target), { recursive: true });
+  await copyFile(await sqliteAddon(node, version), partial);
+  await rename(partial, target);
+}
+
+/**
+ * Installs n8n in a folder of the cache and returns that folder. If sqlite3 cannot be built, the rest stays for the
+ * next attempt.
+ *
+ * @param {NodeInstallation | Promise<NodeInstallation>} node only sqlite3 waits for it
+ * @returns {Promise<string>}
  */
 export async function n8nHost(node, version = N8N_VERSION) {
   const found = findN8n(version);
   if (found) return found;
   if (named(version)) throw new Error(`n8n not found in AGENT_SWARM_N8N=${named(version)}`);
-  const spec = `n8n@${version}`;
-  const installed = await installedOnce(nameOf(version), async (folder) => {
-    await writeFile(join(folder, 'package.json'), JSON.stringify(MANIFEST));
-    await step(`Installing ${spec} (2.8 GB, about 5 minutes)`, () =>
-      npm(['install', '--ignore-scripts', '--no-audit', '--no-fund', '--save-exact', spec], {
-        cwd: folder,
-      }),
-    );
-  });
-  await withLock(`${nameOf(version)}-sqlite3`, async () => {
-    if (isBuilt(installed)) return;
-    await step('Building its sqlite3 (about 2 minutes)', () => buildSqlite(installed, node));
-  });
+  const install = (folder) =>
+    step(`Installing n8n@${version} (2.8 GB)`, async () => {
+      if (version === N8N_VERSION) await copyLockTo(folder);
+      await npmInstallN8n(folder, version);
+    });
+  const buildSqliteMeanwhile = async () => await sqliteAddon(await node, lockedVersion('sqlite3'));
+  const [installed] = await together([
+    installedOnce(nameOf(version), install),
+    buildSqliteMeanwhile(),
+  ]);
+  await addSqliteAddon(installed, await node);
   return installed;
 }

@@ -14,7 +14,13 @@ const NEEDED = 24;
 
 export const isNewEnough = (version) => Number(/^v?(\d+)/.exec(version)?.[1]) >= NEEDED;
 
-/** `dir` contains bin/ and include/. Native modules are compiled with the latter. */
+/**
+ * @typedef {object} NodeInstallation
+ * @property {string} bin the executable
+ * @property {string} dir contains bin/ and include/, with which native modules are compiled
+ */
+
+/** @type {(bin: string) => NodeInstallation} */
 const at = (bin) => ({ bin, dir: dirname(dirname(bin)) });
 
 const cached = ({ version }) => join(cacheFolder(), `node-${version}`, 'node', 'bin', 'node');

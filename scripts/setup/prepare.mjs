@@ -1,12 +1,14 @@
+import { buildPack } from './build.mjs';
 import { dependencies, isOutdated } from './dependencies.mjs';
 import { n8nHost, n8nNotice } from './n8nHost.mjs';
 import { findNode24, node24 } from './node24.mjs';
 import { nodeRelease } from './nodeRelease.mjs';
 import { repository } from './places.mjs';
 import { programs, programsNotice } from './programs.mjs';
-import { say } from './say.mjs';
+import { say, step } from './say.mjs';
 import { imageNotices, images } from './servers.mjs';
 import { planFor } from './stages.mjs';
+import { together } from './together.mjs';
 
 const programsIn = (sources) =>
   Object.keys(sources).filter((name) => sources[name].kind === 'local');
@@ -27,13 +29,31 @@ export async function announce(stages, more = []) {
   for (const notice of notices) say(`  ${notice}`);
 }
 
-/** Installs what the stages need. Returns the environment variables by which later programs find it. */
-export async function prepare(stages) {
-  await dependencies(repository);
-  const { node, n8n, sources } = await planFor([stages].flat());
-  const found = { ...(await images(sources)), ...(await programs(programsIn(sources))) };
-  const node24Here = node ? await node24() : undefined;
-  if (node24Here) found.AGENT_SWARM_NODE = node24Here.bin;
-  if (n8n) found.AGENT_SWARM_N8N = await n8nHost(node24Here);
-  return found;
+/**
+ * Installs what the stages need. Independent steps run concurrently, because each keeps at most one core busy.
+ *
+ * @param {string | string[]} stages names of stages.mjs
+ * @param {{build?: boolean}} options `build`: also builds the package
+ * @returns {Promise<Record<string, string>>} the environment variables by which later programs find the installations
+ */
+export async function prepare(stages, { build = false } = {}) {
+  const needs = await planFor([stages].flat());
+  const ownPackage = async () => {
+    await dependencies(repository);
+    if (build) await step('Building the package', () => buildPack(repository));
+  };
+  const installingNode = needs.node ? node24() : undefined;
+  const [node, n8n, pulled, unpacked] = await together([
+    installingNode,
+    needs.n8n ? n8nHost(installingNode) : undefined,
+    images(needs.sources),
+    programs(programsIn(needs.sources)),
+    ownPackage(),
+  ]);
+  return {
+    ...pulled,
+    ...unpacked,
+    ...(node && { AGENT_SWARM_NODE: node.bin }),
+    ...(n8n && { AGENT_SWARM_N8N: n8n }),
+  };
 }

@@ -3,7 +3,7 @@ import { setPriority } from 'node:os';
 
 const KEPT_LINES = 200;
 
-/** Runs a program without showing its output. If it fails, the error contains the last lines. */
+/** Runs a program without showing its output. Returns the last lines, or throws an error that contains them. */
 export async function run(command, args, options = {}) {
   const output = [];
   const keep = (bytes) => {
@@ -20,6 +20,7 @@ export async function run(command, args, options = {}) {
   if (code !== 0) {
     throw new Error(`${command} ${args.join(' ')} ended with ${code}\n${output.join('\n').trim()}`);
   }
+  return output.join('\n');
 }
 
 /**

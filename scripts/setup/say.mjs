@@ -16,6 +16,10 @@ export async function step(label, act) {
     const result = await act();
     say(`  ${label}: done in ${seconds(began)}`);
     return result;
+  } catch (error) {
+    // The error itself is printed only after concurrent steps have ended.
+    say(`  ${label}: failed after ${seconds(began)}`);
+    throw error;
   } finally {
     clearInterval(timer);
   }

@@ -1,11 +1,9 @@
 import { join } from 'node:path';
-import { buildPack } from './build.mjs';
 import { isolatedEnvironment } from './environment.mjs';
 import { mustHave } from './missing.mjs';
 import { repository } from './places.mjs';
 import { announce, prepare } from './prepare.mjs';
 import { runVisibly } from './run.mjs';
-import { step } from './say.mjs';
 
 /**
  * Prepares a stage, builds the pack and runs a program of `test/`. Only the program writes to standard output, because
@@ -14,8 +12,7 @@ import { step } from './say.mjs';
 export async function runTool(file, args, stage = 'tool') {
   await mustHave([stage]);
   await announce([stage]);
-  const env = { ...isolatedEnvironment(), ...(await prepare(stage)) };
-  await step('Building the pack', () => buildPack(repository));
+  const env = { ...isolatedEnvironment(), ...(await prepare(stage, { build: true })) };
   const tsx = join(repository, 'node_modules', 'tsx', 'dist', 'cli.mjs');
   const all = [tsx, join(repository, 'test', file), ...args];
   return await runVisibly(env.AGENT_SWARM_NODE, all, { cwd: repository, env });
