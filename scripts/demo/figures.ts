@@ -127,7 +127,7 @@ function usedOf(calls: StandIn['calls'], silentAt: number): number {
   return Math.round((times.length / (REQUESTS_PER_MINUTE * (AT_ONCE + minutes))) * 100);
 }
 
-/** The stand-in derives its answers from the documents, so each stored summary can be checked. */
+/** The mock LLM derives its answers from the documents, so each stored summary can be checked. */
 async function wrongSummary(
   { documents }: World,
   stored: Summary[][],

@@ -7,7 +7,7 @@ import {
 } from '../../test/support/provider';
 
 /**
- * The limit of the stand-in, which nobody types into n8n. It accepts a tenth of it at once. Every machine that can run
+ * The limit of the mock LLM, which nobody types into n8n. It accepts a tenth of it at once. Every machine that can run
  * n8n could make more calls.
  */
 export const REQUESTS_PER_MINUTE = 180;

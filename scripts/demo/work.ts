@@ -14,11 +14,11 @@ import type { World } from './world';
 
 export interface Work {
   references: ReferenceDraft[];
-  /** The workflows with a trigger. The swarm runs only with the stand-in. */
+  /** The workflows with a trigger. The swarm runs only with the mock LLM. */
   published: { documents: SavedWorkflow; research?: SavedWorkflow };
   /** LLM calls per minute without a rate limit. This and `silentAt` are absent with a real provider. */
   load?: number;
-  /** When the stand-in stopped answering, just before n8n was killed. ms since 1970. */
+  /** When the mock LLM stopped answering, just before n8n was killed. ms since 1970. */
   silentAt?: number;
   /** A message when the work stopped before it was done. */
   stuck?: string;
