@@ -20,10 +20,22 @@ export function unpackedBefore(apt, env = process.env) {
   return existsSync(bin) ? bin : undefined;
 }
 
+/**
+ * Results of `offeredVersion` by environment. apt-cache takes most of a second, and the setup plans several times.
+ *
+ * @type {WeakMap<NodeJS.ProcessEnv, Map<string, string | undefined>>}
+ */
+const offered = new WeakMap();
+
 /** The version of a package that this system offers; undefined when it has no package list yet. */
 export function offeredVersion(name, env = process.env) {
-  const policy = execFileSync('apt-cache', ['policy', name], { env, encoding: 'utf8' });
-  return /Candidate: (?:\d+:)?(\d[\d.]*)/.exec(policy)?.[1];
+  if (!offered.has(env)) offered.set(env, new Map());
+  const versions = offered.get(env);
+  if (!versions.has(name)) {
+    const policy = execFileSync('apt-cache', ['policy', name], { env, encoding: 'utf8' });
+    versions.set(name, /Candidate: (?:\d+:)?(\d[\d.]*)/.exec(policy)?.[1]);
+  }
+  return versions.get(name);
 }
 
 /**

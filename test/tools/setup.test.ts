@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { existsSync, statfsSync } from 'node:fs';
+import { existsSync, readFileSync, statfsSync } from 'node:fs';
 import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -82,6 +82,17 @@ test('everything that is missing is listed at once, and nothing is installed', a
     `  Redis 7 or newer, or Valkey: not found in AGENT_SWARM_REDIS_BIN=${folder.path}`,
     `  A writable folder: cannot write to ${process.execPath} (EEXIST); set AGENT_SWARM_CACHE to another folder`,
   ]);
+});
+
+test('the lock file of n8n matches its version, has checksums and names no registry', () => {
+  const { N8N_VERSION } = jest.requireActual<{ N8N_VERSION: string }>(moduleOf('n8nHost'));
+  const text = readFileSync(join(__dirname, '../../scripts/setup/n8n-lock.json'), 'utf8');
+  const { packages } = JSON.parse(text) as {
+    packages: Record<string, { version?: string; integrity?: string }>;
+  };
+  expect(packages['node_modules/n8n']?.version).toBe(N8N_VERSION);
+  expect(Object.keys(packages).filter((path) => !packages[path]?.integrity)).toEqual(['']);
+  expect(text.match(/\w+:\/\/[^"]*/g)).toBeNull();
 });
 
 test('a full disk is reported before anything is installed', () => {
