@@ -1,3 +1,5 @@
+import { VERSIONS } from '../../nodes/shared/versions';
+import { schemaVersionOf } from '../support/nodeVersions';
 import { ACTION, completeNode } from '../support/swarmWorld';
 import { draft, inTurn, publish, type Link, type NodeDraft } from '../support/workflowNodes';
 import {
@@ -60,7 +62,13 @@ test('a call of a chat model waits for its rate limit', async () => {
   expect(provider.calls.map(({ at }) => at >= blockedUntil)).toEqual([true]);
 });
 
-test('the editor gets the output fields of an operation before its first execution', async () => {
-  const answer = await fetch(`${world.n8n.url}/schemas/${ACTION}/1.0.0/task/get.json`);
-  expect(await answer.json()).toMatchObject({ properties: { state: { type: 'string' } } });
-});
+test.each(VERSIONS)(
+  'the editor gets the output fields of an operation of node version %s before its first execution',
+  async (version) => {
+    const answer = await fetch(
+      `${world.n8n.url}/schemas/${ACTION}/${schemaVersionOf(version)}/task/get.json`,
+    );
+    expect(answer.status).toBe(200);
+    expect(await answer.json()).toMatchObject({ properties: { state: { type: 'string' } } });
+  },
+);

@@ -1,7 +1,10 @@
 import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+
+import { VERSIONS } from '../../nodes/shared/versions';
+import { schemaVersionOf } from '../support/nodeVersions';
 
 const run = promisify(execFile);
 const ROOT = join(__dirname, '../..');
@@ -127,6 +130,18 @@ describe('the package', () => {
       ['credentials', 'nodes'].map((kind) => `dist/${folder}/${kind}.json`),
     );
     expect(packed.files.map(({ path }) => path)).toEqual(expect.arrayContaining(written));
+  });
+
+  it.each(VERSIONS)('has every output schema for node version %s', async (version) => {
+    const source = join(ROOT, 'nodes/AgentSwarm/__schema__/v1.0.0');
+    const files = (await readdir(source, { recursive: true })).filter((file) =>
+      file.endsWith('.json'),
+    );
+    expect(files).toContain('task/get.json');
+    const built = `dist/nodes/AgentSwarm/__schema__/v${schemaVersionOf(version)}`;
+    expect(packed.files.map(({ path }) => path)).toEqual(
+      expect.arrayContaining(files.map((file) => `${built}/${file}`)),
+    );
   });
 
   it('has the build, its documents and nothing else', () => {
