@@ -11,6 +11,7 @@ import { triggerDescription } from '../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../nodes/RunInParallel/description';
 import { AMOUNTS } from '../../nodes/shared/rateLimitFields';
+import { VERSIONS } from '../../nodes/shared/versions';
 import { newestForm } from './newestForm';
 
 /** Options whose first value is only a suggestion: not added, they have no effect. */
@@ -52,7 +53,9 @@ export function renderFields(): string {
     fields.flatMap((field) => rowsOf(field, shared, path));
   return [
     '# Fields',
-    'For workflows written as JSON, and to find an option. `options.maxAttempts` is the field `maxAttempts` in the object `options`. Fields with * are in the tab Settings. The last column says what holds if a field is missing: where it is empty, nothing, and a switch is off. The other choices are in brackets. All values are those of version 2.1 of the nodes. In older versions the options of the trigger are in objects by subject, such as `retries.maxAttempts`.',
+    'For workflows written as JSON, and to find an option. `options.maxAttempts` is the field `maxAttempts` in the object `options`. Fields with * are in the tab Settings. The last column says what holds if a field is missing: where it is empty, nothing, and a switch is off. The other choices are in brackets. ' +
+      `All values are those of node version ${VERSIONS.at(-1)}. ` +
+      'Before version 2.1, the options of the trigger are grouped by subject, such as `retries.maxAttempts`.',
     'Queue and Rate Limit are objects, such as `{"__rl": true, "mode": "name", "value": "documents"}`.',
     ...NODES.flatMap(({ displayName, name, properties }) => [
       `## ${displayName}`,

@@ -8,6 +8,7 @@ import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatM
 import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
 import { readExample } from '../../../scripts/demo/workflows';
 import { formProblems } from '../../support/formProblems';
+import { NEWEST_VERSION } from '../../support/nodeVersions';
 
 const FOLDER = join(__dirname, '../../../examples');
 const OURS: Record<string, INodeTypeDescription> = {
@@ -24,12 +25,12 @@ const OPENAI = '@n8n/n8n-nodes-langchain.lmChatOpenAi';
 const BY_CLICK = ['n8n-nodes-base.manualTrigger', 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger'];
 
 describe.each(readdirSync(FOLDER).filter((file) => file.endsWith('.json')))('%s', (file) => {
-  it('has only values that the forms of the pack can show', async () => {
+  it('uses the newest node version, and only values that its forms can show', async () => {
     const ours = (await readExample(file)).nodes.filter(({ type }) => type in OURS);
     expect(ours.length).toBeGreaterThan(0);
     for (const node of ours) {
       const description = OURS[node.type] as INodeTypeDescription;
-      expect([description.version].flat()).toContain(node.typeVersion);
+      expect(node.typeVersion).toBe(NEWEST_VERSION);
       expect(formProblems(node, description)).toEqual([]);
     }
   });

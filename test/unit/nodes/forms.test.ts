@@ -12,6 +12,7 @@ import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigg
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
+import { NEWEST_VERSION } from '../../support/nodeVersions';
 
 const SAMPLES: Record<string, IDataObject[string]> = {
   string: '',
@@ -112,7 +113,7 @@ test.each([
   ['deadLetter', 'replay', { dryRun: false }],
   ['task', 'dispatch', { taskId: '' }],
 ])('a new node for %s: %s shows its main option', (resource, operation, options) => {
-  const node = { typeVersion: 2.1 } as INode;
+  const node = { typeVersion: NEWEST_VERSION } as INode;
   const given = { resource, operation };
   const form = [agentSwarmDescription.properties, given, true, false] as const;
   expect(NodeHelpers.getNodeParameters(...form, node, agentSwarmDescription)).toMatchObject({
