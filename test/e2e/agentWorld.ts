@@ -2,6 +2,7 @@ import { rateLimiterFor, type RateLimiter } from '../../src';
 import { closeIdleRedisClients } from '../../src/redis/client';
 import type { CredentialReference, ExecutionRecord } from '../support/n8nRecords';
 import { newestAgent } from '../support/newestAgent';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { startOwning } from '../support/owned';
 import { startProvider, type Provider, type ProviderOptions } from '../support/provider';
 import type { SharedMode } from '../support/sharedN8n';
@@ -133,7 +134,7 @@ export const toolOf = (
 ): NodeDraft => ({
   name,
   type: `${ACTION}Tool`,
-  typeVersion: 1,
+  typeVersion: NEWEST_VERSION,
   credentials,
   parameters: { resource, operation, ...more },
 });

@@ -5,6 +5,7 @@ import { withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
 import { queueIdOfQueue } from '../../src/queues/queues';
 import type { N8nHost } from '../support/n8n';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { type Receiver, startReceiver } from '../support/receiver';
 import { startN8nWorld } from '../support/sharedWorld';
 import { ACTION, chain, effectNode, type SwarmWorld, triggerNode } from '../support/swarmWorld';
@@ -52,7 +53,7 @@ test('tasks of Dispatch that succeed, fail for good and are canceled each call t
   const dispatch = {
     name: 'Dispatch',
     type: ACTION,
-    typeVersion: 2,
+    typeVersion: NEWEST_VERSION,
     credentials,
     parameters: {
       resource: 'task',

@@ -22,7 +22,7 @@ afterAll(() => world?.stop());
 async function sendTo(model: string, form: object): Promise<string> {
   const { node, n8n, plain } = world;
   const root = { ...agentRoot(), onError: 'continueRegularOutput' } as const;
-  const limited = node.limitedModel(model, form, 'Limited Model', 2);
+  const limited = node.limitedModel(model, form);
   const nodes = [node.trigger(model), root, calculator(), limited, openAiModel(world, model)];
   const links = [...inTurn('Trigger', 'Root'), ...MODEL_LINKS, TOOL_LINK];
   const { id } = await publish(n8n, draft(model, nodes, links));

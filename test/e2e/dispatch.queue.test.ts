@@ -1,5 +1,6 @@
 import type { INodeParameters } from 'n8n-workflow';
 
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import { ACTION, type SwarmWorld } from '../support/swarmWorld';
 import { draft, inTurn, nodesOf, publish, type NodeDraft } from '../support/workflowNodes';
@@ -13,7 +14,7 @@ afterAll(() => world?.stop());
 const action = (name: string, parameters: INodeParameters): NodeDraft => ({
   name,
   type: ACTION,
-  typeVersion: 2,
+  typeVersion: NEWEST_VERSION,
   credentials: world.credentials,
   parameters,
 });

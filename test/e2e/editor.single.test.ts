@@ -2,6 +2,8 @@ import type { Page } from 'playwright-core';
 
 import { OPERATIONS } from '../../nodes/AgentSwarm/operations';
 import { openEditor, type Editor } from '../support/editor';
+import type { WorkflowDraft } from '../support/n8nRecords';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { startProvider } from '../support/provider';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import { ACTION, type SwarmWorld } from '../support/swarmWorld';
@@ -9,12 +11,14 @@ import { watchTasks, type Tasks } from '../support/watchTasks';
 import { draft, nodesOf } from '../support/workflowNodes';
 import {
   add,
+  addNode,
   addOption,
   choose,
   chooseCredentials,
   closeForm,
   ENTRY,
   execute,
+  goOnFrom,
   ndvOf,
   ON_EVENT,
   openNode,
@@ -23,11 +27,12 @@ import {
   openTab,
   output,
   publish,
+  rename,
   rows,
   search,
   typeName,
 } from './editorSteps';
-import { answerAboutBees, buildParallelLine, runParallelLine } from './parallelSteps';
+import { answerAboutBees, buildParallelLine, runParallelLine, START } from './parallelSteps';
 
 let world: SwarmWorld;
 let tasks: Tasks;
@@ -87,6 +92,28 @@ test('a trigger is added, tested with JSON and with a message of its queue, and 
   await publish(page);
   await page.getByText('Tasks in the queue will now start this workflow.').waitFor();
   await plain.waitForDepth('documents', 0, 60_000);
+});
+
+test('a new node gets the newest version, and the next node offers its output fields before any execution', async () => {
+  await openPanel(page);
+  await page.getByTestId('node-creator-item-name').getByText('Trigger manually').click();
+  await goOnFrom(page, START);
+  await add(page, 'Get task');
+  const saved = page.waitForRequest(
+    (request) =>
+      request.url().includes('/rest/workflows') && !!request.postData()?.includes('"Look Up"'),
+  );
+  await rename(page, 'Look Up');
+  await ndvOf(page).getByTestId('parameter-input-operation').waitFor();
+  await closeForm(page);
+  const { nodes } = (await saved).postDataJSON() as WorkflowDraft;
+  expect(nodes.at(-1)).toMatchObject({ type: ACTION, typeVersion: NEWEST_VERSION });
+
+  await goOnFrom(page, 'Look Up');
+  await addNode(page, 'No Operation, do nothing');
+  const fields = ndvOf(page).getByTestId('run-data-schema-item');
+  await fields.getByText('failed_attempts', { exact: true }).waitFor();
+  await closeForm(page);
 });
 
 test('a line of five nodes that plans, runs five agents in parallel and reports is built on an empty canvas', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { runtimePackages } from '../../scripts/docs/runtimePackages';
 import { messageOf } from '../../src/core/errors';
 import type { N8nHost } from '../support/n8n';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { startNpmRegistry, type NpmRegistry } from '../support/npmRegistry';
 import { startOwning, type Resources } from '../support/owned';
 import { pack, packALaterVersion } from '../support/packedPackages';
@@ -70,7 +71,10 @@ const uninstall = () => n8n.api.rest('DELETE', `/community-packages?name=${NAME}
 
 /** The names of the pack's nodes that n8n has. */
 async function knownNodes(): Promise<string[]> {
-  const nodeInfos = Object.keys(NODES).map((type) => ({ name: `${NAME}.${type}`, version: 1 }));
+  const nodeInfos = Object.keys(NODES).map((type) => ({
+    name: `${NAME}.${type}`,
+    version: NEWEST_VERSION,
+  }));
   const found = await n8n.api
     .rest<{ displayName: string }[]>('POST', '/node-types', { nodeInfos })
     .catch((error: unknown) => {
@@ -135,7 +139,7 @@ test('its credentials can be tested, and a task that a webhook dispatches is don
   const dispatch = {
     name: 'Dispatch',
     type: ACTION,
-    typeVersion: 1,
+    typeVersion: NEWEST_VERSION,
     credentials,
     parameters: {
       resource: 'task',

@@ -21,7 +21,7 @@ import {
   typeName,
 } from './editorSteps';
 
-const START = 'When clicking ‘Execute workflow’';
+export const START = 'When clicking ‘Execute workflow’';
 const QUEUE = 'questions';
 const MODEL = 'OpenAI Chat Model';
 

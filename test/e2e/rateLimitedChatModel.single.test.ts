@@ -276,7 +276,7 @@ test('a prompt that has an expression in mode Fixed is not sent, and data that q
     const { data } = await world.run(
       [
         { ...root, parameters: { ...root.parameters, ...parameters } },
-        world.node.limitedModel(rateLimit, {}, 'Limited Model', 2.1),
+        world.node.limitedModel(rateLimit),
         openAiModel(world, rateLimit),
       ],
       CHAIN_LINKS,

@@ -38,7 +38,7 @@ export function testRepeatedAgents(mode: 'single' | 'queue'): void {
   /** Trigger, Root with its model, and an effect that fails in the first attempt. */
   async function publishTask(queue: string, root: NodeDraft, more: NodeDraft[], links: Link[]) {
     const { node, n8n } = world;
-    const model = node.limitedModel(queue, {}, 'Limited Model', 2);
+    const model = node.limitedModel(queue);
     const effect = node.effect(queue, '={{ JSON.stringify($json) }}');
     const nodes = [node.trigger(queue, { retries: SOON }), root, model, ...more, effect];
     const all = [...inTurn('Trigger', 'Root', 'Effect'), ...MODEL_LINKS, ...links];

@@ -1,6 +1,7 @@
 import { startFaultProxy, type FaultProxy } from '../support/faultProxy';
 import type { N8nHost } from '../support/n8n';
 import type { SavedWorkflow } from '../support/n8nRecords';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { startN8nWorld } from '../support/sharedWorld';
 import {
   chain,
@@ -36,7 +37,7 @@ afterAll(async () => {
 const monitorNode = (parameters: object) => ({
   name: 'Monitor',
   type: 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger',
-  typeVersion: 1,
+  typeVersion: NEWEST_VERSION,
   parameters: {
     ...parameters,
     options: { alertAfterSeconds: 1, resolveAfterSeconds: 1, checkIntervalSeconds: 1 },

@@ -1,4 +1,6 @@
+import { runInParallelDescription } from '../../nodes/RunInParallel/description';
 import type { N8nHost } from '../support/n8n';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { startN8nWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { until } from '../support/until';
@@ -42,10 +44,10 @@ async function publishAgents(queue: string): Promise<void> {
   await publish(world.n8n, draft(queue, all, inTurn(...all.map(({ name }) => name))));
 }
 
-const parallel = (queue: string): NodeDraft => ({
+const parallel = (queue: string, typeVersion = NEWEST_VERSION): NodeDraft => ({
   name: 'Run in Parallel',
   type: 'n8n-nodes-agent-swarm.runInParallel',
-  typeVersion: 2,
+  typeVersion,
   parameters: { childrenFrom: 'list', children: '={{ ["a", "b", "c"] }}', queue },
   credentials: world.credentials,
 });
@@ -92,9 +94,9 @@ test('n8n is killed while an execution waits for its tasks, and a later node fai
 });
 
 /** Runs a workflow by hand. @returns what the node has found out */
-async function testByHand(queue: string) {
+async function testByHand(queue: string, version?: number) {
   const { api } = world.n8n;
-  const all = [node().start(), parallel(queue)];
+  const all = [node().start(), parallel(queue, version)];
   const { id } = await api.createWorkflow(draft(queue, all, inTurn('Start', 'Run in Parallel')));
   const { executionId } = await api.runManually(id, 'Start');
   return await until(
@@ -109,11 +111,14 @@ async function testByHand(queue: string) {
   );
 }
 
-test('a test by hand runs the tasks, and returns their results', async () => {
-  expect((await testByHand('lines')).found).toEqual(
-    ['a', 'b', 'c'].map((ref) => [ref, 'done', { read: ref }]),
-  );
-});
+test.each([runInParallelDescription.version].flat())(
+  'a manual execution of node version %s runs the tasks and returns their results',
+  async (version) => {
+    expect((await testByHand('lines', version)).found).toEqual(
+      ['a', 'b', 'c'].map((ref) => [ref, 'done', { read: ref }]),
+    );
+  },
+);
 
 test('a test by hand sends nothing that nobody would work on, and says so', async () => {
   await world.plain.declare('nobody');

@@ -3,6 +3,7 @@ import { messageOf } from '../../src/core/errors';
 import { closeIdleRedisClients } from '../../src/redis/client';
 import { startFaultProxy, type FaultProxy } from '../support/faultProxy';
 import { freePort } from '../support/freePort';
+import { NEWEST_VERSION } from '../support/nodeVersions';
 import { n8nVersion } from '../support/programs';
 import { shared } from '../support/sharedN8n';
 import { joinSwarmWorld } from '../support/sharedWorld';
@@ -69,7 +70,7 @@ test('a workflow that cannot be published names the cause, and no password', asy
 test('before a workflow is published, its trigger and Dispatch say that this is the next step', async () => {
   const { n8n, credentials } = world;
   const send = {
-    ...{ name: 'Send', type: ACTION, typeVersion: 2, credentials },
+    ...{ name: 'Send', type: ACTION, typeVersion: NEWEST_VERSION, credentials },
     parameters: { operation: 'dispatch', queue: 'unborn', intent: 'greet', options: {} },
   };
   const start = { ...noOp, name: 'Start', type: 'n8n-nodes-base.manualTrigger', typeVersion: 1 };
@@ -184,7 +185,7 @@ test('the editor gets the cause of a wrong password, and lists queues and rate l
       path: `parameters.${path}`,
       methodName,
       currentNodeParameters: {},
-      nodeTypeAndVersion: { name: TRIGGER, version: 1 },
+      nodeTypeAndVersion: { name: TRIGGER, version: NEWEST_VERSION },
       credentials: world.credentials,
       ...more,
     });

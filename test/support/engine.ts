@@ -16,6 +16,7 @@ import type {
 } from 'n8n-workflow';
 
 import { betweenNodes, passThrough, type Between } from './engineNodes';
+import { NEWEST_VERSION } from './nodeVersions';
 
 /** Plain data, because it may come from another process. */
 export interface Task {
@@ -25,7 +26,7 @@ export interface Task {
   readonly parameters: IDataObject;
   readonly items: readonly INodeExecutionData[];
   readonly onError?: INode['onError'];
-  /** By default the first that the node has. */
+  /** By default the newest version. */
   readonly typeVersion?: number;
   /** Decrypted credentials by type. The node has only those that are given here. */
   readonly credentials: Record<string, IDataObject>;
@@ -166,7 +167,7 @@ async function loadN8n() {
 
 function nodesOf(task: Task): INode[] {
   const { node = 'agentSwarm', parameters, onError, credentials, between, asTool } = task;
-  const { typeVersion = node === 'agentSwarm' ? 1 : 2 } = task;
+  const { typeVersion = NEWEST_VERSION } = task;
   return [
     nodeOf('t', TRIGGER, task.startedBy ?? 'test.agentSwarmTrigger', {}),
     nodeOf('b', 'Between', between ?? 'test.nothing', {}),

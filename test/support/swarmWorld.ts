@@ -4,6 +4,7 @@ import { readSettings } from '../../src/core/validation';
 import { redisSchema, type RedisSettings } from '../../src/domain/settings';
 import { startN8n, type N8nHost, type N8nOptions, type RunningN8n } from './n8n';
 import type { CredentialDraft, CredentialReference, WorkflowDraft } from './n8nRecords';
+import { NEWEST_VERSION } from './nodeVersions';
 import { startOwning, type Resources } from './owned';
 import { connectPlainBroker, type PlainBroker } from './plainRabbitmq';
 import { connectPlainRedis, type PlainRedis } from './plainRedis';
@@ -183,7 +184,7 @@ export function triggerNode(
   return {
     name: 'Trigger',
     type: TRIGGER,
-    typeVersion: 1,
+    typeVersion: NEWEST_VERSION,
     parameters: {
       queue,
       prefetch: 20,
@@ -219,7 +220,7 @@ export function completeNode(credentials: Credentials): Omit<Node, 'id' | 'posit
   return {
     name: 'Complete',
     type: ACTION,
-    typeVersion: 1,
+    typeVersion: NEWEST_VERSION,
     parameters: { resource: 'task', operation: 'complete' },
     credentials: { agentSwarmRedisApi: credentials.agentSwarmRedisApi },
   };

@@ -9,6 +9,7 @@ import { dispatchAll } from './dispatchAll';
 import { serve } from './forked';
 import { type ChatModel, makeChatModel, startLimitedServer } from './limitedModels';
 import { type Way, WAYS } from './modelWays';
+import { NEWEST_VERSION } from './nodeVersions';
 import { redisForm } from './redisAddress';
 import { startConsumer, TestHost } from './world';
 
@@ -54,7 +55,7 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
     runExecutionData: { resultData: { runData: {} } },
     logger: { error: (text: string) => missing.push(text) },
     additionalData: { hooks: { addHandler: (_at: string, end: never) => ends.push(end) } },
-    getNode: () => ({ id: 'm', name: 'Limited Model', type: 'model', typeVersion: 2 }),
+    getNode: () => ({ id: 'm', name: 'Limited Model', type: 'model', typeVersion: NEWEST_VERSION }),
     getInputConnectionData: async () => model,
     getNodeParameter: (name: string, _item: number, otherwise: unknown) => given[name] ?? otherwise,
     evaluateExpression: () => undefined,

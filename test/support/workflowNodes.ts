@@ -1,6 +1,7 @@
 import type { RunningN8n } from './n8n';
 import type { SavedWorkflow, WorkflowDraft } from './n8nRecords';
 import { newestAgent } from './newestAgent';
+import { NEWEST_VERSION } from './nodeVersions';
 import { ACTION, effectNode, placed, triggerNode, type Credentials } from './swarmWorld';
 
 const LIMITED_MODEL = 'n8n-nodes-agent-swarm.rateLimitedChatModel';
@@ -89,13 +90,19 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
     trigger: (queue: string, parameters: object = {}): NodeDraft =>
       triggerNode(credentials, queue, { prefetch: 5, ...parameters }),
     task: (name: string, operation: string, parameters: object = {}) =>
-      base(name, ACTION, 1, { resource: 'task', operation, ...parameters }, { credentials: redis }),
+      base(
+        name,
+        ACTION,
+        NEWEST_VERSION,
+        { resource: 'task', operation, ...parameters },
+        { credentials: redis },
+      ),
     /** The same as a tool for agents. */
     taskTool: (name: string, operation: string, parameters: object = {}) =>
       base(
         name,
         `${ACTION}Tool`,
-        1,
+        NEWEST_VERSION,
         { resource: 'task', operation, ...parameters },
         {
           credentials: redis,
@@ -152,7 +159,7 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
       rateLimit: string,
       parameters: object = {},
       name = 'Limited Model',
-      version = 1,
+      version = NEWEST_VERSION,
     ) =>
       base(
         name,

@@ -34,7 +34,7 @@ export async function limited(world: CostWorld, tasks: number, say: (text: strin
     const nodes = [
       node.trigger(queue, { prefetch: tasks }),
       { ...node.chain(), name: 'Root' },
-      { ...node.limitedModel('', { budget: { maxCostPerDay } }), typeVersion: 2 },
+      node.limitedModel('', { budget: { maxCostPerDay } }),
       {
         ...model,
         parameters: { ...model.parameters, model: { __rl: true, mode: 'list', value: MODEL.name } },

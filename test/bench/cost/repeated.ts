@@ -21,7 +21,7 @@ export async function repeated(
     node.trigger(queue, { prefetch: 40 }),
     agentRoot(undefined, { text }),
     calculator(),
-    { ...node.limitedModel('', { reuseAnswers }), typeVersion: 2 },
+    node.limitedModel('', { reuseAnswers }),
     node.model(world.openAi),
     node.effect("{{ $('Trigger').item.json.task_id }}"),
   ];

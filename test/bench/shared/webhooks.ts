@@ -1,4 +1,5 @@
 import { createBuiltInCredential } from '../../support/builtInTrigger';
+import { NEWEST_VERSION } from '../../support/nodeVersions';
 import { ACTION, chain, type SwarmWorld } from '../../support/swarmWorld';
 
 type Node = Parameters<typeof chain>[1][number];
@@ -11,7 +12,7 @@ async function senders(world: SwarmWorld): Promise<Record<string, Node[]>> {
   const dispatch = (more: { maxQueueLength?: number }): Node => ({
     name: 'Send',
     type: ACTION,
-    typeVersion: 1,
+    typeVersion: NEWEST_VERSION,
     parameters: {
       resource: 'task',
       operation: 'dispatch',

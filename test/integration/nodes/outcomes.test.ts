@@ -1,6 +1,7 @@
 import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 
 import type { Between } from '../../support/engineNodes';
+import { NEWEST_VERSION } from '../../support/nodeVersions';
 import { NO_RETRY } from '../../support/world';
 import { startOutcomeWorld, TEST_ITEM, resultsOf, type OutcomeWorld } from './outcomeWorld';
 
@@ -270,11 +271,22 @@ describe('Retry Later', () => {
     });
   });
 
-  it.each([-1, 300 * 60, 'soon'])(
-    'rejects a delay of %p and reports nothing',
-    async (delayMinutes) => {
+  it.each([
+    // From version 2.1 on, n8n drops a negative option before the node reads it: see `ifSet` in nodes/shared/tabs.ts.
+    [-1, 1],
+    [-1, 2],
+    [300 * 60, NEWEST_VERSION],
+    ['soon', NEWEST_VERSION],
+  ])(
+    'rejects a delay of %p in node version %s and reports nothing',
+    async (delayMinutes, typeVersion) => {
       const { items, settled } = await world.deliveries(1, NO_RETRY);
-      const { error } = await world.run('retryLater', items, { options: { delayMinutes } });
+      const { error } = await world.run(
+        'retryLater',
+        items,
+        { options: { delayMinutes } },
+        { typeVersion },
+      );
       expect(error?.message).toMatch(/^Delay \(Minutes\) is/);
       expect((await settled())[0]?.result).toMatchObject({ reason: 'execution_failed' });
     },
@@ -419,6 +431,7 @@ describe('Cancel', () => {
     [1, {}, undefined],
     [2, {}, '1'],
     [2, { stopExecution: false }, undefined],
+    [NEWEST_VERSION, {}, '1'],
   ])(
     'version %s with %j decides whether the execution stops, too',
     async (typeVersion, form, stop) => {

@@ -8,6 +8,7 @@ import { TestHost } from '../../support/world';
 jest.setTimeout(120_000);
 
 const EXCHANGE = { destination: 'exchange', exchange: 'ring' };
+const VERSION_1 = { typeVersion: 1 };
 const FIRST = { task_id: 'first', intent: 'x', data: { topic: 'a' } };
 
 const { world, n8n } = engineWorld();
@@ -45,7 +46,7 @@ test('workflows that send tasks to each other in a circle are stopped after 20 r
       rounds % 2 === 0 ? [a, 2 + rounds / 2, { queue: 'b' }] : [b, (1 + rounds) / 2, EXCHANGE];
     await host.started(count);
     const run = host.runs[count - 1];
-    const ran = await send(run?.items[0], to, { typeVersion: 2 });
+    const ran = await send(run?.items[0], to);
     stopped = ran.error;
     run?.end({ kind: 'succeeded' });
   }
@@ -65,12 +66,12 @@ test('version 1 of the node only warns of a circle, and does not count rounds fr
   await world.publishSigned('circle', { ...FIRST, task_id: 'ours' }, headers(20));
   await host.started(2);
   const [foreign, ours] = host.runs.map(({ items: [item] }) => item);
-  expect(await send(foreign, {})).toMatchObject({ status: 'success', hints: [] });
+  expect(await send(foreign, {}, VERSION_1)).toMatchObject({ status: 'success', hints: [] });
   const hints = [expect.stringMatching(/^This is round 21 of .* Max Rounds/)];
-  expect(await send(ours, {})).toMatchObject({ status: 'success', hints });
-  const limited = await send(ours, { options: { maxRounds: 20 } });
+  expect(await send(ours, {}, VERSION_1)).toMatchObject({ status: 'success', hints });
+  const limited = await send(ours, { options: { maxRounds: 20 } }, VERSION_1);
   expect(limited.error?.message).toMatch(/^Max Rounds is 20/);
-  expect(await send(ours, { options: { maxRounds: 21 } }, { typeVersion: 2 })).toMatchObject({
+  expect(await send(ours, { options: { maxRounds: 21 } })).toMatchObject({
     status: 'success',
     hints: [],
   });
@@ -85,11 +86,10 @@ test('the children of a task and their join are one round later', async () => {
   for (const count of [1, 2, 3]) {
     await host.started(count);
     const run = host.runs[count - 1];
-    if (count !== 2)
-      expect((await send(run?.items[0], fanOut, { typeVersion: 2 })).error).toBe(undefined);
+    if (count !== 2) expect((await send(run?.items[0], fanOut)).error).toBe(undefined);
     run?.end({ kind: 'succeeded' });
   }
   await host.started(4);
-  const { error } = await send(host.runs[3]?.items[0], fanOut, { typeVersion: 2 });
+  const { error } = await send(host.runs[3]?.items[0], fanOut);
   expect(error?.message).toMatch(/^Max Rounds is 20, and this would be round 21/);
 });
