@@ -56,5 +56,7 @@ function plain({ from21: _change, ...field }: Property): INodeProperties {
  */
 function ifSet(option: Property): INodeProperties[] {
   if (['collection', 'fixedCollection', 'multiOptions'].includes(option.type)) return [];
-  return [shownIf({ [option.name]: [{ _cnd: { gte: '' } }] }, plain(option))];
+  // A negative number is less than '', and must not be removed before the node can reject it.
+  const isSet = [{ _cnd: { gte: '' } }, ...(option.type === 'number' ? [{ _cnd: { lt: 0 } }] : [])];
+  return [shownIf({ [option.name]: isSet }, plain(option))];
 }

@@ -272,9 +272,8 @@ describe('Retry Later', () => {
   });
 
   it.each([
-    // From version 2.1 on, n8n drops a negative option before the node reads it: see `ifSet` in nodes/shared/tabs.ts.
     [-1, 1],
-    [-1, 2],
+    [-1, NEWEST_VERSION],
     [300 * 60, NEWEST_VERSION],
     ['soon', NEWEST_VERSION],
   ])(

@@ -44,7 +44,12 @@ function optionsOf(description: INodeTypeDescription, shown: INodeParameters) {
   return fields.flatMap(({ name, options }) =>
     (options as INodeProperties[])
       .filter(({ displayOptions }) => !displayOptions)
-      .map((option) => ({ [name]: { [option.name]: SAMPLES[option.type] ?? option.default } })),
+      .flatMap((option) =>
+        // An invalid number must reach the node, which rejects it.
+        [SAMPLES[option.type] ?? option.default, ...(option.type === 'number' ? [-1] : [])].map(
+          (value) => ({ [name]: { [option.name]: value } }),
+        ),
+      ),
   );
 }
 
