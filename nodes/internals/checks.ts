@@ -1,5 +1,10 @@
 import * as n8nWorkflow from 'n8n-workflow';
-import type { IExecuteFunctions, ISupplyDataFunctions, ITriggerFunctions } from 'n8n-workflow';
+import type {
+  IExecuteFunctions,
+  ISupplyDataFunctions,
+  ITriggerFunctions,
+  WorkflowExecuteMode,
+} from 'n8n-workflow';
 
 import type { InternalId } from './catalog';
 import { additionalData, undeclared } from './context';
@@ -50,17 +55,26 @@ export function checkExecutionStart(context: IExecuteFunctions): void {
 
 const predatesResumeToken = (): boolean => /^2\.(\d|1[0-3])\./.test(n8nVersion() ?? '');
 
+/** The modes of executions that can work on a task. */
+const TASK_MODES: readonly WorkflowExecuteMode[] = ['trigger', 'retry', 'integrated'];
+
 /** When any node of the package runs. */
 export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): void {
+  const mode = context.getMode();
+  // The tools of an MCP Server Trigger run inside its webhook, where there is no execution yet.
+  if (!TASK_MODES.includes(mode) && !canFollowExecution(context)) return;
   // Its contexts have none of these internals, and the nodes that need them refuse it.
   if (isEngine2(context)) return;
   const record = undeclared(context).runExecutionData;
   const rootMode =
     additionalData(context).rootExecutionMode ?? record?.parentExecution?.executionContext?.source;
+  // Other callers of a sub-workflow, such as those tools, have no mode to pass on.
+  const rootTrigger = context.getExecutionContext?.()?.triggerNode?.type;
+  const isCalledByTask = mode === 'integrated' && rootTrigger?.endsWith('.agentSwarmTrigger');
   report(context, {
     execution_hooks: canFollowExecution(context),
     execution_record: record?.resultData?.runData !== undefined,
-    execution_mode: context.getMode() !== 'integrated' || !record || rootMode !== undefined,
+    execution_mode: !isCalledByTask || rootMode !== undefined,
   });
 }
 

@@ -46,9 +46,7 @@ export function canIntercept(model: unknown): boolean {
   const { _generate: generate, constructor } = fieldsOf(model);
   const { _convertInputToPromptValue: convert } = (constructor ?? {}) as Partial<ModelClass>;
   return (
-    typeof generate === 'function' &&
-    typeof convert === 'function' &&
-    !bypassing.has(constructor as object)
+    typeof generate === 'function' && typeof convert === 'function' && !bypassing.has(constructor)
   );
 }
 

@@ -91,6 +91,37 @@ test('an n8n with all its internals enforces budgets, and nothing is reported', 
   expect(logLinesWith('Agent Swarm: On n8n')).toEqual([]);
 });
 
+test('a tool that an MCP client calls, outside any execution, raises no false alarm', async () => {
+  const server = {
+    name: 'MCP',
+    type: '@n8n/n8n-nodes-langchain.mcpTrigger',
+    typeVersion: 2,
+    parameters: { path: 'tools' },
+    webhookId: 'tools',
+  };
+  const tool = node().taskTool('Store', 'store', { resource: 'payload' });
+  await publish(
+    world.n8n,
+    draft('mcp', [server, tool], [{ from: 'Store', to: 'MCP', as: 'ai_tool' }]),
+  );
+  const headers = new Headers({
+    'content-type': 'application/json',
+    accept: 'application/json, text/event-stream',
+  });
+  const call = async (method: string, params: object) => {
+    const body = JSON.stringify({ jsonrpc: '2.0', id: method, method, params });
+    const response = await fetch(`${world.n8n.url}/mcp/tools`, { method: 'POST', headers, body });
+    headers.set('mcp-session-id', response.headers.get('mcp-session-id') ?? '');
+    return await response.text();
+  };
+  const clientInfo = { name: 'test', version: '1' };
+  await call('initialize', { protocolVersion: '2025-03-26', capabilities: {}, clientInfo });
+  expect(await call('tools/call', { name: 'Store', arguments: { payload: { a: 1 } } })).toContain(
+    'claim:',
+  );
+  expect(logLinesWith('Agent Swarm: On n8n')).toEqual([]);
+});
+
 test.each<[InternalId, string, object, string]>([
   ['trigger_items', 'Max Cost per Task', { maxCostPerTask: 5 }, "the trigger's items"],
   ['model_callbacks', 'Max Cost per Day', { maxCostPerDay: 5 }, 'its list of callbacks'],

@@ -34,6 +34,9 @@ function contextWithout(path = '', mode = 'trigger') {
     logger: { error },
     getNode: () => node,
     getMode: () => mode,
+    getExecutionContext: () => ({
+      triggerNode: { type: 'n8n-nodes-agent-swarm.agentSwarmTrigger' },
+    }),
     getCredentials: () => Promise.reject(new Error('no credential')),
     additionalData: {
       hooks: { addHandler: () => undefined, workflowData: {}, retryOf: undefined },
