@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { buildPack } from './setup/build.mjs';
+import { buildPackage } from './setup/build.mjs';
 import { cleanedUp } from './setup/cleanUp.mjs';
 import { condaForge, condaNotice } from './setup/condaForge.mjs';
 import { runJest } from './setup/jest.mjs';
@@ -169,7 +169,7 @@ async function main(args) {
     cells.map((cell) => CELLS[cell].notice()),
   );
   await prepare('unit');
-  await step('Building the pack', () => buildPack(repository));
+  await step('Building the pack', () => buildPackage(repository));
   const results = await runAll(cells);
   const failed = results.filter((result) => result.failed > 0).length;
   if (values.json) console.log(JSON.stringify({ test: 'matrix', cells: results, failed }));

@@ -33,7 +33,7 @@ export function isBuilt(repository) {
 }
 
 /** Builds if anything has changed. Shows the output of the tools only in the error when they fail. */
-export async function buildPack(repository) {
+export async function buildPackage(repository) {
   if (isBuilt(repository)) return;
   for (const command of buildCommands(repository)) {
     await run(process.execPath, command, { cwd: repository });

@@ -2,7 +2,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { cp, mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { buildPack } from './build.mjs';
+import { buildPackage } from './build.mjs';
 import { cleanedUp } from './cleanUp.mjs';
 import { dependencies } from './dependencies.mjs';
 import { howToInstall } from './howToInstall.mjs';
@@ -21,7 +21,7 @@ const CONTENT = ['CHANGELOG.md', 'LICENSE', 'README.md', 'dist'];
  */
 export async function main([to = repository]) {
   await dependencies(repository);
-  await step('Building the pack', () => buildPack(repository));
+  await step('Building the pack', () => buildPackage(repository));
   if (to === '--no-file') return 0;
   const file = await createFile(resolve(to));
   console.log(file);

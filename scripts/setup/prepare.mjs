@@ -1,4 +1,4 @@
-import { buildPack } from './build.mjs';
+import { buildPackage } from './build.mjs';
 import { dependencies, isOutdated } from './dependencies.mjs';
 import { n8nHost, n8nNotice } from './n8nHost.mjs';
 import { findNode24, node24 } from './node24.mjs';
@@ -40,7 +40,7 @@ export async function prepare(stages, { build = false } = {}) {
   const needs = await planFor([stages].flat());
   const ownPackage = async () => {
     await dependencies(repository);
-    if (build) await step('Building the package', () => buildPack(repository));
+    if (build) await step('Building the package', () => buildPackage(repository));
   };
   const installingNode = needs.node ? node24() : undefined;
   const [node, n8n, pulled, unpacked] = await together([
