@@ -6,6 +6,7 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
+import type { supplyModel } from '../../nodes/RateLimitedChatModel/supplyModel';
 import type * as engine from '../../src';
 import type { agentSwarm } from '../../src/cli/program';
 
@@ -17,18 +18,34 @@ export const RELEASES = readdirSync(FIXTURES)
   .filter((name) => /^\d/.test(name))
   .sort((one, other) => one.localeCompare(other, 'en', { numeric: true }));
 
-/** The one that must also work side by side with the next version. */
+/** The newest release. */
 export const LAST_RELEASE = RELEASES.at(-1) ?? '';
+
+/** Whether a version is `oldest` or newer. */
+export const isSince = (oldest: string, version: string): boolean =>
+  version.localeCompare(oldest, 'en', { numeric: true }) >= 0;
+
+/** The releases from `oldest` on: those that have a feature which `oldest` introduced. */
+export const releasesSince = (oldest: string): string[] =>
+  RELEASES.filter((version) => isSince(oldest, version));
 
 /** The engine as programs import it: today's, or that of a release. */
 export type Engine = typeof engine;
 
-export interface Release {
+/** The code that a process runs: today's, or that of a release. */
+export interface Build {
   readonly engine: Engine;
+  /** The entry point of Rate-Limited Chat Model. */
+  readonly supplyModel: typeof supplyModel;
+}
+
+export interface Release extends Build {
   /** Its command line. */
   readonly agentSwarm: typeof agentSwarm;
   /** Closes the connections that the engine keeps for later use. */
   closeIdle(): Promise<void>;
+  /** Loads the first of these modules that the release has. Paths are relative to its `dist/src`. */
+  internal(...paths: string[]): unknown;
 }
 
 /**
@@ -57,17 +74,27 @@ export async function unpackRelease(version = LAST_RELEASE): Promise<string> {
 }
 
 export async function loadRelease(version = LAST_RELEASE): Promise<Release> {
-  const load = createRequire(join(await unpackRelease(version), 'dist/src/index.js'));
-  const { closeIdlePublishers } = load('./rabbitmq/publisher') as {
+  const source = join(await unpackRelease(version), 'dist', 'src');
+  const load = createRequire(join(source, 'index.js'));
+  const internal = (...paths: string[]): unknown => {
+    const path = paths.find((candidate) => existsSync(join(source, `${candidate}.js`)));
+    if (!path) throw new Error(`Release ${version} has no module ${paths.join(' or ')}`);
+    return load(join(source, path));
+  };
+  const { closeIdlePublishers } = internal('rabbitmq/publisher') as {
     closeIdlePublishers(): Promise<void>;
   };
-  const { closeIdleRedisClients } = load('./redis/client') as {
+  const { closeIdleRedisClients } = internal('redis/client') as {
     closeIdleRedisClients(): Promise<void>;
   };
-  const { agentSwarm } = load('./cli/program') as Pick<Release, 'agentSwarm'>;
+  const { agentSwarm } = internal('cli/program') as Pick<Release, 'agentSwarm'>;
   return {
-    engine: load('./index') as Engine,
+    engine: internal('index') as Engine,
+    // Loaded on first use: it imports n8n-workflow, which is slow, and few tests need it.
+    supplyModel: (...given) =>
+      (internal('../nodes/RateLimitedChatModel/supplyModel') as Build).supplyModel(...given),
     agentSwarm,
+    internal,
     async closeIdle() {
       await Promise.all([closeIdlePublishers(), closeIdleRedisClients()]);
     },

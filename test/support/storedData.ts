@@ -1,25 +1,32 @@
+import { isUtf8 } from 'node:buffer';
+
 import type { Channel, Options } from 'amqplib';
 import type { Cluster, Redis } from 'ioredis';
 
 import type { PlainBroker } from './plainRabbitmq';
 import type { AnyPlainRedis } from './plainRedis';
+import { until } from './until';
 
 /** The content of a key of Redis. */
 interface StoredKey {
-  readonly type: 'string' | 'hash' | 'set' | 'zset';
+  readonly type: 'string' | 'hash' | 'set' | 'zset' | 'stream';
   /** ms; absent: the key does not expire. */
   readonly ttl?: number;
-  /** A text, a hash, members, or members with their scores. */
+  /** A text, a hash, members, members with their scores, or stream entries (fields as JSON) by their IDs. */
   readonly value: string | Readonly<Record<string, string>> | readonly string[];
+  /** The fields of a hash whose values are not UTF-8, in Base64. */
+  readonly binary?: Readonly<Record<string, string>>;
 }
 
-interface StoredMessage {
+export interface StoredMessage {
   readonly queue: string;
   readonly exchange: string;
   readonly routingKey: string;
   readonly redelivered: boolean;
   readonly properties: Options.Publish;
   readonly body: string;
+  /** Set when the body is not UTF-8. */
+  readonly encoding?: 'base64';
 }
 
 /** As `rabbitmqctl export_definitions` writes them. */
@@ -44,12 +51,17 @@ export interface StoredData {
   readonly at: number;
   /** Port of RabbitMQ: the name of a cluster is stored by the hosts and ports of its credential. */
   readonly port: number;
+  /** Port of the loopback server in the callback URLs, if there are any. */
+  readonly receiverPort?: number;
   readonly vhost: string;
   readonly definitions: Definitions;
   readonly messages: readonly StoredMessage[];
   /** By their names without the prefix. */
   readonly keys: Readonly<Record<string, StoredKey>>;
 }
+
+/** The key prefix with which fixtures are recorded. Some values contain whole key names. */
+export const RECORDED_PREFIX = 'swarm';
 
 /** Reads the messages of all queues, and leaves them there. */
 export async function readMessages(
@@ -69,36 +81,58 @@ export async function readMessages(
       const properties = Object.fromEntries(
         all.filter(([, value]) => value !== undefined),
       ) as Options.Publish;
-      const body = message.content.toString();
-      messages.push({ queue, exchange, routingKey, redelivered, properties, body });
+      const body = isUtf8(message.content)
+        ? { body: message.content.toString() }
+        : { body: message.content.toString('base64'), encoding: 'base64' as const };
+      messages.push({ queue, exchange, routingKey, redelivered, properties, ...body });
     }
   }
   await plain.channel.recover();
   return messages;
 }
 
+export const bodyOf = ({ body, encoding }: StoredMessage): Buffer => Buffer.from(body, encoding);
+
 export async function readKeys({ client, prefix, keys }: AnyPlainRedis) {
   const found: Record<string, StoredKey> = {};
   for (const key of await keys()) {
-    const type = (await client.type(key)) as StoredKey['type'];
+    const type = await client.type(key);
+    // It has expired since the scan.
+    if (type === 'none') continue;
+    if (!isReadable(type)) throw new Error(`${key} is a ${type}, which fixtures cannot hold yet`);
     const ttl = await client.pttl(key);
-    const value = await READ[type](client, key);
-    found[key.slice(prefix.length)] = { type, ...(ttl >= 0 && { ttl }), value };
+    const content = await READ[type](client, key);
+    found[key.slice(prefix.length)] = { type, ...(ttl >= 0 && { ttl }), ...content };
   }
   return found;
 }
 
+const isReadable = (type: string): type is StoredKey['type'] => type in READ;
+
 const READ: Record<
   StoredKey['type'],
-  (client: Redis | Cluster, key: string) => Promise<StoredKey['value']>
+  (client: Redis | Cluster, key: string) => Promise<Pick<StoredKey, 'value' | 'binary'>>
 > = {
-  string: async (client, key) => (await client.get(key)) ?? '',
-  hash: (client, key) => client.hgetall(key),
-  set: async (client, key) => (await client.smembers(key)).sort(),
-  zset: async (client, key) => await client.zrange(key, 0, -1, 'WITHSCORES'),
+  string: async (client, key) => ({ value: (await client.get(key)) ?? '' }),
+  async hash(client, key) {
+    const value: Record<string, string> = {};
+    const binary: Record<string, string> = {};
+    for (const [field, bytes] of Object.entries(await client.hgetallBuffer(key))) {
+      if (isUtf8(bytes)) value[field] = bytes.toString();
+      else binary[field] = bytes.toString('base64');
+    }
+    return { value, ...(Object.keys(binary).length > 0 && { binary }) };
+  },
+  set: async (client, key) => ({ value: (await client.smembers(key)).sort() }),
+  zset: async (client, key) => ({ value: await client.zrange(key, 0, -1, 'WITHSCORES') }),
+  async stream(client, key) {
+    const entries = await client.xrange(key, '-', '+');
+    return { value: Object.fromEntries(entries.map(([id, all]) => [id, JSON.stringify(all)])) };
+  },
 };
 
 const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 /**
  * Makes the times in Redis as old as they were when the data was stored: all numbers that are ms since 1970, and the
@@ -106,32 +140,89 @@ const HOUR_MS = 3_600_000;
  */
 export function timeShift(ageMs: number): (text: string) => string {
   const hours = Math.floor(ageMs / HOUR_MS);
-  const add = (more: number) => (_all: string, before: string, number: string, after: string) =>
-    `${before}${Number(number) + more}${after}`;
+  const add = (more: number) => (number: string) => String(Number(number) + more);
   return (text) =>
     text
-      .replace(/(^|[^\w.-])(1[78]\d{11})($|[^\w-])/g, add(ageMs))
-      .replace(/(:minutes:)(\d{6})($)/g, add(hours))
-      .replace(/^()(\d{8})(:)/g, add(hours * 60));
+      .replace(/(?<![\w.-])1[78]\d{11}(?![\w-])/g, add(ageMs))
+      .replace(/(?<=:minutes:)\d{6}$/g, add(hours))
+      .replace(/^\d{8}(?=:)/g, add(hours * 60));
 }
 
+/** Moves the UTC date in the name of a cost key, so that the day of the recording becomes the day of `now`. */
+function dayShift(at: number, now: number): (name: string) => string {
+  const shiftMs = (Math.floor(now / DAY_MS) - Math.floor(at / DAY_MS)) * DAY_MS;
+  return (name) =>
+    name.replace(/(?<=:costs:)\d{4}-\d\d-\d\d/, (day) =>
+      new Date(Date.parse(day) + shiftMs).toISOString().slice(0, 10),
+    );
+}
+
+/**
+ * Waits for the next UTC day if the current one ends within `ms`. Daily costs and budgets restart at midnight, so
+ * whatever counts them must not run across it.
+ */
+export async function awayFromMidnight(ms: number): Promise<void> {
+  await until('the next day', async () => DAY_MS - (Date.now() % DAY_MS) > ms, 2 * ms);
+}
+
+/** Where and when stored data is restored. */
+export interface Restoring {
+  /** Port of RabbitMQ. */
+  readonly port: number;
+  readonly receiverPort?: number;
+  /** Time that has passed since the data was stored, ms; 0 by default. */
+  readonly downtimeMs?: number;
+}
+
+/** Replaces the recorded loopback addresses with those of the test's servers. */
+export function addressShift(recorded: StoredData, now: Restoring): (text: string) => string {
+  const ports = new Map([
+    [recorded.port, now.port],
+    [recorded.receiverPort, now.receiverPort],
+  ]);
+  return (text) =>
+    text.replace(/(?<=127\.0\.0\.1:)\d+/g, (port) => String(ports.get(Number(port)) ?? port));
+}
+
+/** @returns by how much the stored times were shifted, ms */
 export async function writeKeys(
   { client, prefix }: AnyPlainRedis,
-  { at, port, keys }: StoredData,
-  now: { readonly port: number },
-): Promise<void> {
-  const [seconds] = await client.time();
-  const shift = timeShift(Number(seconds) * 1000 - at);
-  const moved = (text: string) => shift(text).replace(`:${port}`, `:${now.port}`);
-  for (const [name, { type, ttl, value }] of Object.entries(keys)) {
-    const key = prefix + moved(name);
+  stored: StoredData,
+  restoring: Restoring,
+): Promise<number> {
+  const { downtimeMs = 0 } = restoring;
+  const now = Number((await client.time())[0]) * 1000;
+  const ageMs = now - downtimeMs - stored.at;
+  const [times, days] = [timeShift(ageMs), dayShift(stored.at, now)];
+  const addresses = addressShift(stored, restoring);
+  const moved = (text: string) =>
+    addresses(times(text)).replaceAll(`${RECORDED_PREFIX}:1:{`, `${prefix}:1:{`);
+  for (const [name, { type, ttl, value, binary = {} }] of Object.entries(stored.keys)) {
+    if (ttl !== undefined && ttl <= downtimeMs) continue;
+    const key = prefix + days(moved(name));
     const all = (typeof value === 'string' ? [value] : Object.entries(value).flat()).map(moved);
     if (type === 'string') await client.set(key, all[0] ?? '');
-    if (type === 'hash') await client.hset(key, all);
+    if (type === 'hash') await client.hset(key, [...all, ...unshiftedFields(value)]);
     if (type === 'set') await client.sadd(key, (value as readonly string[]).map(moved));
     if (type === 'zset') await addSorted(client, key, (value as readonly string[]).map(moved));
-    if (ttl !== undefined) await client.pexpire(key, ttl);
+    if (type === 'stream') {
+      for (const [id, fields] of Object.entries(value)) {
+        const shifted = id.replace(/^\d+/, times);
+        await client.xadd(key, shifted, ...(JSON.parse(fields) as string[]));
+      }
+    }
+    for (const [field, bytes] of Object.entries(binary)) {
+      await client.hset(key, field, Buffer.from(bytes, 'base64'));
+    }
+    if (ttl !== undefined) await client.pexpire(key, ttl - downtimeMs);
   }
+  return ageMs;
+}
+
+/** The IDs of the groups that a task has fanned out are hashes of its `first_seen`, which therefore must not change. */
+function unshiftedFields(hash: StoredKey['value']): string[] {
+  const { child_groups: groups, first_seen: firstSeen } = hash as Record<string, string>;
+  return groups && firstSeen ? ['first_seen', firstSeen] : [];
 }
 
 async function addSorted(client: Redis | Cluster, key: string, all: readonly string[]) {
@@ -157,8 +248,9 @@ export async function declareStored(channel: Channel, { definitions }: StoredDat
 
 /** Publishes each message as it came into its queue. Those that were delivered before are marked so again. */
 export async function publishStored(plain: PlainBroker, { messages }: StoredData): Promise<void> {
-  for (const { exchange, routingKey, body, properties } of messages) {
-    await plain.publishTo(exchange, routingKey, body, properties);
+  for (const message of messages) {
+    const { exchange, routingKey, properties } = message;
+    await plain.publishTo(exchange, routingKey, bodyOf(message), properties);
   }
   for (const { queue, redelivered } of messages) if (redelivered) await plain.channel.get(queue);
   await plain.channel.recover();
