@@ -1,19 +1,16 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 
 import * as today from '../../../src';
-import { agentSwarm } from '../../../src/cli/program';
 import type { LiveToken, MonitorEvent } from '../../../src';
-import type { Finding } from '../../../src/cli/doctor/findings';
 import { FAIR, MONITOR, QUEUE, type Notes } from '../../fixtures/scene';
 import { integrationServers } from '../../support/integrationServers';
 import { deleteVhost, newVhost } from '../../support/rabbitMqNode';
-import { redisFlags } from '../../support/redisAddress';
 import { FIXTURES, loadRelease, RELEASES, type Release } from '../../support/release';
 import { declareStored, publishStored, writeKeys, type StoredData } from '../../support/storedData';
 import { until } from '../../support/until';
 import { newWorld, TestHost, type World } from '../../support/world';
+import { printedByBothClis } from './printedByCli';
 
 /** The data that a release left in RabbitMQ and Redis (test/fixtures/scene.ts), read by the current engine. */
 let stored: StoredData & { readonly notes: Notes };
@@ -42,52 +39,10 @@ afterEach(async () => {
 const withRedis: Parameters<typeof today.followExecution>[0] = (act) =>
   today.withRedis(world.redis, act);
 
-/** What the command line of a build prints about all that is stored, by command. */
-async function read({ agentSwarm }: Pick<Release, 'agentSwarm'>): Promise<Record<string, unknown>> {
-  const flags = [...redisFlags(integrationServers().redis), '--prefix', world.keys.prefix];
-  const print = async (...command: string[]) => {
-    let out = '';
-    await agentSwarm({
-      argv: ['node', 'agent-swarm', ...command, ...flags],
-      env: { RABBITMQ_URL: world.vhostUrl },
-      out: (text) => (out += text),
-      error: (text) => (out += text),
-    });
-    return out;
-  };
-  const answers: Record<string, unknown> = {};
-  const tasks = Object.keys(stored.keys).flatMap((key) => key.split(`|${QUEUE}}:task:`).slice(1));
-  for (const command of [
-    ...tasks.map((task) => ['task', task]),
-    ['dead-letters', 'list', QUEUE],
-    ['top', '--once'],
-  ]) {
-    answers[command.join(' ')] = JSON.parse(await print(...command, '--json'), withoutClock);
-  }
-  const findings = JSON.parse(await print('doctor', '--json')) as Finding[];
-  answers.doctor = Object.fromEntries(findings.map(({ check, level }) => [check, level]));
-  const metrics = (await print('metrics')).split('\n').filter((line) => !/^#|_seconds/.test(line));
-  answers.metrics = Object.fromEntries(metrics.map((line) => [line, true]));
-  return answers;
-}
-
-/** Both builds are asked one after the other. */
-const withoutClock = (name: string, value: unknown) =>
-  /Ms$/.test(name) && typeof value === 'number' ? value > 0 : name === 'at' ? undefined : value;
-
 test.each(RELEASES)('data of %s is read as that release reads it', async (version) => {
   await open(version);
-  let ofToday = await read({ agentSwarm });
-  for (;;) {
-    const ofRelease = await read(release);
-    const again = await read({ agentSwarm });
-    // Else a delayed task fell due between the two.
-    if (isDeepStrictEqual(ofToday, again)) {
-      expect(again).toMatchObject(ofRelease);
-      break;
-    }
-    ofToday = again;
-  }
+  const printed = await printedByBothClis(release, world, stored, [QUEUE]);
+  expect(printed.today).toMatchObject(printed.released);
   const { group, claim, file } = stored.notes;
   const askEngine = ({ getChildren, loadPayload, createdBy, rateLimiterFor }: typeof today) =>
     withRedis(async (redis) => {

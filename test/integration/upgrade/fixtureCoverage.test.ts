@@ -1,0 +1,111 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { FIXTURES, loadRelease, type Release, RELEASES } from '../../support/release';
+import type { StoredData } from '../../support/storedData';
+
+/*
+ * The upgrade tests protect only what the fixtures contain. When a release stores something new, these tests fail until a
+ * scene in `test/fixtures` records it, or it is listed here with a reason.
+ */
+
+const CHANNEL = 'a Pub/Sub channel, which stores nothing';
+const NOT_RECORDED = 'not recorded, and the scene of this release is closed';
+
+/** By the name of the key, with `*` for its variable parts. */
+const KEYS_LEFT_OUT: Readonly<Record<string, string>> = {
+  '{*}:outcomes': CHANNEL,
+  '{*}:stops': CHANNEL,
+  '{*}:changed-tasks': CHANNEL,
+  '{*}:joins-due': CHANNEL,
+  '{*}:callbacks-due': CHANNEL,
+  '{*}:outage':
+    'a status that expires after three minutes; a new trigger detects the outage itself',
+  '{*}:dead-letters:reader': 'a lock that exists only while a dead-letter queue is read',
+  '{group|*}:group:unpublished': 'exists only while a fan-out publishes its children',
+  '{rate-limit|*}:rate-limit:waiters': 'the requests that wait in a process, which end with it',
+};
+
+const HEADERS_LEFT_OUT: Readonly<Record<string, string>> = {
+  'x-swarm-names':
+    'only on messages of other programs whose body is the data; unchanged since 1.0.0',
+  'x-swarm-requeued': 'only on requeued messages without an ID; unchanged since 1.0.0',
+  'x-swarm-deadline': 'an absolute time under the signature, which would be past when a test runs',
+  'x-swarm-left-out': 'a note for people, about properties that AMQP would reject',
+};
+
+/** What only the fixtures of one release lack. Later releases must have it. */
+const LEFT_OUT_OF: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  '1.0.0': {
+    '{*}:pending-outcomes': NOT_RECORDED,
+    'x-swarm-replay-of': NOT_RECORDED,
+    'x-swarm-replayed-from': NOT_RECORDED,
+    'x-swarm-replayed-at': NOT_RECORDED,
+    'x-swarm-replay-batch': NOT_RECORDED,
+  },
+};
+
+function recordingsOf(version: string): StoredData[] {
+  const text = readFileSync(join(FIXTURES, version, 'stored.json'), 'utf8');
+  const stored = JSON.parse(text) as StoredData & { readonly features?: StoredData };
+  return stored.features ? [stored, stored.features] : [stored];
+}
+
+/** Members of `Keys` that return a pattern or a part of a name. */
+const NO_KEYS = ['constructor', 'anyTask', 'ofQueue', 'ofRateLimit'];
+
+/** Calls every function of the release's `Keys` with `*` for each argument. */
+function keyFamiliesOf(release: Release): string[] {
+  const { Keys } = release.internal('redis/keys') as {
+    Keys: new (prefix: string) => Record<string, unknown>;
+  };
+  const keys = new Keys('');
+  const members = [...Object.keys(keys), ...Object.getOwnPropertyNames(Keys.prototype)];
+  const names = members.flatMap((member) => {
+    const build = keys[member];
+    if (typeof build !== 'function' || NO_KEYS.includes(member)) return [];
+    const built = build.call(keys, '*', '*') as string | Record<string, string>;
+    return typeof built === 'string' ? [built] : Object.values(built);
+  });
+  // The name of a chart ends with an hour, which is computed.
+  return [
+    ...new Set(names.map((name) => name.replace(/^:1:/, '').replace(/(?<=:minutes:).+/, '*'))),
+  ];
+}
+
+/** The most specific family that matches: `{*}:tenant:*` also matches the keys of `{*}:tenant:*:starts`. */
+function familyOf(key: string, families: readonly string[]): string | undefined {
+  const matches = (family: string) => {
+    const pattern = family.replace(/[{}|]/g, '\\$&').replaceAll('*', '.+');
+    return new RegExp(`^:1:${pattern}$`).test(key);
+  };
+  return families.filter(matches).sort((one, other) => other.length - one.length)[0];
+}
+
+describe.each(RELEASES)('the fixtures of %s', (version) => {
+  const recordings = recordingsOf(version);
+  const listed = (all: readonly string[], leftOut: object) =>
+    all.filter((name) => name in { ...leftOut, ...LEFT_OUT_OF[version] });
+
+  test('have a key of each family, except those that are listed with a reason', async () => {
+    const families = keyFamiliesOf(await loadRelease(version));
+    const keys = recordings.flatMap((recording) => Object.keys(recording.keys));
+    expect(keys.filter((key) => !familyOf(key, families))).toEqual([]);
+    const recorded = new Set(keys.map((key) => familyOf(key, families)));
+    const missing = families.filter((family) => !recorded.has(family));
+    expect(missing).toEqual(listed(families, KEYS_LEFT_OUT));
+  });
+
+  test('have a message with each header, except those that are listed with a reason', async () => {
+    const release = await loadRelease(version);
+    const { HEADER } = release.internal('domain/names', 'core/names') as {
+      HEADER: Record<string, string>;
+    };
+    const messages = recordings.flatMap((recording) => recording.messages);
+    const headers = Object.values(HEADER);
+    const missing = headers.filter(
+      (name) => !messages.some(({ properties }) => name in properties.headers),
+    );
+    expect(missing).toEqual(listed(headers, HEADERS_LEFT_OUT));
+  });
+});

@@ -1,0 +1,351 @@
+import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
+import * as engine from '../../../src';
+import type { DeliveryItem, MonitorEvent, RunEnd, WaitingExecution } from '../../../src';
+import { startServer } from '../../../src/server/server';
+import {
+  BUDGET,
+  CALLBACK_SECRET,
+  chatMessage,
+  FAILING_PATH,
+  FEATURES_SINCE,
+  FILE,
+  REFS,
+  SECOND_N8N,
+  TRIGGERS,
+} from '../../fixtures/featureScene';
+import { MONITOR } from '../../fixtures/scene';
+import { clientOf, INSTALLATION, itemsOf, runOf } from '../../support/engineClient';
+import { requestLlm } from '../../support/llmRequest';
+import { signatureOf, startReceiver } from '../../support/receiver';
+import { releasesSince } from '../../support/release';
+import { awayFromMidnight } from '../../support/storedData';
+import { until } from '../../support/until';
+import { TestHost } from '../../support/world';
+import { printedByBothClis } from './printedByCli';
+import { featuresForEachTest } from './restoredFeatures';
+
+/*
+ * Today's engine finishes the work that a release left behind in `test/fixtures/featureScene.ts`. The tests check what
+ * workflows, senders and operators see, and not how it is stored, so they must survive a change of mechanism.
+ */
+
+jest.setTimeout(90_000);
+
+const manualHost = () => new TestHost(() => undefined);
+const idsOf = (host: TestHost) => itemsOf(host).map(({ task_id }) => task_id);
+
+describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (version) => {
+  const features = featuresForEachTest(version);
+  const { stored, restore } = features;
+  const client = () => clientOf(engine, features.world);
+  const consume = (trigger: keyof typeof TRIGGERS, host?: TestHost, more = {}) =>
+    features.world.consume(TRIGGERS[trigger], host, { instance: INSTALLATION, ...more });
+  const reaches = (state: string, queue: string, ...tasks: string[]) =>
+    until(`${tasks.join(', ')}: ${state}`, async () => {
+      const found = await Promise.all(tasks.map((task) => client().task(queue, task)));
+      return found.every((task) => task.state === state);
+    });
+  const drained = async (queue: string) => {
+    await features.world.plain.waitForDepth(queue, 0);
+    await features.world.plain.waitForUnacked(queue, 0);
+  };
+
+  test('the CLI prints tasks, dead letters, queues and metrics as the release does', async () => {
+    const queues = Object.values(TRIGGERS).map(({ queue }) => queue);
+    await restore(queues, { withoutDelayed: true });
+    const { release, world } = features;
+    const { today, released } = await printedByBothClis(release, world, stored, queues);
+    expect(today).toMatchObject(released);
+    expect(today).toMatchObject({
+      'task crashed --queue agents': [{ progress: { percent: 40, message: 'Planned' } }],
+      'task stopped --queue agents': [{ state: 'canceled' }],
+      'task postponed --queue documents': [{ state: 'retrying' }],
+    });
+  });
+
+  test('each message of a conversation is processed once, in order, and a replay has all messages of its dead letter', async () => {
+    await restore(['chat']);
+    const { host } = await consume('chat');
+    const { plain } = features.world;
+    await plain.publish('chat', chatMessage('finished', 'finished 3'), { messageId: 'finished 3' });
+    expect(await client().replay('chat', {})).toMatchObject({ replayed: 1, failed: 0 });
+    const textsOf = (chat: string) =>
+      itemsOf(host)
+        .map(({ data }) => data as { chat: string; text: string })
+        .filter((data) => data.chat === chat)
+        .flatMap(({ text }) => text.split('\n'));
+    const expected = {
+      debouncing: ['debouncing 1', 'debouncing 2'],
+      running: ['running 1', 'running 2', 'running 3'],
+      retrying: ['retrying 1', 'retrying 2', 'retrying 3'],
+      dead: ['dead 1', 'dead 2'],
+      finished: ['finished 3'],
+    };
+    const chats = Object.keys(expected);
+    const count = Object.values(expected).flat().length;
+    await until('all messages', async () => chats.flatMap(textsOf).length >= count);
+    await drained('chat');
+    expect(Object.fromEntries(chats.map((chat) => [chat, textsOf(chat)]))).toEqual(expected);
+    expect(idsOf(host).filter((id) => id === 'debouncing')).toHaveLength(1);
+    await reaches('done', 'chat', ...chats);
+  });
+
+  test('a tenant runs no more tasks at once than its limit, and has all permits back afterwards', async () => {
+    await restore(['permits']);
+    const waiting = await client().task('permits', 'large 5');
+    expect(waiting).toMatchObject({ state: 'queued', waits_for: 'tenant' });
+    const { host } = await consume('permits', manualHost());
+    const large = [1, 2, 3, 4, 5].map((nth) => `large ${nth}`);
+    for (const [ended, task] of large.entries()) {
+      await Promise.all(large.slice(0, ended + 2).map((next) => runOf(host, next)));
+      // Another tenant's task goes through meanwhile, which gives a surplus task the time to start.
+      await client().dispatch('permits', { taskId: `other ${ended}`, tenant: 'other' });
+      (await runOf(host, `other ${ended}`)).end();
+      const started = idsOf(host).filter((id) => id.startsWith('large'));
+      expect(started.sort()).toEqual(large.slice(0, ended + 2));
+      (await runOf(host, task)).end();
+    }
+    (await runOf(host, 'small 1')).end();
+    await reaches('done', 'permits', ...large, 'small 1');
+    const next = ['large 6', 'large 7'];
+    await client().dispatch('permits', ...next.map((taskId) => ({ taskId, tenant: 'large' })));
+    await Promise.all(next.map((task) => runOf(host, task)));
+    expect(new Set(idsOf(host)).size).toBe(host.runs.length);
+  });
+
+  test('a tenant that has used the starts of its minute waits for the end of that minute', async () => {
+    const minuteEndsAt = stored.notes.firstStartAt + 60_000;
+    const shiftMs = await restore(['starts'], { downtimeMs: minuteEndsAt - stored.at - 4000 });
+    const { host } = await consume('starts');
+    await runOf(host, 'eager 3');
+    expect(Date.now()).toBeGreaterThanOrEqual(minuteEndsAt + shiftMs);
+    await reaches('done', 'starts', 'eager 3');
+    await drained('starts');
+    expect(idsOf(host)).toEqual(['eager 3']);
+  });
+
+  test('each callback that was not delivered arrives once, with the end of its task and a valid signature', async () => {
+    const receiver = await startReceiver();
+    try {
+      await restore(['callbacks'], { receiverPort: Number(new URL(receiver.url).port) });
+      const callbacks = engine.readCallbackSettings({
+        AGENT_SWARM_CALLBACK_URLS: receiver.url,
+        AGENT_SWARM_CALLBACK_SECRET: CALLBACK_SECRET,
+      });
+      const { host } = await consume('callbacks', undefined, { callbacks });
+      for (const task of ['canceled', 'delivered', 'queued', 'rejected', 'retrying', 'running']) {
+        await until(`the callback of ${task}`, async () => {
+          const report = await client().task('callbacks', task);
+          return report.callbacks?.[0]?.state === 'called';
+        });
+      }
+      const calls = receiver.calls.toSorted((one, other) => one.path.localeCompare(other.path));
+      expect(calls).toMatchObject([
+        { path: FAILING_PATH, json: { task_id: 'retrying', state: 'done', result: { pages: 3 } } },
+        { path: '/tasks?id=canceled', json: { task_id: 'canceled', state: 'canceled' } },
+        { path: '/tasks?id=queued', json: { task_id: 'queued', state: 'done' } },
+        { path: '/tasks?id=rejected', json: { state: 'dead_lettered', message: 'not approved' } },
+        { path: '/tasks?id=running', json: { task_id: 'running', state: 'done' } },
+      ]);
+      for (const call of calls) {
+        expect(call.headers['webhook-signature']).toBe(signatureOf(call, CALLBACK_SECRET));
+      }
+      expect(idsOf(host).sort()).toEqual(['queued', 'running']);
+    } finally {
+      await receiver.stop();
+    }
+  });
+
+  describe('LLM requests', () => {
+    beforeEach(async () => {
+      await awayFromMidnight(30_000);
+      // LangChain logs each refused request.
+      jest.spyOn(console, 'error').mockReturnValue();
+    });
+    afterEach(() => jest.restoreAllMocks());
+
+    const ask = (item: DeliveryItem, prompt: string, budget: Record<string, number> = BUDGET) =>
+      requestLlm({ engine, supplyModel }, features.world.redis, item, {
+        ...{ prompt, budget },
+        respond: () => `New: ${prompt}`,
+      });
+    const newTask = async (host: TestHost, taskId: string, tenant: string) => {
+      await client().dispatch('agents', { taskId, tenant });
+      return (await runOf(host, taskId)).item;
+    };
+    const costsOf = ({ withRedis, readCosts }: typeof engine, day: string) =>
+      withRedis(features.world.redis, (redis) => readCosts(redis, day));
+
+    test('a retry gets the stored responses to the same prompts for free, and its task budget counts all attempts', async () => {
+      await restore(['agents']);
+      const { host } = await consume('agents', manualHost());
+      const crashed = await runOf(host, 'crashed');
+      expect(await ask(crashed.item, 'Plan')).toBe('Stored: Plan');
+      const { item } = await runOf(host, 'retried');
+      const budget = { maxCostPerTask: 0.35 };
+      expect(await ask(item, 'Plan', budget)).toBe('Stored: Plan');
+      expect(await ask(item, 'Write', budget)).toBe('Stored: Write');
+      expect(await ask(item, 'Review', budget)).toBe('New: Review');
+      await until('the cost', async () => {
+        const { usage } = await client().task('agents', 'retried');
+        return usage?.calls === 3 && usage.cost_usd === 0.3;
+      });
+      await expect(ask(item, 'Publish', budget)).rejects.toThrow(/Max Cost per Task is \$0\.35/);
+      expect(idsOf(host).sort()).toEqual(['crashed', 'retried']);
+    });
+
+    test('the execution of a stopped task makes no further request', async () => {
+      await restore([]);
+      await expect(ask(stored.notes.stopped, 'Plan')).rejects.toThrow(/was stopped/);
+    });
+
+    test('costs read as the release reads them, and new requests add to them', async () => {
+      await restore([]);
+      const [today, yesterday] = [engine.dayOf(), engine.dayOf(Date.now() - 86_400_000)];
+      for (const day of [today, yesterday]) {
+        const released = await costsOf(features.release.engine, day);
+        expect(await costsOf(engine, day)).toMatchObject(released);
+      }
+      expect(await costsOf(engine, yesterday)).toMatchObject({ total: { calls: 1, cost_usd: 3 } });
+      const { host } = await consume('agents', manualHost());
+      await ask(await newTask(host, 'next', 'north'), 'Plan', { ...BUDGET, maxCostPerTenant: 1 });
+      const costs = await until('the cost', async () => {
+        const report = await costsOf(engine, today);
+        return report.total?.calls === 6 && report;
+      });
+      const spent = <Row extends { cost_usd: number | null }>(
+        rows: readonly Row[],
+        by: keyof Row,
+      ) => Object.fromEntries(rows.map((row) => [String(row[by]), row.cost_usd]));
+      expect(costs.total).toMatchObject({ cost_usd: 0.6, input_tokens: 60, output_tokens: 600 });
+      expect(spent(costs.tenants, 'tenant')).toEqual({ north: 0.3, south: 0.2, east: 0.1 });
+      expect(spent(costs.models, 'model')).toEqual({ 'small-model': 0.4, 'large-model': 0.2 });
+      expect(spent(costs.workflows, 'name')).toEqual({ Agents: 0.6 });
+      expect(spent(costs.queues, 'queue')).toEqual({ agents: 0.6 });
+      expect(spent(costs.tasks, 'key')).toEqual({
+        retried: 0.2,
+        exceeded: 0.2,
+        crashed: 0.1,
+        next: 0.1,
+      });
+      expect(costs.budgets).toContainEqual(
+        expect.objectContaining({ tenant: 'south', limit_usd: 0.25, isUsedUp: true }),
+      );
+    });
+
+    test('daily budgets count what was spent, and what requests in flight have reserved', async () => {
+      await restore([]);
+      const { host } = await consume('agents', manualHost());
+      const askAs = async (tenant: string, budget?: Record<string, number>) =>
+        await ask(await newTask(host, `next of ${tenant}`, tenant), 'Plan', budget);
+      await expect(askAs('east')).rejects.toThrow(/may use up the budget/);
+      await expect(askAs('north')).rejects.toThrow(/Tenant and Day is \$0\.25, \$0\.20 are spent/);
+      await expect(askAs('new', { maxCostPerDay: 0.55 })).rejects.toThrow(/\$0\.50 are spent/);
+      expect(await askAs('west')).toBe('New: Plan');
+      await reaches('dead_lettered', 'agents', 'next of north');
+    });
+
+    test('the reservation of a request that died with its process expires', async () => {
+      await restore([], { downtimeMs: 31_000 });
+      const { host } = await consume('agents', manualHost());
+      expect(await ask(await newTask(host, 'next', 'east'), 'Plan')).toBe('New: Plan');
+    });
+  });
+
+  test('executions that wait at Run in Parallel are resumed with all results, and no task is sent again', async () => {
+    await restore(['parents', 'children']);
+    const { open, closed } = stored.notes.executions;
+    const resumed = new Map<string, unknown>();
+    const n8n = {
+      endOf: () => Promise.resolve<RunEnd>({ kind: 'waiting' }),
+      async resume(waiting: WaitingExecution) {
+        const [execution, refs] =
+          waiting.execution === open.execution ? [open, REFS.open] : [closed, REFS.closed];
+        const children = await client().runInParallel('children', refs, execution);
+        const results = children?.map(({ state, result }) => ({ state, result }));
+        if (execution.delivery) await client().complete(execution.delivery, 'merged');
+        resumed.set(waiting.execution, { ...waiting, results });
+      },
+    };
+    const parents = await consume('parents', Object.assign(new TestHost(), n8n));
+    const { host } = await consume('children', Object.assign(manualHost(), n8n));
+    await until('the execution whose group had closed', async () => resumed.has(closed.execution));
+    for (const count of [1, 2]) {
+      await host.started(count);
+      const ref = itemsOf(host)[count - 1]?.ref ?? '';
+      const { delivery, end } = await runOf(host, ref);
+      expect(resumed.has(open.execution)).toBe(false);
+      await client().complete(delivery, { read: ref });
+      end();
+    }
+    await until('the other execution', async () => resumed.has(open.execution));
+    const resultsOf = (refs: readonly string[]) =>
+      refs.map((ref) => ({ state: 'done', result: { read: ref } }));
+    const { delivery: _delivery, ...waiting } = open;
+    expect([...resumed.values()]).toEqual([
+      { ...closed, results: resultsOf(REFS.closed) },
+      { ...waiting, results: resultsOf(REFS.open) },
+    ]);
+    await reaches('done', 'parents', 'parent');
+    expect(await client().task('parents', 'parent')).toMatchObject({ result: 'merged' });
+    await drained('children');
+    expect(host.runs).toHaveLength(2);
+    expect(parents.host.runs).toEqual([]);
+  });
+
+  test('a file keeps its bytes and name, urgent and replayed tasks run, and a moved dead letter gets its payload back', async () => {
+    await restore(['documents']);
+    const loaded = await client().withRedis((redis) =>
+      engine.loadPayload(redis, stored.notes.file),
+    );
+    expect(loaded?.payload).toMatchObject(FILE);
+    const { host } = await consume('documents');
+    const replayed = await client().replay('documents', {
+      filter: { reasons: ['payload_not_found'] },
+    });
+    expect(replayed).toMatchObject({ replayed: 1, failed: 0 });
+    await reaches('done', 'documents', 'moved', 'replayed', 'urgent');
+    expect(idsOf(host).sort()).toEqual(['moved', 'replayed', 'urgent']);
+    expect((await runOf(host, 'moved')).item.payload).toEqual({ text: 'stored' });
+    const unreadable = await features.world.plain.channel.get('documents.dead', { noAck: true });
+    expect(unreadable && unreadable.content).toEqual(FILE.bytes);
+  });
+
+  test('the alert of a second installation is resolved by its monitor', async () => {
+    await restore([]);
+    let monitor: engine.Monitor | undefined;
+    const event = await new Promise<MonitorEvent>((resolve) => {
+      monitor = new engine.Monitor({
+        settings: engine.monitorSchema.parse({ watch: ['dead_letters'], everyMs: 1000, endMs: 0 }),
+        ...{ id: MONITOR, host: SECOND_N8N, redisOutage: { since: undefined } },
+        servers: () => Promise.resolve(features.world),
+        emit: (emitted) => Promise.resolve(resolve(emitted)),
+      });
+    });
+    await monitor?.close();
+    expect(event).toMatchObject({ alert: 'dead_letters', status: 'resolved', name: 'documents' });
+  });
+
+  test('the dashboard shows who replayed dead letters before the upgrade', async () => {
+    await restore([]);
+    const { broker, redis } = features.world;
+    const server = await startServer({
+      ...{ broker, redis, env: {}, listen: { host: '127.0.0.1', port: 0 }, log: () => undefined },
+      page: { name: '', editorUrl: '', readOnly: false, logAct: () => undefined },
+    });
+    try {
+      const secret = new URL(server.loginUrl ?? '').searchParams.get('token') ?? '';
+      const login = await fetch(`${server.url}/login`, {
+        method: 'POST',
+        redirect: 'manual',
+        headers: { origin: server.url },
+        body: new URLSearchParams({ name: 'Grace', secret }),
+      });
+      const [cookie = ''] = login.headers.get('set-cookie')?.split(';') ?? [];
+      const log = await fetch(`${server.url}/log`, { headers: { cookie } });
+      expect(await log.text()).toMatch(/Ada.*documents/s);
+    } finally {
+      await server.close();
+    }
+  });
+});
