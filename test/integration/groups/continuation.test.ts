@@ -3,7 +3,7 @@ import { installationId, takeGroup } from '../../../src/groups/continuation';
 import { fanOut } from '../../../src/groups/fanOut';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedis } from '../../../src/redis/client';
-import { loadRelease } from '../../support/release';
+import { loadRelease, RELEASES } from '../../support/release';
 import {
   CHILDREN,
   child,
@@ -152,21 +152,24 @@ test('a task of a group runs others in parallel: it ends itself, with its own re
   expect(await childrenOf(world, await parents.group)).toMatchObject([{ result: { pages: 3 } }]);
 });
 
-test('triggers of the release before end the tasks: they send no join, and today’s trigger continues the execution', async () => {
-  const release = await loadRelease();
-  const { engine } = release;
-  const before = await world.consume({ queue: PARENTS }, new TestHost(), { engine });
-  const children = await world.consume({ queue: CHILDREN }, new TestHost(), { engine });
-  const group = await send();
-  await take(group);
-  await children.settled(3);
-  const { host, calls } = resumingHost(async () => {
+test.each(RELEASES)(
+  'triggers of release %s end the tasks: they send no join, and today’s trigger continues the execution',
+  async (version) => {
+    const release = await loadRelease(version);
+    const { engine } = release;
+    const before = await world.consume({ queue: PARENTS }, new TestHost(), { engine });
+    const children = await world.consume({ queue: CHILDREN }, new TestHost(), { engine });
+    const group = await send();
     await take(group);
-  });
-  await world.consume({ queue: 'a' }, host, { instance: HERE });
-  await settled();
-  expect(calls).toEqual([WAITING]);
-  expect(before.host.runs).toEqual([]);
-  await Promise.all([before.close(), children.close()]);
-  await release.closeIdle();
-});
+    await children.settled(3);
+    const { host, calls } = resumingHost(async () => {
+      await take(group);
+    });
+    await world.consume({ queue: 'a' }, host, { instance: HERE });
+    await settled();
+    expect(calls).toEqual([WAITING]);
+    expect(before.host.runs).toEqual([]);
+    await Promise.all([before.close(), children.close()]);
+    await release.closeIdle();
+  },
+);

@@ -1,15 +1,10 @@
 import * as today from '../../../src';
 import type { DeliveryItem, LiveToken, NodeOutcome, RunEnd } from '../../../src';
-import { loadRelease, type Engine, type Release } from '../../support/release';
+import { loadRelease, RELEASES, type Engine, type Release } from '../../support/release';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest } from '../../support/world';
 
 const world = worldForEachTest();
-let release: Release;
-beforeAll(async () => {
-  release = await loadRelease();
-});
-afterEach(() => release.closeIdle());
 
 /** As in queue mode: executions run in workers, and the trigger learns from Redis how they end. */
 class QueueMode extends TestHost {
@@ -113,87 +108,97 @@ async function dispatchTo(engine: Engine, ...intents: string[]): Promise<void> {
 
 const INTENTS = ['complete', 'end', 'fail', 'break', 'wait', 'dead letter', 'hand off', 'fan out'];
 
-test.each([
-  ['a new trigger and old workers', () => [today, release.engine] as const],
-  ['an old trigger and new workers', () => [release.engine, today] as const],
-])('%s: every task ends as its workflow reports', async (_who, builds) => {
-  const [main, worker] = builds();
-  const host = new QueueMode(worker);
-  const retry = { baseMs: 100, factor: 1 };
-  const { happened } = await world.consume({ prefetch: 20, retry }, host, { engine: main });
-  await dispatchTo(worker, ...INTENTS);
-  const join = await until('the join', async () =>
-    host.runs.flatMap(({ items }) => items).find(({ intent }) => intent === 'join'),
-  );
-  const expected = [
-    ...INTENTS.map((intent) => (intent === 'dead letter' ? 'dead_lettered' : 'done')),
-    // Three children, the join, and the task of the next agent.
-    ...['dead_lettered', 'done', 'done', 'done', 'done'],
-  ].sort();
-  const statesNow = async () => {
-    const tasks = await Promise.all((await world.keys.tasks()).map(world.keys.hash));
-    return tasks.map(({ state }) => state).sort();
-  };
-  await until('the ends', async () => String(await statesNow()) === String(expected));
-  await Promise.all(host.executions);
-  expect(join.data).toMatchObject({ group: { total: 3, done: 2, dead_lettered: 1 } });
-  const items = host.runs.flatMap((run) => run.items);
-  expect(items.find(({ task_id }) => task_id === 'end')?.data).toEqual({ text: 'x'.repeat(2000) });
-  expect(items.find(({ task_id }) => task_id === 'hand off, next')?.swarm.hops).toMatchObject([
-    { queue: 'work', note: 'look at page 3' },
-  ]);
-  // Two of the eight, and a child, ran twice.
-  expect(items).toHaveLength(expected.length + 3);
-  expect(happened.filter(({ name }) => /error|lost|expired|unavailable/.test(name))).toEqual([]);
-  await world.plain.waitForDepth('work.dead', 2);
-  for (const engine of builds()) {
-    const task = await engine.withRedis(world.redis, async (redis) =>
-      engine.getTask(redis, {
-        queueId: await engine.queueIdOfQueue(redis, 'work'),
-        key: 'complete',
-      }),
-    );
-    expect(task).toMatchObject({ state: 'done', result: { at: 1 } });
-  }
-});
+describe.each(RELEASES)('beside release %s', (version) => {
+  let release: Release;
+  beforeAll(async () => {
+    release = await loadRelease(version);
+  });
+  afterEach(() => release.closeIdle());
 
-test('an old and a new trigger share a queue, and each task runs once when one of them closes', async () => {
-  const old = await world.consume({ prefetch: 5 }, undefined, { engine: release.engine });
-  const now = await world.consume({ prefetch: 5 });
-  const send = (from: number) =>
-    Promise.all(
-      Array.from({ length: 40 }, (_, nth) =>
-        world.plain.publish('work', { task_id: `task ${from + nth}`, intent: 'x' }),
-      ),
+  test.each([
+    ['a new trigger and old workers', () => [today, release.engine] as const],
+    ['an old trigger and new workers', () => [release.engine, today] as const],
+  ])('%s: every task ends as its workflow reports', async (_who, builds) => {
+    const [main, worker] = builds();
+    const host = new QueueMode(worker);
+    const retry = { baseMs: 100, factor: 1 };
+    const { happened } = await world.consume({ prefetch: 20, retry }, host, { engine: main });
+    await dispatchTo(worker, ...INTENTS);
+    const join = await until('the join', async () =>
+      host.runs.flatMap(({ items }) => items).find(({ intent }) => intent === 'join'),
     );
-  await send(0);
-  await Promise.all([old.settled(1), now.settled(1)]);
-  const sending = send(40);
-  await old.close();
-  await sending;
-  await world.plain.waitForDepth('work', 0);
-  await world.plain.waitForUnacked('work', 0);
-  const ran = [old, now].flatMap(({ host }) => host.runs.map(({ items }) => items[0]?.task_id));
-  expect(new Set(ran).size).toBe(80);
-  expect(ran).toHaveLength(80);
-});
+    const expected = [
+      ...INTENTS.map((intent) => (intent === 'dead letter' ? 'dead_lettered' : 'done')),
+      // Three children, the join, and the task of the next agent.
+      ...['dead_lettered', 'done', 'done', 'done', 'done'],
+    ].sort();
+    const statesNow = async () => {
+      const tasks = await Promise.all((await world.keys.tasks()).map(world.keys.hash));
+      return tasks.map(({ state }) => state).sort();
+    };
+    await until('the ends', async () => String(await statesNow()) === String(expected));
+    await Promise.all(host.executions);
+    expect(join.data).toMatchObject({ group: { total: 3, done: 2, dead_lettered: 1 } });
+    const items = host.runs.flatMap((run) => run.items);
+    expect(items.find(({ task_id }) => task_id === 'end')?.data).toEqual({
+      text: 'x'.repeat(2000),
+    });
+    expect(items.find(({ task_id }) => task_id === 'hand off, next')?.swarm.hops).toMatchObject([
+      { queue: 'work', note: 'look at page 3' },
+    ]);
+    // Two of the eight, and a child, ran twice.
+    expect(items).toHaveLength(expected.length + 3);
+    expect(happened.filter(({ name }) => /error|lost|expired|unavailable/.test(name))).toEqual([]);
+    await world.plain.waitForDepth('work.dead', 2);
+    for (const engine of builds()) {
+      const task = await engine.withRedis(world.redis, async (redis) =>
+        engine.getTask(redis, {
+          queueId: await engine.queueIdOfQueue(redis, 'work'),
+          key: 'complete',
+        }),
+      );
+      expect(task).toMatchObject({ state: 'done', result: { at: 1 } });
+    }
+  });
 
-test('old and new processes share a rate limit', async () => {
-  const limits = { calls: 1, adaptive: null };
-  const begin = async (engine: Engine) => {
-    const options = { rateLimit: 'openai', ask: {}, maxMs: 0, initialLimits: limits };
-    const limiter = engine.rateLimiterFor(world.redis);
-    await limiter.rateLimits.create('openai', limits, { ifThere: 'keep', skipWarmUp: true });
-    const result = await engine.beginCall(limiter, options);
-    return result.kind === 'begun' ? result.call : undefined;
-  };
-  for (const [one, other] of [
-    [release.engine, today],
-    [today, release.engine],
-  ] as const) {
-    const call = await begin(one);
-    expect(call).toBeDefined();
-    expect(await begin(other)).toBeUndefined();
-    await call?.end();
-  }
+  test('an old and a new trigger share a queue, and each task runs once when one of them closes', async () => {
+    const old = await world.consume({ prefetch: 5 }, undefined, { engine: release.engine });
+    const now = await world.consume({ prefetch: 5 });
+    const send = (from: number) =>
+      Promise.all(
+        Array.from({ length: 40 }, (_, nth) =>
+          world.plain.publish('work', { task_id: `task ${from + nth}`, intent: 'x' }),
+        ),
+      );
+    await send(0);
+    await Promise.all([old.settled(1), now.settled(1)]);
+    const sending = send(40);
+    await old.close();
+    await sending;
+    await world.plain.waitForDepth('work', 0);
+    await world.plain.waitForUnacked('work', 0);
+    const ran = [old, now].flatMap(({ host }) => host.runs.map(({ items }) => items[0]?.task_id));
+    expect(new Set(ran).size).toBe(80);
+    expect(ran).toHaveLength(80);
+  });
+
+  test('old and new processes share a rate limit', async () => {
+    const limits = { calls: 1, adaptive: null };
+    const begin = async (engine: Engine) => {
+      const options = { rateLimit: 'openai', ask: {}, maxMs: 0, initialLimits: limits };
+      const limiter = engine.rateLimiterFor(world.redis);
+      await limiter.rateLimits.create('openai', limits, { ifThere: 'keep', skipWarmUp: true });
+      const result = await engine.beginCall(limiter, options);
+      return result.kind === 'begun' ? result.call : undefined;
+    };
+    for (const [one, other] of [
+      [release.engine, today],
+      [today, release.engine],
+    ] as const) {
+      const call = await begin(one);
+      expect(call).toBeDefined();
+      expect(await begin(other)).toBeUndefined();
+      await call?.end();
+    }
+  });
 });

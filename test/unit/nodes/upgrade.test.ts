@@ -16,6 +16,7 @@ import { readMonitorSettings } from '../../../nodes/AgentSwarmMonitorTrigger/tri
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { readConsumerSettings } from '../../../nodes/AgentSwarmTrigger/settings';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
+import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
 import { formProblems } from '../../support/formProblems';
 import { RELEASES, unpackRelease } from '../../support/release';
 
@@ -34,6 +35,7 @@ const TODAY: readonly INodeTypeDescription[] = [
   agentSwarmDescription,
   monitorTriggerDescription,
   rateLimitedChatModelDescription,
+  runInParallelDescription,
   triggerDescription,
 ];
 
@@ -81,7 +83,7 @@ test.each(RELEASES)(
       const settingsBefore = readBefore?.(contextOf(parametersBefore));
       expect(readNow(contextOf(parametersNow))).toMatchObject(settingsBefore ?? {});
     }
-    expect([...seen].sort()).toEqual(TODAY.map(({ name }) => name).sort());
+    expect([...seen].sort()).toEqual(released.map(({ name }) => name).sort());
   },
 );
 

@@ -1,0 +1,250 @@
+import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
+import * as engine from '../../../src';
+import type { DeliveryItem, RunEnd } from '../../../src';
+import { CALLBACK_SECRET, FEATURES_SINCE } from '../../fixtures/featureScene';
+import { clientOf, INSTALLATION, itemsOf, runOf } from '../../support/engineClient';
+import { createRateLimit, type LlmRequest, requestLlm } from '../../support/llmRequest';
+import { signatureOf, startReceiver } from '../../support/receiver';
+import { type Build, loadRelease, type Release, releasesSince } from '../../support/release';
+import { awayFromMidnight } from '../../support/storedData';
+import { until } from '../../support/until';
+import {
+  type MoreStart,
+  TestHost,
+  type TriggerOptions,
+  worldForEachTest,
+} from '../../support/world';
+
+/*
+ * During a rolling upgrade or a rollback, a process of a release and one of today share the features that 1.1.0 added.
+ * Each test runs in both directions: `first` begins the work, and `second` joins in or takes it over.
+ */
+
+jest.setTimeout(60_000);
+
+const world = worldForEachTest();
+const today: Build = { engine, supplyModel };
+
+const manualHost = () => new TestHost(() => undefined);
+const unavailable: RunEnd = {
+  kind: 'failed',
+  error: { name: 'NodeApiError', message: 'HTTP 503', httpStatus: 503 },
+};
+const clientFor = (build: Build) => clientOf(build.engine, world);
+const consume = (build: Build, options: TriggerOptions, host?: TestHost, more?: MoreStart) =>
+  world.consume(options, host, { engine: build.engine, instance: INSTALLATION, ...more });
+
+const DIRECTIONS = releasesSince(FEATURES_SINCE).flatMap((version) => [
+  { version, from: version, to: 'today' },
+  { version, from: 'today', to: version },
+]);
+
+describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
+  let release: Release;
+  let first: Build;
+  let second: Build;
+  beforeAll(async () => {
+    release = await loadRelease(version);
+    [first, second] = from === version ? [release, today] : [today, release];
+  });
+  afterEach(() => release.closeIdle());
+
+  /**
+   * Starts a trigger of `first`, lets `begin` give it work, and adds a trigger of `second`. The first one then stops
+   * consuming, as in a deployment, while its runs go on.
+   */
+  async function takeOver(options: TriggerOptions, host: TestHost, begin: () => Promise<unknown>) {
+    const leaving = await consume(first, { drainMs: 50_000, ...options }, host);
+    await begin();
+    const closed = leaving.close();
+    await consume(second, options, host);
+    return { closed };
+  }
+
+  test('a permit that one process holds makes the tenant wait in the other, until it is freed', async () => {
+    const host = manualHost();
+    const { dispatch, task } = clientFor(second);
+    const { closed } = await takeOver({ tenantAtOnce: 1 }, host, async () => {
+      await dispatch('work', { taskId: 'large 1', tenant: 'large' });
+      await host.started(1);
+    });
+    await dispatch(
+      'work',
+      { taskId: 'large 2', tenant: 'large' },
+      { taskId: 'small', tenant: 'small' },
+    );
+    await runOf(host, 'small');
+    await until('it waits', async () => (await task('work', 'large 2')).waits_for === 'tenant');
+    expect(itemsOf(host).map(({ task_id }) => task_id)).toEqual(['large 1', 'small']);
+    (await runOf(host, 'large 1')).end();
+    await runOf(host, 'large 2');
+    await closed;
+  });
+
+  test('the starts of a tenant in one process count for its minute in the other', async () => {
+    const host = new TestHost();
+    const { dispatch, task } = clientFor(second);
+    const { closed } = await takeOver({ tenantPerMinute: 2 }, host, async () => {
+      await dispatch('work', { taskId: 'eager 1', tenant: 'eager' });
+      await host.started(1);
+    });
+    await closed;
+    await dispatch(
+      'work',
+      ...['eager 2', 'eager 3'].map((taskId) => ({ taskId, tenant: 'eager' })),
+    );
+    await dispatch('work', { taskId: 'other', tenant: 'other' });
+    await Promise.all([runOf(host, 'eager 2'), runOf(host, 'other')]);
+    await until('it waits', async () => (await task('work', 'eager 3')).waits_for === 'tenant');
+    expect(host.runs).toHaveLength(3);
+  });
+
+  test('a conversation has one run at a time, its retry keeps its messages, and no message is processed twice', async () => {
+    const host = manualHost();
+    const options = { conversation: { from: 'data.chat', quietMs: 200 }, retry: { baseMs: 100 } };
+    const say = (chat: string, text: string) =>
+      world.plain.publish(
+        'work',
+        { task_id: text, intent: 'chat', data: { chat, text } },
+        { messageId: text },
+      );
+    const texts = () => itemsOf(host).map(({ data }) => (data as { text: string }).text);
+    const { closed } = await takeOver(options, host, async () => {
+      await Promise.all([say('a', 'one'), say('a', 'two')]);
+      await host.started(1);
+    });
+    await say('a', 'three');
+    await say('b', 'other');
+    (await runOf(host, 'b')).end();
+    expect(texts()).toEqual(['one\ntwo', 'other']);
+    host.runs[0]?.end(unavailable);
+    await closed;
+    for (const count of [3, 4]) {
+      await host.started(count);
+      host.runs[count - 1]?.end({ kind: 'succeeded' });
+    }
+    await world.plain.waitForUnacked('work', 0);
+    // Its sender repeats a message that has been answered.
+    await say('a', 'one');
+    await say('a', 'four');
+    await host.started(5);
+    expect(texts().slice(2)).toEqual(['one\ntwo', 'three', 'four']);
+  });
+
+  test('a callback that failed in one process is delivered by the other, with the same ID and a valid signature', async () => {
+    let status = 503;
+    const receiver = await startReceiver(() => status);
+    try {
+      const callbacks = engine.readCallbackSettings({
+        AGENT_SWARM_CALLBACK_URLS: receiver.url,
+        AGENT_SWARM_CALLBACK_SECRET: CALLBACK_SECRET,
+      });
+      const { dispatch, complete, task } = clientFor(second);
+      const callback = async () => (await task('work', 'report')).callbacks?.[0];
+      const leaving = await consume(first, {}, manualHost(), { callbacks });
+      await dispatch('work', { taskId: 'report', callbackUrl: `${receiver.url}/tasks` });
+      const { delivery, end } = await runOf(leaving.host, 'report');
+      await complete(delivery, { pages: 3 });
+      end();
+      await until('the failed callback', async () => (await callback())?.error);
+      await leaving.close();
+      status = 200;
+      const failures = receiver.calls.length;
+      await consume(second, {}, undefined, { callbacks });
+      await until('the callback', async () => (await callback())?.state === 'called', 45_000);
+      expect(receiver.calls).toHaveLength(failures + 1);
+      expect(new Set(receiver.calls.map(({ headers }) => headers['webhook-id'])).size).toBe(1);
+      for (const call of receiver.calls) {
+        expect(call.json).toMatchObject({ task_id: 'report', state: 'done', result: { pages: 3 } });
+        expect(call.headers['webhook-signature']).toBe(signatureOf(call, CALLBACK_SECRET));
+      }
+    } finally {
+      await receiver.stop();
+    }
+  });
+
+  test('an execution that waits at Run in Parallel in one process is resumed by the other, with the results of both', async () => {
+    const refs = ['a', 'b'];
+    const waiting = { execution: '17', node: 'parallel', secret: 'secret of 17' };
+    const host = manualHost();
+    const resumed = new Promise((resolve) => {
+      const resume = async (asked: object) => {
+        resolve({ asked, children: await clientFor(second).runInParallel('work', refs, waiting) });
+      };
+      Object.assign(host, { resume });
+    });
+    const leaving = await consume(first, {}, manualHost());
+    expect(await clientFor(first).runInParallel('work', refs, waiting)).toBeUndefined();
+    const [a, b] = [await runOf(leaving.host, 'a'), await runOf(leaving.host, 'b')];
+    await clientFor(first).complete(a.delivery, 'by the first');
+    a.end();
+    b.end(unavailable);
+    await leaving.close();
+    await consume(second, {}, host);
+    await clientFor(second).complete((await runOf(host, 'b')).delivery, 'by the second');
+    expect(await resumed).toMatchObject({
+      asked: waiting,
+      children: [{ result: 'by the first' }, { result: 'by the second' }],
+    });
+    expect(host.runs).toHaveLength(1);
+  });
+
+  describe('LLM requests', () => {
+    beforeEach(async () => {
+      await awayFromMidnight(20_000);
+      await createRateLimit(first, world.redis);
+      // LangChain logs each refused request.
+      jest.spyOn(console, 'error').mockReturnValue();
+    });
+
+    const ask = (
+      build: Build,
+      item: DeliveryItem,
+      prompt: string,
+      more: Partial<LlmRequest> = {},
+    ) =>
+      requestLlm(build, world.redis, item, {
+        ...{ prompt, respond: () => `${prompt}, by the ${build === first ? 'first' : 'second'}` },
+        ...more,
+      });
+
+    test('a response that one worker stored is served to the retry in the other, for the same prompt only', async () => {
+      const { host } = await consume(first, { retry: { baseMs: 100 } }, manualHost());
+      await clientFor(first).dispatch('work', { taskId: 'report' });
+      const attempt = await runOf(host, 'report');
+      await ask(first, attempt.item, 'Plan');
+      attempt.end(unavailable);
+      await host.started(2);
+      const retry = itemsOf(host)[1] as DeliveryItem;
+      expect(await ask(second, retry, 'Plan')).toBe('Plan, by the first');
+      expect(await ask(second, retry, 'Write')).toBe('Write, by the second');
+    });
+
+    test('a budget counts what both workers have reserved and spent, and both report the same costs', async () => {
+      const { host } = await consume(first, {}, manualHost());
+      const tasks = ['one', 'two'].map((taskId) => ({ taskId, tenant: 'north' }));
+      await clientFor(first).dispatch('work', ...tasks);
+      const [one, two] = [(await runOf(host, 'one')).item, (await runOf(host, 'two')).item];
+      const budget = { maxCostPerTenant: 0.25 };
+      const costsOf = ({ engine: { withRedis, readCosts } }: Build) =>
+        withRedis(world.redis, (redis) => readCosts(redis));
+      const counted = (calls: number) =>
+        until('the costs', async () => (await costsOf(today)).total?.calls === calls);
+
+      await ask(second, two, 'Plan', { budget });
+      await counted(1);
+      let whileInFlight: unknown;
+      const respond = async () => {
+        whileInFlight = await ask(second, two, 'Write', { budget }).catch(engine.messageOf);
+        return 'Planned';
+      };
+      await ask(first, one, 'Plan', { budget, respond });
+      expect(whileInFlight).toMatch(/may use up the budget/);
+      await counted(2);
+      await expect(ask(second, two, 'Write', { budget })).rejects.toThrow(/\$0\.20 are spent/);
+      const released = await costsOf(release);
+      expect(released.tenants).toEqual([{ tenant: 'north', cost_usd: 0.2 }]);
+      expect(await costsOf(today)).toMatchObject(released);
+    });
+  });
+});
