@@ -1,0 +1,100 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { getTask, queueIdOfQueue, withRedis } from '../../src';
+import { installPack } from '../support/n8nPack';
+import { startOwning } from '../support/owned';
+import { unpackRelease } from '../support/release';
+import { startN8nWorld } from '../support/sharedWorld';
+import { ACTION, chain, effectNode, REPOSITORY, TRIGGER } from '../support/swarmWorld';
+import { temporaryFolder } from '../support/temporaryFolder';
+import { until } from '../support/until';
+import { type NodeDraft, nodesOf, publish } from '../support/workflowNodes';
+
+const PAGES = ['a', 'b', 'c'];
+
+/** An n8n with the package of a release, which `upgrade` replaces with today's. */
+const startWithRelease = (version: string) =>
+  startOwning(async ({ own, onStop, stop }) => {
+    const folder = await temporaryFolder('n8n');
+    onStop(() => folder.remove());
+    const main = join(folder.path, 'main');
+    const installed = await installPack(await unpackRelease(version), main);
+    const world = await own(
+      startN8nWorld({ mode: 'single', userFolder: folder.path, packDist: undefined }),
+    );
+    const upgrade = async () => {
+      await world.n8n.stopProcess('main');
+      await rm(installed, { recursive: true });
+      await installPack(REPOSITORY, main);
+      await world.n8n.restartMain();
+    };
+    return { ...world, upgrade, stop };
+  });
+
+let world: Awaited<ReturnType<typeof startWithRelease>>;
+afterEach(() => world?.stop());
+
+/** Version 2.1 is the newest that release 1.1.0 has. */
+const swarmNode = (name: string, type: string, parameters: NodeDraft['parameters']): NodeDraft => ({
+  name,
+  type,
+  typeVersion: 2.1,
+  parameters,
+  credentials: world.credentials,
+});
+const queue = (value: string) => ({ __rl: true, mode: 'name', value });
+const complete = (result: string) =>
+  swarmNode('Complete', ACTION, { resource: 'task', operation: 'complete', result });
+
+test('an execution that waits at Run in Parallel under release 1.1.0 continues with all results after the upgrade', async () => {
+  world = await startWithRelease('1.1.0');
+  const { n8n, plain, witness } = world;
+  // Each agent stops at a Wait node, so that the test decides under which package it finishes.
+  const agents = chain('agents', [
+    swarmNode('Trigger', TRIGGER, { queue: queue('pages') }),
+    effectNode(witness, '{{ $json.ref }}', '={{ JSON.stringify({ url: $execution.resumeUrl }) }}'),
+    nodesOf(world.credentials, witness.url).wait(),
+    complete("={{ { read: $('Trigger').item.json.ref } }}"),
+  ]);
+  const planner = chain('planner', [
+    swarmNode('Trigger', TRIGGER, { queue: queue('plans') }),
+    swarmNode('Run in Parallel', 'n8n-nodes-agent-swarm.runInParallel', {
+      childrenFrom: 'list',
+      children: `={{ ${JSON.stringify(PAGES)} }}`,
+      queue: queue('pages'),
+    }),
+    effectNode(witness, 'result-{{ $json.ref }}'),
+  ]);
+  const { id: agentsId } = await publish(n8n, agents);
+  const { id: workflowId } = await publish(n8n, planner);
+  const finish = async (page: string) => {
+    const { url } = JSON.parse(witness.bodies(page)[0] ?? '') as { url: string };
+    expect((await fetch(url)).status).toBe(200);
+  };
+
+  await plain.publish('plans', { task_id: 'plan', intent: 'research' });
+  const [waiting] = await n8n.api.recorded(1, { workflowId, status: 'waiting' });
+  await n8n.api.recorded(PAGES.length, { workflowId: agentsId, status: 'waiting' });
+  await finish('a');
+  await n8n.api.recorded(1, { workflowId: agentsId, status: 'success' });
+
+  await world.upgrade();
+  await plain.waitForConsumers('pages', 1, 60_000);
+  await finish('b');
+  await finish('c');
+
+  await n8n.api.recorded(1, { workflowId, status: 'success' });
+  const results = PAGES.flatMap((page) => witness.bodies(`result-${page}`));
+  expect(results.map((body) => JSON.parse(body) as unknown)).toMatchObject(
+    PAGES.map((page, index) => ({ index, state: 'done', result: { read: page } })),
+  );
+  expect(PAGES.map((page) => witness.counts().get(page))).toEqual([1, 1, 1]);
+  expect(await n8n.api.executions({ workflowId })).toMatchObject([{ id: waiting?.id }]);
+  await until('The task of the execution is done', () =>
+    withRedis(world.redis, async (redis) => {
+      const queueId = await queueIdOfQueue(redis, 'plans');
+      return (await getTask(redis, { queueId, key: 'plan' })).state === 'done';
+    }),
+  );
+});
