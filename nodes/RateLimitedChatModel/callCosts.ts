@@ -215,7 +215,7 @@ function unenforceable(label: string, missing: InternalId): ValidationError {
   return new ValidationError(
     label,
     `cannot be enforced, so the request was not sent. ${describeMissing(missing).replace(/\.$/, '')}`,
-    `Update n8n-nodes-agent-swarm, or go back to an n8n version that it supports. To send requests without this limit, clear ${label}.`,
+    `Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports. To send requests without this limit, clear ${label}.`,
   );
 }
 

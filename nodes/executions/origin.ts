@@ -2,6 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type Origin, readTraceparent, sha256 } from '../../src';
 import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
+import { checkRetry } from '../internals/checks';
 import { isTest, isTool, retriedExecution } from '../internals/execution';
 import {
   type Caller,
@@ -38,7 +39,13 @@ const ONCE = /\.(formTrigger|localFileTrigger)$/;
 
 type OriginContext = Pick<
   IExecuteFunctions,
-  'getMode' | 'getNode' | 'getParentNodes' | 'getExecutionContext' | 'getExecutionId'
+  | 'getMode'
+  | 'getNode'
+  | 'getParentNodes'
+  | 'getExecutionContext'
+  | 'getExecutionId'
+  | 'getCredentials'
+  | 'logger'
 >;
 
 /** The origin of the tasks that a node dispatches, for each item: a task, an execution, or an event from outside. */
@@ -97,9 +104,8 @@ export function originOfExecution(context: OriginContext): Origin {
 }
 
 /** Names an execution, also towards another n8n with the same Redis. */
-export function nameOfExecution(
-  context: Pick<OriginContext, 'getExecutionId' | 'getExecutionContext'>,
-): Exclude<Origin, 'event'> {
+export function nameOfExecution(context: OriginContext): Exclude<Origin, 'event'> {
+  checkRetry(context);
   const formerName = `execution ${retriedExecution(context) ?? context.getExecutionId()}`;
   const name = uniqueName(executionIdentity(context), formerName);
   // Only a process that started after the execution can repeat what version 1.0 did.

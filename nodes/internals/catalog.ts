@@ -54,7 +54,7 @@ export const INTERNALS = {
       'A workflow timeout counts as a stop by a user, or after a Wait node as a success, and is not retried.',
   },
   execution_retry: {
-    problem: 'hooks.retryOf is missing',
+    problem: 'hooks.retryOf and resumeToken are missing',
     effect: 'A manually retried execution may dispatch its tasks again.',
   },
   workflow_nodes: {

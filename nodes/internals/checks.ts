@@ -10,7 +10,7 @@ import type { InternalId } from './catalog';
 import { additionalData, undeclared } from './context';
 import { isEngine2 } from './engine';
 import { n8nVersion } from './environment';
-import { CANCELLATION, canFollowExecution } from './execution';
+import { CANCELLATION, canFollowExecution, retriedExecution } from './execution';
 import { reportMissing, type ReportContext } from './report';
 
 /* Run-time checks for the places where n8n enters the package. They only read properties, and never throw. */
@@ -42,9 +42,8 @@ export function checkExecutionStart(context: IExecuteFunctions): void {
   checkNode(context);
   report(context, {
     workflow_nodes: workflow?.nodes?.[name] !== undefined && executeData?.node?.name === name,
-    // n8n defines both properties even when they have no value.
+    // n8n defines the property even without a timeout.
     execution_timeout: 'executionTimeoutTimestamp' in data,
-    ...(data.hooks && { execution_retry: 'retryOf' in data.hooks }),
     ...(record && {
       execution_mode: record.executionData?.runtimeData?.source !== undefined,
       resume_token: record.resumeToken !== undefined || predatesResumeToken(),
@@ -76,6 +75,13 @@ export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): vo
     execution_record: record?.resultData?.runData !== undefined,
     execution_mode: !isCalledByTask || rootMode !== undefined,
   });
+}
+
+/** When tasks are named after their execution: a manual retry must get the name of the original. n8n 2.0 cannot tell it. */
+export function checkRetry(context: ReportContext & Pick<IExecuteFunctions, 'getMode'>): void {
+  if (context.getMode() !== 'retry') return;
+  const original = undeclared(context).runExecutionData?.resumeToken ?? retriedExecution(context);
+  report(context, { execution_retry: original !== undefined });
 }
 
 /** When a sub-node supplies its data. */

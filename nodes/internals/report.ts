@@ -13,7 +13,7 @@ import { n8nVersion } from './environment';
 
 export type ReportContext = Pick<ITriggerFunctions, 'logger' | 'getNode' | 'getCredentials'>;
 
-const HINT = 'Update n8n-nodes-agent-swarm, or go back to an n8n version that it supports.';
+const HINT = 'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.';
 
 /** What this process has found missing. Internals do not come back while it runs. */
 const missing = new Map<InternalId, MissingInternal>();

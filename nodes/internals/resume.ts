@@ -100,7 +100,8 @@ export function runAgain(context: IWebhookFunctions): IWebhookResponseData {
     reportMissing(context, missing);
     throw nodeError(context.getNode(), {
       message: `Run in Parallel cannot continue with its results. ${describeMissing(missing)}`,
-      description: 'Update n8n-nodes-agent-swarm, or go back to an n8n version that it supports.',
+      description:
+        'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.',
     });
   }
   next.node.disabled = false;

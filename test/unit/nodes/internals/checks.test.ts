@@ -3,6 +3,7 @@ import {
   checkActivation,
   checkExecutionStart,
   checkNode,
+  checkRetry,
   checkSubNode,
 } from '../../../../nodes/internals/checks';
 import { forgetMissing } from '../../../../nodes/internals/report';
@@ -39,7 +40,7 @@ function contextWithout(path = '', mode = 'trigger') {
     }),
     getCredentials: () => Promise.reject(new Error('no credential')),
     additionalData: {
-      hooks: { addHandler: () => undefined, workflowData: {}, retryOf: undefined },
+      hooks: { addHandler: () => undefined, workflowData: {} },
       executionTimeoutTimestamp: undefined,
       rootExecutionMode: 'trigger',
       getRunExecutionData: () => Promise.resolve({ results: 'in another shape' }),
@@ -64,7 +65,7 @@ function contextWithout(path = '', mode = 'trigger') {
   return { context: context as never, error, reported };
 }
 
-const CHECKS = [checkActivation, checkExecutionStart, checkNode, checkSubNode];
+const CHECKS = [checkActivation, checkExecutionStart, checkNode, checkRetry, checkSubNode];
 
 test('nothing is reported when every internal is present', () => {
   const { context, reported } = contextWithout();
@@ -77,7 +78,7 @@ test.each<[path: string, reported: InternalId, check: (context: never) => void, 
   ['additionalData.webhookWaitingBaseUrl', 'resume_url', checkActivation],
   ['additionalData.hooks', 'execution_hooks', checkExecutionStart],
   ['additionalData.hooks.addHandler', 'execution_hooks', checkNode],
-  ['additionalData.hooks.retryOf', 'execution_retry', checkExecutionStart],
+  ['runExecutionData.resumeToken', 'execution_retry', checkRetry, 'retry'],
   ['additionalData.hooks.workflowData', 'execution_timeout', checkExecutionStart],
   ['additionalData.executionTimeoutTimestamp', 'execution_timeout', checkExecutionStart],
   ['additionalData.rootExecutionMode', 'execution_mode', checkNode, 'integrated'],
