@@ -125,6 +125,7 @@ describe('Payload', () => {
         getNodeParameter: () => 'own',
         getCredentials: () => Promise.resolve(redisForm(world.redis)),
         getExecutionId: () => '123',
+        getMode: () => 'webhook',
         getInputData: () => [],
         getParentNodes: () => [],
         getWorkflowDataProxy: () => ({ $input: { all: () => [] } }),
