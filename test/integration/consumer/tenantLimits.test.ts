@@ -7,6 +7,7 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
 import type { Task } from '../../../src/domain/task';
 import { withRedis } from '../../../src/redis/client';
+import { arrivalOf } from '../../../src/tasks/leases';
 import { getTask } from '../../../src/tasks/getTask';
 import { until } from '../../support/until';
 import { settingsOf, TestHost, worldForEachTest } from '../../support/world';
@@ -149,13 +150,17 @@ test('no more tasks of a tenant start within a window than its limit, and each a
         await (slot as TenantSlot).enter(() => 60_000);
         (slot as TenantSlot).begin();
         slot.free();
-        return performance.now();
+        // By the clock of Redis: a late reply to an earlier start would make the gap look shorter.
+        const [, starts] = redis.keys.tenant('q', 't');
+        return Number(
+          (await world.keys.client.zscore(starts, `me:${arrivalOf(task as unknown as Task)}`)) ??
+            NaN,
+        );
       }),
     );
     limits.stop();
     const gaps = [2, 3, 4].map((n) => (began[n] ?? 0) - (began[n - 2] ?? 0));
-    // Redis counts whole ms.
-    for (const gap of gaps) expect(gap).toBeGreaterThanOrEqual(windowMs - 5);
+    for (const gap of gaps) expect(gap).toBeGreaterThanOrEqual(windowMs);
     expect(Math.max(...gaps)).toBeLessThan(2 * windowMs);
   });
 });
