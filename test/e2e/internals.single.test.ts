@@ -150,6 +150,12 @@ test('a model that sends a request despite its stored response is charged for ev
   await reported('_generate');
 });
 
+test('a model whose retries cannot be throttled is reported, and its budget still applies', async () => {
+  const task = await sendToChain('without model_retries', { budget: { maxCostPerDay: 5 } });
+  expect(await task.inState('done')).toMatchObject({ used_calls: '1' });
+  await reported('onFailedAttempt');
+});
+
 test("an n8n that does not call the trigger's execute method is reported", async () => {
   const nodes = [node().trigger('skipped'), node().effect()];
   await publish(world.n8n, draft('without trigger_execute', nodes, inTurn(...namesOf(nodes))));
@@ -211,10 +217,14 @@ describe("n8n's Engine 2.0", () => {
   const REFUSAL = "This workflow is set to n8n's Engine 2.0, which Agent Swarm does not support";
   const withEngine = (engineType: 'v1' | 'v2') => ({ executionOrder: 'v1', engineType }) as const;
 
-  test('a workflow that is set to it cannot be published', async () => {
-    const workflow = draft('engine', [node().trigger('engine')], [], withEngine('v2'));
-    await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
-  });
+  test.each(['agentSwarmTrigger', 'agentSwarmMonitorTrigger'])(
+    'a workflow with %s that is set to it cannot be published',
+    async (type) => {
+      const trigger = { ...node().trigger('engine'), type: `n8n-nodes-agent-swarm.${type}` };
+      const workflow = draft('engine', [trigger], [], withEngine('v2'));
+      await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
+    },
+  );
 
   test('a published workflow that is switched to it stops, and its tasks wait without using an attempt', async () => {
     const { api } = world.n8n;

@@ -31,6 +31,10 @@ function changeCore({ ExecuteContext, SupplyDataContext, TriggerContext, Workflo
   override(SupplyDataContext, 'getInputConnectionData', async function (original) {
     const model = await original();
     if (lacks(this.workflow, 'model_identity')) model.clientConfig = undefined;
+    if (lacks(this.workflow, 'model_retries')) {
+      for (const { caller } of [model, model.completions, model.responses])
+        delete caller.onFailedAttempt;
+    }
     return model;
   });
   // The model as its root node gets it.
