@@ -53,7 +53,7 @@ test('a tenant runs two tasks at once, in the order of the queue, and others do 
   await settled(45);
 });
 
-/** Its runs take a moment. Counts how many tasks of the tenant `large` run at once. */
+/** Counts how many tasks of the tenant `large` run at once. The first one lasts until a second has started. */
 class CountingHost extends TestHost {
   private running = 0;
   most = 0;
@@ -62,6 +62,8 @@ class CountingHost extends TestHost {
     const large = items.filter(({ tenant }) => tenant === 'large').length;
     this.running += large;
     this.most = Math.max(this.most, this.running);
+    await until('a second task', async () => this.most >= 2);
+    // Gives a third task the chance to start too early.
     await delay(20);
     this.running -= large;
     return { kind: 'succeeded' };
@@ -84,7 +86,16 @@ test.each([
 
 test('two processes share the limits of a tenant, and keep the order of its tasks', async () => {
   const consumers = [await start({ tenantAtOnce: 1 }), await start({ tenantAtOnce: 1 })];
-  const sent = await sendMany('t', 12);
+  const sent = Array.from({ length: 12 }, (_, n) => `t/${n}`);
+  // Across processes tasks are ordered by their arrival in whole ms, so no two may arrive at the same time.
+  for (const id of sent) {
+    await send(id, 't');
+    await until(`the arrival of ${id}`, async () =>
+      (await world.keys.keys()).some((key) => key.endsWith(`:${id}`)),
+    );
+    const arrivedBy = Date.now();
+    await until('the next ms', async () => Date.now() > arrivedBy + 1);
+  }
   const ran: string[] = [];
   for (let count = 1; count <= sent.length; count += 1) {
     await Promise.race(consumers.map(({ host }) => host.started(1)));
