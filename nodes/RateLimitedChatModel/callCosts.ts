@@ -21,7 +21,7 @@ import {
   type WithRedis,
 } from '../../src';
 import type { InternalId } from '../internals/catalog';
-import { describeMissing } from '../internals/report';
+import { describeMissing, REMEDY } from '../internals/report';
 import { nodeError } from '../shared/errors';
 import { DAY_MS, MINUTE_MS } from '../shared/parameters';
 import type { CallTasks } from './tasksOfCall';
@@ -215,7 +215,7 @@ function unenforceable(label: string, missing: InternalId): ValidationError {
   return new ValidationError(
     label,
     `cannot be enforced, so the request was not sent. ${describeMissing(missing).replace(/\.$/, '')}`,
-    `Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports. To send requests without this limit, clear ${label}.`,
+    `${REMEDY} To send requests without this limit, clear ${label}.`,
   );
 }
 

@@ -26,10 +26,9 @@ function report(context: ReportContext, presence: Presence): void {
 
 /** When Agent Swarm Trigger starts to consume. */
 export function checkActivation(context: ITriggerFunctions): void {
-  const { getRunExecutionData, webhookWaitingBaseUrl } = additionalData(context);
   report(context, {
-    execution_lookup: typeof getRunExecutionData === 'function',
-    resume_url: typeof webhookWaitingBaseUrl === 'string',
+    execution_lookup: canLookUpExecutions(context),
+    resume_url: typeof additionalData(context).webhookWaitingBaseUrl === 'string',
     cancellation_errors: Object.values(CANCELLATION).every((name) => name in n8nWorkflow),
   });
 }
@@ -90,6 +89,6 @@ export function checkSubNode(context: ISupplyDataFunctions): void {
   report(context, { parent_node: undeclared(context).parentNode !== undefined });
 }
 
-/** Whether a sub-workflow can read the record of its caller. */
+/** Whether the records of other executions can be read, such as that of a sub-workflow's caller. */
 export const canLookUpExecutions = (context: object): boolean =>
   typeof additionalData(context).getRunExecutionData === 'function';

@@ -9,7 +9,7 @@ import { type BlockingCallback, fieldsOf } from './langchain';
 /** An LLM response as plain data. */
 export interface StoredResponse {
   readonly text: string;
-  /** The fields of its message. */
+  /** The fields of LangChain's AIMessage, from which the response is rebuilt. */
   readonly message: Readonly<Record<string, unknown>>;
 }
 

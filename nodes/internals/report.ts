@@ -13,7 +13,9 @@ import { n8nVersion } from './environment';
 
 export type ReportContext = Pick<ITriggerFunctions, 'logger' | 'getNode' | 'getCredentials'>;
 
-const HINT = 'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.';
+/** What a user can do about any missing internal. */
+export const REMEDY =
+  'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.';
 
 /** What this process has found missing. Internals do not come back while it runs. */
 const missing = new Map<InternalId, MissingInternal>();
@@ -35,8 +37,8 @@ export function reportMissing(context: ReportContext, id: InternalId): void {
   const isNew = !missing.has(id);
   if (isNew) {
     const message = `${describeMissing(id)} ${INTERNALS[id].effect}`;
-    missing.set(id, { internal: id, message, hint: HINT });
-    context.logger?.error(`Agent Swarm: ${message} ${HINT}`, { internal: id });
+    missing.set(id, { internal: id, message, hint: REMEDY });
+    context.logger?.error(`Agent Swarm: ${message} ${REMEDY}`, { internal: id });
   }
   // A node without a Redis credential only logs.
   publish(context, isNew).catch(() => undefined);

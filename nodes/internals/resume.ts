@@ -12,7 +12,7 @@ import type { WaitingExecution } from '../../src';
 import { nodeError } from '../shared/errors';
 import { additionalData, undeclared } from './context';
 import { type Environment, n8nSetting } from './environment';
-import { describeMissing, reportMissing } from './report';
+import { describeMissing, REMEDY, reportMissing } from './report';
 
 /* Resumes an execution that waits at Run in Parallel, through the URL that n8n has for Wait nodes. */
 
@@ -100,8 +100,7 @@ export function runAgain(context: IWebhookFunctions): IWebhookResponseData {
     reportMissing(context, missing);
     throw nodeError(context.getNode(), {
       message: `Run in Parallel cannot continue with its results. ${describeMissing(missing)}`,
-      description:
-        'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.',
+      description: REMEDY,
     });
   }
   next.node.disabled = false;

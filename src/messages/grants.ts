@@ -74,7 +74,7 @@ export function joinedGroup(headers: Headers, key: string): GroupName | undefine
   return mayJoin(readHeader(headers)) ? readJoinKey(key) : undefined;
 }
 
-/** What a task was given, and its group membership. */
+/** Headers with a task's grants and its group membership. */
 const GIVEN = [HEADER.claims, HEADER.rights, HEADER.child];
 /** Headers of earlier attempts. A task that runs again counts them from zero. */
 export const ENDED: readonly string[] = [HEADER.reason, HEADER.failure, HEADER.attempt];

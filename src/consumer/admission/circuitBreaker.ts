@@ -2,7 +2,7 @@ import type { HealthSignal } from '../../domain/failures';
 
 /** Executions begun one after the other that must all fail before an outage is assumed. */
 const MIN_FAILURES = 10;
-/** Different tasks among them: fewer may be at fault themselves. */
+/** Minimum of distinct tasks in that streak. With fewer, the tasks may be at fault rather than a server. */
 const MIN_TASKS = 3;
 
 interface Outage {
