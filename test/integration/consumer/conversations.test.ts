@@ -17,6 +17,8 @@ import { startKillableProcess } from './crashes/killableProcess';
 const world = worldForEachTest();
 
 const conversation = { from: 'data.chat', quietMs: 300 };
+/** The second message starts the run, so a slow delivery does not split the pair. */
+const inPairs = { ...conversation, maxMessages: 2, quietMs: 30_000 };
 const endless = () => new TestHost(() => undefined);
 const textsOf = ({ runs }: TestHost) =>
   runs.map(({ items }) => items.map(({ data }) => (data as { text: string }).text).join(' | '));
@@ -37,7 +39,9 @@ async function sayNamed(chat: string, ...ids: string[]): Promise<void> {
 }
 
 test('the lines of a chat are one task after a pause, in order, and equal lines count twice', async () => {
-  const { host, settled } = await world.consume({ conversation });
+  // Only the debounce interval groups these messages, so it must outlast a slow delivery.
+  const debounced = { ...conversation, quietMs: 3000 };
+  const { host, settled } = await world.consume({ conversation: debounced });
   await say('a', 'hi', 'ok', 'ok');
   await say('b', 'hello');
   await settled(2);
@@ -67,7 +71,7 @@ test('lines that come while the agent runs are answered next, together', async (
 
 test('a failing run ends as one dead letter with all messages, and its replay answers them', async () => {
   const host = failingRuns(1);
-  const { settled } = await world.consume({ conversation, ...NO_RETRY }, host);
+  const { settled } = await world.consume({ conversation: inPairs, ...NO_RETRY }, host);
   await sayNamed('a', 'one', 'two');
   expect((await settled(1))[0]?.result).toMatchObject({ kind: 'dead_lettered' });
   expect(await replayed(world, {})).toMatchObject({ replayed: 1 });
@@ -78,7 +82,7 @@ test('a failing run ends as one dead letter with all messages, and its replay an
 test('a line that Dispatch has stored because of its size is read with the others, and checked by the schema', async () => {
   const schema = { properties: { text: { type: 'string' } }, additionalProperties: false };
   const { settled, host } = await world.consume({
-    conversation: { ...conversation, from: 'correlation_id' },
+    conversation: { ...inPairs, from: 'correlation_id' },
     dataSchema: { schema, clean: false },
   });
   const to = { kind: 'queue', queue: 'work' } as const;
@@ -110,15 +114,18 @@ test('a line whose deadline has passed is a dead letter of its own, and the othe
 });
 
 test('lines that come before a retry are answered after it, together', async () => {
-  const host = failingRuns(1);
+  const host = endless();
   const atOnce = { ...conversation, quietMs: 0 };
   const { settled } = await world.consume({ conversation: atOnce, retry: { baseMs: 4000 } }, host);
   await say('a', 'one');
+  await host.started(1);
+  host.runs[0]?.end(failure());
   await settled(1);
-  await say('a', 'two');
-  await world.plain.waitForUnacked('work', 1);
-  await say('a', 'three');
-  await settled(3);
+  await say('a', 'two', 'three');
+  await host.started(2);
+  await world.plain.waitForUnacked('work', 3);
+  host.runs[1]?.end({ kind: 'succeeded' });
+  await host.started(3);
   expect(textsOf(host)).toEqual(['one', 'one', 'two\nthree']);
 });
 

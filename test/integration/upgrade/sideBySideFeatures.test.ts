@@ -101,7 +101,8 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
 
   test('a conversation has one run at a time, its retry keeps its messages, and no message is processed twice', async () => {
     const host = manualHost();
-    const options = { conversation: { from: 'data.chat', quietMs: 200 }, retry: { baseMs: 100 } };
+    // The debounce interval must outlast a slow delivery of the first two messages.
+    const options = { conversation: { from: 'data.chat', quietMs: 2000 }, retry: { baseMs: 100 } };
     const say = (chat: string, text: string) =>
       world.plain.publish(
         'work',

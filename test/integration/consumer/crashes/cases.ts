@@ -53,8 +53,8 @@ const RETRY = [...call('scheduleRetry'), ...PUBLISH, ...call('markRetryPublished
 const DEAD_LETTER = [...call('recordDeadLetter'), ...PUBLISH, ...call('markDeadLetterPublished')];
 /** After the end of the child itself is recorded. */
 const COUNT_CHILD = [...call('endChild'), ...call('scheduleCheck')];
-/** Two messages are one task. */
-const CONVERSATION = { conversation: { from: 'routing_key', quietMs: 300 } };
+/** Two messages are one task. The second message starts the run, so a slow delivery does not split them. */
+const CONVERSATION = { conversation: { from: 'routing_key', maxMessages: 2, quietMs: 30_000 } };
 const WAIT = [...ACQUIRE, ...call('scheduleCheck'), ...RETRY, 'ack'];
 
 /** Long enough for all that happens before, and not longer than the delay of a requeued message. */

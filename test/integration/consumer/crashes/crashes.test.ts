@@ -59,6 +59,10 @@ test.each(CASES.map((given) => [given.name, given] as const))(
       const attempts = successor?.host.runs.map(({ items }) => items[0]?.swarm.attempt);
       if (point.steps.includes('finishTasks')) expect(attempts).toEqual([]);
       if (point.steps.includes('scheduleRetry')) expect(attempts).not.toContain(1);
+      if (!given.settings?.conversation) continue;
+      for (const { items } of successor?.host.runs ?? []) {
+        expect(items[0]?.data).toHaveProperty('messages.length', 2);
+      }
     }
   },
 );
