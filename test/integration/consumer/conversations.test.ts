@@ -126,6 +126,8 @@ test('lines that come before a retry are answered after it, together', async () 
   await world.plain.waitForUnacked('work', 3);
   host.runs[1]?.end({ kind: 'succeeded' });
   await host.started(3);
+  host.runs[2]?.end({ kind: 'succeeded' });
+  await settled(3);
   expect(textsOf(host)).toEqual(['one', 'one', 'two\nthree']);
 });
 
