@@ -24,7 +24,7 @@ function report(context: ReportContext, presence: Presence): void {
   }
 }
 
-/** When Agent Swarm Trigger starts to consume. */
+/** Called when Agent Swarm Trigger starts to consume. */
 export function checkActivation(context: ITriggerFunctions): void {
   report(context, {
     execution_lookup: canLookUpExecutions(context),
@@ -33,7 +33,7 @@ export function checkActivation(context: ITriggerFunctions): void {
   });
 }
 
-/** When an execution of Agent Swarm Trigger starts, in the process that runs it. */
+/** Called when an execution of Agent Swarm Trigger starts, in the process that runs it. */
 export function checkExecutionStart(context: IExecuteFunctions): void {
   const { runExecutionData: record, workflow, executeData } = undeclared(context);
   const data = additionalData(context);
@@ -41,7 +41,7 @@ export function checkExecutionStart(context: IExecuteFunctions): void {
   checkNode(context);
   report(context, {
     workflow_nodes: workflow?.nodes?.[name] !== undefined && executeData?.node?.name === name,
-    // n8n defines the property even without a timeout.
+    // Tests for the key, because its value is undefined in a workflow without a timeout.
     execution_timeout: 'executionTimeoutTimestamp' in data,
     ...(record && {
       execution_mode: record.executionData?.runtimeData?.source !== undefined,
@@ -56,17 +56,17 @@ const predatesResumeToken = (): boolean => /^2\.(\d|1[0-3])\./.test(n8nVersion()
 /** The modes of executions that can work on a task. */
 const TASK_MODES: readonly WorkflowExecuteMode[] = ['trigger', 'retry', 'integrated'];
 
-/** When any node of the package runs. */
+/** Called when any node of the package runs. */
 export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): void {
   const mode = context.getMode();
   // The tools of an MCP Server Trigger run inside its webhook, where there is no execution yet.
   if (!TASK_MODES.includes(mode) && !canFollowExecution(context)) return;
-  // Its contexts have none of these internals, and the nodes that need them refuse it.
+  // Engine 2.0 has none of these internals, and the nodes that need them already reject that engine.
   if (isEngine2(context)) return;
   const record = undeclared(context).runExecutionData;
   const rootMode =
     additionalData(context).rootExecutionMode ?? record?.parentExecution?.executionContext?.source;
-  // Other callers of a sub-workflow, such as those tools, have no mode to pass on.
+  // Only a sub-workflow that a task called must know the root mode. Other callers, such as MCP tools, provide none.
   const rootTrigger = context.getExecutionContext?.()?.triggerNode?.type;
   const isCalledByTask = mode === 'integrated' && rootTrigger?.endsWith('.agentSwarmTrigger');
   report(context, {
@@ -76,14 +76,17 @@ export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): vo
   });
 }
 
-/** When tasks are named after their execution: a manual retry must get the name of the original. n8n 2.0 cannot tell it. */
+/**
+ * Called when task IDs are derived from the execution. A manual retry must derive the same IDs as the original
+ * execution, or its tasks are not deduplicated. n8n 2.0 does not expose which execution is being retried.
+ */
 export function checkRetry(context: ReportContext & Pick<IExecuteFunctions, 'getMode'>): void {
   if (context.getMode() !== 'retry') return;
   const original = undeclared(context).runExecutionData?.resumeToken ?? retriedExecution(context);
   report(context, { execution_retry: original !== undefined });
 }
 
-/** When a sub-node supplies its data. */
+/** Called when a sub-node supplies its data. */
 export function checkSubNode(context: ISupplyDataFunctions): void {
   checkNode(context);
   report(context, { parent_node: undeclared(context).parentNode !== undefined });

@@ -13,7 +13,7 @@ import { n8nVersion } from './environment';
 
 export type ReportContext = Pick<ITriggerFunctions, 'logger' | 'getNode' | 'getCredentials'>;
 
-/** What a user can do about any missing internal. */
+/** The advice appended to every message about a missing n8n internal. */
 export const REMEDY =
   'Update n8n-nodes-agent-swarm, or switch to an n8n version that it fully supports.';
 

@@ -74,7 +74,7 @@ export function joinedGroup(headers: Headers, key: string): GroupName | undefine
   return mayJoin(readHeader(headers)) ? readJoinKey(key) : undefined;
 }
 
-/** Headers with a task's grants and its group membership. */
+/** The headers that grant a task access to payloads and groups, or make it a member of a group. */
 const GIVEN = [HEADER.claims, HEADER.rights, HEADER.child];
 /** Headers of earlier attempts. A task that runs again counts them from zero. */
 export const ENDED: readonly string[] = [HEADER.reason, HEADER.failure, HEADER.attempt];

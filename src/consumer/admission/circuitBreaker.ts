@@ -1,8 +1,8 @@
 import type { HealthSignal } from '../../domain/failures';
 
-/** Executions begun one after the other that must all fail before an outage is assumed. */
+/** How many consecutively started executions must fail before the circuit opens. */
 const MIN_FAILURES = 10;
-/** Minimum of distinct tasks in that streak. With fewer, the tasks may be at fault rather than a server. */
+/** How many distinct tasks those failures must involve, so that one or two bad tasks do not open the circuit. */
 const MIN_TASKS = 3;
 
 interface Outage {
