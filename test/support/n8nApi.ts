@@ -21,6 +21,10 @@ export interface N8nApi extends N8nHttp {
     draft: CredentialDraft,
   ): Promise<{ status: 'OK' | 'Error'; message: string }>;
   createWorkflow(draft: WorkflowDraft): Promise<SavedWorkflow>;
+  /**
+   * When the settings of a published workflow change, n8n publishes it again in the background and then clears its
+   * activation error. This waits for that, so that a later error is not lost.
+   */
   updateWorkflow(id: string, changes: Partial<WorkflowDraft>): Promise<SavedWorkflow>;
   /** Publishes the workflow and waits until all its triggers run. Throws the errors of triggers that fail. */
   activate(workflow: SavedWorkflow): Promise<void>;
@@ -95,7 +99,12 @@ export function n8nApi(http: N8nHttp): N8nApi {
       rest('POST', '/credentials/test', { credentials: { id, ...draft } }),
     createWorkflow: (draft) =>
       rest('POST', '/workflows', { settings: {}, active: false, ...draft }),
-    updateWorkflow: (id, changes) => rest('PATCH', `/workflows/${id}`, changes),
+    async updateWorkflow(id, changes) {
+      const saved = await rest<SavedWorkflow>('PATCH', `/workflows/${id}`, changes);
+      const settled = async () => (await publication(id))?.status !== 'in_progress';
+      await until(`Publication of workflow ${id}`, settled, PATIENCE_MS);
+      return saved;
+    },
     async activate(workflow) {
       const { id, versionId } = workflow;
       await rest('POST', `/workflows/${id}/activate`, { versionId }).catch(throwReportedError);
