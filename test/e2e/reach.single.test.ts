@@ -189,8 +189,8 @@ test('an agent that obeys every text reaches what its own task created or got, a
   const left = (await keys.keys()).join();
   for (const claim of [others.claim, others.draft]) expect(left).toContain(claim.split(':')[1]);
   expect(left).not.toContain(others.planned);
-  expect((await plain.depth('refused.dead')).ready).toBe(2);
-  expect((await plain.depth('archive')).ready).toBe(Object.keys(WAYS).length);
+  await plain.waitForDepth('refused.dead', 2);
+  await plain.waitForDepth('archive', Object.keys(WAYS).length);
 });
 
 const keyIn = (answer: string) => (JSON.parse(answer) as [{ key: string }])[0].key;

@@ -134,7 +134,7 @@ test('under an alarm tasks go on; what has to be published waits, and comes once
   await running.event('settled', ({ messageId }) => messageId === 'a');
   await running.event('settled', ({ messageId }) => messageId === 'c');
   expect((await plain.depth('work.dead')).ready).toBe(0);
-  expect(await plain.unacked('work')).toBe(1);
+  await plain.waitForUnacked('work', 1);
   await memory('1GB');
   await running.event('settled', ({ messageId }) => messageId === 'b');
   await running.close();

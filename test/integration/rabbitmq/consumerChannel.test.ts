@@ -89,7 +89,9 @@ test('the prefetch can be changed while messages are unacked', async () => {
   const unacked = await until(9);
   for (const { tag } of unacked) consumerChannel.ack(tag);
   await until(12);
-  expect(await world.plain.unacked('work')).toBe(3);
+  // A quorum queue commits the acks of each consumer separately, so those of the canceled ones may still be pending.
+  await world.plain.waitForUnacked('work', 3);
+  expect(unacked).toHaveLength(12);
   await consumerChannel.cancel();
   for (const { tag } of unacked.slice(9)) consumerChannel.ack(tag);
   await world.plain.waitForDepth('work', 18);
