@@ -159,14 +159,10 @@ test('a model whose retries cannot be throttled is reported, and its budget stil
 test("an n8n that does not call the trigger's execute method is reported", async () => {
   const nodes = [node().trigger('skipped'), node().effect()];
   await publish(world.n8n, draft('without trigger_execute', nodes, inTurn(...namesOf(nodes))));
-  // The report takes several misses, and an execution that ends during a check is not checked.
-  let sent = 0;
-  await until('the log line', async () => {
-    const id = `skipped-${++sent}`;
-    await world.plain.publish('skipped', { task_id: id, intent: 'x' });
-    await tasks.named(id, 'done');
-    return logLinesWith('execute method').length > 0;
-  });
+  for (const id of ['a', 'b', 'c', 'd']) {
+    await world.plain.publish('skipped', { task_id: `skipped-${id}`, intent: 'x' });
+    await tasks.named(`skipped-${id}`, 'done');
+  }
   await reported('execute method');
 });
 
