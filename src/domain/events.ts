@@ -14,6 +14,8 @@ import type { SettleResult, WorkflowName } from './task';
  * | outage_began | executions fail in a row because a server is unavailable: single tasks are tried from now on |
  * | outage_ended | one of them succeeded |
  * | settled | the outcome of a delivery is recorded and the delivery is acked |
+ * | message_collected | a message is in the mailbox of its conversation |
+ * | path_unmatched | a message has nothing at Conversation From, or a run has no text at Text From |
  * | lease_expired | a lease expired and its task runs again |
  * | lease_lost | another process took over the lease of a run, or its key is gone |
  * | end_unknown | an execution resumed after a Wait node and n8n does not report its end: its workflow needs a Complete node |
@@ -37,6 +39,8 @@ export interface ConsumerEvents {
   outage_began: { readonly since: string; readonly error: string };
   outage_ended: { readonly since: string };
   settled: { readonly messageId: string | undefined; readonly result: SettleResult };
+  message_collected: { readonly key: string; readonly chat: string };
+  path_unmatched: UnmatchedPath;
   lease_expired: { readonly key: string; readonly crashes: number };
   lease_lost: { readonly key: string; readonly fence: number };
   end_unknown: { readonly key: string; readonly execution: string | undefined };
@@ -48,6 +52,14 @@ export interface ConsumerEvents {
   queue_shared: { readonly workflows: readonly WorkflowName[] };
   consumer_canceled: { readonly queue: string };
   queue_left: LeftQueue;
+}
+
+/** A path of the conversation settings at which a message has no text or number. */
+export interface UnmatchedPath {
+  readonly setting: 'from' | 'textFrom';
+  readonly path: string;
+  /** `task_id` of the message. */
+  readonly task: string;
 }
 
 /** A queue that a trigger has left for another one. */

@@ -63,8 +63,12 @@ export const HEADER = {
   parent: 'x-swarm-parent',
   /** JSON: the queues that handed the task off, oldest first. */
   hops: 'x-swarm-hops',
-  /** Names of the messages that are this task, separated by spaces: see `conversation.ts`. */
+  /** Marks the run of a conversation, with the conversation's ID. Version 1.1 wrote the names of its messages. */
   conversation: 'x-swarm-conversation',
+  /** Marks the copy of a message that is in a mailbox: see `Copy`. A list, which earlier versions hide from the workflow. */
+  message: 'x-swarm-message',
+  /** The API client that sent the task: a list with its name, or an empty list if the key only looks like a client's. */
+  client: 'x-swarm-client',
   /** How many tasks led to this one, each of which sent the next. */
   round: 'x-swarm-round',
   /** Who is called back when the task has ended: a list, for the same reason. */

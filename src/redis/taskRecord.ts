@@ -62,9 +62,19 @@ const FIELDS = {
   messageIds: text('ids'),
   /** Messages of earlier tasks with the same key. */
   pastMessages: text('past'),
-  /** Names of the messages that a conversation merged into this task, and into earlier tasks; space-separated. */
+
+  // The run of a conversation
+  /** The ID of the conversation, written when the run is sealed. */
+  conversation: text('conversation'),
+  /** The run's conversation header. Version 1.1 stored the names of its messages, and those of earlier runs. */
   conversationMessages: text('lines'),
   pastConversationMessages: text('past_lines'),
+  /** An execution may be working on the run, even if the run has ended. */
+  isOccupied: flag('occupied'),
+  /** Fence of the attempt that a new message has stopped. If that attempt fails, the run is withdrawn. */
+  withdrawingFence: number('withdrawing'),
+  /** The run was canceled so that its messages start again together with newer ones. */
+  isWithdrawn: flag('withdrawn'),
 
   // Lease and execution
   owner: text('owner'),

@@ -7,7 +7,7 @@
 --   (else 0); channel on which those are called that wait for a key. Then ten for each key: message id ('' for none),
 --   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), group membership (''), when
 --   it was sent (ms, ''), 1 for a retry (else 0), its rank among those that wait for the key (ms since 1970; '' when
---   another one in its process is before it), the names of its messages if it is a conversation (else ''). Owner prefix
+--   another one in its process is before it), its conversation header if it is a conversation's run (else ''). Owner prefix
 --   and arrival name the holder of the lease, so that a call whose answer was lost can be repeated.
 -- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
 --   snooze (0: none).
@@ -45,7 +45,7 @@ local function begin(key, delivery, fence)
   if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
   if idle ~= '' then redis.call('HSET', key, 'idle', idle) end
-  if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines) end
+  if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines, 'occupied', 1) end
   redis.call('PEXPIRE', key, ttl)
   return {'acquired', fence, '0', '1', '0', '0', '0', now}
 end
@@ -55,8 +55,12 @@ local function acquire(key, delivery)
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
-    'lines', 'past_lines', 'answers')
+    'lines', 'past_lines', 'answers', 'conversation', 'withdrawn')
   local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
+  -- No sender may reuse the key of a conversation's run: the messages of the run would report the sender's result.
+  if task.conversation and delivery.lines == '' then return {'conflict', state or 'running'} end
+  -- Another run has its messages, so it does not count as a canceled task.
+  if task.withdrawn then return {'duplicate', 'done'} end
   if not state and delivery.rank == '' then return {'waiting_for_key', '1000'} end
   if not state then return begin(key, delivery, next_fence()) end
   local is_owner = state == 'running' and task.owner == delivery.owner
@@ -95,6 +99,7 @@ local function acquire(key, delivery)
   end
   local function run_again(crashed)
     redis.call('HSET', key, 'last_started', now)
+    if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', 1) end
     redis.call('HDEL', key, 'execution')
     return {'acquired', take(), crashed, attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
   end

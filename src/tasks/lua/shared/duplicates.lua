@@ -131,7 +131,7 @@ local function history_before_replay(key, task)
 end
 
 -- What a replay takes over from the work that it repeats, and a conversation that begins again with more messages.
-local KEPT = {'answers', 'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared',
+local KEPT = {'conversation', 'answers', 'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared',
   'used_estimated', 'used_list_date'}
 
 local function start_next(key, task, is_replay)
