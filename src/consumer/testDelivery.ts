@@ -11,11 +11,12 @@ import type {
   RedisSettings,
   TriggerSettings,
 } from '../domain/settings';
-import { laneOf } from '../domain/names';
+import { HEADER, laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { TEST_TOKEN } from '../tasks/token';
-import { conversationDelivery, conversationOf, messageNamesIn } from '../messages/conversation';
+import { conversationOf } from '../messages/conversation';
+import { runMessage, toStoredMessage } from '../messages/conversationRun';
 import { decode, itemOf } from '../messages/decode';
 import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
@@ -113,13 +114,13 @@ function testItem(
   { topology, conversation }: Pick<TriggerSettings, 'topology' | 'conversation'>,
 ): DeliveryItem {
   const shown = testing(topology.queue);
-  const { reference } = loaded;
-  const isConversationMessage = conversation && messageNamesIn(task.delivery) === '';
-  const name = isConversationMessage && conversationOf(task, reference, conversation);
-  if (!name) return itemOf(loaded, shown, task.delivery);
-  const delivery = conversationDelivery(name, [{ task, reference }], conversation);
-  const whole = JSON.parse(delivery.body.toString()) as Reference;
-  return itemOf({ ...loaded, reference: whole }, shown, delivery);
+  const isMessage = conversation && !(HEADER.conversation in task.delivery.headers);
+  const chat = isMessage && conversationOf(task, loaded.reference, conversation);
+  if (!chat) return itemOf(loaded, shown, task.delivery);
+  const name = { key: chat, fingerprint: task.fingerprint, conversation: chat, taskId: chat };
+  const { body, ...run } = runMessage(name, [toStoredMessage(task, loaded, conversation)], []);
+  const reference = JSON.parse(body.toString()) as Reference;
+  return itemOf({ ...loaded, reference }, shown, { ...task.delivery, ...run, body });
 }
 
 function badJson(problem: string): ValidationError {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
-import { callbacksIn, originOf, valueAt } from './decode';
+import { callbacksIn, originOf } from './decode';
+import { valueAt } from './paths';
 import { HEADER, isOwnHeader, WIRE_VERSION } from '../domain/names';
 import type { ConversationSettings } from '../domain/settings';
 import type { Task } from '../domain/task';

@@ -4,7 +4,8 @@ import type { Reference } from '../domain/reference';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
 import { claimsIn } from './claims';
-import { callbacksIn, originOf, valueAt } from './decode';
+import { callbacksIn, originOf } from './decode';
+import { valueAt } from './paths';
 import type { Unrouted } from './encode';
 import { claimsWithin, grantsHeader, grantsOf } from './grants';
 

@@ -7,7 +7,6 @@ import { type ConsumerSettings, maxLife } from '../domain/settings';
 import type { Json } from '../core/json';
 import type { Reference } from '../domain/reference';
 import type { Loaded, LoadPayloadResult, Task } from '../domain/task';
-import { messageNamesIn } from '../messages/conversation';
 import { claimsIn, claimsNamed } from '../messages/claims';
 import { extendPayloads, loadPayload, type Payload } from './payloads';
 import type { RedisClient, WaitForRedis } from '../redis/client';
@@ -133,7 +132,8 @@ export class TaskPayloads {
   async load(task: Task, signal: AbortSignal): Promise<LoadPayloadResult> {
     const { reference } = task;
     // The messages of a conversation were checked one by one.
-    const dataSchema = messageNamesIn(task.delivery) === '' ? this.settings.dataSchema : undefined;
+    const dataSchema =
+      HEADER.conversation in task.delivery.headers ? undefined : this.settings.dataSchema;
     if (claimsNamed(reference).length === 0) {
       if (signal.aborted) throw new ClosedError('closed');
       return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
