@@ -9,7 +9,7 @@ export const LEVELS = {
     ['messages', 'telemetry'],
     ['rabbitmq', 'redis'],
     ['queues', 'payloads', 'rateLimiter', 'costs', 'callbacks'],
-    ['dispatch', 'monitoring'],
+    ['dispatch', 'monitoring', 'conversations'],
     ['groups'],
     ['tasks'],
     ['deadLetters', 'metering'],

@@ -114,7 +114,7 @@ export class Consumer {
     // Before anything that RabbitMQ has to answer: what has not begun must not wait for it.
     this.closing.abort();
     ctx?.runs.runBatcher.close();
-    await session?.cancel();
+    await Promise.all([session?.cancel(), ctx?.conversations?.close()]);
     await ctx?.deliveries.inFlight.empty(drainMs);
     if (ctx && ctx.deliveries.inFlight.size > 0) {
       await closeWithTimeout(
@@ -197,9 +197,9 @@ export class Consumer {
     const router = tenantRouterFor(settings, version);
     const { queue } = settings.topology;
     const queueId = settings.queueId || queueIdOf(cluster, broker.vhost, queue);
-    const { delays, oldLanes } = await connection.aside(async (model) => {
+    const { delays, oldLanes, hasTaskLane } = await connection.aside(async (model) => {
       const to = { model, connection, broker, redis: this.redis, settings, cluster, queueId };
-      const declared = await declareQueues(to, router.lanes);
+      const declared = await declareQueues(to, router.lanes, !!this.options.conversation);
       // What fails because a server is unavailable or refuses is tried again at the next start.
       if (!this.ctx) await this.removeOldBindings(to).catch(() => undefined);
       if (this.lastStartFailed) await tryToConsume(model, queue, router.lanes);
@@ -218,6 +218,7 @@ export class Consumer {
         consumerTimeoutMs,
         router,
         oldLanes,
+        hasTaskLane,
         onCanceled: (queue) => emit('consumer_canceled', { queue }),
       },
       signal,
@@ -226,6 +227,7 @@ export class Consumer {
     this.reporter?.begin();
     emit('ready', { epoch: this.session.epoch, broker: version });
     ctx.joins.request();
+    ctx.conversations?.scheduler.request();
     return this.session;
   }
 

@@ -1,4 +1,5 @@
 import type { CallbackSettings } from '../callbacks/urls';
+import { ConversationRuns } from '../conversations/runs';
 import { messageOf } from '../core/errors';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { movedAsTask } from '../deadLetters/movedDeadLetters';
@@ -19,7 +20,7 @@ import { TaskLeases } from '../tasks/leases';
 import type { PendingOutcomes } from '../tasks/pendingOutcomes';
 import { type Admission, createAdmission } from './admission/createAdmission';
 import { dispatchJoins, followOutcomes, type JoinsPart } from './background';
-import { Conversations } from './conversations';
+import { ConversationCollector } from './conversations/collector';
 import { Deliveries, type DeliveriesContext } from './deliveries';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
@@ -77,7 +78,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
   let running = 0;
   const queueCounters: QueueCounters = new QueueCounters(redis, queueId, () => ({
     running,
-    all: deliveries.inFlight.size + (conversations?.length ?? 0),
+    all: deliveries.inFlight.size,
   }));
   const settled: DeliveriesContext['settled'] = (messageId, result) => {
     queueCounters.settled(messageId, result);
@@ -111,6 +112,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     settlement: settling.settlement,
     groupProgress: settling.groupProgress,
     callbacks: settling.callbacks,
+    conversationRuns: new ConversationRuns(redis, queueId, waitForRedis),
     settled,
     begins() {
       running += 1;
@@ -130,9 +132,13 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
   };
   const deliveries: Deliveries = new Deliveries(path);
   const { conversation } = options;
-  const conversations: Conversations | undefined =
+  const conversations =
     conversation &&
-    new Conversations({ ...path, redis, queueId, conversation, taskLeases, deliveries });
+    new ConversationCollector({
+      ...{ ...options, conversation, payloads, deliveries },
+      settlement: settling.settlement,
+      publish: (message, signal) => settling.publisher.newTask(message, signal),
+    });
   return {
     ...path,
     deliveries,
@@ -141,6 +147,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     joins,
     pendingOutcomes: outcomes.pendingOutcomes,
     async stop() {
+      conversations?.scheduler.close();
       for (const part of [joins, outcomes, settling, admission, taskLeases]) part.stop();
       await queueCounters.stop();
     },

@@ -46,14 +46,19 @@ export class Deliveries {
       return await this.ctx.verified(delivery, channel.signal);
     } catch (error) {
       // It is unknown which of its headers an untrusted publisher wrote.
-      await this.failed(error, withoutOwnHeaders(delivery), channel);
+      await this.track(delivery, this.fail(error, withoutOwnHeaders(delivery), channel));
       return undefined;
     }
   }
 
-  /** For a delivery that failed before `process`. */
-  async failed(error: unknown, delivery: Delivery, channel: SessionChannel): Promise<void> {
-    await this.track(delivery, this.fail(error, delivery, channel));
+  /** Settles a delivery without running it. @param settle resolves to undefined when nothing is to be reported */
+  async handle(
+    delivery: Delivery,
+    channel: SessionChannel,
+    settle: () => Promise<SettleResult | undefined>,
+  ): Promise<void> {
+    const result = settle().catch((error: unknown) => this.fail(error, delivery, channel));
+    await this.track(delivery, result);
   }
 
   /** @returns undefined when the delivery is not settled */
@@ -66,16 +71,6 @@ export class Deliveries {
     );
     await this.track(delivery, result);
     return await result;
-  }
-
-  /** Drops a message of a conversation that earlier work has answered. */
-  async drop(task: Task, channel: SessionChannel): Promise<void> {
-    const { settlement } = this.ctx;
-    const found = { kind: 'duplicate', state: 'done' } as const;
-    const result = settlement
-      .settleWithoutRun(task, found, channel.ack)
-      .catch((error: unknown) => this.fail(error, task.delivery, channel));
-    await this.track(task.delivery, result);
   }
 
   /**
@@ -100,8 +95,7 @@ export class Deliveries {
       await settlement.moveTo(decoded.task, choose(decoded.task), channel.ack);
       isMoved = true;
     };
-    const end = move().catch((error: unknown) => this.fail(error, delivery, channel));
-    await this.track(delivery, end);
+    await this.handle(delivery, channel, move);
     return isMoved;
   }
 

@@ -1,4 +1,5 @@
 import type { Callbacks } from '../callbacks/callbacks';
+import type { ConversationRuns } from '../conversations/runs';
 import { ClosedError } from '../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
@@ -26,10 +27,6 @@ export interface DeliveryChannel {
   readonly ack: Ack;
   readonly signal: AbortSignal;
   readonly span?: ConsumerSpan;
-  /** When the first message of a conversation came, ms of the monotonic clock. */
-  readonly arrivedAt?: number;
-  /** Aborts when the task shall begin again with more messages. It does not, if its run succeeds all the same. */
-  readonly withdrawn?: AbortSignal;
 }
 
 /** What the path of a delivery needs, by its steps. */
@@ -47,6 +44,7 @@ export interface DeliveryContext {
   /** A task runs now. @returns to be called when it does not any more */
   begins(): () => void;
   readonly callbacks: Callbacks;
+  readonly conversationRuns: ConversationRuns;
   /** An execution has a result. @param startedAt ms of the monotonic clock */
   ran(result: RunResult, startedAt: number): void;
 }
@@ -65,14 +63,14 @@ export async function processDelivery(
   ctx: DeliveryContext,
 ): Promise<SettleResult> {
   const { waitingRoom, settlement } = ctx;
-  const decoded = decode(delivery, ctx.settings, currentTime(), channel.arrivedAt);
+  const decoded = decode(delivery, ctx.settings);
   if (decoded.kind === 'unreadable') {
     return await settlement.deadLetterUnrecorded(delivery, decoded, channel.ack);
   }
   const { task } = decoded;
   const slot = waitingRoom.slotOf(task, channel.signal);
   try {
-    // Conversations end their pauses in any number. Each would take its lease, and a crash would count for all of them.
+    // Without a lane more runs are delivered than may start. If each took its lease, a crash would count for all of them.
     const isConversation = messageNamesIn(delivery) !== '' && !('enter' in slot);
     const until = performance.now() + ctx.settings.taskTimeoutMs / 2;
     if (isConversation && !(await slot.take(until))) {
@@ -85,7 +83,9 @@ export async function processDelivery(
           ? await processLeased({ task, ...entered }, slot, channel, ctx)
           : await settlement.settleWithoutRun(task, entered, channel.ack);
       // Undefined: the lease was lost meanwhile. The task's state, read again, decides what becomes of this delivery.
-      if (result) return result;
+      if (!result) continue;
+      await ctx.conversationRuns.vacate(task);
+      return result;
     }
   } finally {
     slot.free();
@@ -96,7 +96,7 @@ export async function processDelivery(
 async function processLeased(
   leased: LeasedTask,
   slot: Slot | TenantSlot,
-  { ack, signal, span, withdrawn }: DeliveryChannel,
+  { ack, signal, span }: DeliveryChannel,
   ctx: DeliveryContext,
 ): Promise<SettleResult | undefined> {
   const { task } = leased;
@@ -128,9 +128,10 @@ async function processLeased(
     held.reservation = undefined;
     if (reservation) void endReservation(reservation, run);
     const result = await run.result;
-    if (withdrawn?.aborted && hasFailed(result)) {
+    if (await ctx.conversationRuns.withdraw(leased.lease, result)) {
+      leasedRun.stopRenewing();
       await run.over;
-      throw new ClosedError('the task begins again with more messages');
+      return undefined;
     }
     held.endTrial?.(result);
     held.endTrial = undefined;
@@ -155,10 +156,6 @@ async function processLeased(
     void held.reservation?.notSent();
   }
 }
-
-const hasFailed = (result: RunResult): boolean =>
-  ['fail', 'retry_later'].includes(result.kind) ||
-  (result.kind === 'ended' && result.end.kind === 'failed');
 
 /** What a task was granted, and gives back if it does not run after all. */
 interface Held {

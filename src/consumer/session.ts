@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 
 import type { Delivery } from '../domain/message';
@@ -8,7 +9,7 @@ import type { Task } from '../domain/task';
 import type { Model } from '../rabbitmq/connection';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { AutoPrefetch } from './prefetch/autoPrefetch';
-import type { Conversations } from './conversations';
+import type { ConversationCollector } from './conversations/collector';
 import type { Deliveries, SessionChannel } from './deliveries';
 import { LanePoller, type TenantRouter } from './prefetch/fairQueues';
 import type { WaitingRoom } from './admission/waitingRoom';
@@ -16,6 +17,8 @@ import type { WaitingRoom } from './admission/waitingRoom';
 /** Deliveries that are moved at once: from the queue to its lanes, and back from a lane that is no longer used. */
 const PREFETCH_TO_LANES = 200;
 const PREFETCH_FROM_OLD_LANE = 20;
+/** Deliveries beyond the prefetch in a queue with conversations and no lane, so that messages arrive while slots are busy. */
+const CONVERSATION_HEADROOM = 10;
 
 /** The parts of a consumer that its sessions need. */
 export interface SessionContext {
@@ -24,7 +27,7 @@ export interface SessionContext {
   readonly waitingRoom: WaitingRoom;
   readonly deliveries: Deliveries;
   /** Undefined when each message is a task of its own. */
-  readonly conversations: Conversations | undefined;
+  readonly conversations: ConversationCollector | undefined;
 }
 
 export interface SessionOptions {
@@ -33,6 +36,8 @@ export interface SessionOptions {
   readonly router: TenantRouter;
   /** Lanes beyond those of the router, which may hold tasks of before. */
   readonly oldLanes: readonly string[];
+  /** The tasks of a queue with conversations wait in its first lane. */
+  readonly hasTaskLane: boolean;
   onCanceled(queue: string): void;
 }
 
@@ -63,7 +68,7 @@ export async function openSession(
   closing: AbortSignal,
 ): Promise<ConsumerSession> {
   const { ctx, router, consumerTimeoutMs } = options;
-  const { autoPrefetch, waitingRoom, deliveries, conversations } = ctx;
+  const { autoPrefetch, waitingRoom, deliveries } = ctx;
   const { queue } = ctx.settings.topology;
   const stopped = new AbortController();
   let end: (reason: string) => void = () => undefined;
@@ -72,10 +77,7 @@ export async function openSession(
   // Each waiting delivery adds a listener.
   setMaxListeners(0, signal);
   // One listener for all that wait there.
-  signal.addEventListener('abort', () => {
-    conversations?.forget();
-    waitingRoom.wakeAll();
-  });
+  signal.addEventListener('abort', () => waitingRoom.wakeAll());
   const opened: ConsumerChannel[] = [];
   const close = async () => {
     await Promise.all(opened.map((one) => one.close()));
@@ -90,7 +92,7 @@ export async function openSession(
     await close();
     end(reason);
   };
-  const open: Open = async (from, prefetch, onDelivery) => {
+  const open: Open = async (from, prefetch, onDelivery, priority) => {
     const channel: SessionChannel = {
       ack: (tag) => consumerChannel.ack(tag),
       signal,
@@ -100,6 +102,7 @@ export async function openSession(
       queue: from,
       prefetch,
       consumerTimeoutMs,
+      priority,
       onDelivery: (delivery) =>
         void deliveries
           .verify(delivery, channel)
@@ -115,17 +118,9 @@ export async function openSession(
   };
   try {
     await autoPrefetch.prepare();
-    if (router.lanes === 0) {
-      const { prefetch } = autoPrefetch;
-      const { consumerChannel } = await open(
-        queue,
-        prefetch,
-        (delivery, channel) => void (conversations ?? deliveries).process(delivery, channel),
-      );
-      void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx), prefetch, signal);
-    } else {
-      await openLanes(open, ctx, router, signal);
-    }
+    if (router.lanes > 0) await openLanes(open, ctx, router, signal);
+    else if (options.hasTaskLane) await openTaskLane(open, ctx, signal);
+    else await openQueue(open, ctx, signal);
     for (const lane of options.oldLanes) {
       await open(
         lane,
@@ -164,34 +159,27 @@ const MUCH = 4;
 /** The next step is asked for before this part of one waits, so that reading does not stop meanwhile. */
 const SOON = 0.75;
 
-/**
- * Tasks that wait for their key, and messages of conversations, are unacked and use no slot. So RabbitMQ may deliver more
- * than the prefetch while some wait.
- */
+/** Tasks that wait for their key are unacked and use no slot. So RabbitMQ may deliver more than the prefetch while some wait. */
 class ReadAhead {
   private prefetch: number;
   private more = 0;
   private last: Promise<void> = Promise.resolve();
 
+  /** @param headroom deliveries that are always read ahead */
   constructor(
     private readonly consumerChannel: ConsumerChannel,
     private readonly ctx: SessionContext,
+    private readonly headroom = 0,
   ) {
     this.prefetch = ctx.autoPrefetch.prefetch;
-    const { conversations, waitingRoom } = ctx;
-    const { keyQueues } = waitingRoom;
-    // While all slots are taken, further messages of the same conversations must come all the same.
-    const inConversations = () =>
-      conversations ? conversations.length + waitingRoom.slots.taken : 0;
-    const follow = () => this.follow(keyQueues.length + inConversations());
-    keyQueues.changed = follow;
-    if (conversations) conversations.changed = follow;
+    const { keyQueues } = ctx.waitingRoom;
+    keyQueues.changed = () => this.follow(keyQueues.length);
   }
 
   /** @param prefetch for the tasks that run */
   async resize(prefetch: number): Promise<void> {
     this.prefetch = prefetch;
-    await this.apply(prefetch === 0 ? 0 : prefetch + this.more);
+    await this.apply(prefetch === 0 ? 0 : prefetch + this.headroom + this.more);
   }
 
   private follow(waiting: number): void {
@@ -216,14 +204,65 @@ type Open = (
   from: string,
   prefetch: number,
   onDelivery: OnDelivery,
+  priority?: number,
 ) => Promise<{ readonly consumerChannel: ConsumerChannel; readonly channel: SessionChannel }>;
+
+/** Runs the tasks of the queue as they are delivered. */
+async function openQueue(open: Open, ctx: SessionContext, signal: AbortSignal): Promise<void> {
+  const { settings, autoPrefetch, deliveries, conversations } = ctx;
+  const { prefetch } = autoPrefetch;
+  const headroom = conversations ? CONVERSATION_HEADROOM : 0;
+  const { consumerChannel } = await open(
+    settings.topology.queue,
+    prefetch + headroom,
+    (delivery, channel) => {
+      if (!conversations) return void deliveries.process(delivery, channel);
+      void conversations.receive(delivery, channel, (task) => deliveries.process(task, channel));
+    },
+  );
+  void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx, headroom), prefetch, signal);
+}
+
+/** Tasks wait in a lane, so that the messages behind them reach their mailboxes while all slots are busy. */
+async function openTaskLane(open: Open, ctx: SessionContext, signal: AbortSignal): Promise<void> {
+  const { settings, autoPrefetch, deliveries } = ctx;
+  const { prefetch } = autoPrefetch;
+  const lane = laneOf(settings.topology.queue, 0);
+  const { consumerChannel } = await open(
+    lane,
+    prefetch,
+    (delivery, channel) => void deliveries.process(delivery, channel),
+  );
+  await emptyQueue(open, ctx, (delivery, channel) =>
+    deliveries.route(delivery, channel, () => lane),
+  );
+  void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx), prefetch, signal);
+}
+
+/**
+ * Empties the queue into mailboxes and lanes. With conversations each trigger has another consumer priority, so that one
+ * of them gets all messages, in order. It is below that of version 1.1, which keeps a conversation in its own memory.
+ */
+async function emptyQueue(
+  open: Open,
+  { settings, conversations }: SessionContext,
+  move: (delivery: Delivery, channel: SessionChannel) => Promise<unknown>,
+): Promise<void> {
+  const onDelivery: OnDelivery = (delivery, channel) => {
+    if (!conversations) return void move(delivery, channel);
+    void conversations.receive(delivery, channel, (task) => move(task, channel));
+  };
+  const priority = conversations && -randomInt(1, 2 ** 31);
+  await open(settings.topology.queue, PREFETCH_TO_LANES, onDelivery, priority);
+}
 
 async function openLanes(
   open: Open,
-  { settings, autoPrefetch, waitingRoom, deliveries }: SessionContext,
+  ctx: SessionContext,
   router: TenantRouter,
   signal: AbortSignal,
 ): Promise<void> {
+  const { settings, autoPrefetch, waitingRoom, deliveries } = ctx;
   const { queue } = settings.topology;
   const { keyQueues } = waitingRoom;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
@@ -239,15 +278,13 @@ async function openLanes(
       await deliveries.process(delivery, channel);
     },
   });
-  await open(queue, PREFETCH_TO_LANES, (delivery, sourceChannel) => {
+  await emptyQueue(open, ctx, async (delivery, sourceChannel) => {
     let lane = 0;
     const choose = (task: Task) => {
       lane = router.laneOf(task);
       return laneOf(queue, lane);
     };
-    void deliveries
-      .route(delivery, sourceChannel, choose)
-      .then((isMoved) => isMoved && poller.filled(lane));
+    if (await deliveries.route(delivery, sourceChannel, choose)) poller.filled(lane);
   });
   const slots = { resize: () => Promise.resolve(poller.filled()) };
   keyQueues.changed = () => poller.filled();

@@ -37,6 +37,17 @@ export interface Task {
 export interface TaskName {
   readonly queueId: string;
   readonly key: string;
+  /** By default the key may be that of a task, that of a conversation's message, or a chat ID. */
+  readonly scope?: KeyScope | undefined;
+}
+
+/** What a key that is looked up may name. */
+export interface KeyScope {
+  /** `key`: a task or a message. `delivery`: only the task record under this key. */
+  readonly match?: 'key' | 'chat' | 'delivery' | undefined;
+  /** Either one makes the key a chat ID. An empty text selects the conversation without a tenant or client. */
+  readonly tenant?: string | undefined;
+  readonly client?: string | undefined;
 }
 
 /** The right to work on a task. A later lease on the same task has a higher fence. */

@@ -1,156 +1,132 @@
 import { randomUUID } from 'node:crypto';
 
-import { callbacksIn, originOf } from './decode';
-import { valueAt } from './paths';
-import { HEADER, isOwnHeader, WIRE_VERSION } from '../domain/names';
-import type { ConversationSettings } from '../domain/settings';
-import type { Task } from '../domain/task';
-import { claimsIn } from './claims';
-import { claimsWithin, joinedGroup, grantsHeader, grantsOf } from './grants';
-import type { Delivery } from '../domain/message';
-import { MAX_KEY, type Reference } from '../domain/reference';
 import { sha256 } from '../core/json';
+import type { Delivery, Headers } from '../domain/message';
+import { HEADER, readDelayQueue } from '../domain/names';
+import { MAX_KEY, type Reference } from '../domain/reference';
+import type { ConsumerSettings, ConversationSettings } from '../domain/settings';
+import type { Task } from '../domain/task';
+import { joinedGroup } from './grants';
+import { valueAt } from './paths';
 
-/*
- * Messages that belong together become one task. Its key is the name of the conversation, and a header names its
- * messages, so that they are recognised when RabbitMQ delivers them again. Retries and dead letters are copies of this
- * task, with all messages.
- */
+/* Which conversation a message belongs to, and which messages are the same. */
 
-/** A message of a conversation. */
-export interface ConversationMessage {
-  readonly task: Task;
-  /** The task with its data, which may have been stored in Redis. */
-  readonly reference: Reference;
-  /** Further payloads that its agent may use. */
-  readonly opens?: readonly string[] | undefined;
+/** Identifies a conversation within its queue. Tenant and client are empty if the messages have none. */
+export interface ConversationName {
+  readonly client: string;
+  readonly tenant: string;
+  readonly chat: string;
 }
 
-/** Names what a task was recorded as, so that the same messages are the same task again. */
-export interface ConversationIdentity {
-  readonly id: string;
-  readonly fingerprint: string;
-}
+const ID_DIGITS = 32;
+const idOf = (...parts: readonly string[]): string =>
+  sha256(JSON.stringify(parts)).slice(0, ID_DIGITS);
 
-/**
- * The conversation of a message; undefined for one without it. What a group or a replay sent is a task of its own: its
- * sender waits for its end.
- */
-export function conversationOf(
-  { delivery, key, child, replays }: Task,
-  { data }: Reference,
-  { from }: ConversationSettings,
-): string | undefined {
-  if (child || replays !== undefined || joinedGroup(delivery.headers, key)) return undefined;
-  const name = valueAt(from, delivery, data ?? {});
-  return name !== undefined && name.length > MAX_KEY ? sha256(name) : name;
-}
+export const conversationIdOf = ({ client, tenant, chat }: ConversationName): string =>
+  idOf(client, tenant, chat);
 
-/** How messages without an id begin in the list of names. */
-const NO_ID_PREFIX = '-';
+const RUN_KEY = /^conversation-([0-9a-f]{32})-[0-9a-f]{16,32}$/;
 
-/**
- * Names a message within its conversation. Without a message id only its content is known, and somebody may write "ok"
- * twice.
- */
-export function messageNameOf({ messageId, fingerprint }: Task): string {
-  const name = sha256(`${messageId}\n${fingerprint}`).slice(0, 16);
-  return messageId === '' ? `${NO_ID_PREFIX}${name}` : name;
-}
+/** The ID of the conversation whose run has this key. */
+export const conversationOfRun = (key: string): string | undefined => RUN_KEY.exec(key)?.[1];
 
-export const hasId = (name: string): boolean => !name.startsWith(NO_ID_PREFIX);
-
-/** The names of the messages in a task; none when it is a single message. */
+/** The conversation header of a run; empty for any other message. */
 export function messageNamesIn({ headers }: Pick<Delivery, 'headers'>): string {
   const names = headers[HEADER.conversation];
   return typeof names === 'string' ? names : '';
 }
 
 /**
- * The task of a conversation, as if it had been delivered. It is the last message with the data of all: `messages` in
- * the order of sending, and their texts as `text`.
- *
- * @param messages in the order of sending, at least one
+ * Whether a task runs by itself whatever its chat ID is. Runs and retries are tasks already. Children and joins would
+ * deadlock with a parent in the same conversation.
  */
-export function conversationDelivery(
-  name: string,
-  messages: readonly ConversationMessage[],
-  { textFrom }: ConversationSettings,
-  { id, fingerprint }: ConversationIdentity = newIdentity(),
-): Delivery {
-  const last = messages.at(-1) as ConversationMessage;
-  const { delivery } = last.task;
-  const {
-    idempotency_key: _key,
-    data_claim: _claim,
-    group_id: _group,
-    ...reference
-  } = last.reference;
-  const deadlines = messages.flatMap(({ task }) => task.deadline ?? []);
-  const data = {
-    ...reference.data,
-    text: messages.map((message) => textOf(message, textFrom)).join('\n'),
-    messages: messages.map(messageOf),
-  };
-  const deadline =
-    deadlines.length > 0 ? new Date(Math.min(...deadlines)).toISOString() : undefined;
-  const others = Object.entries(delivery.headers).filter(
-    ([header]) => !isOwnHeader(header) || header === HEADER.traceparent,
-  );
-  const claims = messages.flatMap(({ task }) => claimsIn(task.delivery.headers));
-  const grants = messages.flatMap(({ task, opens = [] }) => [
-    ...(grantsOf(task.delivery.headers) ?? claimsWithin(task.reference)),
-    ...opens,
-  ]);
-  const callbacks = messages.flatMap(({ task }) => callbacksIn(task.delivery.headers));
-  const round = Math.max(...messages.map(({ task }) => task.round));
-  return {
-    body: Buffer.from(JSON.stringify({ ...reference, task_id: name, deadline, data })),
-    properties: {
-      ...delivery.properties,
-      messageId: id,
-      contentType: 'application/json',
-      contentEncoding: undefined,
-    },
-    headers: {
-      ...Object.fromEntries(others),
-      ...grantsHeader([...new Set(grants)]),
-      [HEADER.version]: WIRE_VERSION,
-      [HEADER.idempotencyKey]: name,
-      [HEADER.fingerprint]: fingerprint,
-      [HEADER.firstSeen]: new Date(
-        Math.min(...messages.map(({ task }) => task.firstSeen)),
-      ).toISOString(),
-      [HEADER.conversation]: messages.map(({ task }) => messageNameOf(task)).join(' '),
-      ...(claims.length > 0 && { [HEADER.claims]: [...new Set(claims)].join(' ') }),
-      ...(callbacks.length > 0 && { [HEADER.callbacks]: [...new Set(callbacks)] }),
-      ...(round > 0 && { [HEADER.round]: [round] }),
-    },
-    exchange: originOf(delivery, HEADER.originExchange, delivery.exchange),
-    routingKey: originOf(delivery, HEADER.originKey, delivery.routingKey),
-    redelivered: messages.some(({ task }) => task.delivery.redelivered),
-    // The latest, so that no other run of the conversation has the same.
-    tag: messages
-      .map(({ task }) => task.delivery.tag)
-      .reduce((one, other) =>
-        (other.epoch - one.epoch || other.number - one.number) > 0 ? other : one,
-      ),
-  };
+export function isStandalone({ delivery, key, child }: Task): boolean {
+  const { headers } = delivery;
+  // A run is known by its key, too: it loses its headers if the signing key is lost with Redis.
+  const isRun = HEADER.conversation in headers || conversationOfRun(key) !== undefined;
+  return isRun || HEADER.attempt in headers || !!child || !!joinedGroup(headers, key);
 }
 
-function newIdentity(): ConversationIdentity {
-  const id = randomUUID();
-  return { id, fingerprint: sha256(id) };
+/** The chat ID of a message; undefined for a task of its own. */
+export function conversationOf(
+  task: Task,
+  { data }: Reference,
+  { from }: ConversationSettings,
+): string | undefined {
+  const chat = isStandalone(task) ? undefined : valueAt(from, task.delivery, data ?? {});
+  return chat !== undefined && chat.length > MAX_KEY ? sha256(chat) : chat;
 }
 
-function textOf(
-  { task: { delivery }, reference: { data } }: ConversationMessage,
-  textFrom: string,
-): string {
-  return valueAt(textFrom, delivery, data ?? {}) ?? JSON.stringify(data ?? {});
+/**
+ * The API client that sent a task; empty for other senders. Without the signed header, as from the HTTP server of version
+ * 1.1, the prefix of the key keeps clients apart. Its slash keeps such a message out of the client's own conversations.
+ */
+export function clientOf({ delivery, key, reference }: Task): string {
+  const header = delivery.headers[HEADER.client];
+  if (Array.isArray(header)) return String(header[0] ?? '');
+  const prefix = key.slice(0, key.indexOf('/') + 1);
+  return key === `${prefix}${reference.idempotency_key ?? reference.task_id}` ? prefix : '';
 }
 
-function messageOf({ task, reference }: ConversationMessage) {
-  const { idempotency_key: _key, data_claim: _claim, estimate: _estimate, ...message } = reference;
-  return { ...message, sent_at: new Date(task.firstSeen).toISOString() };
+/**
+ * Whether a message has lost the routing key that names its chat or tenant. The delay queues overwrite it, and the header
+ * that keeps it is ignored once the signing key is lost with Redis. All such messages would seem to be one conversation.
+ */
+export function hasLostOrigin(
+  { headers }: Delivery,
+  { from }: ConversationSettings,
+  { tenantFrom }: ConsumerSettings,
+): boolean {
+  const wasDelayed = readDelayQueue(String(headers['x-first-death-queue'])) !== undefined;
+  const needsOrigin = tenantFrom === 'routing_key' || from.includes('routing_key');
+  return needsOrigin && wasDelayed && !(HEADER.originKey in headers);
+}
+
+/**
+ * Whether the key of a message identifies it. One that is derived from the content, or is the chat ID, does not: a person
+ * may type "yes" twice.
+ */
+export function hasOwnKey(task: Task, chat: string): boolean {
+  const { key, fingerprint } = task;
+  const isOfContent = key === fingerprint || /^body-[0-9a-f]{64}$/.test(key);
+  // The HTTP server puts the client's name before the key.
+  const isOfChat = key === chat || key === `${clientOf(task).replace(/\/$/, '')}/${chat}`;
+  return !isOfContent && !isOfChat;
+}
+
+/** Names a message within its queue. Messages with the same name are answered once. */
+export function messageNameOf(task: Task, conversation: ConversationName): string {
+  const { key, fingerprint, messageId, replays } = task;
+  const sending = hasOwnKey(task, conversation.chat) ? '' : messageId || randomUUID();
+  return idOf(conversationIdOf(conversation), key, fingerprint, replays ?? sending);
+}
+
+/** The name under which version 1.1 lists a message in a task. */
+export function legacyNameOf({ messageId, fingerprint }: Task): string | undefined {
+  return messageId === '' ? undefined : sha256(`${messageId}\n${fingerprint}`).slice(0, 16);
+}
+
+/** The copy of a message that keeps it in RabbitMQ while it is in a mailbox. */
+export interface Copy {
+  readonly conversation: string;
+  readonly name: string;
+  /** Orders messages that were sent at the same time: when the first delivery arrived, in µs since 1970. */
+  readonly arrival: number;
+  /** How many copies came before this one. */
+  readonly count: number;
+}
+
+/** The task as its copy. The header names the message ID, because dead letters and their replays inherit headers. */
+export function asCopy(task: Task, { conversation, name, arrival, count }: Copy): Task {
+  const messageId = task.messageId || randomUUID();
+  const header = [messageId, conversation, name, String(arrival), String(count)];
+  const headers: Headers = { ...task.delivery.headers, [HEADER.message]: header };
+  return { ...task, messageId, delivery: { ...task.delivery, headers } };
+}
+
+export function copyIn({ delivery, messageId }: Task): Copy | undefined {
+  const header = delivery.headers[HEADER.message];
+  if (!Array.isArray(header) || header[0] !== messageId) return undefined;
+  const [, conversation = '', name = '', arrival, count] = header as string[];
+  return { conversation, name, arrival: Number(arrival), count: Number(count) };
 }

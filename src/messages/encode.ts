@@ -68,6 +68,8 @@ export interface TaskDetails {
   readonly parent?: string | undefined;
   /** How many tasks led to it, each of which sent the next. */
   readonly round?: number | undefined;
+  /** The API client that sent it, or the task that was handed off as it. */
+  readonly client?: string | undefined;
   /** Where it was before it was handed off, oldest first. */
   readonly hops?: readonly Hop[];
 }
@@ -79,7 +81,7 @@ export interface TaskDetails {
 export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
   const { reference, delayMs, exchange, routingKey, priority, traceparent } = request;
   const { messageId = randomUUID(), now = currentTime(), child, parent, round = 0, hops } = details;
-  const { callbacks = [] } = details;
+  const { callbacks = [], client } = details;
   const claims = claimsNamed({ ref: reference.ref, data_claim: details.claim });
   return {
     exchange,
@@ -114,6 +116,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       // A list, because version 1.0 shows unknown headers to the workflow, but no lists.
       ...(round > 0 && { [HEADER.round]: [round] }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
+      ...((client || details.key.includes('/')) && { [HEADER.client]: client ? [client] : [] }),
     },
   };
 }

@@ -101,6 +101,8 @@ export interface ConsumerChannelOptions {
   readonly prefetch: number;
   /** Sent as `x-consumer-timeout`, ms; undefined for a RabbitMQ that does not know it. */
   readonly consumerTimeoutMs: number | undefined;
+  /** A queue delivers to a consumer only while those with a higher priority are at their prefetch. The default is 0. */
+  readonly priority?: number | undefined;
   onDelivery(delivery: Delivery): void;
   /** RabbitMQ cancelled the consumer. The channel stays open. */
   onCanceled(reason: string): void;
@@ -178,7 +180,7 @@ export class ConsumerChannel {
   }
 
   private async register(prefetch: number): Promise<void> {
-    const { queue, consumerTimeoutMs, onDelivery, onCanceled } = this.options;
+    const { queue, consumerTimeoutMs, priority, onDelivery, onCanceled } = this.options;
     await this.channel.prefetch(prefetch);
     const { consumerTag } = await this.channel.consume(
       queue,
@@ -188,6 +190,7 @@ export class ConsumerChannel {
       },
       {
         noAck: false,
+        ...(priority !== undefined && { priority }),
         ...(consumerTimeoutMs !== undefined && {
           arguments: { [TIMEOUT]: consumerTimeoutMs },
         }),

@@ -58,6 +58,24 @@ export class Keys {
   /** Text: exists while a task without a lease waits for the limits of its tenant. */
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;
+  /** The keys of every conversation script: the conversation (hash; see `shared/conversation.lua`) and the due set. */
+  conversation(queueId: string, id: string): readonly [hash: string, dueSet: string] {
+    return [`${this.ofQueue(queueId)}:conversation:${id}`, this.dueConversations(queueId)];
+  }
+
+  /** Sorted set: conversations by the time at which they are looked at next (ms since 1970). */
+  readonly dueConversations = (queueId: string) => `${this.ofQueue(queueId)}:conversations`;
+  /** Sorted set: the waiting messages of a conversation by their time of sending. Its scripts derive this name. */
+  readonly mailbox = (queueId: string, id: string) =>
+    `${this.conversation(queueId, id)[0]}:mailbox`;
+  /** Hash: a message of a conversation. Its scripts derive this name, too. */
+  readonly message = (queueId: string, name: string) => `${this.ofQueue(queueId)}:message:${name}`;
+  /** String: the name of the last message that had a key. */
+  readonly messageIndex = (queueId: string, key: string) =>
+    `${this.ofQueue(queueId)}:message-key:${short(key)}`;
+  /** Sorted set: the conversations that have a chat ID, by their expiry (ms since 1970). */
+  readonly chatIndex = (queueId: string, chat: string) =>
+    `${this.ofQueue(queueId)}:chat:${short(chat)}`;
   /** Set: keys of tasks at a Wait node whose outcome was reported and is not settled yet. */
   readonly pendingOutcomes = (queueId: string) => `${this.ofQueue(queueId)}:pending-outcomes`;
   /** Sorted set: tasks at a Wait node, by the time of their next check (ms since 1970). */

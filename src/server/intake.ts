@@ -209,7 +209,7 @@ export class Intake {
       prepared.map(async (task) => {
         try {
           const { key, callbacks, warnings, request } = task;
-          await sendTask(task, { key, callbacks }, context, signer);
+          await sendTask(task, { key, callbacks, client: clientName(client) }, context, signer);
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
@@ -229,7 +229,10 @@ export class Intake {
     const [kind, queue, key] = decodeToken(statusToken.split('.')[0] ?? '') as string[];
     if (kind !== STATUS_TOKEN_KIND || queue === undefined || key === undefined) return undefined;
     const queueId = await queueIdOfQueue(redis, queue, connection.settings.vhost).catch(ifUnknown);
-    const report = queueId === undefined ? undefined : await getTask(redis, { queueId, key });
+    const report =
+      queueId === undefined
+        ? undefined
+        : await getTask(redis, { queueId, key, scope: { match: 'key' } });
     if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, usage, progress } = report;
@@ -289,8 +292,10 @@ function inTask<T>(index: number | undefined, operation: () => T): T {
   }
 }
 
+const clientName = (client: string): string => client.replaceAll('/', '%2F');
+
 /** Begins the keys of a client's tasks. */
-export const keyPrefix = (client: string): string => `${client.replaceAll('/', '%2F')}/`;
+export const keyPrefix = (client: string): string => `${clientName(client)}/`;
 
 const SEE_OPENAPI = 'The fields are in /openapi.json.';
 

@@ -1,4 +1,10 @@
 import { type CallbackReport, reportCallbacks } from '../callbacks/urls';
+import {
+  type ConversationRecord,
+  findTarget,
+  readConversation,
+  type Target,
+} from '../conversations/lookup';
 import { parseMembership } from '../domain/groups';
 import type { UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
@@ -7,7 +13,7 @@ import { getGroup, type GroupReport } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
 import type { RedisClient } from '../redis/client';
-import { readWholeTask, type TaskRecord } from '../redis/taskRecord';
+import { decodeTask, readWholeTask, type TaskRecord } from '../redis/taskRecord';
 import { earlierQueues } from '../queues/queues';
 import { progressIn, type TaskProgress } from './taskProgress';
 import { type TaskWait, waitOf } from './waits';
@@ -79,7 +85,7 @@ export function eventOf({
 /** Times are ISO. */
 export interface TaskReport {
   readonly key: string;
-  /** `unknown`: it never arrived, or is no longer kept. `queued`: it waits for other tasks of its tenant. */
+  /** `unknown`: it never arrived, or is no longer kept. `queued`: it waits for other tasks of its tenant, or in a conversation. */
   readonly state:
     | 'unknown'
     | 'queued'
@@ -119,17 +125,91 @@ export interface TaskReport {
   readonly progress?: TaskProgress | undefined;
   /** Who is called back at its end. Absent when nobody asked for it. */
   readonly callbacks?: readonly CallbackReport[] | undefined;
+  /** For a chat ID, a message of a conversation, or a run. The other fields describe the run. */
+  readonly conversation?: ConversationReport | undefined;
   /** Oldest first. */
   readonly history: readonly HistoryEvent[];
 }
 
-export async function getTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> {
-  const found = await findTask(redis, { queueId, key });
+export interface ConversationReport {
+  readonly chat_id: string;
+  readonly tenant?: string | undefined;
+  /** The API client that sent its messages. */
+  readonly client?: string | undefined;
+  /** Key of the run; absent while the messages wait. */
+  readonly run?: string | undefined;
+  /** Messages of the conversation that are not in a run yet. */
+  readonly waiting_messages: number;
+}
+
+/**
+ * Reports a task. A message of a conversation has the state of the run that answers it, and a chat ID that of its current
+ * or last run.
+ *
+ * @throws ValidationError when the key is ambiguous
+ */
+export async function getTask(redis: RedisClient, task: TaskName): Promise<TaskReport> {
+  const report = await reportIn(redis, task);
+  if (report.state !== 'unknown') return report;
+  // Whoever sent a task before RabbitMQ moved may still ask for it.
+  for (const queueId of await earlierQueues(redis, task.queueId)) {
+    const earlier = await reportIn(redis, { ...task, queueId });
+    if (earlier.state !== 'unknown') return earlier;
+  }
+  return report;
+}
+
+async function reportIn(redis: RedisClient, task: TaskName): Promise<TaskReport> {
+  const target = await findTarget(redis, task);
+  if (target) return await reportTarget(redis, task, target);
+  const found = await readWholeTask(redis, task);
+  const report = await reportRecord(redis, task, found);
+  if (found.conversation === undefined) return report;
+  const conversation = await readConversation(redis, task.queueId, found.conversation);
+  return { ...report, ...(conversation && { conversation: describe(conversation, task.key) }) };
+}
+
+async function reportTarget(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  { conversation: id, message }: Target,
+): Promise<TaskReport> {
+  const conversation = await readConversation(redis, queueId, id);
+  const run = message ? message.run : (conversation?.run ?? conversation?.lastEnd);
+  const found = run === undefined ? NO_RECORD : await readWholeTask(redis, { queueId, key: run });
+  const hasNewer = !message && Number(conversation?.waiting) > 0 && found.endedAt !== undefined;
+  const isWaiting = run === undefined || found.isWithdrawn || hasNewer;
+  const report = isWaiting
+    ? await reportRecord(redis, { queueId, key }, { ...NO_RECORD, sentAt: message?.sentAt })
+    : await reportRecord(redis, { queueId, key: run }, found);
+  return {
+    ...report,
+    key,
+    ...(isWaiting && { state: conversation ? 'queued' : 'unknown' }),
+    ...(conversation && { conversation: describe(conversation, isWaiting ? undefined : run) }),
+  };
+}
+
+const NO_RECORD = decodeTask({});
+
+function describe(
+  { chat, tenant, client, waiting }: ConversationRecord,
+  run: string | undefined,
+): ConversationReport {
+  const names = { chat_id: chat, tenant: tenant || undefined, client: client || undefined };
+  return { ...names, run, waiting_messages: waiting };
+}
+
+async function reportRecord(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  found: TaskRecord,
+): Promise<TaskReport> {
   const { result, claims } = resultOf(found.result);
   const waits = await waitOf(redis, { queueId, key }, found);
   return {
     key,
-    state: found.state ?? (waits ? 'queued' : 'unknown'),
+    state: found.state ?? (waits || found.conversation ? 'queued' : 'unknown'),
     waits_for: waits,
     failed_attempts: found.failedAttempts,
     snoozes: found.snoozes,
@@ -155,16 +235,4 @@ export async function getTask(redis: RedisClient, { queueId, key }: TaskName): P
 async function groupsOf(redis: RedisClient, childGroups = ''): Promise<GroupReport[]> {
   const groups = childGroups.split(',').filter(Boolean);
   return await Promise.all(groups.map((group) => getGroup(redis, group)));
-}
-
-/** Finds tasks that ended before RabbitMQ moved, too: whoever sent one may still ask for it. */
-async function findTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskRecord> {
-  const read = (id: string) => readWholeTask(redis, { queueId: id, key });
-  const found = await read(queueId);
-  if (found.state !== undefined) return found;
-  for (const id of await earlierQueues(redis, queueId)) {
-    const earlier = await read(id);
-    if (earlier.state !== undefined) return earlier;
-  }
-  return found;
 }

@@ -85,15 +85,6 @@ export class TaskLeases extends Renewer<KeptLease> {
     await this.redis.run(releaseLeaseScript, this.keysOf([lease]), [String(lease.fence), delayMs]);
   }
 
-  /** Stops the execution of a task at its calls of models. The task does not end by this. */
-  async stopRun(key: string): Promise<void> {
-    const { redis, queueId } = this;
-    const lease = this.find(key)?.lease;
-    if (!lease) return;
-    const args = [String(lease.fence), redis.keys.stops(queueId), key];
-    await redis.run(stopRunScript, this.keysOf([lease]), args);
-  }
-
   /** Renews until the returned function is called. */
   keep(task: Task, lease: Lease, on: Omit<KeptLease, 'lease' | 'task'>): () => void {
     return this.hold(lease.key, { lease, task, ...on });
@@ -248,8 +239,6 @@ function parseAttemptInfo(reply: readonly string[], at: number): AttemptInfo {
 export const acquireLeaseScript = luaScript(__dirname, 'acquireLease', { each: true });
 
 const handBackLeasesScript = luaScript(__dirname, 'handBackLeases', { each: true });
-
-const stopRunScript = luaScript(__dirname, 'stopRun');
 
 export const releaseLeaseScript = luaScript(__dirname, 'releaseLease');
 

@@ -1,3 +1,4 @@
+import { cancelWaiting, findTarget } from '../conversations/lookup';
 import { ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
@@ -182,12 +183,14 @@ export interface Canceled {
 /**
  * Cancels a task: its deliveries, later ones included, are acked without a run. A current run is not interrupted, but
  * only its success still counts.
+ *
+ * The key of a conversation's message cancels that message while it waits, and its whole run afterwards. A chat ID cancels
+ * what the chat has sent so far.
+ *
+ * @throws ValidationError when the key is ambiguous
  */
-export async function cancelTask(
-  redis: RedisClient,
-  { queueId, key }: TaskName,
-): Promise<Canceled> {
-  return await cancel(redis, { queueId, key }, '');
+export async function cancelTask(redis: RedisClient, task: TaskName): Promise<Canceled> {
+  return await cancel(redis, task, '');
 }
 
 /**
@@ -198,7 +201,21 @@ export async function stopTask(redis: RedisClient, task: TaskName): Promise<Canc
   return await cancel(redis, task, redis.keys.stops(task.queueId));
 }
 
-async function cancel(
+async function cancel(redis: RedisClient, task: TaskName, stops: string): Promise<Canceled> {
+  const { queueId } = task;
+  let target = await findTarget(redis, task);
+  if (!target) {
+    const result = await cancelRecord(redis, task, stops);
+    // A message may have been collected just before the Cancel was recorded.
+    target = result.canceled ? await findTarget(redis, task) : undefined;
+    if (!target) return result;
+  }
+  const { count, run } = await cancelWaiting(redis, queueId, target);
+  const result = run && (await cancelRecord(redis, { queueId, key: run }, stops));
+  return result && count === 0 ? result : { canceled: true, state: 'canceled' };
+}
+
+async function cancelRecord(
   redis: RedisClient,
   { queueId, key }: TaskName,
   stops: string,

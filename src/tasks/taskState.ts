@@ -106,7 +106,7 @@ export class TaskStateStore {
 
   async cancel({ key }: Task): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
-    await waitForRedis(() => cancelTask(redis, { queueId, key }));
+    await waitForRedis(() => cancelTask(redis, { queueId, key, scope: { match: 'delivery' } }));
   }
 
   async recordDeadLetter(

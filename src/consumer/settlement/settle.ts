@@ -13,6 +13,7 @@ import type {
   RetryMessage,
   SettleResult,
   Task,
+  TaskState,
   WithoutRun,
   WorkflowName,
 } from '../../domain/task';
@@ -73,13 +74,6 @@ export interface LeasedTask {
   readonly lease: Lease;
   readonly attemptInfo: AttemptInfo;
 }
-
-/** Acks all messages that are one task. Those that came again are acked on the channel on which they came last. */
-export const ackEach =
-  (messages: readonly { readonly task: Task; readonly channel: { readonly ack: Ack } }[]): Ack =>
-  () => {
-    for (const { task, channel } of messages) channel.ack(task.delivery.tag);
-  };
 
 /**
  * Settles deliveries. The only place that acks them, always in this order: record the task's new state in Redis,
@@ -204,6 +198,12 @@ export class Settlement {
     await this.options.publisher.publishRequeued(task, delayMs);
     ack(task.delivery.tag);
     return { kind: 'requeued', delayMs };
+  }
+
+  /** Drops a message of a conversation that its mailbox or a run has already. */
+  drop(task: Task, state: TaskState, ack: Ack): SettleResult {
+    ack(task.delivery.tag);
+    return { kind: 'dropped', state };
   }
 
   /** Moves the task to another queue. */

@@ -29,10 +29,16 @@ export interface DeclaredQueues {
   readonly delays: Delays;
   /** Lanes beyond their number that still exist: they may hold tasks since it was lowered. */
   readonly oldLanes: readonly string[];
+  /** A queue with conversations has one lane for its tasks, although it has no lanes for tenants or priorities. */
+  readonly hasTaskLane: boolean;
 }
 
 /** Declares everything that a queue with so many lanes needs. */
-export async function declareQueues(to: QueueToConsume, lanes: number): Promise<DeclaredQueues> {
+export async function declareQueues(
+  to: QueueToConsume,
+  wanted: number,
+  hasConversations = false,
+): Promise<DeclaredQueues> {
   const { model, connection, broker, redis, cluster, queueId } = to;
   const { topology } = to.settings;
   const delays = await declareWithDelays(to);
@@ -40,11 +46,24 @@ export async function declareQueues(to: QueueToConsume, lanes: number): Promise<
     // A user without the permission can consume all the same.
     await declare(model, [clusterMark(cluster)], 'declare', broker).catch(() => undefined);
   }
-  await declare(model, lanePlan(topology, lanes), topology.mode, broker);
+  await declare(model, lanePlan(topology, wanted), topology.mode, broker);
+  const hasTaskLane = hasConversations && wanted === 0 && (await declareTaskLane(to));
+  const lanes = hasTaskLane ? 1 : wanted;
   // When Redis is unavailable, earlier lanes are emptied in a later session.
   const all = await rememberLanes(redis, queueId, lanes).catch(() => lanes);
   const old = Array.from({ length: all - lanes }, (_, at) => laneOf(topology.queue, lanes + at));
-  return { delays, oldLanes: [...(await readQueues(connection, old)).queues.keys()] };
+  return { delays, hasTaskLane, oldLanes: [...(await readQueues(connection, old)).queues.keys()] };
+}
+
+/** @returns false if the lane is missing or forbidden. Version 1.1 needed none, so conversations work without it. */
+async function declareTaskLane({ model, broker, settings }: QueueToConsume): Promise<boolean> {
+  try {
+    await declare(model, lanePlan(settings.topology, 1), settings.topology.mode, broker);
+    return true;
+  } catch (error) {
+    if (error instanceof RejectedError) return false;
+    throw error;
+  }
 }
 
 /** By connection: up to which level the ordinary delay queues were declared since it is up. */

@@ -1,0 +1,228 @@
+import { type IncomingMessage, Mailboxes } from '../../conversations/mailbox';
+import { closeWithTimeout } from '../../core/retryWhileUnavailable';
+import { currentTime } from '../../core/time';
+import type { Delivery } from '../../domain/message';
+import type { ConsumerSettings } from '../../domain/settings';
+import type { SettleResult, Task } from '../../domain/task';
+import {
+  asCopy,
+  clientOf,
+  conversationIdOf,
+  conversationOf,
+  type Copy,
+  copyIn,
+  hasLostOrigin,
+  isStandalone,
+  messageNameOf,
+} from '../../messages/conversation';
+import { toStoredMessage } from '../../messages/conversationRun';
+import { decode } from '../../messages/decode';
+import type { TaskPayloads } from '../../payloads/taskPayloads';
+import type { WaitForRedis } from '../../redis/client';
+import { type Deliveries, InFlight, type SessionChannel } from '../deliveries';
+import type { Settlement } from '../settlement/settle';
+import { ConversationScheduler, type SchedulerOptions } from './scheduler';
+
+export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
+  readonly settings: ConsumerSettings;
+  readonly waitForRedis: WaitForRedis;
+  readonly payloads: TaskPayloads;
+  readonly deliveries: Deliveries;
+  readonly settlement: Settlement;
+}
+
+/** What a delivery of the queue turns out to be. */
+type Reading =
+  | { readonly kind: 'task' }
+  | { readonly kind: 'too_large'; readonly bytes: number }
+  | { readonly kind: 'message'; readonly message: IncomingMessage; readonly copy: Copy }
+  /** The copy of a message that Redis knows. */
+  | { readonly kind: 'keep' | 'drop' | 'canceled'; readonly task: Task; readonly copy: Copy };
+
+const TASK: Reading = { kind: 'task' };
+
+/** Delay of the first copy, ms. It doubles, so each copy passes through a single delay queue. */
+const FIRST_COPY_MS = 6400;
+const MAX_DOUBLINGS = 6;
+/** The delay queues up to this delay are always declared, ms. */
+const DECLARED_DELAY_MS = 60_000;
+/** How much later than its delay a copy may return, ms. */
+const COPY_LATE_MS = 30_000;
+/** A run has the data of its last message up to three times, and must fit into a RabbitMQ message of 16 MiB. */
+const MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
+
+/**
+ * Takes the deliveries of a queue with conversations. It moves each message into its mailbox, in three steps: store it,
+ * publish a copy, ack. After a crash between two steps the message is delivered again and recognized. `mailbox.ts` has the
+ * states and transitions.
+ */
+export class ConversationCollector {
+  readonly scheduler: ConversationScheduler;
+  private readonly mailboxes: Mailboxes;
+  private readonly inFlight = new InFlight();
+  private lastArrival = 0;
+  /** Resolves when all deliveries so far have been read. */
+  private lastReading: Promise<unknown> = Promise.resolve();
+  /** By conversation: resolves when its last message is stored. */
+  private readonly storing = new Map<string, Promise<unknown>>();
+
+  constructor(private readonly options: CollectorOptions) {
+    this.mailboxes = new Mailboxes(options);
+    this.scheduler = new ConversationScheduler({ ...options, mailboxes: this.mailboxes });
+  }
+
+  /**
+   * Takes a verified delivery. Never rejects.
+   *
+   * @param pass gets a delivery that is a task: a run, or a message without a conversation. Must not reject
+   */
+  async receive(
+    delivery: Delivery,
+    channel: SessionChannel,
+    pass: (delivery: Delivery) => Promise<unknown>,
+  ): Promise<void> {
+    let isTask = false;
+    this.inFlight.begin();
+    await this.options.deliveries.handle(delivery, channel, async () => {
+      const reading = await this.inOrder(this.read(delivery, channel.signal));
+      const result = await this.settle(reading, delivery, channel);
+      isTask = result === 'task';
+      return result === 'task' ? undefined : result;
+    });
+    this.inFlight.end();
+    if (isTask) await pass(delivery);
+  }
+
+  /** Finishes the messages that are being stored: one without an ID or key would count twice if it were redelivered. */
+  async close(): Promise<void> {
+    this.scheduler.close();
+    await closeWithTimeout(this.inFlight.empty());
+  }
+
+  /** A message whose payload is loaded first must not fall behind the next one. */
+  private inOrder(reading: Promise<Reading>): Promise<Reading> {
+    const turn = Promise.allSettled([this.lastReading, reading]).then(() => reading);
+    this.lastReading = turn.catch(() => undefined).then(() => undefined);
+    return turn;
+  }
+
+  private async read(delivery: Delivery, signal: AbortSignal): Promise<Reading> {
+    const { settings, waitForRedis } = this.options;
+    const arrival = (this.lastArrival = Math.max(this.lastArrival + 1, currentTime() * 1000));
+    const decoded = decode(delivery, settings);
+    if (decoded.kind === 'unreadable' || isStandalone(decoded.task)) return TASK;
+    const { task } = decoded;
+    const returned = copyIn(task);
+    if (!returned) return await this.readMessage(task, { arrival, count: 0 }, signal);
+    const copy = { ...returned, count: returned.count + 1 };
+    const check = () => this.mailboxes.checkCopy(copy, this.delayOf(copy) + COPY_LATE_MS);
+    const kind = await waitForRedis(check, signal);
+    if (kind !== 'unknown') return { kind, task, copy };
+    return await this.readMessage(task, { ...returned, count: 0 }, signal);
+  }
+
+  private async readMessage(
+    task: Task,
+    known: Pick<Copy, 'arrival' | 'count'> & Partial<Copy>,
+    signal: AbortSignal,
+  ): Promise<Reading> {
+    const { settings, conversation: options, payloads, emit } = this.options;
+    // A message whose data is invalid or missing is dead-lettered as a task of its own.
+    const loaded = await payloads.load(task, signal);
+    if (loaded.kind === 'not_loaded') return TASK;
+    const chat = conversationOf(task, loaded.reference, options);
+    if (chat === undefined) {
+      emit('path_unmatched', { setting: 'from', path: options.from, task: task.reference.task_id });
+      return TASK;
+    }
+    const stored = toStoredMessage(task, loaded, options);
+    const json = JSON.stringify(stored);
+    const bytes = Buffer.byteLength(JSON.stringify(stored.reference));
+    if (bytes > MAX_MESSAGE_BYTES) return { kind: 'too_large', bytes };
+    const isAlone = hasLostOrigin(task.delivery, options, settings);
+    const client = isAlone ? `${task.messageId}/` : clientOf(task);
+    const conversation = { client, tenant: task.reference.tenant ?? '', chat };
+    const id = conversationIdOf(conversation);
+    const name = (known.conversation === id && known.name) || messageNameOf(task, conversation);
+    const copy = { ...known, conversation: id, name };
+    return { kind: 'message', message: { ...copy, task, conversation, stored, json }, copy };
+  }
+
+  /** @returns undefined for a copy, which is not reported as a settled task */
+  private async settle(
+    reading: Reading,
+    delivery: Delivery,
+    channel: SessionChannel,
+  ): Promise<SettleResult | 'task' | undefined> {
+    const { settlement } = this.options;
+    switch (reading.kind) {
+      case 'task':
+        return 'task';
+      case 'too_large': {
+        const message = `the message has ${reading.bytes} bytes, and one of a conversation may have ${MAX_MESSAGE_BYTES}: store the data and send a reference to it`;
+        const cause = { reason: 'too_large', message } as const;
+        return await settlement.deadLetterUnrecorded(delivery, cause, channel.ack);
+      }
+      case 'message':
+        return await this.collect(reading.message, reading.copy, channel);
+      case 'keep':
+        return await this.publishCopy(reading.task, reading.copy, channel);
+      case 'canceled':
+        return settlement.drop(reading.task, 'canceled', channel.ack);
+      case 'drop':
+        settlement.drop(reading.task, 'done', channel.ack);
+        return undefined;
+    }
+  }
+
+  private async collect(
+    message: IncomingMessage,
+    copy: Copy,
+    channel: SessionChannel,
+  ): Promise<SettleResult | 'task' | undefined> {
+    const { settlement, waitForRedis, emit, onUnavailable } = this.options;
+    const { task, conversation } = message;
+    const delayMs = this.delayOf(copy);
+    const store = () => this.mailboxes.collect(message, delayMs + COPY_LATE_MS);
+    const found = await this.inTurn(copy.conversation, () => waitForRedis(store, channel.signal));
+    switch (found.kind) {
+      case 'task':
+        return 'task';
+      case 'duplicate':
+        return settlement.drop(task, found.state, channel.ack);
+      case 'full':
+        onUnavailable(new Error(REDIS_IS_FULL));
+        return await settlement.requeueLater(task, delayMs, channel.ack);
+      case 'collected':
+        this.scheduler.request();
+        await this.publishCopy(task, copy, channel);
+        emit('message_collected', { key: task.key, chat: conversation.chat });
+        if (found.run) emit('waiting_for_lease', { key: found.run, askAgainMs: delayMs });
+        return undefined;
+    }
+  }
+
+  /** Stores the messages of a conversation one by one, so that they stay in order while Redis is unavailable. */
+  private async inTurn<T>(conversation: string, store: () => Promise<T>): Promise<T> {
+    const turn = this.storing.get(conversation)?.then(store, store) ?? store();
+    this.storing.set(conversation, turn);
+    try {
+      return await turn;
+    } finally {
+      if (this.storing.get(conversation) === turn) this.storing.delete(conversation);
+    }
+  }
+
+  private async publishCopy(task: Task, copy: Copy, { ack }: SessionChannel): Promise<undefined> {
+    await this.options.settlement.requeueLater(asCopy(task, copy), this.delayOf(copy), ack);
+  }
+
+  private delayOf({ count }: Copy): number {
+    const longestMs = Math.max(this.options.settings.retry.capMs, DECLARED_DELAY_MS);
+    const doublings = Math.floor(Math.log2(longestMs / FIRST_COPY_MS));
+    return FIRST_COPY_MS * 2 ** Math.min(count, doublings, MAX_DOUBLINGS);
+  }
+}
+
+const REDIS_IS_FULL =
+  'Redis uses more than 80 % of its memory, so new messages of conversations wait in RabbitMQ. Raise maxmemory.';

@@ -1,0 +1,117 @@
+import { type Mailboxes, PUBLISH_MS, type SealedRun } from '../../conversations/mailbox';
+import { ClosedError } from '../../core/retryWhileUnavailable';
+import { Sweeper } from '../../core/sweeper';
+import type { EmitEvent } from '../../domain/events';
+import type { Outgoing } from '../../domain/message';
+import { HEADER } from '../../domain/names';
+import type { ConversationSettings } from '../../domain/settings';
+import { conversationOfRun } from '../../messages/conversation';
+import { runMessage } from '../../messages/conversationRun';
+import type { RedisClient } from '../../redis/client';
+import { takeDueScript } from '../../redis/dueSet';
+
+export interface SchedulerOptions {
+  readonly redis: RedisClient;
+  readonly queue: string;
+  readonly queueId: string;
+  readonly conversation: ConversationSettings;
+  readonly mailboxes: Mailboxes;
+  readonly emit: EmitEvent;
+  /** @throws ClosedError when the signal aborts before RabbitMQ has confirmed the message */
+  publish(message: Outgoing, signal: AbortSignal): Promise<void>;
+  onUnavailable(error: unknown): void;
+}
+
+/** Longest time between two looks at the due set, ms: other triggers add to it without a notification. */
+const POLL_MS = 1000;
+/** Conversations that are advanced at once. */
+const BATCH = 100;
+
+/**
+ * Advances the conversations of a queue that are due, or whose run has ended, and publishes their runs. Every trigger of
+ * the queue has one. Unlike a `DueSet` it never writes a due time, which could overwrite an earlier one of a new message.
+ */
+export class ConversationScheduler extends Sweeper {
+  private readonly closing = new AbortController();
+  private readonly stopListening: () => void;
+
+  constructor(private readonly options: SchedulerOptions) {
+    super(
+      POLL_MS,
+      () => this.advanceDue(),
+      (error) => this.report(error),
+    );
+    const { redis, queueId } = options;
+    const prefix = redis.keys.task(queueId, '');
+    this.stopListening = redis.listen(redis.keys.changedTasks(queueId), (hash) => {
+      const conversation = conversationOfRun(hash.slice(prefix.length));
+      if (conversation === undefined) return;
+      void this.advance(conversation).then((ms) => ms < POLL_MS && this.request());
+    });
+  }
+
+  override request(): void {
+    if (!this.closing.signal.aborted) super.request();
+  }
+
+  /** Leaves all further work to other triggers. */
+  close(): void {
+    this.closing.abort();
+    this.stopListening();
+    this.stop();
+  }
+
+  /** @returns ms until the next conversation is due */
+  private async advanceDue(): Promise<number> {
+    const { redis, queueId } = this.options;
+    const dueSet = redis.keys.dueConversations(queueId);
+    let nextMs = Infinity;
+    while (!this.closing.signal.aborted) {
+      const reply = await redis.run(takeDueScript, [dueSet], [BATCH, PUBLISH_MS]);
+      const [next, due] = reply as [string, string[]];
+      const waits = await Promise.all(due.map((conversation) => this.advance(conversation)));
+      nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next), ...waits);
+      if (due.length < BATCH) break;
+    }
+    return nextMs + 1;
+  }
+
+  /** Never rejects: the conversation stays in the due set. @returns ms until it is due again */
+  private async advance(conversation: string): Promise<number> {
+    const { mailboxes } = this.options;
+    try {
+      let next = await mailboxes.advance(conversation);
+      while (next.kind === 'publish') {
+        await this.publish(next.run);
+        next = await mailboxes.advance(conversation, next.run.key);
+      }
+      return next.ms;
+    } catch (error) {
+      this.report(error);
+      return Infinity;
+    }
+  }
+
+  private async publish(run: SealedRun): Promise<void> {
+    const { queue, conversation, emit, publish } = this.options;
+    const { messages, callbacks, client } = run;
+    const last = messages.at(-1);
+    // Redis has evicted all of them, and their copies are collected again.
+    if (!last) return;
+    if (messages.every(({ text }) => text === undefined)) {
+      const task = last.reference.task_id;
+      emit('path_unmatched', { setting: 'textFrom', path: conversation.textFrom, task });
+    }
+    const message = runMessage(run, messages, callbacks);
+    const headers = { ...message.headers, ...(client !== '' && { [HEADER.client]: [client] }) };
+    // No signal of the consumer: a run that it has sealed is published even while it closes.
+    await publish(
+      { ...message, headers, exchange: '', routingKey: queue },
+      AbortSignal.timeout(PUBLISH_MS),
+    );
+  }
+
+  private report(error: unknown): void {
+    if (!(error instanceof ClosedError)) this.options.onUnavailable(error);
+  }
+}

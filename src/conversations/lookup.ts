@@ -1,0 +1,175 @@
+import { ValidationError } from '../core/errors';
+import { currentTime } from '../core/time';
+import type { KeyScope, TaskName } from '../domain/task';
+import { conversationIdOf, type ConversationName } from '../messages/conversation';
+import type { RedisClient } from '../redis/client';
+import { luaScript } from '../redis/script';
+import { readTask } from '../redis/taskRecord';
+
+/* Finds the message or conversation that a key names, for Task: Get, Task: Cancel and status URLs. */
+
+/** A whole conversation, or one message of it. */
+export interface Target {
+  /** ID of the conversation. */
+  readonly conversation: string;
+  readonly message?: MessageRecord | undefined;
+}
+
+export interface MessageRecord {
+  readonly name: string;
+  readonly conversation: string;
+  readonly messageId: string | undefined;
+  /** Absent if the key does not deduplicate the message. */
+  readonly fingerprint: string | undefined;
+  /** Key of the task that answers it; absent while it waits. */
+  readonly run: string | undefined;
+  /** ms since 1970. */
+  readonly sentAt: number;
+  readonly collectedAt: number;
+  readonly closedAt: number | undefined;
+}
+
+export interface ConversationRecord extends ConversationName {
+  /** Key of its unfinished run, and of the task that ended last. */
+  readonly run: string | undefined;
+  readonly lastEnd: string | undefined;
+  /** Messages in its mailbox. */
+  readonly waiting: number;
+}
+
+/**
+ * @returns undefined when the key names an ordinary task, a run, or nothing
+ * @throws ValidationError when the key is ambiguous
+ */
+export async function findTarget(redis: RedisClient, name: TaskName): Promise<Target | undefined> {
+  const { key, scope = {} } = name;
+  const { tenant, client } = scope;
+  const isNarrowed = tenant !== undefined || client !== undefined;
+  const match = scope.match ?? (isNarrowed ? 'chat' : undefined);
+  if (match === 'delivery') return undefined;
+  const [message, chats] = await Promise.all([
+    match === 'chat' ? undefined : findMessage(redis, name),
+    match === 'key' ? [] : findChats(redis, name),
+  ]);
+  const [chat] = chats;
+  if (!chat) {
+    if (match !== 'chat') return message && { conversation: message.conversation, message };
+    // The task hash under the chat ID may be another tenant's.
+    const unknown = { chat: key, tenant: tenant ?? '', client: client ?? '' };
+    return { conversation: conversationIdOf(unknown) };
+  }
+  if (match === undefined) {
+    const isOwnMessage = chats.some(({ id }) => id === message?.conversation);
+    if (message ? !isOwnMessage : await isOrdinaryTask(redis, name)) throw keyOrChat(key);
+  }
+  if (chats.length > 1) throw severalChats(key, chats);
+  return { conversation: chat.id };
+}
+
+const MESSAGE_FIELDS = ['conversation', 'id', 'fingerprint', 'run', 'sent', 'collected_at'];
+
+/** The last message with a key, unless an ordinary task has used the key since. */
+export async function findMessage(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+): Promise<MessageRecord | undefined> {
+  const { keys } = redis;
+  const name = await redis.ask((client) => client.get(keys.messageIndex(queueId, key)));
+  if (name === null) return undefined;
+  const [fields, task] = await Promise.all([
+    redis.ask((client) =>
+      client.hmget(keys.message(queueId, name), ...MESSAGE_FIELDS, 'closed_at'),
+    ),
+    readTask(redis, { queueId, key }, 'firstSeenAt', 'conversationMessages'),
+  ]);
+  const [conversation, messageId, fingerprint, run, sent, collected, closed] = fields.map(
+    (value) => value ?? undefined,
+  );
+  const collectedAt = Number(collected);
+  const isReplaced = !task.conversationMessages && (task.firstSeenAt ?? 0) > collectedAt;
+  if (conversation === undefined || isReplaced) return undefined;
+  const times = {
+    sentAt: Number(sent),
+    collectedAt,
+    closedAt: closed ? Number(closed) : undefined,
+  };
+  return { name, conversation, messageId, fingerprint, run, ...times };
+}
+
+export async function readConversation(
+  redis: RedisClient,
+  queueId: string,
+  id: string,
+): Promise<ConversationRecord | undefined> {
+  const [hash] = redis.keys.conversation(queueId, id);
+  const [fields, waiting] = await redis.ask((client) =>
+    Promise.all([
+      client.hmget(hash, 'chat', 'tenant', 'client', 'run', 'last_end'),
+      client.zcard(redis.keys.mailbox(queueId, id)),
+    ]),
+  );
+  const [chat, tenant = '', client = '', run, lastEnd] = fields.map((value) => value ?? undefined);
+  return chat === undefined ? undefined : { chat, tenant, client, run, lastEnd, waiting };
+}
+
+/**
+ * Cancels the messages of a target that are not in a run yet.
+ *
+ * @returns how many, and the key of the run that has the others or ended last
+ */
+export async function cancelWaiting(
+  redis: RedisClient,
+  queueId: string,
+  { conversation, message }: Target,
+): Promise<{ readonly count: number; readonly run: string | undefined }> {
+  const keys = redis.keys.conversation(queueId, conversation);
+  const reply = await redis.run(cancelMessagesScript, keys, [message?.name ?? '']);
+  const [count, run] = reply as [number, string];
+  return { count, run: run || undefined };
+}
+
+interface Chat extends Omit<ConversationName, 'chat'> {
+  readonly id: string;
+}
+
+async function findChats(
+  redis: RedisClient,
+  { queueId, key, scope = {} }: TaskName,
+): Promise<Chat[]> {
+  const index = redis.keys.chatIndex(queueId, key);
+  const members = await redis.ask((client) => client.zrangebyscore(index, currentTime(), '+inf'));
+  return members
+    .map((member) => JSON.parse(member) as [string, string, string])
+    .map(([id, tenant, client]) => ({ id, tenant, client }))
+    .filter((chat) => isWithin(chat, scope));
+}
+
+const isWithin = (chat: Chat, { tenant = chat.tenant, client = chat.client }: KeyScope): boolean =>
+  chat.tenant === tenant && chat.client === client;
+
+/** Neither an early Cancel, which has no fence, nor a conversation of version 1.1. */
+async function isOrdinaryTask(redis: RedisClient, task: TaskName): Promise<boolean> {
+  const record = await readTask(redis, task, 'fence', 'conversationMessages');
+  return record.fence !== undefined && record.conversationMessages === undefined;
+}
+
+/** It names no tenants or clients: the error may reach one of them. */
+function severalChats(key: string, chats: readonly Chat[]): ValidationError {
+  const isOneTenant = new Set(chats.map(({ tenant }) => tenant)).size === 1;
+  const [label, owners] = isOneTenant ? ['API Client', 'API clients'] : ['Tenant', 'tenants'];
+  return new ValidationError(
+    label,
+    `is needed: several ${owners} have a conversation with the chat ID "${key}"`,
+    `Set ${label}, or use the key of a message. An empty value selects the conversation that has none.`,
+  );
+}
+
+function keyOrChat(key: string): ValidationError {
+  return new ValidationError(
+    'Key',
+    `"${key}" is both a chat ID and the key of another task`,
+    'Set Key Type to Task Key or Chat ID.',
+  );
+}
+
+const cancelMessagesScript = luaScript(__dirname, 'cancelMessages');

@@ -1,0 +1,168 @@
+-- Takes the next step of a conversation: closes a finished run, seals the next one when it is due, and sets when the
+-- conversation is looked at again. Any process may call it at any time.
+--
+-- KEYS: see shared/conversation.
+-- ARGV, named: random (64 hex digits, which name a new run); published (a run that RabbitMQ has just confirmed); the
+--   settings debounce, max_wait, max_messages, restarts, lease, publish_ms (how long the caller has to publish a run) and
+--   channel (on which the end of a run is announced).
+-- Reply: a list.
+--
+-- | reply | meaning |
+-- |---|---|
+-- | publish run fingerprint chat client is_expired callbacks body... | publish this run, then call again with `published` |
+-- | wait ms | the conversation is due again then |
+-- | idle | it has no messages |
+-- include conversations/conversation
+-- include conversations/legacyRun
+local given = named_arguments()
+local max_messages = tonumber(given.max_messages)
+local HOUR_MS = 3600000
+local MAX_RUN_BYTES = 1024 * 1024
+-- A run is sealed this long before the deadline of a message, ms.
+local BEFORE_DEADLINE_MS = 1000
+-- A run whose message is this late counts as lost, ms. acquireLease has the same grace period.
+local GRACE_MS = 300000
+local USAGE = {'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared', 'used_estimated',
+  'used_list_date'}
+
+local function wait_until(at)
+  schedule(at)
+  return {'wait', int(math.max(0, at - now_ms))}
+end
+
+-- Polling covers lost notifications. It slows down, because thousands of runs may wait for days.
+local function next_poll(since) return now_ms + math.min(math.max((now_ms - since) / 10, 2000), 60000) end
+
+local function publish()
+  local callbacks = redis.call('HGET', task_key(conversation.run), 'callbacks') or '{}'
+  local reply = {'publish', conversation.run, conversation.fingerprint, conversation.chat, conversation.client, conversation.expired or '', callbacks}
+  for name in run_messages() do reply[#reply + 1] = redis.call('HGET', message_key(name), 'body') or nil end
+  update({publish_at = int(now_ms + given.publish_ms)})
+  schedule(now_ms + given.publish_ms)
+  return reply
+end
+
+local function renew_run()
+  extend_ttl(task_key(conversation.run), conversation.retention + DAY_MS)
+  for name in run_messages() do keep_message(name, unfinished_ttl()) end
+  keep_conversation(unfinished_ttl())
+  update({renewed_at = int(now_ms)})
+end
+
+-- A run whose message is overdue is published again, so that a purged queue or a restored backup blocks no conversation.
+local function follow_run()
+  if now_ms >= conversation.renewed_at + HOUR_MS then renew_run() end
+  local run = read_fields(task_key(conversation.run), 'state', 'lease_until', 'retry_at')
+  local expected = tonumber(run.state == 'running' and run.lease_until or run.retry_at)
+  local overdue_at = math.max(conversation.publish_at, expected and expected + GRACE_MS or 0)
+  if now_ms >= overdue_at then return publish() end
+  local is_awaited = redis.call('EXISTS', mailbox) == 1 or conversation.restart_until
+  return wait_until(math.min(overdue_at, is_awaited and next_poll(conversation.sealed_at) or now_ms + HOUR_MS))
+end
+
+local function oldest_messages()
+  local messages = {}
+  for _, position in ipairs(redis.call('ZRANGE', mailbox, 0, max_messages - 1)) do
+    local name = string.match(position, '%x+$')
+    local message = read_fields(message_key(name), 'position', 'run', 'collected_at', 'deadline', 'header_bytes', 'callbacks', 'legacy')
+    message.name = name
+    if message.position == position and not message.run then messages[#messages + 1] = message else redis.call('ZREM', mailbox, position) end
+  end
+  return messages
+end
+
+-- The first messages that fit into one run, at least one.
+local function fitting(messages)
+  local taken, bytes, header_bytes = {}, 0, 0
+  for at, message in ipairs(messages) do
+    bytes = bytes + #redis.call('HGET', message_key(message.name), 'body')
+    header_bytes = header_bytes + message.header_bytes
+    if at > 1 and (bytes > MAX_RUN_BYTES or header_bytes > MAX_HEADER_BYTES) then break end
+    taken[at] = message
+  end
+  return taken
+end
+
+local function first_collected(messages)
+  local first = now_ms
+  for _, message in ipairs(messages) do first = math.min(first, message.collected_at) end
+  return first
+end
+
+local function due_time(messages)
+  if #messages >= max_messages then return now_ms end
+  local last, deadline = 0, math.huge
+  for _, message in ipairs(messages) do
+    last, deadline = math.max(last, message.collected_at), math.min(deadline, message.deadline or math.huge)
+  end
+  return math.min(last + given.debounce, first_collected(messages) + given.max_wait, deadline - BEFORE_DEADLINE_MS)
+end
+
+local function seal(messages, is_expired)
+  local run = run_named(string.sub(given.random, 1, 16))
+  local key, names, recipients = task_key(run), {}, {}
+  for at, message in ipairs(messages) do
+    names[at] = message.name
+    for recipient in pairs(cjson.decode(message.callbacks or '{}')) do recipients[recipient] = '' end
+  end
+  redis.call('HSET', key, 'conversation', conversation_id, 'fingerprint', given.random, 'call', given.channel)
+  if next(recipients) then redis.call('HSET', key, 'callbacks', cjson.encode(recipients)) end
+  -- What a withdrawn run has spent belongs to the cost of its messages.
+  if not is_expired and conversation.previous_run and redis.call('HGET', task_key(conversation.previous_run), 'withdrawn') then
+    for field, value in pairs(read_fields(task_key(conversation.previous_run), unpack(USAGE))) do redis.call('HSET', key, field, value) end
+  end
+  update({
+    run = run, fingerprint = given.random, messages = table.concat(names, ' '), sealed_at = int(now_ms), publish_at = 0, renewed_at = 0,
+    expired = is_expired and '1' or nil,
+    restart_until = given.restarts and not is_expired and int(first_collected(messages) + given.max_wait) or nil,
+  })
+  for _, message in ipairs(messages) do
+    redis.call('HSET', message_key(message.name), 'run', run)
+    leave_mailbox(message.name, message.position)
+  end
+  renew_run()
+  return publish()
+end
+
+-- After Task: Complete or Cancel an execution goes on, and may still send its reply. Its trigger reports when it is over.
+-- If that trigger has crashed, the wait ends after one lease.
+local function occupied_until()
+  local run = conversation.previous_run and read_fields(task_key(conversation.previous_run), 'occupied', 'ended') or {}
+  return run.occupied and run.ended and run.ended + given.lease or 0
+end
+
+local function become_idle()
+  redis.call('ZREM', due_set, conversation_id)
+  local last_end = redis.call('HGET', conversation_key, 'last_end')
+  if conversation.chat then
+    keep_conversation(math.max(conversation.retention, last_end and redis.call('PTTL', task_key(last_end)) or 0))
+  end
+  return {'idle'}
+end
+
+if given.published and given.published == conversation.run then
+  -- The pauses grow, because a run may simply be waiting in a long queue.
+  local count = tonumber(conversation.published) or 0
+  update({published = count + 1, publish_at = int(now_ms + math.min(GRACE_MS * 4 ^ count, DAY_MS))})
+end
+close_finished_run()
+if conversation.run then return follow_run() end
+if not conversation.chat or redis.call('EXISTS', mailbox) == 0 then return become_idle() end
+
+local messages = oldest_messages()
+local is_legacy_unfinished, legacy_end_of = legacy_run(GRACE_MS)
+if is_legacy_unfinished then return wait_until(next_poll(first_collected(messages))) end
+local has_changed = #messages == 0
+for _, message in ipairs(messages) do
+  local state = legacy_end_of(message.legacy)
+  if state then end_message(message.name, state) end
+  has_changed = has_changed or state
+end
+if has_changed then return wait_until(now_ms) end
+
+for _, message in ipairs(messages) do
+  if message.deadline and tonumber(message.deadline) <= now_ms then return seal({message}, true) end
+end
+local due_at = math.max(due_time(messages), math.min(occupied_until(), now_ms + 2000))
+if due_at > now_ms then return wait_until(due_at) end
+return seal(fitting(messages), false)

@@ -1,0 +1,152 @@
+-- What the scripts of a conversation share. `mailbox.ts` describes the states, and `Keys` the keys.
+--
+-- KEYS[1] is the conversation's hash and KEYS[2] the due set of its queue. The keys of messages and runs are derived from
+-- them, within the same hash tag. `conversation` holds the fields of the hash:
+--
+-- | field | meaning |
+-- |---|---|
+-- | chat, tenant, client | its name |
+-- | chat_index, chat_task | the index of its chat ID, and the task hash under its chat ID |
+-- | retention, dead_retention | how long a message is remembered after its run has ended, or was dead-lettered (ms) |
+-- | run, fingerprint, messages, sealed_at | the unfinished run, and the names of its messages (space-separated) |
+-- | published, publish_at | how often the run was published, and when it may be published again |
+-- | restart_until | present with Start Again: until when a new message withdraws the run |
+-- | expired | the run consists of one message whose deadline has passed |
+-- | renewed_at | when the TTLs of the run were last extended |
+-- | previous_run | the last run that was closed, whose execution may not be over |
+-- | last_end | the task that ended last: a run, or the record of a canceled message |
+-- | canceled_at | when the chat was last canceled |
+--
+-- The hash of a message has: conversation; index (the index of its key); id (message ID); fingerprint (if its key
+-- deduplicates it); sent and position (score and member in the mailbox); collected_at; deadline; body; header_bytes;
+-- callbacks (as in a task); legacy (its name in version 1.1); has_copy; run (once sealed); closed_at and forget_at;
+-- canceled.
+-- include callbacks/scheduleCallbacks
+local conversation_key, due_set = KEYS[1], KEYS[2]
+local base, conversation_id = string.match(conversation_key, '^(.*}):conversation:(%x+)$')
+local mailbox, held_back = conversation_key .. ':mailbox', base .. ':held-back'
+local DAY_MS = 86400000
+-- TTL of everything unfinished, in addition to the retention. It is renewed, and only expires if no trigger runs.
+local UNFINISHED_MS = 10 * DAY_MS
+-- What the messages of a run may add to its headers. AMQP frames limit them, and a dead letter adds its failure context.
+local MAX_HEADER_BYTES = 12 * 1024
+local RUN_FIELDS = {'run', 'fingerprint', 'messages', 'sealed_at', 'published', 'publish_at', 'restart_until', 'expired', 'renewed_at'}
+local conversation = read_fields(conversation_key, 'chat', 'tenant', 'client', 'chat_index', 'chat_task', 'retention', 'dead_retention',
+  'previous_run', 'canceled_at', unpack(RUN_FIELDS))
+
+local function message_key(name) return base .. ':message:' .. name end
+local function task_key(run) return base .. ':task:' .. run end
+local function run_named(suffix) return 'conversation-' .. conversation_id .. '-' .. suffix end
+local function has_ended(task) return task.state == 'done' or task.state == 'canceled' or task.state == 'dead_lettered' end
+local function run_messages() return string.gmatch(conversation.messages or '', '%x+') end
+local function unfinished_ttl() return UNFINISHED_MS + conversation.retention end
+
+local function update(fields)
+  for name, value in pairs(fields) do
+    conversation[name] = value
+    redis.call('HSET', conversation_key, name, value)
+  end
+end
+
+-- Sets when a scheduler looks at the conversation next.
+local function schedule(at)
+  redis.call('ZADD', due_set, int(at), conversation_id)
+  extend_ttl(due_set, unfinished_ttl())
+end
+
+-- The index of a chat ID lists its conversations by their expiry.
+local function keep_conversation(ms)
+  redis.call('PEXPIRE', conversation_key, int(ms))
+  redis.call('PEXPIRE', mailbox, int(ms))
+  local index = conversation.chat_index
+  redis.call('ZADD', index, int(now_ms + ms), cjson.encode({conversation_id, conversation.tenant, conversation.client}))
+  redis.call('ZREMRANGEBYSCORE', index, '-inf', int(now_ms))
+  redis.call('PEXPIRE', index, int(redis.call('ZRANGE', index, -1, -1, 'WITHSCORES')[2] - now_ms))
+end
+
+local function keep_message(name, ms)
+  local index = redis.call('HGET', message_key(name), 'index')
+  ms = int(math.max(1, ms))
+  redis.call('PEXPIRE', message_key(name), ms)
+  if index and redis.call('GET', index) == name then redis.call('PEXPIRE', index, ms) end
+end
+
+local function leave_mailbox(name, position)
+  redis.call('ZREM', mailbox, position)
+  redis.call('ZREM', held_back, name)
+end
+
+-- A message whose copy is still in RabbitMQ stays until the copy has returned. Otherwise it would be answered again if the
+-- trigger was off for longer than the retention.
+local function close_message(name, retention)
+  local key = message_key(name)
+  if redis.call('EXISTS', key) == 0 then return end
+  redis.call('HSET', key, 'closed_at', int(now_ms), 'forget_at', int(now_ms + retention))
+  redis.call('HDEL', key, 'body', 'callbacks')
+  keep_message(name, redis.call('HGET', key, 'has_copy') and UNFINISHED_MS + retention or retention)
+end
+
+-- Ends a waiting message without a run. A task record of its own holds its state and callbacks.
+local function end_message(name, state, callbacks)
+  local run, retention = run_named(name), tonumber(conversation.retention)
+  local key = task_key(run)
+  redis.call('DEL', key)
+  redis.call('HSET', key, 'state', state, 'ended', int(now_ms), 'conversation', conversation_id, 'fingerprint', name)
+  redis.call('PEXPIRE', key, retention)
+  if callbacks then schedule_callbacks(key, callbacks) end
+  redis.call('HSET', message_key(name), 'run', run)
+  leave_mailbox(name, redis.call('HGET', message_key(name), 'position'))
+  close_message(name, retention)
+  update({last_end = run})
+end
+
+local function return_to_mailbox(name)
+  local message = read_fields(message_key(name), 'sent', 'position')
+  if not message.position then return end
+  redis.call('ZADD', mailbox, message.sent, message.position)
+  redis.call('HDEL', message_key(name), 'run')
+end
+
+-- Closes the run if it has finished. Every script calls this first, so no end depends on a notification.
+local function close_finished_run()
+  if not conversation.run then return end
+  local run = read_fields(task_key(conversation.run), 'state', 'fingerprint', 'withdrawn')
+  -- A published run is in RabbitMQ even if Redis has forgotten it. An expired one only becomes a dead letter.
+  local is_handed_over = conversation.published and (not run.fingerprint or conversation.expired)
+  if not has_ended(run) and not is_handed_over then return end
+  local is_dead = run.state == 'dead_lettered' or conversation.expired
+  local retention = math.max(conversation.retention, is_dead and conversation.dead_retention or 0, redis.call('PTTL', task_key(conversation.run)))
+  for name in run_messages() do
+    if run.withdrawn then return_to_mailbox(name) else close_message(name, retention) end
+  end
+  if not run.withdrawn then update({last_end = conversation.run}) end
+  if not conversation.expired then update({previous_run = conversation.run}) end
+  redis.call('HDEL', conversation_key, unpack(RUN_FIELDS))
+  for _, name in ipairs(RUN_FIELDS) do conversation[name] = nil end
+  keep_conversation(unfinished_ttl())
+  schedule(now_ms)
+end
+
+-- Whether RabbitMQ needs a copy of a message. The message needs its fields `run` and `closed_at`. With Start Again its run
+-- may yet be withdrawn, and is then acknowledged without having answered it.
+local function needs_copy(message)
+  if message.closed_at then return false end
+  return not message.run or message.run ~= conversation.run or not conversation.published or conversation.restart_until ~= nil
+end
+
+-- Records that a copy of a message returns within `ms`. Until then a waiting message counts as held back in its queue.
+local function expect_copy(name, message, ms)
+  redis.call('HSET', message_key(name), 'has_copy', 1)
+  keep_message(name, unfinished_ttl())
+  keep_conversation(unfinished_ttl())
+  if message.run then return end
+  redis.call('ZADD', held_back, int(now_ms + ms), name)
+  extend_ttl(held_back, ms + DAY_MS)
+end
+
+-- Reads ARGV as pairs of a name and a value. Empty values are nil.
+local function named_arguments()
+  local values = {}
+  for at = 1, #ARGV, 2 do values[ARGV[at]] = ARGV[at + 1] ~= '' and ARGV[at + 1] or nil end
+  return values
+end

@@ -1,0 +1,28 @@
+-- Version 1.1 ran a conversation as one task under its chat ID, and listed its messages in the fields `lines` and
+-- `past_lines` of that task. Needs shared/conversation.
+--
+-- `legacy_run(grace)` returns whether such a task is unfinished, and a function that gives the state with which it has
+-- ended a message, or nil.
+local function legacy_run(grace)
+  local key = conversation.chat_task
+  local task = read_fields(key, 'state', 'lines', 'past_lines', 'conversation', 'outcome', 'outcome_data', 'published', 'lease_until',
+    'retry_at', 'callbacks')
+  if not task.lines or task.conversation then return false, function() end end
+  local is_leased = task.state == 'running' and now_ms < (tonumber(task.lease_until) or 0)
+  local has_succeeded = task.outcome == 'complete'
+    or task.outcome == 'ended' and string.find(task.outcome_data or '', '"kind":"succeeded"', 1, true)
+  if task.state == 'running' and has_succeeded and not is_leased then
+    -- Its trigger stopped before it settled the success, and no message of the task is left to do that.
+    task.state = 'done'
+    redis.call('HSET', key, 'state', 'done', 'ended', int(now_ms))
+    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data')
+    if task.callbacks then schedule_callbacks(key, task.callbacks) end
+  end
+  local returns = (task.state == 'retrying' or task.state == 'waiting') and task.published == '1' and now_ms < task.retry_at + grace
+  local has_ended_messages = has_ended(task) and (task.state ~= 'dead_lettered' or task.published == '1')
+  return is_leased or returns, function(name)
+    if not name then return nil end
+    if string.find(task.past_lines or '', name, 1, true) then return 'done' end
+    return has_ended_messages and string.find(task.lines, name, 1, true) and task.state or nil
+  end
+end

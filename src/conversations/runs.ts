@@ -1,0 +1,44 @@
+import type { RunResult } from '../domain/outcome';
+import type { Lease, Task } from '../domain/task';
+import { conversationOfRun } from '../messages/conversation';
+import type { RedisClient, WaitForRedis } from '../redis/client';
+import { luaScript } from '../redis/script';
+
+/** What the consumer of a run tells its conversation. For other tasks the methods do nothing. */
+export class ConversationRuns {
+  constructor(
+    private readonly redis: RedisClient,
+    private readonly queueId: string,
+    private readonly waitForRedis: WaitForRedis,
+  ) {}
+
+  /**
+   * Withdraws a run that failed because a new message stopped it.
+   *
+   * @returns whether the run is withdrawn. Its failure then does not count
+   */
+  async withdraw({ key, fence }: Lease, result: RunResult): Promise<boolean> {
+    if (!hasFailed(result) || conversationOfRun(key) === undefined) return false;
+    const { redis, queueId } = this;
+    const withdraw = () =>
+      redis.run(withdrawRunScript, [redis.keys.task(queueId, key)], [String(fence)]);
+    return (await this.waitForRedis(withdraw)) === 1;
+  }
+
+  /** The delivery of a run is settled and its execution is over, so the next run may start. Never rejects. */
+  async vacate({ key }: Task): Promise<void> {
+    if (conversationOfRun(key) === undefined) return;
+    const { redis, queueId } = this;
+    const channel = redis.keys.changedTasks(queueId);
+    // After a failure the next run starts one lease later.
+    await redis.run(vacateRunScript, [redis.keys.task(queueId, key)], [channel]).catch(() => 0);
+  }
+}
+
+const hasFailed = (result: RunResult): boolean =>
+  ['fail', 'retry_later'].includes(result.kind) ||
+  (result.kind === 'ended' && result.end.kind === 'failed');
+
+const withdrawRunScript = luaScript(__dirname, 'withdrawRun');
+
+const vacateRunScript = luaScript(__dirname, 'vacateRun');
