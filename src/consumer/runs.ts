@@ -4,6 +4,7 @@ import type { ConsumerSettings } from '../domain/settings';
 import type { DeliveryItem, RunHost } from '../domain/host';
 import type { EmitEvent } from '../domain/events';
 import type { Loaded, Task } from '../domain/task';
+import { clientOf } from '../messages/conversation';
 import { itemOf } from '../messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
 import { writeToken } from '../tasks/token';
@@ -220,7 +221,8 @@ export class LeasedRun {
       get delivery() {
         const rights = grantsOf(task.delivery.headers)?.concat(loaded.opens ?? []);
         const { fingerprint, round } = task;
-        const token = writeToken(ctx.queueId, lease, fingerprint, round, rights, isLast);
+        const client = clientOf(task);
+        const token = writeToken(ctx.queueId, lease, fingerprint, round, rights, isLast, client);
         return ctx.signer.signText(token);
       },
       queue: topology.queue,

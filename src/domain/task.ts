@@ -280,4 +280,6 @@ export interface LiveToken {
   readonly rights?: readonly string[] | undefined;
   /** Another failure makes the task a dead letter. */
   readonly isLast?: boolean | undefined;
+  /** The API client that sent the task. What replaces the task belongs to the conversations of that client. */
+  readonly client?: string | undefined;
 }

@@ -135,6 +135,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       outer,
       callbacks,
       round,
+      client: parent?.client,
       asked: continuation?.asked,
     };
     checkJoin(join, group);

@@ -78,6 +78,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
         callbacks: isReplaced ? [] : callbacks,
         parent: work.parent,
         round: (task.round ?? 0) + 1,
+        client: task.client,
       },
       { settings, publisher, withRedis: (operation) => operation(redis), passOn: work.passOn },
       await signerOf(redis).ready(),

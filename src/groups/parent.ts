@@ -9,6 +9,8 @@ export interface Parent extends TaskName {
   readonly fence: number;
   /** How many tasks led to it, each of which sent the next. */
   readonly round?: number | undefined;
+  /** The API client that sent it. */
+  readonly client?: string | undefined;
 }
 
 interface ParentTask {

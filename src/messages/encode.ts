@@ -124,7 +124,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
 /** Describes the join of a group. It is stored before the first child is published. */
 export interface JoinSpec
   extends
-    Pick<TaskDetails, 'parent' | 'round' | 'callbacks'>,
+    Pick<TaskDetails, 'parent' | 'round' | 'callbacks' | 'client'>,
     Pick<NewTask, 'priority' | 'traceparent'> {
   /** Set when the group is registered. */
   readonly nonce?: string | undefined;
@@ -165,7 +165,7 @@ export function joinMessage(
   usage?: UsageReport,
 ): Outgoing {
   const { nonce = '', intent, tenant, data, claims = claimsWithin(data) } = join;
-  const { priority, traceparent, outer, parent, round, callbacks } = join;
+  const { priority, traceparent, outer, parent, round, callbacks, client } = join;
   const key = joinKey({ group, nonce });
   const facts = { id: group, ...counts, failures };
   const withFacts = (all: object): Reference => ({
@@ -188,6 +188,7 @@ export function joinMessage(
       parent,
       round,
       callbacks,
+      client,
     },
   );
   return { ...message, properties: { ...message.properties, correlationId: group } };

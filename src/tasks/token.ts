@@ -15,16 +15,22 @@ export function tokenOf(
   round?: number,
   rights?: LiveToken['rights'],
   isLast?: boolean,
+  client?: string,
 ): LiveToken {
   const { key, fence, since } = lease;
   const digits = fingerprint.slice(0, FINGERPRINT_DIGITS);
-  return { test: false, queueId, key, fence, fingerprint: digits, since, round, rights, isLast };
+  const details = { since, round, rights, isLast, client };
+  return { test: false, queueId, key, fence, fingerprint: digits, ...details };
 }
 
 export function writeToken(...of: Parameters<typeof tokenOf>): string {
-  const { queueId, key, fence, fingerprint, since, round, rights, isLast } = tokenOf(...of);
+  const { queueId, key, fence, fingerprint, since, round, rights, isLast, client } = tokenOf(...of);
   const work = [queueId, key, fence, fingerprint, since, round || undefined, rights];
-  return encodeToken([WIRE_VERSION, ...work, ...(isLast ? [true] : [])]);
+  return encodeToken([
+    WIRE_VERSION,
+    ...work,
+    ...(client ? [isLast, client] : isLast ? [true] : []),
+  ]);
 }
 
 /** Token of a manual test. Outcomes reported for it are checked and shown, but not recorded. */
@@ -60,7 +66,7 @@ export function readToken(text: unknown): DeliveryToken {
   if (token === TEST_TOKEN) return { test: true };
   const decoded = decodeToken(token);
   const fields: unknown[] = Array.isArray(decoded) ? decoded : [];
-  const [version, queueId, key, fence, fingerprint, since, round, rights, isLast] = fields;
+  const [version, queueId, key, fence, fingerprint, since, round, rights, isLast, client] = fields;
   if (
     version === WIRE_VERSION &&
     typeof queueId === 'string' &&
@@ -78,6 +84,7 @@ export function readToken(text: unknown): DeliveryToken {
       ...(typeof round === 'number' && { round }),
       ...(Array.isArray(rights) && { rights: rights as string[] }),
       ...(isLast === true && { isLast }),
+      ...(typeof client === 'string' && { client }),
     };
   }
   throw new ValidationError(
