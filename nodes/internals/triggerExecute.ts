@@ -19,7 +19,8 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
   const check = async ({ swarm }: DeliveryItem): Promise<void> => {
     const token = readToken(swarm.delivery);
     if (token.test) return;
-    const task = await withRedis(await redisOf(context), (redis) => getTask(redis, token));
+    const name = { ...token, scope: { match: 'delivery' } } as const;
+    const task = await withRedis(await redisOf(context), (redis) => getTask(redis, name));
     if (task.state === 'unknown') return;
     if (task.execution === undefined) misses += 1;
     if (task.execution !== undefined || misses === MAX_MISSES) state = 'decided';

@@ -1,13 +1,14 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
+import type { KeyScope } from '../domain/task';
 import { logAct } from '../deadLetters/auditLog';
 import { cancelTask, stopTask } from '../tasks/reportOutcome';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
-import { getTask, type HistoryEvent, type TaskReport } from '../tasks/getTask';
+import { formatConversation, getTask, type HistoryEvent, type TaskReport } from '../tasks/getTask';
 import { WAITS } from '../tasks/waits';
 import {
   type Exit,
@@ -26,6 +27,9 @@ export type FoundTask = TaskReport & Omit<RegisteredQueue, 'queueId' | 'lanes' |
 interface Flags extends ServerFlags {
   readonly queue?: string;
   readonly vhost?: string;
+  readonly keyType?: 'key' | 'chat';
+  readonly tenant?: string;
+  readonly client?: string;
   readonly json?: boolean;
   readonly cancel?: boolean;
   readonly stop?: boolean;
@@ -41,10 +45,18 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
     )
     .argument(
       '<key>',
-      '"key" in the output of Dispatch: the idempotency key, or the task_id if it has none',
+      '"key" in the output of Dispatch: the idempotency key, or the task_id if it has none; or a chat ID',
     )
     .option('--queue <queue>', 'only in this queue')
     .option('--vhost <vhost>', 'only in this virtual host')
+    .addOption(
+      new Option('--key-type <type>', 'what the key is, if it could be both').choices([
+        'key',
+        'chat',
+      ]),
+    )
+    .option('--tenant <tenant>', 'the tenant of a chat ID that several use; "" for none')
+    .option('--client <client>', 'the API client of a chat ID that several use; "" for none')
     .option('--json', 'print JSON')
     .option('--cancel', 'cancel it first; an execution that works on it continues')
     .option('--stop', 'cancel it first, and stop its execution at the calls of models')
@@ -75,7 +87,7 @@ async function findTasks(key: string, flags: Flags, { env }: Terminal): Promise<
     return await Promise.all(
       found.map(async ({ queueId, lanes: _lanes, report: _report, ...registered }) => ({
         ...registered,
-        ...(await getTask(redis, { queueId, key })),
+        ...(await getTask(redis, { queueId, key, scope: scopeOf(flags) })),
       })),
     );
   });
@@ -100,8 +112,14 @@ async function cancel(
   const { queue, queueId } = task;
   const stop = flags.stop ?? false;
   await logAct(redis, { act: 'cancel', by: operatorOf(flags, env), queue, key, stop });
-  await (stop ? stopTask : cancelTask)(redis, { queueId, key });
+  await (stop ? stopTask : cancelTask)(redis, { queueId, key, scope: scopeOf(flags) });
 }
+
+const scopeOf = ({ keyType, tenant, client }: Flags): KeyScope => ({
+  match: keyType,
+  tenant,
+  client,
+});
 
 /** One line for each event, with the time since the event before. */
 function formatTask(task: FoundTask): string {
@@ -119,6 +137,7 @@ function formatTask(task: FoundTask): string {
   });
   const lines = [
     `${key} in queue ${queue} of ${vhost}: ${state} (${counts})`,
+    ...(task.conversation ? [`  ${formatConversation(task.conversation)}`] : []),
     ...events,
     ...nextStep(task),
     ...(progress ? [`  progress: ${formatProgress(progress)}`] : []),

@@ -273,6 +273,7 @@ export class Consumer {
       ...toRegisteredSettings(settings, new Date()),
       delays: this.delays,
       callbackUrls: callbacks?.addresses,
+      hasConversations: this.options.conversation && true,
     };
     const registered = { queueId, queue, vhost: broker.vhost, cluster, workflowId: workflow.id };
     this.reporter = new QueueReporter(redis, { ...registered, consumer });

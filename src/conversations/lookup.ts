@@ -47,21 +47,18 @@ export async function findTarget(redis: RedisClient, name: TaskName): Promise<Ta
   const isNarrowed = tenant !== undefined || client !== undefined;
   const match = scope.match ?? (isNarrowed ? 'chat' : undefined);
   if (match === 'delivery') return undefined;
-  const [message, chats] = await Promise.all([
-    match === 'chat' ? undefined : findMessage(redis, name),
-    match === 'key' ? [] : findChats(redis, name),
-  ]);
+  const chats = match === 'key' ? [] : await findChats(redis, name);
   const [chat] = chats;
   if (!chat) {
-    if (match !== 'chat') return message && { conversation: message.conversation, message };
+    if (match !== 'chat') {
+      const message = await findMessage(redis, name);
+      return message && { conversation: message.conversation, message };
+    }
     // The task hash under the chat ID may be another tenant's.
     const unknown = { chat: key, tenant: tenant ?? '', client: client ?? '' };
     return { conversation: conversationIdOf(unknown) };
   }
-  if (match === undefined) {
-    const isOwnMessage = chats.some(({ id }) => id === message?.conversation);
-    if (message ? !isOwnMessage : await isOrdinaryTask(redis, name)) throw keyOrChat(key);
-  }
+  if (match === undefined && (await isKeyOfOther(redis, name, chats))) throw keyOrChat(key);
   if (chats.length > 1) throw severalChats(key, chats);
   return { conversation: chat.id };
 }
@@ -128,11 +125,12 @@ export async function cancelWaiting(
   return { count, run: run || undefined };
 }
 
-interface Chat extends Omit<ConversationName, 'chat'> {
+export interface Chat extends Omit<ConversationName, 'chat'> {
   readonly id: string;
 }
 
-async function findChats(
+/** The conversations whose chat ID is the key, within its scope. */
+export async function findChats(
   redis: RedisClient,
   { queueId, key, scope = {} }: TaskName,
 ): Promise<Chat[]> {
@@ -147,8 +145,15 @@ async function findChats(
 const isWithin = (chat: Chat, { tenant = chat.tenant, client = chat.client }: KeyScope): boolean =>
   chat.tenant === tenant && chat.client === client;
 
-/** Neither an early Cancel, which has no fence, nor a conversation of version 1.1. */
-async function isOrdinaryTask(redis: RedisClient, task: TaskName): Promise<boolean> {
+/** Whether a chat ID is also the key of a task, or of a message in another conversation. */
+export async function isKeyOfOther(
+  redis: RedisClient,
+  task: TaskName,
+  chats: readonly Chat[],
+): Promise<boolean> {
+  const message = await findMessage(redis, task);
+  if (message) return !chats.some(({ id }) => id === message.conversation);
+  // An early Cancel has no fence, and version 1.1 ran the conversation itself under this key.
   const record = await readTask(redis, task, 'fence', 'conversationMessages');
   return record.fence !== undefined && record.conversationMessages === undefined;
 }
@@ -156,11 +161,13 @@ async function isOrdinaryTask(redis: RedisClient, task: TaskName): Promise<boole
 /** It names no tenants or clients: the error may reach one of them. */
 function severalChats(key: string, chats: readonly Chat[]): ValidationError {
   const isOneTenant = new Set(chats.map(({ tenant }) => tenant)).size === 1;
-  const [label, owners] = isOneTenant ? ['API Client', 'API clients'] : ['Tenant', 'tenants'];
+  const [label, flag, owners] = isOneTenant
+    ? ['API Client', '--client', 'API clients']
+    : ['Tenant', '--tenant', 'tenants'];
   return new ValidationError(
     label,
     `is needed: several ${owners} have a conversation with the chat ID "${key}"`,
-    `Set ${label}, or use the key of a message. An empty value selects the conversation that has none.`,
+    `Add the option ${label} (CLI: ${flag}), or use the key of a message. An empty value selects the conversation that has none.`,
   );
 }
 
@@ -168,7 +175,7 @@ function keyOrChat(key: string): ValidationError {
   return new ValidationError(
     'Key',
     `"${key}" is both a chat ID and the key of another task`,
-    'Set Key Type to Task Key or Chat ID.',
+    'Add the option Key Type (CLI: --key-type), and choose Task Key or Chat ID.',
   );
 }
 

@@ -183,7 +183,7 @@ function named(values: Record<string, string | number | boolean | undefined>): S
   );
 }
 
-const collectMessageScript = luaScript(__dirname, 'collectMessage');
+export const collectMessageScript = luaScript(__dirname, 'collectMessage');
 
 const checkCopyScript = luaScript(__dirname, 'checkCopy');
 

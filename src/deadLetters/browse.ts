@@ -4,6 +4,7 @@ import { UnavailableError } from '../core/errors';
 import type { Delivery } from '../domain/message';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import { readSettings } from '../core/validation';
+import { conversationOfRun } from '../messages/conversation';
 import { currentTime } from '../core/time';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import {
@@ -28,7 +29,7 @@ const deadLetterFilterSchema = z.object({
   cause: z.string().min(1).optional(),
   intent: z.string().min(1).optional(),
   tenant: z.string().min(1).optional(),
-  /** Key of the task. */
+  /** Key of the task, or the chat ID of a conversation's run. */
   key: z.string().min(1).optional(),
   /** Key or ID of the task. */
   task: z.string().min(1).optional(),
@@ -261,6 +262,7 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
   return (deadLetter) => {
     const { id, reason, intent, tenant, key, failed_at: at } = deadLetter;
     const age = at === null ? NaN : now - Date.parse(at);
+    const chat = conversationOfRun(key ?? '') && deadLetter.task_id;
     const errors = [deadLetter.error, deadLetter.message];
     return (
       (!ids || ids.has(id)) &&
@@ -268,7 +270,7 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
       (!cause || cause === deadLetter.cause) &&
       (!filter.intent || filter.intent === intent) &&
       (!filter.tenant || filter.tenant === tenant) &&
-      (!filter.key || filter.key === key) &&
+      (!filter.key || filter.key === key || filter.key === chat) &&
       (!filter.task || filter.task === key || filter.task === deadLetter.task_id) &&
       (!ofTask || (key !== null && ofTask(key, deadLetter.queue, id))) &&
       (!error || errors.some((each) => each?.toLowerCase().includes(error))) &&

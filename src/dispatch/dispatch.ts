@@ -26,7 +26,14 @@ import {
   readRequest,
   type ReadRequest,
 } from './request';
-import { callbackUrlsOf, prepare, type Prepared, type SendingContext, sendTask } from './sendTask';
+import {
+  callbackUrlsOf,
+  hasConversations,
+  prepare,
+  type Prepared,
+  type SendingContext,
+  sendTask,
+} from './sendTask';
 
 export interface DispatchWork {
   readonly count: number;
@@ -272,7 +279,14 @@ class Dispatch {
     const name = JSON.stringify([exchange, routingKey, key, fingerprint]);
     const isSent = this.sent.has(name);
     this.sent.add(name);
-    return { key, duplicate: isSent || (await isKnown(key)) };
+    return { key, duplicate: isSent ? !(await this.countsAgain(task)) : await isKnown(key) };
+  }
+
+  /** In a conversation, equal content alone makes no duplicate: a person may type "yes" twice. */
+  private async countsAgain({ key, fingerprint, request }: PreparedTask): Promise<boolean> {
+    if (key !== fingerprint || request.exchange !== '') return false;
+    const asking = this.work.withRedis?.((redis) => hasConversations(redis, request));
+    return (await asking?.catch(() => false)) ?? false;
   }
 }
 

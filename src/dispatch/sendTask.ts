@@ -150,6 +150,14 @@ export async function callbackUrlsOf(
   return triggers.flatMap((one) => one?.callbackUrls ?? []);
 }
 
+/** Whether a trigger that gets messages to this destination has conversations. */
+export async function hasConversations(
+  redis: RedisClient,
+  to: Pick<ReadRequest, 'exchange' | 'routingKey'>,
+): Promise<boolean> {
+  return (await triggersFor(redis, to)).some((one) => one?.hasConversations);
+}
+
 /** What sending a task needs. */
 export interface SendingContext {
   readonly settings: DispatchSettings;

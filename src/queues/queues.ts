@@ -28,6 +28,8 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly rateLimit?: string | undefined;
   /** Addresses at which it calls senders back; absent if it is of an older version. */
   readonly callbackUrls?: readonly string[] | undefined;
+  /** It debounces conversations; absent if it is of an older version. */
+  readonly hasConversations?: boolean | undefined;
   /** Longest time from the first run of a task to its end, without waits at Wait nodes, ms. */
   readonly maxLifeMs: number;
   /** ISO time. */
@@ -180,15 +182,14 @@ export function queuesOfCluster<Q extends RegisteredQueue>(
   return [...own, ...all.filter((one) => one.cluster === earlier && !isOwn(one))];
 }
 
-/** The queues that have a task with this key, sorted. */
+/** The queues that have a task or message with this key, or a conversation with this chat ID, sorted. */
 export async function tasksNamed(redis: RedisClient, key: string): Promise<RegisteredQueue[]> {
   const known = await registeredQueues(redis);
+  const { task, tenantWait, messageIndex, chatIndex } = redis.keys;
+  const keysIn = (queueId: string) =>
+    [task, tenantWait, messageIndex, chatIndex].map((name) => name(queueId, key));
   const found = await redis.ask((client) =>
-    Promise.all(
-      known.map(({ queueId }) =>
-        client.exists(redis.keys.task(queueId, key), redis.keys.tenantWait(queueId, key)),
-      ),
-    ),
+    Promise.all(known.map(({ queueId }) => client.exists(keysIn(queueId)))),
   );
   return known
     .filter((_queue, at) => found[at] !== 0)

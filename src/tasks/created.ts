@@ -1,3 +1,4 @@
+import { findMessage } from '../conversations/lookup';
 import { readJoinKey } from '../domain/groups';
 import { DAY_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
@@ -116,10 +117,15 @@ async function chosenTasks(
   const found = new Map<string, string | undefined>();
   for (const [name, to, message] of sent) {
     for (const { queueId, queue } of queues.filter((one) => ['', one.queue].includes(to))) {
+      const location = JSON.stringify([name, queue]);
+      const inConversation = await findMessage(redis, { queueId, key: name });
+      if (inConversation) {
+        if (inConversation.messageId === message) found.set(location, '');
+        continue;
+      }
       const record = await readTask(redis, { queueId, key: name }, ...MESSAGE_FIELDS);
       const { messageId, messageIds, historyBeforeReplay, pastMessages } = record;
       const messages = [messageId, messageIds, historyBeforeReplay && pastMessages].join('\n');
-      const location = JSON.stringify([name, queue]);
       if (messages.includes(message)) found.set(location, record.deadLetterId ?? '');
       else if (!record.fingerprint && !found.has(location)) found.set(location, undefined);
     }

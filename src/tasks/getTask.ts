@@ -142,6 +142,17 @@ export interface ConversationReport {
   readonly waiting_messages: number;
 }
 
+/** One line for the CLI and the dashboard. */
+export function formatConversation(conversation: ConversationReport): string {
+  const { chat_id: chat, tenant, client, run, waiting_messages: waiting } = conversation;
+  const parts = [
+    tenant && `tenant ${tenant}`,
+    client && `API client ${client}`,
+    run && `run ${run}`,
+  ];
+  return [`chat ${chat}`, ...parts.filter(Boolean), `waiting messages: ${waiting}`].join(', ');
+}
+
 /**
  * Reports a task. A message of a conversation has the state of the run that answers it, and a chat ID that of its current
  * or last run.

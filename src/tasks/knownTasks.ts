@@ -1,5 +1,7 @@
+import { findMessage } from '../conversations/lookup';
 import { currentTime } from '../core/time';
-import type { WithRedis } from '../redis/client';
+import type { TaskName } from '../domain/task';
+import type { RedisClient, WithRedis } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
 import { currentQueues, type RegisteredQueue, registeredQueues } from '../queues/queues';
 
@@ -33,10 +35,25 @@ export class KnownTasks {
     );
     if (!known || others.length > 0) return undefined;
     const task = { queueId: known.queueId, key };
+    const deduplicationMs = known.consumer?.deduplicationMs ?? Infinity;
+    const message =
+      known.consumer?.hasConversations && (await this.withRedis((redis) => messageOf(redis, task)));
+    if (message)
+      return message.fingerprint === fingerprint ? { ...message, deduplicationMs } : undefined;
     const record = await this.withRedis((redis) =>
       readTask(redis, task, 'fingerprint', 'state', 'endedAt', 'nextMessage'),
     );
     if (record.fingerprint !== fingerprint) return undefined;
-    return { ...record, deduplicationMs: known.consumer?.deduplicationMs ?? Infinity };
+    return { ...record, deduplicationMs };
   }
+}
+
+/** A message of a conversation has the state of its run. */
+async function messageOf(redis: RedisClient, { queueId, key }: TaskName) {
+  const message = await findMessage(redis, { queueId, key });
+  if (!message) return undefined;
+  const { fingerprint, run, closedAt } = message;
+  const record =
+    run === undefined ? undefined : await readTask(redis, { queueId, key: run }, 'state');
+  return { fingerprint, state: record?.state, endedAt: closedAt, nextMessage: undefined };
 }

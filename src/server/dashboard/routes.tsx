@@ -39,7 +39,7 @@ import {
 import { Layout, type DashboardSettings } from './layout';
 import { Overview } from './overview';
 import { type Passwords, type User, Sessions, type SignIn } from './session';
-import { ChooseTask, findTasks, TaskPage } from './task';
+import { ChooseTask, findTasks, scopeOf, TaskPage } from './task';
 import { Watcher } from './watcher';
 
 export interface DashboardOptions extends DashboardSettings {
@@ -256,12 +256,13 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       const heading = found.length === 0 ? `Not found: ${key}` : `Task ${shortened(key)}`;
       return page(context, heading, <ChooseTask found={found} />);
     }
+    const scope = scopeOf(context.req.query());
     const [known, report] = await withRedis(async (client) => {
       const { queueId, ...rest } = await registeredQueue(client, queue, broker.vhost);
-      return [rest, await getTask(client, { queueId, key })] as const;
+      return [rest, await getTask(client, { queueId, key, scope })] as const;
     });
     const source = { broker, withRedis, queue: deadQueueBehind(known) };
-    const filter = id ? { ids: [id] } : { key };
+    const filter = id ? { ids: [id] } : { key: report.conversation?.run ?? key };
     const isDead = id !== undefined || report.state === 'dead_lettered';
     const dead = isDead ? await browseWhole(source, { filter, limit: 1, untilLimit: true }) : null;
     const deadLetter = dead?.deadLetters[0];
@@ -271,7 +272,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       return `${options.editorUrl}/workflow/${workflow}/executions/${encodeURIComponent(execution)}`;
     };
     const name = deadLetter ? nameOf(deadLetter) : shortened(key);
-    const props = { name, queue, report, deadLetter, mayAct: mayAct(context), executionUrl };
+    const props = { name, queue, report, scope, deadLetter, mayAct: mayAct(context), executionUrl };
     return page(context, `Task ${name}`, <TaskPage {...props} />);
   });
 
@@ -291,7 +292,9 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
         queueIdOfQueue(client, action.selection.queue, broker.vhost),
       );
       const all = await withRedis((client) =>
-        Promise.all(action.keys.map((key) => getTask(client, { queueId, key }))),
+        Promise.all(
+          action.keys.map((key) => getTask(client, { queueId, key, scope: { match: 'key' } })),
+        ),
       );
       for (const { state } of all) states.set(state, (states.get(state) ?? 0) + 1);
     }
@@ -343,15 +346,19 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       return context.redirect(`progress?act=${encodeURIComponent(act)}`, 303);
     });
     app.post('/cancel', async (context) => {
-      const { queue = '', key = '', stop } = await readForm(context);
+      const form = await readForm(context);
+      const { queue = '', key = '', stop } = form;
+      const scope = scopeOf(form);
       const task = {
         key,
+        scope,
         queueId: await withRedis((client) => queueIdOfQueue(client, queue, broker.vhost)),
       };
       const { name: by } = context.get('user');
       await actions.log({ act: 'cancel', by, queue, key, stop: stop !== undefined });
       await withRedis((client) => (stop === undefined ? cancelTask : stopTask)(client, task));
-      return context.redirect(selectionLink('task', { queue, key }), 303);
+      const shown = { queue, key, type: form.type, tenant: scope.tenant, client: scope.client };
+      return context.redirect(selectionLink('task', shown), 303);
     });
   }
 

@@ -1,13 +1,26 @@
 import type { FC } from 'hono/jsx';
 
 import type { BrokerSettings } from '../../domain/settings';
+import type { KeyScope } from '../../domain/task';
+import { findChats, isKeyOfOther } from '../../conversations/lookup';
 import { formatUsage } from '../../costs/format';
 import { browse } from '../../deadLetters/browse';
 import type { DeadLetter } from '../../deadLetters/deadLetter';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
-import type { WithRedis } from '../../redis/client';
-import { currentQueues, deadQueueBehind, registeredQueues, tasksNamed } from '../../queues/queues';
-import { eventOf, type HistoryEvent, type TaskReport } from '../../tasks/getTask';
+import type { RedisClient, WithRedis } from '../../redis/client';
+import {
+  currentQueues,
+  deadQueueBehind,
+  type RegisteredQueue,
+  registeredQueues,
+  tasksNamed,
+} from '../../queues/queues';
+import {
+  eventOf,
+  formatConversation,
+  type HistoryEvent,
+  type TaskReport,
+} from '../../tasks/getTask';
 import { WAITS } from '../../tasks/waits';
 import { formatProgress } from '../../tasks/taskProgress';
 import { PriceListWarning } from './costs';
@@ -30,7 +43,10 @@ export const ChooseTask: FC<{ found: readonly FoundTask[] }> = ({ found }) =>
       {found.map((task) => (
         <li>
           <a href={selectionLink('task', task)}>
+            {task.type === 'chat' && 'Chat '}
             {task.key || task.id} in {task.queue}
+            {task.tenant && `, tenant ${task.tenant}`}
+            {task.client && `, API client ${task.client}`}
           </a>
         </li>
       ))}
@@ -42,6 +58,7 @@ interface TaskPageProps {
   readonly name: string;
   readonly queue: string;
   readonly report: TaskReport;
+  readonly scope: KeyScope;
   readonly deadLetter: DeadLetter | undefined;
   readonly mayAct: boolean;
   /** The address of an execution in n8n; undefined when it is not known. */
@@ -68,11 +85,13 @@ const EVENTS: Partial<Record<HistoryEvent['event'], string>> = {
 };
 
 export const TaskPage: FC<TaskPageProps> = (props) => {
-  const { name, queue, deadLetter, mayAct, executionUrl } = props;
+  const { name, queue, scope, deadLetter, mayAct, executionUrl } = props;
   const report = deadLetter ? withDeadLetter(props.report, deadLetter) : props.report;
   const { key, state, due_at: due, reason, message, usage, result, progress } = report;
   const isStopped = reason === STOPPED;
-  const { waits_for: wait } = report;
+  const { waits_for: wait, conversation } = report;
+  const isUnfinished =
+    ['running', 'retrying', 'waiting'].includes(state) || (conversation && state === 'queued');
   const execution = (id: string | null | undefined) => {
     const url = id == null ? undefined : executionUrl(id);
     return url ? <a href={url}>Open {id}</a> : (id ?? '–');
@@ -93,6 +112,7 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
           Key: <code>{key}</code>
         </p>
       )}
+      {conversation && <p>Conversation: {formatConversation(conversation)}</p>}
       {wait && <p>It waits for {WAITS[wait]}.</p>}
       {progress && (
         <p>
@@ -104,10 +124,13 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
           {message} {reason && `(${reason})`}
         </p>
       )}
-      {mayAct && ['running', 'retrying', 'waiting'].includes(state) && (
+      {mayAct && isUnfinished && (
         <form method="post" action="cancel">
           <input type="hidden" name="queue" value={queue} />
           <input type="hidden" name="key" value={key} />
+          {Object.entries({ type: scope.match, tenant: scope.tenant, client: scope.client }).map(
+            ([field, value]) => value && <input type="hidden" name={field} value={value} />,
+          )}
           <button class="bad">Cancel</button>{' '}
           <label>
             <input type="checkbox" name="stop" checked /> and stop its execution at the calls of
@@ -115,7 +138,9 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
           </label>
         </form>
       )}
-      {deadLetter && mayAct && <p>{actionLinks({ queue, key, id: deadLetter.id })}</p>}
+      {deadLetter && mayAct && (
+        <p>{actionLinks({ queue, key: conversation?.run ?? key, id: deadLetter.id })}</p>
+      )}
       <Table<HistoryEvent>
         caption="History"
         rows={report.history}
@@ -171,6 +196,35 @@ export interface FoundTask {
   readonly key: string;
   /** Id of its dead letter, when only that is known. */
   readonly id?: string | undefined;
+  /** For a key that is a chat ID in its queue: which of the conversations, or the task. */
+  readonly type?: 'key' | 'chat' | undefined;
+  readonly tenant?: string | undefined;
+  readonly client?: string | undefined;
+}
+
+/** Reads the scope of a `FoundTask` from a URL or a form, which omit empty values. */
+export function scopeOf({
+  type,
+  tenant = '',
+  client = '',
+}: Record<string, string | undefined>): KeyScope {
+  if (type === 'chat') return { match: type, tenant, client };
+  return { match: type === 'key' ? type : undefined };
+}
+
+async function tasksIn(
+  redis: RedisClient,
+  { queue, queueId }: RegisteredQueue,
+  key: string,
+): Promise<FoundTask[]> {
+  const task = { queueId, key };
+  const chats = await findChats(redis, task);
+  if (chats.length === 0) return [{ queue, key }];
+  const isKey = await isKeyOfOther(redis, task, chats);
+  return [
+    ...chats.map(({ tenant, client }) => ({ queue, key, type: 'chat', tenant, client }) as const),
+    ...(isKey ? [{ queue, key, type: 'key' } as const] : []),
+  ];
 }
 
 /** Dead letters of one queue to choose from. */
@@ -188,7 +242,11 @@ export async function findTasks(
   const isHere = ({ vhost }: { vhost: string }) => vhost === broker.vhost;
   const named = (await withRedis((redis) => tasksNamed(redis, name))).filter(isHere);
   if (named.length > 0 || name === '') {
-    return [...new Set(named.map(({ queue }) => queue))].map((queue) => ({ queue, key: name }));
+    const all = await withRedis((redis) =>
+      Promise.all(named.map((one) => tasksIn(redis, one, name))),
+    );
+    // A queue has several IDs after RabbitMQ has moved.
+    return [...new Map(all.flat().map((task) => [JSON.stringify(task), task])).values()];
   }
   const known = currentQueues(await withRedis(registeredQueues)).filter(isHere);
   const queueBehind = new Map(known.map((one) => [deadQueueBehind(one), one.queue]));

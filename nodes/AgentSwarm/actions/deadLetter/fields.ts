@@ -40,7 +40,10 @@ export const filterField = field.collection(
     cause: field.text('Cause', 'A cause from the counts of Dead Letter: Get Many'),
     error: field.text('Error Contains', 'Text in the name or message of the error, in any case'),
     intent: field.text('Intent', 'Intent of the task'),
-    key: field.text('Key', 'Key of the task, as Task: Dispatch returned it'),
+    key: field.text(
+      'Key',
+      'Key of the task, as Task: Dispatch returned it. For a conversation, its chat ID.',
+    ),
     newerThanMinutes: ageField('Newer Than (Minutes)', 'Dead-lettered within this time'),
     olderThanMinutes: ageField('Older Than (Minutes)', 'Dead-lettered before this time'),
     reasons: field.choices('Reasons', 'Why the task was dead-lettered: any of these', {

@@ -1,6 +1,7 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import {
+  type KeyScope,
   queueIdOfQueue,
   type TaskName,
   ValidationError,
@@ -130,7 +131,7 @@ export const targetFields = {
   }),
   key: field.text(
     'Key',
-    'The key that Task: Dispatch returned, not the task_id. Only tasks of other senders, without an idempotency key, have their task_id as key.',
+    'The key that Task: Dispatch returned, not the task_id. Only tasks of other senders, without an idempotency key, have their task_id as key. A chat ID selects a conversation.',
     {
       required: true,
       default: '={{ $json.key }}',
@@ -142,7 +143,26 @@ export const targetFields = {
 
 export const targetOptions = {
   reach: shownIf({ '/task': ['key'] }, reachOption),
+  client: field.text(
+    'API Client',
+    'For a chat ID that several clients of the HTTP server use: the name of the client. Empty selects the conversation without one.',
+    { show: { '/task': ['key'] } },
+  ),
   delivery: shownIf({ '/task': ['delivery'] }, taskField.delivery),
+  keyType: field.choice('Key Type', 'What Key names, if it could be both', {
+    choices: {
+      auto: ['Automatic', 'A task, a message of a conversation, or a chat ID'],
+      chat: ['Chat ID', 'The value at Conversation From'],
+      key: ['Task Key', 'A task, or a message of a conversation'],
+    },
+    default: 'auto',
+    show: { '/task': ['key'] },
+  }),
+  tenant: field.text(
+    'Tenant',
+    'For a chat ID that several tenants use: the tenant of the conversation. Empty selects the conversation without one.',
+    { show: { '/task': ['key'] } },
+  ),
   vhost: field.text('Virtual Host', 'For queues of the same name in several virtual hosts', {
     ...RARE,
     default: '/',
@@ -175,7 +195,11 @@ export function readTarget(
       if (key === undefined) throw isEmpty('Key');
       const isChange = read !== genuineToken;
       await reach.check({ kind: 'task', name: key, queue, isChange });
-      return { key, queueId: await queueIdOf(queue, options.vhost) };
+      // An agent may reach the messages that it sent, not the chat that happens to be named like one of them.
+      const scope = (await reach.limits())
+        ? ({ match: 'key' } as const)
+        : scopeOf(context, options);
+      return { key, scope, queueId: await queueIdOf(queue, options.vhost) };
     }
     const delivery = await finder.find(index, options.delivery).catch(() => {
       throw new ValidationError(
@@ -185,7 +209,20 @@ export function readTarget(
       );
     });
     const token = await read(context, delivery, withRedis);
-    return token.test ? 'test' : token;
+    return token.test ? 'test' : { ...token, scope: { match: 'delivery' } };
+  };
+}
+
+/** An option that was added and is empty selects the conversation without a tenant or client. */
+function scopeOf(
+  context: IExecuteFunctions,
+  { keyType, tenant, client }: FormValues<typeof targetOptions>,
+): KeyScope {
+  const added = (context.getNode().parameters.options ?? {}) as IDataObject;
+  return {
+    match: keyType === 'chat' || keyType === 'key' ? keyType : undefined,
+    tenant: 'tenant' in added ? (tenant ?? '') : undefined,
+    client: 'client' in added ? (client ?? '') : undefined,
   };
 }
 
