@@ -288,3 +288,59 @@ test('a forged delivery in a chat gives no access to what its task created', asy
   expect(await tool(forged, ['payload', 'load'], { claim }, chat)).toMatchObject({ refused: true });
   expect((await load(writer, claim)).json).toMatchObject({ found: true });
 });
+
+describe('in a queue with conversations', () => {
+  const host = new TestHost(() => undefined);
+  const say = async (chat: string, task_id: string, tenant?: string) => {
+    const before = host.runs.length;
+    await world.plain.publish('chats', {
+      task_id,
+      intent: 'chat',
+      tenant,
+      data: { chat, text: 'hi' },
+    });
+    await host.started(before + 1);
+  };
+  beforeAll(async () => {
+    await world.consume({ queue: 'chats', conversation: { from: 'data.chat', quietMs: 0 } }, host);
+  });
+
+  test('Task: Get and Cancel select a chat by the option Tenant, which may be empty', async () => {
+    await say('42', 'of the clinic', 'clinic');
+    await say('42', 'of nobody');
+    const ask = (operation: string, options: IDataObject) =>
+      node({}, ['task', operation], { ...byKey('chats', 42), options });
+    expect((await ask('get', {})).error?.message).toContain('Tenant is needed');
+    expect((await ask('cancel', { tenant: 'clinic' })).error).toBeUndefined();
+    expect((await ask('get', { tenant: 'clinic' })).json).toMatchObject({ state: 'canceled' });
+    expect((await ask('get', { tenant: '' })).json).toMatchObject({ state: 'running' });
+    expect((await ask('get', { keyType: 'key' })).json).toMatchObject({ state: 'unknown' });
+  });
+
+  test('an agent reaches the message that it sent, but neither a chat nor a later message with the same name', async () => {
+    await say('victim', 'private');
+    const agent = await given({ task_id: 'curious' });
+    const send = async (taskId: string) => {
+      const options = { taskId, deduplicateBy: 'task_id' };
+      const before = host.runs.length;
+      const data = JSON.stringify({ chat: `chat of ${taskId}`, text: 'mine' });
+      await tool(agent, ['task', 'dispatch'], { queue: 'chats', intent: 'chat', data, options });
+      await host.started(before + 1);
+    };
+    await send('victim');
+    await send('shared');
+    await say('other', 'shared');
+    expect(await tool(agent, ['task', 'cancel'], byKey('chats', 'victim'))).toMatchObject({
+      error: undefined,
+    });
+    const stateOf = async (key: string) =>
+      (await node({}, ['task', 'get'], byKey('chats', key))).json?.state;
+    expect([await stateOf('chat of victim'), await stateOf('private')]).toEqual([
+      'canceled',
+      'running',
+    ]);
+    expect(await tool(agent, ['task', 'get'], byKey('chats', 'shared'))).toMatchObject({
+      refused: true,
+    });
+  });
+});

@@ -19,6 +19,8 @@ export interface CrashCase {
   readonly isChild?: true;
 }
 
+export const UNORDERED = ['confirm', 'ack'];
+
 /** Later than the steps before it, also on a slow machine. */
 const LATER_MS = 3000;
 
@@ -53,8 +55,15 @@ const RETRY = [...call('scheduleRetry'), ...PUBLISH, ...call('markRetryPublished
 const DEAD_LETTER = [...call('recordDeadLetter'), ...PUBLISH, ...call('markDeadLetterPublished')];
 /** After the end of the child itself is recorded. */
 const COUNT_CHILD = [...call('endChild'), ...call('scheduleCheck')];
-/** Two messages are one task. The second message starts the run, so a slow delivery does not split them. */
-const CONVERSATION = { conversation: { from: 'routing_key', maxMessages: 2, quietMs: 30_000 } };
+/** The debounce interval outlasts the collection of the message, so the steps of its run come after it. */
+const CONVERSATION = { conversation: { from: 'routing_key', quietMs: 2000 } };
+/** The message is stored and its copy published. Then the run is published, and moved to the lane. */
+const COLLECT = [...call('collectMessage'), ...PUBLISH, 'ack', 'publish', 'publish'];
+/** RabbitMQ may deliver a run before it confirms it, so from then on confirms and acks have no fixed place. */
+const ofRun = (steps: readonly string[]) => [
+  ...COLLECT,
+  ...steps.filter((step) => !UNORDERED.includes(step)),
+];
 const WAIT = [...ACQUIRE, ...call('scheduleCheck'), ...RETRY, 'ack'];
 
 /** Long enough for all that happens before, and not longer than the delay of a requeued message. */
@@ -109,21 +118,21 @@ export const CASES: readonly CrashCase[] = [
     name: 'a conversation, and done',
     body: { intent: 'succeed' },
     settings: CONVERSATION,
-    steps: [...ACQUIRE, ...FINISH, 'ack'],
+    steps: ofRun([...ACQUIRE, ...FINISH, 'ack']),
     state: 'done',
   },
   {
     name: 'a conversation, and dead-lettered',
     body: { intent: 'fail for good' },
     settings: CONVERSATION,
-    steps: [...ACQUIRE, ...DEAD_LETTER, 'ack'],
+    steps: ofRun([...ACQUIRE, ...DEAD_LETTER, 'ack']),
     state: 'dead_lettered',
   },
   {
     name: 'a conversation, retried, then done',
     body: { intent: 'fail once' },
     settings: { ...CONVERSATION, retry: { baseMs: 0 } },
-    steps: [...ACQUIRE, ...RETRY, 'ack', ...ACQUIRE, ...FINISH, 'ack'],
+    steps: ofRun([...ACQUIRE, ...RETRY, 'ack', ...ACQUIRE, ...FINISH, 'ack']),
     state: 'done',
   },
   {

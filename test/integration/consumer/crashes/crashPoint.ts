@@ -1,3 +1,4 @@
+import { collectMessageScript } from '../../../../src/conversations/mailbox';
 import { acquireLeaseScript } from '../../../../src/tasks/leases';
 import {
   finishTasksScript,
@@ -12,6 +13,7 @@ import { takePendingOutcomeScript } from '../../../../src/tasks/pendingOutcomes'
 import { sha1 } from '../../../support/respPieces';
 
 const SCRIPTS = [
+  collectMessageScript,
   acquireLeaseScript,
   takePendingOutcomeScript,
   finishTasksScript,

@@ -10,13 +10,14 @@ import {
 } from '../../../../src/domain/settings';
 import { readChild, register } from '../../../../src/groups/children';
 import { fingerprint } from '../../../../src/domain/reference';
+import { getTask } from '../../../../src/tasks/getTask';
 import { reportOutcome } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
 import { splitAmqp } from '../../../support/amqpPieces';
 import { splitResp } from '../../../support/respPieces';
 import { startTapProxy, type TapProxy } from '../../../support/tapProxy';
 import { TestHost, type RunningConsumer, type World } from '../../../support/world';
-import { endOf, type CrashCase } from './cases';
+import { endOf, type CrashCase, UNORDERED } from './cases';
 import { CrashPoint, SCRIPT_NAMES } from './crashPoint';
 import type { KillableProcess } from './killableProcess';
 
@@ -95,7 +96,9 @@ export class CrashedTask {
   }
 
   async hash(): Promise<Record<string, string>> {
-    return await this.world.keys.hash(this.redis.keys.task(this.queue, this.queue));
+    const { queue, redis } = this;
+    const { conversation } = await getTask(redis, { queueId: queue, key: queue });
+    return await this.world.keys.hash(redis.keys.task(queue, conversation?.run ?? queue));
   }
 
   private async hasEnded(): Promise<boolean> {
@@ -125,9 +128,6 @@ export class CrashedTask {
       return await world.plain.publish(queue, given.body, { messageId });
     }
     const task = { ...given.body, task_id: queue };
-    if (given.settings?.conversation) {
-      await world.plain.publish(queue, task, { messageId: `${queue} first` });
-    }
     if (!given.isChild) return await world.plain.publish(queue, task, { messageId });
     const place = { group: queue, nonce: this.groupNonce, index: 0, depth: 1 };
     const headers = { [HEADER.child]: serializeMembership(place) };
@@ -174,8 +174,11 @@ export class CrashedTask {
   /** A consumer whose connections lead through proxies that stop at the crash point. */
   private async tapped() {
     const { broker, redis } = this.world;
-    const { mayPass } = this.point;
+    const { point } = this;
     const { conversation } = this.given.settings ?? {};
+    const isUnordered = (step = '') =>
+      conversation && point.steps.includes('ack') && UNORDERED.includes(step);
+    const mayPass = (step?: string) => point.mayPass(isUnordered(step) ? undefined : step);
     const amqp = await startTapProxy(broker.hosts[0]?.port ?? 0, splitAmqp, mayPass);
     const redisPort = redis.kind === 'standalone' ? redis.port : 0;
     const resp = await startTapProxy(redisPort, () => splitResp(SCRIPT_NAMES), mayPass);

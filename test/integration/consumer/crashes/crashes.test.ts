@@ -61,7 +61,7 @@ test.each(CASES.map((given) => [given.name, given] as const))(
       if (point.steps.includes('scheduleRetry')) expect(attempts).not.toContain(1);
       if (!given.settings?.conversation) continue;
       for (const { items } of successor?.host.runs ?? []) {
-        expect(items[0]?.data).toHaveProperty('messages.length', 2);
+        expect(items[0]?.data).toHaveProperty('messages.length', 1);
       }
     }
   },

@@ -1,0 +1,110 @@
+import { readCallbackSettings } from '../../../src/callbacks/urls';
+import type { DispatchRequest } from '../../../src/dispatch/request';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { KeyScope } from '../../../src/domain/task';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { withRedisOf } from '../../../src/redis/client';
+import { startServer } from '../../../src/server/server';
+import { getTask } from '../../../src/tasks/getTask';
+import { cancelTask, stopTask } from '../../../src/tasks/reportOutcome';
+import { dispatchAll } from '../../support/dispatchAll';
+import { hostOf, report, SUCCEEDED } from '../../support/groupWorld';
+import { type Receiver, startReceiver } from '../../support/receiver';
+import { until } from '../../support/until';
+import { type RunningConsumer, TestHost, type World } from '../../support/world';
+
+export const conversation = { from: 'data.chat', quietMs: 300 };
+/** The last message starts the run, so a slow delivery does not split them. */
+export const inRunsOf = (maxMessages: number) => ({
+  ...{ from: 'data.chat', maxMessages, quietMs: 600_000, maxWaitMs: 600_000 },
+});
+
+export const endless = () => new TestHost(() => undefined);
+export const textOf = ({ data }: DeliveryItem) => (data as { text: string }).text;
+export const textsOf = ({ runs }: TestHost) => runs.flatMap(({ items }) => items.map(textOf));
+export const itemOf = ({ runs }: TestHost, run: number) => runs[run]?.items[0] as DeliveryItem;
+
+/** Waits until the triggers have collected this many messages in all. */
+export async function collected(count: number, ...triggers: RunningConsumer[]): Promise<void> {
+  const events = () => triggers.flatMap(({ happened }) => happened);
+  const isSo = async () =>
+    events().filter(({ name }) => name === 'message_collected').length >= count;
+  await until(`${count} collected messages`, isSo, 30_000);
+}
+
+type Request = Partial<DispatchRequest> & { readonly callbackUrl?: string };
+
+/** What senders and operators do with the queue `work`. */
+export function chatsIn(world: World) {
+  const withRedis: ReturnType<typeof withRedisOf> = (act) => withRedisOf(world.redis)(act);
+  const about =
+    <T>(act: (...given: Parameters<typeof getTask>) => Promise<T>) =>
+    (key: string, scope?: KeyScope) =>
+      withRedis(async (redis) =>
+        act(redis, { queueId: await queueIdOfQueue(redis, 'work'), key, scope }),
+      );
+  const closing: (() => Promise<void>)[] = [];
+  afterEach(async () => {
+    for (const close of closing.splice(0)) await close();
+  });
+  const request = (chat: string, text: string, more?: Request) =>
+    ({
+      ...{ to: { kind: 'queue', queue: 'work' }, intent: 'chat', data: { chat, text } },
+      ...{ taskId: text, deduplicateBy: 'task_id', ...more },
+    }) as DispatchRequest;
+  return {
+    withRedis,
+    request,
+    get: about(getTask),
+    cancel: about(cancelTask),
+    stop: about(stopTask),
+    /** Publishes like another program: no signature, timestamp or message ID. The text is the task ID. */
+    async publish(chat: string, ...texts: string[]) {
+      for (const text of texts) {
+        await world.plain.publish('work', { task_id: text, intent: 'chat', data: { chat, text } });
+      }
+    },
+    /** Task: Dispatch. By default the text is the key. */
+    async dispatch(chat: string, text: string, more?: Request) {
+      const [result] = await dispatchAll(world.broker, [request(chat, text, more)], withRedis);
+      if (!result?.ok) throw result?.error;
+      return result;
+    },
+    /** An agent that completes each run with its text. */
+    echo: () =>
+      hostOf(async (item) => {
+        await report(world, item, { kind: 'complete', result: textOf(item) });
+        return SUCCEEDED;
+      }),
+    async receiver() {
+      const receiver = await startReceiver();
+      closing.push(() => receiver.stop());
+      const callbacks = readCallbackSettings({ AGENT_SWARM_CALLBACK_URLS: receiver.url });
+      return { receiver, callbacks };
+    },
+    /** The HTTP server with the clients shop and bank. */
+    async server() {
+      const env = { shop: 'a-key-of-sixteen-characters', bank: 'another-key-of-16-characters' };
+      const clients = { shop: { key_env: 'shop' }, bank: { key_env: 'bank' } };
+      const server = await startServer({
+        ...{ broker: world.broker, redis: world.redis, env, log: () => undefined },
+        intake: { queues: { work: {} }, clients },
+        listen: { host: '127.0.0.1', port: 0 },
+      });
+      closing.push(() => server.close());
+      return async (client: keyof typeof env, task: object, headers: object = {}) => {
+        const response = await fetch(`${server.url}/tasks/work`, {
+          method: 'POST',
+          headers: { authorization: `Bearer ${env[client]}`, ...headers },
+          body: JSON.stringify({ intent: 'chat', ...task }),
+        });
+        const { status_url: url } = (await response.json()) as { status_url: string };
+        return async () => (await (await fetch(url)).json()) as Record<string, unknown>;
+      };
+    },
+  };
+}
+
+/** The callbacks so far, sorted, as `<task_id>: <state> <result>`. */
+export const callsOf = ({ calls }: Receiver) =>
+  calls.map(({ json }) => `${json.task_id}: ${json.state} ${json.result ?? ''}`.trim()).sort();

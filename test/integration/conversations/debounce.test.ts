@@ -1,0 +1,233 @@
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { withRedis } from '../../../src/redis/client';
+import { readQueueState } from '../../../src/queues/queueState';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { reportExecutionEnd } from '../../../src/tasks/reportOutcome';
+import { replayed } from '../../support/deadLetterWorld';
+import { dispatchAll } from '../../support/dispatchAll';
+import { failingRuns, failure } from '../../support/failingRuns';
+import { liveToken, report, SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
+import { chatsIn, collected, conversation, endless, inRunsOf, itemOf, textsOf } from './chats';
+
+jest.setTimeout(60_000);
+
+const world = worldForEachTest();
+const chats = chatsIn(world);
+
+test('the messages of a chat become one task after the debounce interval, in order', async () => {
+  // Only the debounce interval groups these messages, so it must outlast a slow delivery.
+  const { host, settled } = await world.consume({
+    conversation: { ...conversation, quietMs: 3000 },
+  });
+  await chats.publish('a', 'hi', 'are you', 'there');
+  await chats.publish('b', 'hello');
+  await settled(2);
+  expect(textsOf(host).sort()).toEqual(['hello', 'hi\nare you\nthere']);
+  const messages = [{ data: { text: 'hi' } }, { task_id: 'are you' }, { task_id: 'there' }];
+  expect(host.runs.find(({ items }) => items[0]?.task_id === 'a')?.items).toMatchObject([
+    { intent: 'chat', data: { chat: 'a', messages }, swarm: { message: { routing_key: 'work' } } },
+  ]);
+});
+
+test('a Longest Wait below the debounce interval counts on top of it', async () => {
+  const { host } = await world.consume({
+    conversation: { ...conversation, quietMs: 3000, maxWaitMs: 2900 },
+  });
+  for (const text of ['one', 'two', 'three']) {
+    await chats.publish('a', text);
+    await delay(1700);
+  }
+  await host.started(1);
+  expect(textsOf(host)).toEqual(['one\ntwo\nthree']);
+});
+
+test('messages that arrive while all slots are busy are collected, counted as waiting, and answered together', async () => {
+  const trigger = await world.consume({ conversation, prefetch: 1 }, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await chats.publish('a', 'two', 'three');
+  await collected(3, trigger);
+  await world.plain.waitForUnacked('work', 0);
+  const heldBack = () =>
+    chats.withRedis(async (redis) => {
+      return (await readQueueState(redis, await queueIdOfQueue(redis, 'work'))).heldBack;
+    });
+  await until('two wait', async () => (await heldBack()) === 2);
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['one', 'two\nthree']);
+  await until('none waits', async () => (await heldBack()) === 0);
+});
+
+test('the next run starts only when the execution that completed its run is over', async () => {
+  const trigger = await world.consume({ conversation: inRunsOf(1) }, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one', 'two');
+  await host.started(1);
+  await report(world, itemOf(host, 0), { kind: 'complete' });
+  await until('it has ended', async () => (await chats.get('one')).state === 'done');
+  await chats.publish('b', 'other');
+  await host.started(2);
+  expect(await chats.get('two')).toMatchObject({ conversation: { run: undefined } });
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(3);
+  expect(textsOf(host)).toEqual(['one', 'other', 'two']);
+});
+
+test('messages that arrive before a retry are answered after it, together', async () => {
+  const retry = { baseMs: 3000 };
+  const trigger = await world.consume({ conversation, retry }, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await chats.publish('a', 'two');
+  host.runs[0]?.end(failure());
+  await chats.publish('a', 'three');
+  await Promise.all([host.started(2), collected(3, trigger)]);
+  host.runs[1]?.end(SUCCEEDED);
+  await host.started(3);
+  expect(textsOf(host)).toEqual(['one', 'one', 'two\nthree']);
+});
+
+test.each(['answer_next', 'start_again'] as const)(
+  'messages that arrive during a Wait node are answered after it, also when the workflow is published again (%s)',
+  async (ifRunning) => {
+    const options = { conversation: { ...conversation, ifRunning } };
+    const host: TestHost = new TestHost(() => ({
+      kind: host.runs.length === 0 ? 'waiting' : 'succeeded',
+    }));
+    const first = await world.consume(options, host);
+    await chats.publish('a', 'research this');
+    await first.settled(1);
+    await chats.publish('a', 'hello?');
+    await collected(2, first);
+    await first.close();
+    const second = await world.consume(options, host);
+    await chats.publish('a', 'still there?');
+    await collected(1, second);
+    await chats.withRedis((redis) =>
+      reportExecutionEnd(redis, liveToken(itemOf(host, 0)), SUCCEEDED),
+    );
+    await host.started(2);
+    expect(textsOf(host)).toEqual(['research this', 'hello?\nstill there?']);
+  },
+);
+
+test('the message that limits a finished wait does not answer its run again after 80 further runs', async () => {
+  const host: TestHost = new TestHost(() => ({
+    kind: host.runs.length === 0 ? 'waiting' : 'succeeded',
+  }));
+  const options = { conversation: inRunsOf(1), waitLimitMs: 12_800 };
+  const { event, settled } = await world.consume(options, host);
+  await chats.publish('a', 'refund my order');
+  await settled(1);
+  await report(world, itemOf(host, 0), { kind: 'complete' });
+  const later = Array.from({ length: 80 }, (_, at) => `later ${at}`);
+  await chats.publish('a', ...later);
+  await Promise.all([
+    host.started(81),
+    event('settled', ({ result }) => result.kind === 'dropped'),
+  ]);
+  expect(textsOf(host)).toEqual(['refund my order', ...later]);
+});
+
+test('a failing run becomes one dead letter with all messages, which its chat ID replays', async () => {
+  const host = failingRuns(1);
+  const { settled } = await world.consume({ conversation: inRunsOf(2), ...NO_RETRY }, host);
+  await chats.publish('a', 'one', 'two');
+  expect((await settled(1))[0]?.result).toMatchObject({ kind: 'dead_lettered' });
+  expect(await chats.get('one')).toMatchObject({ state: 'dead_lettered' });
+  expect(await replayed(world, { filter: { key: 'a' } })).toMatchObject({ replayed: 1 });
+  expect((await settled(2))[1]?.result).toEqual({ kind: 'done' });
+  expect(textsOf(host)).toEqual(['one\ntwo', 'one\ntwo']);
+  expect(await chats.get('one')).toMatchObject({ state: 'done' });
+});
+
+test('a message that was dead-lettered alone joins its conversation when it is replayed', async () => {
+  const dataSchema = { schema: { properties: { text: { type: 'string' } } }, clean: false };
+  const { host, settled } = await world.consume({ conversation: inRunsOf(2), dataSchema });
+  await chats.dispatch('a', 'one', { data: { chat: 'a', text: {} } });
+  await settled(1);
+  await replayed(world, { edit: { data: { text: 'corrected' } } });
+  await chats.dispatch('a', 'two');
+  await settled(2);
+  expect(textsOf(host)).toEqual(['corrected\ntwo']);
+  expect(await chats.get('one')).toMatchObject({ state: 'done' });
+});
+
+test('a message that Dispatch has stored because of its size keeps its place, and is checked by the schema', async () => {
+  const schema = { properties: { text: { type: 'string' } }, additionalProperties: false };
+  const { settled, host } = await world.consume({
+    conversation: { ...inRunsOf(2), from: 'correlation_id' },
+    dataSchema: { schema, clean: false },
+  });
+  const to = { kind: 'queue', queue: 'work' } as const;
+  const long = 'x'.repeat(100_000);
+  const requests = [long, 'short', 7].map((text, at) => ({
+    ...{ to, intent: 'chat', taskId: `${at}`, data: { text }, groupId: 'a' },
+  }));
+  // All in one millisecond, although the stored message is published last.
+  const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.now());
+  await dispatchAll(world.broker, requests, (act) => withRedis(world.redis, act));
+  clock.mockRestore();
+  const results = (await settled(2)).map(({ result }) => result);
+  expect(results).toContainEqual({ kind: 'dead_lettered', reason: 'invalid_data' });
+  expect(textsOf(host)).toEqual([`${long}\nshort`]);
+});
+
+test('messages whose callback URLs would not fit into the headers of one run are split over several', async () => {
+  const { receiver, callbacks } = await chats.receiver();
+  const { host } = await world.consume({ conversation: inRunsOf(40) }, undefined, { callbacks });
+  const texts = Array.from({ length: 80 }, (_, at) => `m${at}`);
+  for (const text of texts) {
+    await chats.dispatch('a', text, { callbackUrl: `${receiver.url}/?${'x'.repeat(1900)}` });
+  }
+  await receiver.waitFor(40);
+  expect(textsOf(host).join('\n').split('\n').slice(0, 40)).toEqual(texts.slice(0, 40));
+});
+
+test('a message that no run could carry is dead-lettered with the limit', async () => {
+  const message = { maxBytes: 8 * 1024 * 1024 };
+  const { settled } = await world.consume({ conversation, message });
+  const data = { chat: 'a', text: 'x'.repeat(6 * 1024 * 1024) };
+  await world.plain.publish('work', { task_id: 'huge', intent: 'chat', data });
+  expect((await settled(1))[0]?.result).toEqual({ kind: 'dead_lettered', reason: 'too_large' });
+});
+
+describe('a deadline', () => {
+  const within = (ms: number) => ({ deadline: new Date(Date.now() + ms).toISOString() });
+
+  test('that passes in the mailbox makes a dead letter of that message alone', async () => {
+    const trigger = await world.consume({ conversation }, endless());
+    const { host } = trigger;
+    await chats.dispatch('a', 'one');
+    await host.started(1);
+    const soon = within(500);
+    await chats.dispatch('a', 'two', soon);
+    await chats.dispatch('a', 'three');
+    await collected(3, trigger);
+    await until('it has passed', async () => Date.now() > Date.parse(soon.deadline));
+    host.runs[0]?.end(SUCCEEDED);
+    await host.started(2);
+    expect(textsOf(host)).toEqual(['one', 'three']);
+    expect((await world.plain.take('work.dead', 1))[0]?.body).toMatchObject({ task_id: 'two' });
+    expect(await chats.get('two')).toMatchObject({ reason: 'deadline_exceeded' });
+  });
+
+  test('that passes while the run waits for its tenant does not end the other messages', async () => {
+    const { host } = await world.consume({ conversation: inRunsOf(2), tenantAtOnce: 1 }, endless());
+    await chats.dispatch('', 'busy', { tenant: 'acme' });
+    await host.started(1);
+    const soon = within(3000);
+    await chats.dispatch('a', 'patient', { tenant: 'acme' });
+    await chats.dispatch('a', 'urgent', { tenant: 'acme', ...soon });
+    await until('it has passed', async () => Date.now() > Date.parse(soon.deadline));
+    host.runs[0]?.end(SUCCEEDED);
+    await host.started(2);
+    expect(textsOf(host)[1]).toBe('patient\nurgent');
+  });
+});

@@ -1,0 +1,183 @@
+import { conversationSchema } from '../../../src/domain/settings';
+import { failure } from '../../support/failingRuns';
+import { startFaultProxy } from '../../support/faultProxy';
+import { report, SUCCEEDED } from '../../support/groupWorld';
+import { integrationServers } from '../../support/integrationServers';
+import { startRedis } from '../../support/redis';
+import { until } from '../../support/until';
+import { newWorld, NO_RETRY, settingsOf, worldForEachTest } from '../../support/world';
+import { startKillableProcess } from '../consumer/crashes/killableProcess';
+import {
+  callsOf,
+  chatsIn,
+  collected,
+  conversation,
+  endless,
+  inRunsOf,
+  itemOf,
+  textsOf,
+} from './chats';
+
+jest.setTimeout(90_000);
+
+const world = worldForEachTest();
+const chats = chatsIn(world);
+
+async function behindProxy() {
+  const proxy = await startFaultProxy(integrationServers().broker);
+  return { proxy, broker: { ...world.broker, hosts: [{ host: '127.0.0.1', port: proxy.port }] } };
+}
+
+test('after a lost connection no message is answered twice, also of equal messages without IDs', async () => {
+  const { proxy, broker } = await behindProxy();
+  const ok = () =>
+    world.plain.publish('work', { task_id: 'a', intent: 'chat', data: { chat: 'a', text: 'ok' } });
+  try {
+    const trigger = await world.consume({ conversation }, endless(), { broker });
+    const { host, event } = trigger;
+    const { epoch } = await event('ready');
+    await ok();
+    await host.started(1);
+    await ok();
+    await collected(2, trigger);
+    await world.plain.waitForUnacked('work', 0);
+    proxy.cut();
+    await event('ready', (again) => again.epoch > epoch);
+    host.runs[0]?.end(SUCCEEDED);
+    await host.started(2);
+    host.runs[1]?.end(SUCCEEDED);
+    await chats.publish('a', 'bye');
+    await host.started(3);
+    expect(textsOf(host)).toEqual(['ok', 'ok', 'bye']);
+  } finally {
+    await proxy.stop();
+  }
+});
+
+test('publishing the workflow again during a run answers no message twice', async () => {
+  const host = endless();
+  const options = { conversation: inRunsOf(2), drainMs: 0 };
+  const first = await world.consume(options, host);
+  await chats.publish('a', 'one', 'two');
+  await host.started(1);
+  await first.close();
+  await world.consume(options, host);
+  host.runs[0]?.end(SUCCEEDED);
+  await chats.publish('a', 'three', 'four');
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['one\ntwo', 'three\nfour']);
+});
+
+test('the run of a killed process starts again when its lease has expired, before the later messages', async () => {
+  const killed = startKillableProcess();
+  const { broker, redis } = world;
+  const settings = settingsOf({ topology: { queue: 'work' }, leaseMs: 1000 });
+  const options = { conversation: conversationSchema.parse(inRunsOf(2)) };
+  await killed.start({ id: 'killed', hangs: true, settings, ...options, broker, redis });
+  await chats.publish('a', 'one', 'two');
+  await killed.running('killed');
+  const host = chats.echo();
+  await Promise.all(
+    [1, 2].map(() => world.consume({ ...options, leaseMs: 1000, prefetch: 1 }, host)),
+  );
+  await chats.publish('a', 'three', 'four');
+  await until('they wait', async () => (await chats.get('a')).conversation?.waiting_messages === 2);
+  await killed.kill();
+  await until('both runs', async () => host.runs.length === 2, 20_000);
+  expect(textsOf(host)).toEqual(['one\ntwo', 'three\nfour']);
+});
+
+test('a dead letter that was recorded and not published is published by another trigger, with all messages', async () => {
+  const { proxy, broker } = await behindProxy();
+  const options = { conversation: inRunsOf(3), ...NO_RETRY };
+  const first = await world.consume(options, endless(), { broker });
+  await chats.publish('a', '1', '2', '3');
+  await first.host.started(1);
+  const other = await world.consume(options);
+  proxy.halfOpen();
+  first.host.runs[0]?.end(failure());
+  await until('it is recorded', async () => (await chats.get('1')).state === 'dead_lettered');
+  await proxy.stop();
+  expect((await world.plain.take('work.dead', 1))[0]?.body).toMatchObject({
+    data: { text: '1\n2\n3' },
+  });
+  expect(other.host.runs).toEqual([]);
+});
+
+test('messages that wait when Redis is emptied return with their copies, in order and with their callbacks', async () => {
+  const { receiver, callbacks } = await chats.receiver();
+  const trigger = await world.consume({ conversation: inRunsOf(3) }, chats.echo(), { callbacks });
+  const say = (text: string) => chats.dispatch('a', text, { callbackUrl: receiver.url });
+  await say('one');
+  await say('two');
+  await collected(2, trigger);
+  const [key] = (await world.keys.keys()).filter((name) => name.endsWith(':queues'));
+  const queues = await world.keys.hash(key ?? '');
+  await world.keys.clear();
+  // The trigger registers its queue again within seconds. Dispatch needs that for the callback URL.
+  await world.keys.client.hset(key ?? '', queues);
+  await say('three');
+  await receiver.waitFor(3);
+  expect(callsOf(receiver)).toEqual(
+    ['one', 'three', 'two'].map((id) => `${id}: done one\ntwo\nthree`),
+  );
+});
+
+test('a Complete after Redis was emptied does not swallow the later messages of the chat', async () => {
+  const options = { conversation: inRunsOf(1), leaseMs: 300_000 };
+  const { host, settled } = await world.consume(options, endless());
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await world.keys.clear();
+  await report(world, itemOf(host, 0), { kind: 'complete' });
+  host.runs[0]?.end(SUCCEEDED);
+  await settled(1);
+  await chats.publish('a', 'two');
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['one', 'two']);
+});
+
+test('while Redis is nearly full, messages wait in RabbitMQ and a warning says why', async () => {
+  const server = await startRedis();
+  const own = await newWorld({ kind: 'standalone', host: server.host, port: server.port });
+  try {
+    const { client } = own.keys;
+    const { host, event } = await own.consume({ conversation });
+    await client.set('ballast', Buffer.alloc(20_000_000));
+    const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+    await client.config('SET', 'maxmemory', Math.round(used / 0.9));
+    await own.plain.publish('work', {
+      task_id: 'm',
+      intent: 'chat',
+      data: { chat: 'a', text: 'hi' },
+    });
+    expect((await event('unavailable')).error).toContain('Raise maxmemory');
+    expect(await client.keys('*:message:*')).toEqual([]);
+    await client.del('ballast');
+    await host.started(1);
+    expect(textsOf(host)).toEqual(['hi']);
+  } finally {
+    await own.end();
+    await server.stop();
+  }
+});
+
+test('a finished conversation leaves no message bodies, and no key without an expiry', async () => {
+  const trigger = await world.consume({ conversation: inRunsOf(2) });
+  await chats.publish('a', 'secret one', 'secret two');
+  await trigger.settled(1);
+  const { client } = world.keys;
+  const named = async (part: RegExp) => (await world.keys.keys()).filter((key) => part.test(key));
+  await until('it is idle', async () => (await named(/:(conversations|mailbox)$/)).length === 0);
+  const messages = await named(/:message:/);
+  const hashes = () => Promise.all(messages.map((key) => world.keys.hash(key)));
+  await until('the copies', async () => (await hashes()).every((hash) => !hash.has_copy), 30_000);
+  expect(JSON.stringify((await hashes()).map(({ index: _key, ...hash }) => hash))).not.toContain(
+    'secret',
+  );
+  const keys = await named(/:(conversation|message|message-key|chat):/);
+  const days = await Promise.all(
+    keys.map(async (key) => Math.round((await client.pttl(key)) / 86_400_000)),
+  );
+  expect(days).toEqual(Array(6).fill(2));
+});

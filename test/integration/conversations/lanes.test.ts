@@ -1,0 +1,89 @@
+import { SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { TestHost, worldForEachTest } from '../../support/world';
+import { chatsIn, collected, conversation, endless, inRunsOf, textsOf } from './chats';
+
+jest.setTimeout(90_000);
+
+const world = worldForEachTest();
+const chats = chatsIn(world);
+
+/** Occupies the only slot until the given chats have their runs. @returns the texts of the runs in their order */
+async function orderAfterBacklog(options: object, backlog: [chat: string, more: object][]) {
+  const host: TestHost = new TestHost(() => (host.runs.length === 0 ? undefined : SUCCEEDED));
+  await world.consume({ conversation: inRunsOf(2), prefetch: 1, ...options }, host);
+  await chats.dispatch('', 'busy');
+  await host.started(1);
+  const ready = async () => {
+    const lanes = Array.from({ length: 8 }, (_, lane) => `work.lane.${lane}`);
+    const depths = lanes.map(async (lane) =>
+      (await world.plain.exists(lane)) ? (await world.plain.depth(lane)).ready : 0,
+    );
+    return (await Promise.all(depths)).reduce((sum, depth) => sum + depth);
+  };
+  for (const [chat, more] of backlog) {
+    await chats.dispatch(chat, `${chat} 1`, more);
+    await chats.dispatch(chat, `${chat} 2`, { ...more, priority: undefined });
+  }
+  await until('the backlog', async () => (await ready()) === backlog.length, 30_000);
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(backlog.length + 1);
+  return textsOf(host).slice(1);
+}
+
+const many = (more: object) =>
+  Array.from({ length: 10 }, (_, at): [string, object] => [`bulk ${at}`, more]);
+
+test('a run with one urgent message overtakes the waiting runs', async () => {
+  const order = await orderAfterBacklog({ priorities: true }, [
+    ...many({}),
+    ['urgent', { priority: 9 }],
+  ]);
+  expect(order.slice(0, 2)).toContain('urgent 1\nurgent 2');
+});
+
+test("with Fair Queues a small tenant's run overtakes the runs of a large one", async () => {
+  const order = await orderAfterBacklog({ lanes: 8 }, [
+    ...many({ tenant: 'large' }),
+    ['small', { tenant: 'small' }],
+  ]);
+  expect(order.slice(0, 2)).toContain('small 1\nsmall 2');
+});
+
+test('with Verify Only and no lane, messages are collected while the slot is busy', async () => {
+  await (await world.consume({})).close();
+  const topology = { queue: 'work', mode: 'verify' } as const;
+  const trigger = await world.consume({ topology, conversation, prefetch: 1 }, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await chats.publish('a', 'two', 'three');
+  await collected(3, trigger);
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['one', 'two\nthree']);
+  expect(await world.plain.exists('work.lane.0')).toBe(false);
+});
+
+test('two triggers answer messages without timestamps in the order of the queue', async () => {
+  const host = new TestHost();
+  const options = { conversation: { ...conversation, quietMs: 0, maxMessages: 7 }, prefetch: 1 };
+  await Promise.all([world.consume(options, host), world.consume(options, host)]);
+  const texts = Array.from({ length: 100 }, (_, at) => String(at));
+  await Promise.all(texts.map((text) => chats.publish('a', text)));
+  const answered = () => textsOf(host).flatMap((text) => text.split('\n'));
+  await until('all are answered', async () => answered().length >= texts.length, 30_000);
+  expect(answered()).toEqual(texts);
+});
+
+test('a task that was retrying when conversations were switched on ends as the task that it was', async () => {
+  const failed = { kind: 'failed', error: { name: 'Error', message: 'no' } } as const;
+  const before = await world.consume({ retry: { baseMs: 3000 } }, new TestHost(() => failed));
+  await chats.dispatch('a', 'one');
+  await before.settled(1);
+  await before.close();
+  const { host, settled } = await world.consume({ conversation });
+  await settled(1);
+  expect(host.runs[0]?.items).toMatchObject([{ task_id: 'one', swarm: { attempt: 2 } }]);
+  expect(await chats.get('one')).toMatchObject({ state: 'done' });
+});

@@ -1,0 +1,91 @@
+import { USED } from '../../../src/domain/usage';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { watchForStop } from '../../../src/tasks/stops';
+import { failure } from '../../support/failingRuns';
+import {
+  declareQueue,
+  CHILDREN,
+  fanOutFrom,
+  liveToken,
+  report,
+  SUCCEEDED,
+} from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { NO_RETRY, worldForEachTest } from '../../support/world';
+import { callsOf, chatsIn, collected, conversation, endless, itemOf, textsOf } from './chats';
+
+jest.setTimeout(60_000);
+
+const world = worldForEachTest();
+const chats = chatsIn(world);
+const startAgain = {
+  conversation: { ...conversation, ifRunning: 'start_again' },
+  prefetch: 1,
+} as const;
+
+test('a new message stops the run, and the next run has all messages, their callbacks and the cost so far', async () => {
+  const { receiver, callbacks } = await chats.receiver();
+  const { host } = await world.consume({ ...startAgain, ...NO_RETRY }, endless(), { callbacks });
+  await chats.dispatch('a', 'one', { callbackUrl: receiver.url });
+  await host.started(1);
+  const token = liveToken(itemOf(host, 0));
+  await chats.withRedis((redis) =>
+    world.keys.client.hset(redis.keys.task(token.queueId, token.key), `${USED}calls`, 1),
+  );
+  const end = watchForStop(chats.withRedis, token, () => host.runs[0]?.end(failure()));
+  await chats.dispatch('a', 'two', { callbackUrl: receiver.url });
+  await host.started(2);
+  end();
+  expect(textsOf(host)).toEqual(['one', 'one\ntwo']);
+  expect(await chats.get('one')).toMatchObject({ state: 'running', usage: { calls: 1 } });
+  await report(world, itemOf(host, 1), { kind: 'complete', result: 'both' });
+  await receiver.waitFor(2);
+  expect(callsOf(receiver)).toEqual(['one: done both', 'two: done both']);
+  expect(await world.plain.drain('work.dead')).toEqual([]);
+});
+
+test('a run that waits for a slot is replaced without an execution, and does not count as canceled', async () => {
+  const trigger = await world.consume(startAgain, endless());
+  const { host } = trigger;
+  await chats.dispatch('b', 'busy');
+  await host.started(1);
+  await chats.dispatch('a', 'one');
+  await world.plain.waitForDepth('work.lane.0', 1);
+  await chats.dispatch('a', 'two');
+  await world.plain.waitForDepth('work.lane.0', 2);
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['busy', 'one\ntwo']);
+  const counts = () =>
+    chats.withRedis(async (redis) =>
+      world.keys.hash(redis.keys.counts(await queueIdOfQueue(redis, 'work'))),
+    );
+  await until('the counts', async () => (await counts()).runs === '2');
+  expect(await counts()).not.toHaveProperty('canceled');
+});
+
+test('a run that succeeds all the same has answered, and the new message is next', async () => {
+  const trigger = await world.consume(startAgain, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await chats.publish('a', 'two');
+  await collected(2, trigger);
+  host.runs[0]?.end(SUCCEEDED);
+  await host.started(2);
+  expect(textsOf(host)).toEqual(['one', 'two']);
+});
+
+test('a run that has fanned out is retried instead, so that its children are not sent twice', async () => {
+  await declareQueue(world, CHILDREN);
+  const trigger = await world.consume({ ...startAgain, retry: { baseMs: 100 } }, endless());
+  const { host } = trigger;
+  await chats.publish('a', 'one');
+  await host.started(1);
+  await fanOutFrom(world, itemOf(host, 0));
+  await chats.publish('a', 'two');
+  await collected(2, trigger);
+  host.runs[0]?.end(failure());
+  await host.started(2);
+  expect(itemOf(host, 1)).toMatchObject({ data: { text: 'one' }, swarm: { attempt: 2 } });
+});
