@@ -49,6 +49,7 @@ export {
 } from './core/errors';
 export { type GroupOptions, groupSchema } from './domain/groups';
 export { readTraceparent } from './domain/message';
+export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
 export type * from './domain/rateLimits';

@@ -2,6 +2,7 @@ import { z } from 'zod/v4';
 
 import { dataSchema } from './dataSchema';
 import { taskRateLimitSchema } from './rateLimits';
+import { messagePath } from './messagePath';
 import { MAX_BODY_BYTES } from './names';
 import { DAY_MS } from '../core/time';
 import { integer } from '../core/validation';
@@ -71,13 +72,6 @@ export const topologySchema = z.object({
 
 export type TopologySettings = z.infer<typeof topologySchema>;
 
-const messagePath = z
-  .string()
-  .regex(
-    /^((data|headers)\..+|message_id|correlation_id|type|app_id|routing_key)$/,
-    'is neither data.<field>, headers.<name>, message_id, correlation_id, type, app_id nor routing_key',
-  );
-
 /** How a consumer reads messages. */
 export const messageSchema = z.object({
   /** `task`: the body is a task. `any`: the body becomes the data of a task. */
@@ -95,17 +89,17 @@ export type MessageSettings = z.infer<typeof messageSchema>;
 
 /** Debouncing: related messages, such as those of a chat, are merged into one task after a quiet interval. */
 export const conversationSchema = z.object({
-  /** What names the conversation of a message. */
+  /** Path of a message's chat ID. A message without a chat ID runs as a task of its own. */
   from: messagePath,
-  /** Where the text of a message is. Of a message without it all data counts, as JSON. */
+  /** Path of a message's text. A message without text adds nothing to `data.text`. */
   textFrom: messagePath.default('data.text'),
-  /** The run begins when no message has come for so long, ms. */
+  /** Debounce interval: a run starts when no message has arrived for this long, ms. */
   quietMs: integer(0, 600_000).default(3000),
-  /** Longest time that the first message waits for others, ms. */
+  /** Longest time that the first message waits for further ones, ms. If `quietMs` is longer, the two add up. */
   maxWaitMs: integer(0, 600_000).default(30_000),
-  /** Most messages of a run. */
+  /** Maximum number of messages in a run. */
   maxMessages: integer(1, 200).default(50),
-  /** A message that comes while a run works on earlier ones is answered next, or the run is stopped and begins again. */
+  /** Whether a message that arrives during a run goes into the next run, or restarts the run with all messages. */
   ifRunning: z.enum(['answer_next', 'start_again']).default('answer_next'),
 });
 
@@ -188,23 +182,21 @@ export type ConsumerOptions = z.input<typeof consumerSchema>;
 /** What a trigger is set to: its consumer, and which messages belong together. */
 export const triggerSchema = consumerSchema
   .and(z.object({ conversation: conversationSchema.optional() }))
-  .refine(({ conversation, lanes }) => !conversation || lanes === 0, {
-    path: ['lanes'],
-    message: 'must be 0 with Conversations: their messages would be spread over several queues',
-  })
   .refine(
     ({ conversation, taskTimeoutMs }) => !conversation || conversation.maxWaitMs <= taskTimeoutMs,
     { path: ['conversation', 'maxWaitMs'], message: 'is longer than Task Timeout' },
   )
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
-    message: 'must be Run It Next with Conversations: each run of a conversation has other content',
+    message:
+      'must be Run It Next when Conversation From is set: the messages of a chat may share a key',
   })
   .refine(
     ({ conversation, batchSize }) => conversation?.ifRunning !== 'start_again' || batchSize === 1,
     {
       path: ['batchSize'],
-      message: 'must be 1 if conversations start again: stopping one would stop the others',
+      message:
+        'must be 1 with Start Again With All: restarting one conversation would stop the others in its batch',
     },
   );
 
