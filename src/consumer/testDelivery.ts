@@ -2,6 +2,7 @@ import { BrokerConnection } from '../rabbitmq/connection';
 import { brokerCause } from '../rabbitmq/errors';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import { ValidationError, UnavailableError } from '../core/errors';
+import type { UnmatchedPath } from '../domain/events';
 import type { Delivery } from '../domain/message';
 import type { DeliveryItem } from '../domain/host';
 import type { Loaded, Task } from '../domain/task';
@@ -18,6 +19,7 @@ import { TEST_TOKEN } from '../tasks/token';
 import { conversationOf } from '../messages/conversation';
 import { runMessage, toStoredMessage } from '../messages/conversationRun';
 import { decode, itemOf } from '../messages/decode';
+import { valueAt } from '../messages/paths';
 import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
@@ -39,12 +41,16 @@ export async function peekDelivery(
   return await peekTestItem(broker, redis, settings, signal);
 }
 
-/** The same. A message of a conversation is shown as the task that it would be alone. */
+/** Called for a path of the conversation settings that the message of a test does not match. */
+type OnUnmatched = (unmatched: UnmatchedPath) => void;
+
+/** The same. A message of a conversation is shown as a run with only this message. */
 export async function peekTestItem(
   broker: BrokerSettings,
   redis: RedisSettings,
   settings: TriggerSettings,
   signal: AbortSignal,
+  onUnmatched?: OnUnmatched,
 ): Promise<DeliveryItem> {
   const { queue } = settings.topology;
   const connection = await BrokerConnection.open(broker, 'test', 'fail_fast');
@@ -60,13 +66,18 @@ export async function peekTestItem(
       );
     }
     const { task } = decoded;
-    const loaded = await withRedis(redis, (open) => loadClaims(open, task, settings));
-    if (loaded.kind === 'loaded') return testItem(task, loaded, settings);
-    throw new ValidationError(
-      'Message',
-      `cannot be run: ${loaded.message}`,
-      'It was put back into the queue.',
-    );
+    const load = async (one: Task): Promise<Loaded> => {
+      const result = await withRedis(redis, (open) => loadClaims(open, one, settings));
+      if (result.kind === 'loaded') return result;
+      throw new ValidationError(
+        'Message',
+        `cannot be run: ${result.message}`,
+        'It was put back into the queue.',
+      );
+    };
+    const loaded = await load(task);
+    const run = runOf(task, loaded, settings, onUnmatched);
+    return itemOf(run ? await load(run) : loaded, testing(queue), (run ?? task).delivery);
   } finally {
     await connection.close();
   }
@@ -84,10 +95,11 @@ export function itemOfJson(
   return testItemOfJson(json, { topology, message, dataSchema });
 }
 
-/** The same. A message of a conversation is shown as the task that it would be alone. */
+/** The same. A message of a conversation is shown as a run with only this message. */
 export function testItemOfJson(
   json: unknown,
   settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
+  onUnmatched?: OnUnmatched,
 ): DeliveryItem {
   const { topology, message, dataSchema } = settings;
   const delivery: Delivery = {
@@ -105,22 +117,37 @@ export function testItemOfJson(
   const { reference } = task;
   const loaded = checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
   if (loaded.kind === 'not_loaded') throw badJson(loaded.message);
-  return testItem(task, loaded, settings);
+  const run = runOf(task, loaded, settings, onUnmatched);
+  const shown = run ? { ...loaded, reference: run.reference } : loaded;
+  return itemOf(shown, testing(topology.queue), (run ?? task).delivery);
 }
 
-function testItem(
+/** The run that would answer this message alone; undefined if the message runs as a task of its own. */
+function runOf(
   task: Task,
   loaded: Loaded,
-  { topology, conversation }: Pick<TriggerSettings, 'topology' | 'conversation'>,
-): DeliveryItem {
-  const shown = testing(topology.queue);
-  const isMessage = conversation && !(HEADER.conversation in task.delivery.headers);
-  const chat = isMessage && conversationOf(task, loaded.reference, conversation);
-  if (!chat) return itemOf(loaded, shown, task.delivery);
-  const name = { key: chat, fingerprint: task.fingerprint, conversation: chat, taskId: chat };
-  const { body, ...run } = runMessage(name, [toStoredMessage(task, loaded, conversation)], []);
-  const reference = JSON.parse(body.toString()) as Reference;
-  return itemOf({ ...loaded, reference }, shown, { ...task.delivery, ...run, body });
+  { conversation }: Pick<TriggerSettings, 'conversation'>,
+  onUnmatched: OnUnmatched | undefined,
+): Task | undefined {
+  const { delivery, reference, fingerprint } = task;
+  if (!conversation || HEADER.conversation in delivery.headers) return undefined;
+  const report = (setting: UnmatchedPath['setting']) =>
+    onUnmatched?.({ setting, path: conversation[setting], task: reference.task_id });
+  const chat = conversationOf(task, loaded.reference, conversation);
+  if (chat === undefined) {
+    const data = loaded.reference.data ?? {};
+    if (valueAt(conversation.from, delivery, data) === undefined) report('from');
+    return undefined;
+  }
+  const message = toStoredMessage(task, loaded, conversation);
+  if (message.text === undefined) report('textFrom');
+  const name = { key: chat, fingerprint, conversation: chat, taskId: chat };
+  const { body, headers, properties } = runMessage(name, [message], []);
+  return {
+    ...task,
+    delivery: { ...delivery, body, headers, properties },
+    reference: JSON.parse(body.toString()) as Reference,
+  };
 }
 
 function badJson(problem: string): ValidationError {

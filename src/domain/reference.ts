@@ -13,7 +13,7 @@ export const MAX_KEY = 512;
 const count = z.number().int().nonnegative();
 
 /** Deepest nesting of lists and objects. Much deeper data overflows the stack of code that copies it, n8n included. */
-const MAX_LEVELS = 100;
+export const MAX_LEVELS = 100;
 const PROTO = 'has a field "__proto__"';
 
 /**

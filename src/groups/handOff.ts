@@ -9,6 +9,7 @@ import { prepare, sendTask } from '../dispatch/sendTask';
 import type { WithRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import type { PassOn } from '../messages/grants';
+import { withoutPayloads } from '../messages/runData';
 import { delegate, type Parent, readParentTask } from './parent';
 
 export interface HandOffWork {
@@ -55,7 +56,8 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
   const { task, request, here, publisher, withRedis } = work;
   const settings = readSettings(dispatchSchema, {});
   const read = readRequest({ ...request, deduplicateBy: 'task_id' });
-  const reference = { ...work.unknown, ...read.reference };
+  const data = read.reference.data && withoutPayloads(read.reference.data);
+  const reference = { ...work.unknown, ...read.reference, data };
   const prepared = prepare({ ...read, reference }, settings);
   const note = here.note?.slice(0, MAX_NOTE);
   const hops = [...work.hops, { ...here, note, at: new Date().toISOString() }];

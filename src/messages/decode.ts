@@ -277,7 +277,7 @@ function messageInfo(delivery: Delivery): MessageInfo {
 /** n8n copies the item for each expression, so a sender must not make it large. */
 const MAX_HEADER_CHARACTERS = 4096;
 
-function foreignHeaders(headers: Headers): [string, string | number | boolean][] {
+export function foreignHeaders(headers: Headers): [string, string | number | boolean][] {
   let left = MAX_HEADER_CHARACTERS;
   return Object.entries(headers).filter((header): header is [string, string | number | boolean] => {
     const [name, value] = header;

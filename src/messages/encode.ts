@@ -208,7 +208,7 @@ function canBeSent(value: string | number): boolean {
  * user id is removed because it must be the publisher's own. The time to live is removed because an expired message
  * would be a lost task: it becomes the deadline of retries.
  */
-function propertiesOf({ properties }: Delivery) {
+export function propertiesOf({ properties }: Delivery) {
   const { messageId: _id, expiration: _expiration, userId: _userId, ...kept } = properties;
   const leftOut = Object.entries(kept)
     .filter(([, value]) => value !== undefined && !canBeSent(value))

@@ -8,18 +8,22 @@ import type { Json } from '../core/json';
 import type { Reference } from '../domain/reference';
 import type { Loaded, LoadPayloadResult, Task } from '../domain/task';
 import { claimsIn, claimsNamed } from '../messages/claims';
+import { completedData, markedClaims } from '../messages/runData';
 import { extendPayloads, loadPayload, type Payload } from './payloads';
 import type { RedisClient, WaitForRedis } from '../redis/client';
 
-/** Loads the payload that `ref` names, and data that was too large for the message. Then all data is there to check. */
+/**
+ * Loads the payload that `ref` names, and data that was too large for the message. Then all data is there to check. The
+ * run of a conversation also gets the payloads of its messages.
+ */
 export async function loadClaims(
   redis: RedisClient,
   task: Task,
-  { dataSchema }: Pick<ConsumerSettings, 'dataSchema'>,
+  settings: Pick<ConsumerSettings, 'dataSchema'>,
 ): Promise<LoadPayloadResult> {
   const { reference } = task;
   const allowed = claimsIn(task.delivery.headers);
-  const named = claimsNamed(reference);
+  const named = [...new Set(claimsNamed(reference))];
   const forbidden = named.find((claim) => !allowed.includes(claim));
   // Loading it would let any sender read payloads of others.
   if (forbidden !== undefined) {
@@ -30,21 +34,47 @@ export async function loadClaims(
         : `it names ${forbidden}, and only tasks that an Agent Swarm node dispatched with its Redis credential may name a stored payload. Dispatch it again.`,
     );
   }
-  const found = await Promise.all(named.map((claim) => find(redis, claim)));
+  const wanted = new Set([...named, ...claimsOfMessages(task)]);
+  const found = await Promise.all([...wanted].map((claim) => find(redis, claim)));
+  // The expired payload of an earlier message must not keep the conversation from being answered.
   const missing = named.find((_claim, at) => !found[at]);
   if (missing !== undefined) {
     return notFound(
       `nothing is stored under ${missing}: its time to live ran out, it was deleted, or Redis lost it`,
     );
   }
-  const claims = found as Found[];
+  return withPayloads(
+    task,
+    found.filter((one) => one !== undefined),
+    settings,
+  );
+}
+
+const isRun = ({ delivery }: Task): boolean => HEADER.conversation in delivery.headers;
+
+/** The payloads that the messages of a run name and may load. */
+function claimsOfMessages(task: Task): string[] {
+  if (!isRun(task)) return [];
+  const allowed = claimsIn(task.delivery.headers);
+  return markedClaims(task.reference.data).filter((claim) => allowed.includes(claim));
+}
+
+function withPayloads(
+  task: Task,
+  claims: readonly Found[],
+  { dataSchema }: Pick<ConsumerSettings, 'dataSchema'>,
+): LoadPayloadResult {
+  const { reference } = task;
   const valueOf = (claim: string | null | undefined) =>
     claims.find((one) => one.claim === claim)?.value;
   const data = (valueOf(reference.data_claim) ?? reference.data) as Reference['data'];
   const payload = valueOf(reference.ref);
   const opens = claims.flatMap((one) => one.opens);
-  const all = { ...reference, data };
-  return checkLoaded({ kind: 'loaded', reference: all, payload, claims, opens }, dataSchema);
+  const loaded = { kind: 'loaded', payload, claims, opens } as const;
+  if (!isRun(task))
+    return checkLoaded({ ...loaded, reference: { ...reference, data } }, dataSchema);
+  // The messages of a run were checked against the schema one by one.
+  return { ...loaded, reference: { ...reference, data: data && completedData(data, valueOf) } };
 }
 
 const notFound = (message: string): LoadPayloadResult => ({
@@ -131,14 +161,13 @@ export class TaskPayloads {
    */
   async load(task: Task, signal: AbortSignal): Promise<LoadPayloadResult> {
     const { reference } = task;
-    // The messages of a conversation were checked one by one.
-    const dataSchema =
-      HEADER.conversation in task.delivery.headers ? undefined : this.settings.dataSchema;
-    if (claimsNamed(reference).length === 0) {
+    const { settings } = this;
+    if (claimsNamed(reference).length === 0 && claimsOfMessages(task).length === 0) {
       if (signal.aborted) throw new ClosedError('closed');
-      return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
+      if (isRun(task)) return withPayloads(task, [], settings);
+      return checkLoaded({ kind: 'loaded', reference, claims: [] }, settings.dataSchema);
     }
-    const load = () => loadClaims(this.redis, task, { dataSchema });
+    const load = () => loadClaims(this.redis, task, settings);
     const result = await this.waitForRedis(load, signal);
     if (result.kind === 'loaded') {
       // No call to Redis while enough time is left.

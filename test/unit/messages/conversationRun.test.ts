@@ -1,0 +1,249 @@
+import { testItemOfJson } from '../../../src/consumer/testDelivery';
+import type { JsonObject } from '../../../src/core/json';
+import type { Delivery, Headers, MessageProperties } from '../../../src/domain/message';
+import { HEADER, MAX_BODY_BYTES } from '../../../src/domain/names';
+import { triggerSchema } from '../../../src/domain/settings';
+import type { Task } from '../../../src/domain/task';
+import { conversationOf } from '../../../src/messages/conversation';
+import {
+  runMessage,
+  type StoredMessage,
+  toStoredMessage,
+} from '../../../src/messages/conversationRun';
+import { decode } from '../../../src/messages/decode';
+import { completedData, entriesIn, withoutPayloads } from '../../../src/messages/runData';
+
+function settingsOf(conversation = {}, message = {}) {
+  const settings = triggerSchema.parse({
+    topology: { queue: 'chats' },
+    conversation: { from: 'data.chat', ...conversation },
+    message,
+  });
+  return settings as Required<typeof settings>;
+}
+const SETTINGS = settingsOf();
+
+function decoded(message: Pick<Delivery, 'body' | 'headers' | 'properties'>, settings = SETTINGS) {
+  const route = { exchange: '', routingKey: 'chats', redelivered: false };
+  const result = decode({ ...message, ...route, tag: { epoch: 1, number: 1 } }, settings);
+  if (result.kind === 'unreadable') throw new Error(result.message);
+  return result.task;
+}
+
+function taskOf(
+  body: object,
+  headers: Headers = {},
+  properties: MessageProperties = {},
+  settings = SETTINGS,
+): Task {
+  const all = { [HEADER.rights]: '[]', ...headers };
+  return decoded({ body: Buffer.from(JSON.stringify(body)), properties, headers: all }, settings);
+}
+
+/** Passes each message through JSON, as the mailbox does. */
+function runOf(tasks: readonly Task[], settings = SETTINGS, callbacks: string[] = []): Task {
+  const messages = tasks.map((task) => {
+    const loaded = { kind: 'loaded', reference: task.reference, claims: [] } as const;
+    const stored = toStoredMessage(task, loaded, settings.conversation);
+    return JSON.parse(JSON.stringify(stored)) as StoredMessage;
+  });
+  const name = { key: 'run', fingerprint: 'f'.repeat(64), conversation: 'c', taskId: 'a' };
+  return decoded(runMessage(name, messages, callbacks), settings);
+}
+
+const event = (data: object, more: object = {}) => ({
+  task_id: 'm',
+  intent: 'answer',
+  data,
+  ...more,
+});
+const said = (text: string, more: object = {}) =>
+  event({ chat: 'a', text }, { task_id: text, ...more });
+const dataOf = ({ reference }: Task) => reference.data as JsonObject;
+
+const hopsOf = (count: number) => ({
+  [HEADER.hops]: JSON.stringify(Array(count).fill({ queue: 'q', intent: 'answer', at: 'then' })),
+});
+const handedOff = (run: Task, added: object = {}, headers: Headers = {}) =>
+  taskOf(event({ ...withoutPayloads(dataOf(run)), ...added }, { intent: 'refund' }), {
+    ...hopsOf(1),
+    ...headers,
+  });
+
+test('a run is its last message with the texts of all, and may use all their payloads', () => {
+  const [one, two] = ['claim:one', 'claim:two'];
+  const run = runOf([
+    taskOf(said('see this', { ref: one }), { [HEADER.claims]: one }, { replyTo: 'first' }),
+    taskOf(said('and this', { ref: two }), { [HEADER.claims]: two }, { replyTo: 'last' }),
+  ]);
+  expect(run.key).toBe('run');
+  expect(run.reference).toMatchObject({ task_id: 'a', ref: two });
+  expect(dataOf(run)).toEqual({
+    chat: 'a',
+    text: 'see this\nand this',
+    messages: [expect.objectContaining({ ref: one }), expect.objectContaining({ ref: two })],
+  });
+  expect(run.delivery.headers).toMatchObject({
+    [HEADER.claims]: `${one} ${two}`,
+    [HEADER.rights]: JSON.stringify([one, two]),
+  });
+  expect(run.delivery.properties.replyTo).toBe('last');
+});
+
+test('a run has the callbacks that it is given', () => {
+  const callbacks = ['https://a.example/ one', 'https://a.example/ two'];
+  const { delivery } = runOf([taskOf(said('hi'))], SETTINGS, callbacks);
+  expect(delivery.headers[HEADER.callbacks]).toEqual(callbacks);
+});
+
+test('a run of changing rows without text has the newest row and an empty text', () => {
+  const settings = settingsOf({ from: 'data.id' }, { format: 'any' });
+  const rows = ['free', 'pro'].map((plan) => taskOf({ id: 7, plan }, {}, {}, settings));
+  expect(dataOf(runOf(rows, settings))).toMatchObject({
+    id: 7,
+    plan: 'pro',
+    text: '',
+    messages: [{ data: { plan: 'free' } }, { data: { plan: 'pro' } }],
+  });
+});
+
+test("the sender's own messages and text stay reachable as original_messages and original_text", () => {
+  const settings = settingsOf({ textFrom: 'data.messages[0].body' });
+  const own = { messages: [{ body: 'hi' }], text: { format: 'plain' } };
+  expect(dataOf(runOf([taskOf(event(own))], settings))).toEqual({
+    text: 'hi',
+    messages: [expect.objectContaining({ data: own })],
+    original_messages: own.messages,
+    original_text: own.text,
+  });
+});
+
+test("the sender's own original_text is not overwritten", () => {
+  const own = { text: 'hello', english: 'hi', original_text: 'hola' };
+  const run = runOf([taskOf(event(own))], settingsOf({ textFrom: 'data.english' }));
+  expect(dataOf(run)).toMatchObject({ original_text: 'hola', messages: [{ data: own }] });
+});
+
+test('a run has the highest priority, the longest hops and the latest parent of its messages', () => {
+  const { delivery } = runOf([
+    taskOf(said('1'), { ...hopsOf(3), [HEADER.parent]: 'parent' }, { priority: 1 }),
+    taskOf(said('2'), hopsOf(1), { priority: 9 }),
+    taskOf(said('3')),
+  ]);
+  expect(delivery.properties.priority).toBe(9);
+  expect(delivery.headers).toMatchObject({ ...hopsOf(3), [HEADER.parent]: 'parent' });
+});
+
+test('a run that is handed off twice lists each message once, with the data that the agents added', () => {
+  const first = runOf([taskOf(said('hi')), taskOf(said('order 42'))]);
+  const second = runOf([handedOff(first, { draft: 'sorry' }), taskOf(said('hello?'))]);
+  expect(dataOf(runOf([handedOff(second)]))).toEqual({
+    chat: 'a',
+    text: 'hi\norder 42\nhello?',
+    messages: [
+      said('hi'),
+      said('order 42', { intent: 'refund', data: { chat: 'a', text: 'order 42', draft: 'sorry' } }),
+      said('hello?', { intent: 'refund' }),
+    ].map((entry) => ({ ...entry, sent_at: expect.any(String) as string })),
+  });
+});
+
+test("a run that is handed off keeps its chat and all its texts when the paths lead into the sender's messages", () => {
+  const settings = settingsOf({ from: 'data.messages[0].from', textFrom: 'data.messages[0].body' });
+  const [one, two] = ['one', 'two'].map((body) => ({ messages: [{ from: 'ada', body }] }));
+  const first = runOf([taskOf(event(one as object)), taskOf(event(two as object))], settings);
+  const next = handedOff(first);
+  expect(conversationOf(next, next.reference, settings.conversation)).toBe('ada');
+  expect(dataOf(runOf([next], settings))).toMatchObject({
+    text: 'one\ntwo',
+    messages: [{ data: one }, { data: two }],
+    original_messages: two?.messages,
+  });
+});
+
+test.each(['text', 'question'])('a hand-off that sets data.%s sets the text of the run', (name) => {
+  const next = handedOff(runOf([taskOf(said('hi'))]), { [name]: 'a summary' });
+  expect(dataOf(runOf([next], settingsOf({ textFrom: `data.${name}` }))).text).toBe('a summary');
+});
+
+test.each<[string, object[], Headers]>([
+  ['of a task that was handed off', [{ role: 'user', content: 'hi' }], hopsOf(1)],
+  ['that look like entries', [{ task_id: 't', intent: 'i', sent_at: 'then' }], {}],
+])("the sender's own messages %s are not flattened", (_which, messages, headers) => {
+  expect(dataOf(runOf([taskOf(event({ messages }), headers)]))).toMatchObject({
+    messages: [{ data: { messages } }],
+    original_messages: messages,
+  });
+});
+
+test('a message gets its payload only if its own header allows the claim', () => {
+  const ref = 'claim:one';
+  const run = runOf([
+    taskOf(said('mine', { ref }), { [HEADER.claims]: ref }),
+    taskOf(said('not mine', { ref, payload: null })),
+  ]);
+  const entries = entriesIn(completedData(dataOf(run), () => 'stored'));
+  expect(entries.map(({ payload }) => payload)).toEqual(['stored', undefined]);
+});
+
+test('a run that is handed off may load only the payloads that the hand-off granted', () => {
+  const first = runOf(['claim:one', 'claim:two'].map((ref) => taskOf(said('hi', { ref }))));
+  const run = runOf([handedOff(first, {}, { [HEADER.rights]: '["claim:two"]' })]);
+  expect(run.delivery.headers[HEADER.claims]).toBe('claim:two');
+});
+
+test('headers and properties that cannot be stored or sent are left out of a run', () => {
+  const headers = {
+    kept: 'yes',
+    fraction: 0.5,
+    huge: -1e30,
+    nan: NaN,
+    bytes: Buffer.from('abc'),
+    table: { a: 1 },
+    long: 'x'.repeat(60_000),
+    ['\ufffd'.repeat(100)]: 'a name that was not UTF-8',
+    CC: 'other',
+  };
+  const properties = { replyTo: 'amq.rabbitmq.reply-to', appId: 'app', userId: 'guest' };
+  const { delivery } = runOf([taskOf(said('hi'), headers, properties)]);
+  const foreign = Object.entries(delivery.headers).filter(([name]) => name in headers);
+  expect(Object.fromEntries(foreign)).toEqual({
+    kept: 'yes',
+    fraction: 0.5,
+    huge: '-1e+30',
+    nan: 'NaN',
+  });
+  expect(delivery.properties).toEqual({ appId: 'app', contentType: 'application/json' });
+  expect(delivery.headers[HEADER.leftOut]).toBe('replyTo');
+});
+
+test('a message at the depth limit gives a readable run, with its deepest part as JSON text', () => {
+  const deep: unknown = JSON.parse(`${'['.repeat(98)}"core"${']'.repeat(98)}`);
+  const run = runOf([taskOf(event({ deep })), taskOf(said('hi'))]);
+  expect(JSON.stringify(dataOf(run))).toContain(JSON.stringify('[[["core"]]]'));
+  expect(dataOf(runOf([handedOff(run)])).messages).toMatchObject([entriesIn(dataOf(run))[0], {}]);
+});
+
+test('a message of more than half the size limit gives a readable run with all its data', () => {
+  const settings = settingsOf({}, { maxBytes: MAX_BODY_BYTES });
+  const data = { chat: 'a', text: 'a photo', base64: 'A'.repeat(MAX_BODY_BYTES * 0.6) };
+  const run = runOf([taskOf(event(data), {}, {}, settings)], settings);
+  const [entry] = entriesIn(completedData(dataOf(run), () => undefined));
+  expect(entry).toEqual({ ...event(data), sent_at: expect.any(String) as string });
+});
+
+test.each<[string, object, Headers]>([
+  ['has no chat ID', { data: { text: 'hi' } }, {}],
+  ['replays a dead letter', {}, { [HEADER.replays]: 'dead' }],
+])('a message that %s is a task of its own', (_what, more, headers) => {
+  const task = taskOf(said('hi', more), headers);
+  expect(conversationOf(task, task.reference, SETTINGS.conversation)).toBeUndefined();
+});
+
+test('a test in the editor shows the fields that the published workflow gets', () => {
+  const { data, task_id: id } = testItemOfJson(said('hi'), SETTINGS);
+  expect([id, data]).toEqual([
+    'a',
+    { chat: 'a', text: 'hi', messages: [expect.objectContaining(said('hi'))] },
+  ]);
+});
