@@ -120,38 +120,41 @@ const CONVERSATION = conversationSchema.parse({ from: 'data.any' });
 const conversations = field.collection('Conversations', {
   conversationFrom: field.text(
     'Conversation From',
-    'What names the chat or ticket of a message: data.chat_id, headers.chat or correlation_id. After a pause all its messages are one task, with their texts in data.text.',
+    'Path of the chat or ticket ID, such as data.message.chat.id, data.messages[0].from or headers.chat. The messages of a chat are debounced into one task, with their texts in data.text. A message without this ID runs as a task of its own.',
     { placeholder: 'e.g. data.chat_id' },
   ),
   silenceSeconds: field.number(
     'Silence (Seconds)',
-    'The execution of a conversation begins when no message has come for so long',
+    'Debounce interval: the execution starts when the chat has sent no message for this long. If it exceeds Longest Wait, the first message waits at most for the sum of both.',
     { max: 600, default: CONVERSATION.quietMs / 1000 },
   ),
   longestWaitSeconds: field.number(
     'Longest Wait (Seconds)',
-    'The execution of a conversation begins after this time, even if messages keep coming',
+    'Maximum time from the first message to the execution, even if messages keep arriving. If Silence is longer, this time is added to Silence.',
     { max: 600, default: CONVERSATION.maxWaitMs / 1000 },
   ),
   mostMessages: field.number(
     'Most Messages',
-    'The execution of a conversation begins at once when so many wait. Further ones are answered next.',
+    'Maximum number of messages in one execution. Reaching it starts the execution at once, and later messages go into the next execution.',
     { min: 1, max: 200, default: CONVERSATION.maxMessages },
   ),
   textFrom: field.text(
     'Text From',
-    'Where the text of a message is. A message without it counts with all its data, as JSON.',
+    'Path of the message text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, adds nothing to data.text and is still listed in data.messages.',
     { default: CONVERSATION.textFrom, placeholder: 'e.g. data.message.text' },
   ),
   ifMessageComes: field.choice(
     'If Another Message Comes',
-    'What happens when a message comes while an execution answers earlier ones of its conversation',
+    'What to do when a message arrives while an execution is answering the same chat',
     {
       choices: {
-        answer_next: ['Answer It Next', 'A further execution answers all that came meanwhile'],
+        answer_next: [
+          'Answer It Next',
+          'The next execution answers all messages that arrived in the meantime',
+        ],
         start_again: [
           'Start Again With All',
-          'Rate-Limited Chat Model stops its call, and a new execution answers all messages. After Longest Wait they are answered next.',
+          'Rate-Limited Chat Model aborts its LLM request, and a new execution answers all messages. After Longest Wait, new messages go into the next execution instead.',
         ],
       },
       default: CONVERSATION.ifRunning,

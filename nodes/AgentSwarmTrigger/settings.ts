@@ -8,6 +8,7 @@ import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
 import { triggerForm } from './description';
 import { readOptions } from './options';
+import { readParameter, readPath } from './pathFields';
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -21,7 +22,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
   const read = Object.keys(triggerForm)
     // The test data is not about the queue: `readTestJson`.
     .filter((name) => !name.startsWith('test'))
-    .map((name) => [name, context.getNodeParameter(name, null) ?? undefined] as const);
+    .map((name) => [name, readParameter(context, name)] as const);
   const fields = Object.fromEntries(read) as Options;
   const options = readOptions((name) => fields[name]);
   const values = { ...fields, ...options, ...(options.chosen as Options | undefined) };
@@ -35,15 +36,15 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     },
     message: {
       format: take('messageFormat'),
-      taskIdFrom: take('taskIdFrom', unlessBlank),
-      intentFrom: take('intentFrom'),
+      taskIdFrom: take('taskIdFrom', readPath),
+      intentFrom: take('intentFrom', readPath),
       intent: take('intent', unlessBlank),
       maxBytes: take('maxMessageKib', KIB),
     },
     conversation: nameIn(options.conversationFrom)
       ? {
-          from: take('conversationFrom', nameIn),
-          textFrom: take('textFrom', unlessBlank),
+          from: take('conversationFrom', readPath),
+          textFrom: take('textFrom', readPath),
           quietMs: take('silenceSeconds', 1000),
           maxWaitMs: take('longestWaitSeconds', 1000),
           maxMessages: take('mostMessages'),

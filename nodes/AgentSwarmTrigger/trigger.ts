@@ -1,5 +1,6 @@
 import type {
   IExecuteFunctions,
+  IGetNodeParameterOptions,
   INodeExecutionData,
   ITriggerFunctions,
   ITriggerResponse,
@@ -20,6 +21,7 @@ import {
   readCallbackSettings,
   registerTrigger,
   RejectedError,
+  type UnmatchedPath,
   watchForShutdown,
 } from '../../src';
 import { brokerOf, redisOf } from '../shared/credentials';
@@ -28,6 +30,7 @@ import { checkActivation } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
 import { triggerErrorOf } from '../shared/errors';
 import { noRateLimit } from '../shared/rateLimitErrors';
+import { describeLongSilence, describeUnmatched, throttledUnmatched } from './conversationWarnings';
 import { readConsumerSettings, readTestJson } from './settings';
 
 /**
@@ -46,6 +49,10 @@ export async function consumeQueue(context: ITriggerFunctions): Promise<ITrigger
   if (connect === 'fail_fast' && rateLimit && !rateLimit.initialLimits) {
     const known = await rateLimiterFor(redis).rateLimits.state(rateLimit.name);
     if (!known) throw noRateLimit(rateLimit.name);
+  }
+  const longSilence = conversation && describeLongSilence(conversation);
+  if (longSilence) {
+    context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${longSilence}`);
   }
   watchForShutdown();
   const consumer = await Consumer.start({
@@ -139,6 +146,9 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
       warn(
         `execution ${execution} waits at Run in Parallel, its tasks have ended, and n8n cannot be called to continue it: ${error}. With N8N_DISABLE_PRODUCTION_MAIN_PROCESS, WEBHOOK_URL must be an address that reaches the webhook processes from here.`,
       ),
+    path_unmatched: throttledUnmatched((text) =>
+      logger.warn(`Agent Swarm: queue "${queue}": ${text}`),
+    ),
     queue_shared: ({ workflows }) =>
       logger.warn(`Agent Swarm: ${describeSharing(queue, workflows)}`),
   };
@@ -174,16 +184,22 @@ export async function readTestItem(context: IExecuteFunctions): Promise<INodeExe
   // A trigger has no input items, so its parameters are those of item 0.
   const form = Object.create(context, {
     getNodeParameter: {
-      value: (name: string, otherwise?: object) => context.getNodeParameter(name, 0, otherwise),
+      value: (name: string, otherwise?: object, options?: IGetNodeParameterOptions) =>
+        context.getNodeParameter(name, 0, otherwise, options),
     },
   }) as ITriggerFunctions;
   const settings = readConsumerSettings(form);
+  const hint = (message: string) =>
+    context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
+  const onUnmatched = (unmatched: UnmatchedPath) => hint(describeUnmatched(unmatched));
+  const longSilence = settings.conversation && describeLongSilence(settings.conversation);
+  if (longSilence) hint(longSilence);
   const json = readTestJson(form);
-  if (json !== undefined) return toNodeItems([testItemOfJson(json, settings)]);
+  if (json !== undefined) return toNodeItems([testItemOfJson(json, settings, onUnmatched)]);
   const [broker, redis] = [await brokerOf(form), await redisOf(form)];
   const stopped = context.getExecutionCancelSignal() ?? new AbortController().signal;
   try {
-    return toNodeItems([await peekTestItem(broker, redis, settings, stopped)]);
+    return toNodeItems([await peekTestItem(broker, redis, settings, stopped, onUnmatched)]);
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
     const step = `Publish once to create the queue "${settings.topology.queue}", or set Test Data to This JSON.`;

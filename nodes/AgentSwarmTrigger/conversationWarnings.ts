@@ -1,0 +1,41 @@
+import type { TriggerSettings, UnmatchedPath } from '../../src';
+import { MINUTE_MS } from '../shared/parameters';
+
+type ConversationSettings = NonNullable<TriggerSettings['conversation']>;
+
+/** Undefined unless the debounce interval exceeds the longest wait. */
+export function describeLongSilence({
+  quietMs,
+  maxWaitMs,
+}: ConversationSettings): string | undefined {
+  if (quietMs <= maxWaitMs) return undefined;
+  return `Silence (${quietMs / 1000} s) exceeds Longest Wait (${maxWaitMs / 1000} s), so the two add up: a chat that keeps writing is answered ${(quietMs + maxWaitMs) / 1000} s after its first message. To choose that time yourself, set Longest Wait (tab Settings, Conversations) to at least Silence.`;
+}
+
+export function describeUnmatched({ setting, path, task }: UnmatchedPath): string {
+  const found = `found no text or number at ${path.replace(/^=/, '')} in task ${JSON.stringify(task)}`;
+  switch (setting) {
+    case 'from':
+      return `Conversation From ${found}, so the message runs as a task of its own, without debouncing. Correct the path, or filter out events that belong to no chat, such as delivery statuses, before Dispatch.`;
+    case 'textFrom':
+      return `Text From ${found}, so data.text is empty. That is expected for voice notes and photos, which are in data.messages. Otherwise correct the path (tab Settings, Conversations), or add an alternative with ||.`;
+  }
+}
+
+/** WhatsApp sends up to three status events for each reply, and none has a chat ID at the path of a message. */
+const WARNING_INTERVAL_MS = 10 * MINUTE_MS;
+
+/** Warns of each setting at once, then at most every ten minutes, with the number of cases in between. */
+export function throttledUnmatched(warn: (text: string) => void): (event: UnmatchedPath) => void {
+  const warned = new Map<UnmatchedPath['setting'], { readonly at: number; skipped: number }>();
+  return (event) => {
+    const last = warned.get(event.setting);
+    if (last && performance.now() - last.at < WARNING_INTERVAL_MS) {
+      last.skipped += 1;
+      return;
+    }
+    warned.set(event.setting, { at: performance.now(), skipped: 0 });
+    const more = last?.skipped ? ` Further cases since the last warning: ${last.skipped}.` : '';
+    warn(`${describeUnmatched(event)}${more}`);
+  };
+}

@@ -1,0 +1,105 @@
+import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
+
+import { throttledUnmatched } from '../../../../nodes/AgentSwarmTrigger/conversationWarnings';
+import { readTestItem } from '../../../../nodes/AgentSwarmTrigger/trigger';
+
+/** What n8n makes of these expressions in a trigger. It evaluates all others to undefined. */
+const EVALUATED: Record<string, () => unknown> = {
+  '=': () => '',
+  '={{ $env.CHAT_PATH }}': () => 'data.chat',
+  '={{ 30 * 2 }}': () => 60,
+  "={{ $('Telegram').item.json.chat }}": () => {
+    throw new Error("Referenced node doesn't exist");
+  },
+};
+
+function evaluated(value: unknown): unknown {
+  if (typeof value === 'string' && value.startsWith('=')) return EVALUATED[value]?.();
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, evaluated(one)]));
+}
+
+/** Tests the trigger in the editor with this data in its Test JSON. */
+async function testWith(more: object, data: object = { chat: 'ada', text: 'hi' }) {
+  const task = 'messageFormat' in more ? data : { task_id: 'm', intent: 'answer', data };
+  const parameters = { queue: 'chats', testData: 'json', testJson: JSON.stringify(task), ...more };
+  const hints: string[] = [];
+  const context = {
+    getNodeParameter(path: string, _item: 0, otherwise: unknown, how?: IGetNodeParameterOptions) {
+      const step = (at: unknown, name: string) => (at as Record<string, unknown>)[name];
+      const raw = path.split('.').reduce(step, parameters) ?? otherwise;
+      return how?.rawExpressions ? raw : evaluated(raw);
+    },
+    addExecutionHints: ({ message }: { message: string }) => hints.push(message),
+  };
+  const [item] = await readTestItem(context as unknown as IExecuteFunctions);
+  return { id: item?.json.task_id, hints };
+}
+
+test.each([
+  '={{ $json.data.chat }}',
+  '={{ $json.chat }}',
+  "={{ $('Telegram').item.json.chat }}",
+  '={{ data.chat }}',
+  '={{ $env.CHAT_PATH }}',
+])('Conversation From finds the chat with the expression %s', async (conversationFrom) => {
+  expect(await testWith({ options: { conversationFrom } })).toEqual({ id: 'ada', hints: [] });
+});
+
+test('Task ID From finds the ID with an expression', async () => {
+  const { id } = await testWith({ messageFormat: 'any', taskIdFrom: '={{ $json.data.chat }}' });
+  expect(id).toBe('ada');
+});
+
+test.each(['', ' ', '=', '={{ $env.UNSET }}'])(
+  'conversations are off when Conversation From is %j',
+  async (conversationFrom) => {
+    expect(await testWith({ options: { conversationFrom } })).toEqual({ id: 'm', hints: [] });
+  },
+);
+
+test.each(['={{ $json.team + $json.chat }}', '={{ message.chat.id }}', 'chat'])(
+  'Conversation From refuses %s with a remedy',
+  async (conversationFrom) => {
+    await expect(testWith({ options: { conversationFrom } })).rejects.toMatchObject({
+      field: 'Conversation From',
+      hint: expect.stringContaining('Write a path such as data.chat.id') as string,
+    });
+  },
+);
+
+test.each([
+  [{ text: 'hi' }, /^Conversation From found no text or number at data\.chat in task "m"/],
+  [{ chat: 'ada' }, /^Text From found no text or number at data\.text in task "m"/],
+])('a test with the data %j shows which path matches nothing', async (data, hint) => {
+  const { hints } = await testWith({ options: { conversationFrom: 'data.chat' } }, data);
+  expect(hints).toEqual([expect.stringMatching(hint)]);
+});
+
+test('a test with a Silence above Longest Wait shows that the two add up', async () => {
+  const options = { conversationFrom: '={{ $json.chat }}', silenceSeconds: '={{ 30 * 2 }}' };
+  expect((await testWith({ options })).hints).toEqual([
+    expect.stringMatching(/^Silence \(60 s\) exceeds Longest Wait \(30 s\).* 90 s after/),
+  ]);
+});
+
+test('conversations can be combined with Fair Queues', async () => {
+  const { id } = await testWith({ options: { conversationFrom: 'data.chat', fairQueues: 4 } });
+  expect(id).toBe('ada');
+});
+
+test('each unmatched path is logged at once, then every ten minutes with the number of cases in between', () => {
+  const now = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const logged: string[] = [];
+  const report = throttledUnmatched((text) => logged.push(text));
+  for (const task of ['1', '2', '3']) report({ setting: 'from', path: 'data.chat', task });
+  report({ setting: 'textFrom', path: 'data.text', task: '4' });
+  now.mockReturnValue(600_000);
+  report({ setting: 'from', path: 'data.chat', task: '5' });
+  now.mockRestore();
+  expect(logged).toEqual([
+    expect.stringMatching(/^Conversation From .* task "1".* before Dispatch\.$/),
+    expect.stringMatching(/^Text From .* task "4"/),
+    expect.stringMatching(/^Conversation From .* task "5".* since the last warning: 2\.$/),
+  ]);
+});
