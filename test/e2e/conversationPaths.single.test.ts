@@ -1,0 +1,46 @@
+import { telegramUpdate } from '../support/messengerEvents';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import { chain, type SwarmWorld, triggerNode } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { publish } from '../support/workflowNodes';
+
+let world: SwarmWorld;
+beforeAll(async () => {
+  world = await joinSwarmWorld('single');
+});
+afterAll(() => world?.stop());
+
+const logged = (text: string) =>
+  until(`n8n logs ${text}`, async () => (await world.n8n.logs()).includes(text), 60_000);
+
+test('paths that were pasted as expressions collect a chat, and n8n logs an event that they do not match', async () => {
+  const { n8n, plain, witness, credentials } = world;
+  const trigger = triggerNode(credentials, 'pasted', {
+    options: {
+      conversationFrom: "={{ $('Telegram Trigger').item.json.message.chat.id }}",
+      silenceSeconds: '={{ 60 * 5 }}',
+    },
+    conversations: { textFrom: '={{ $json.message.text }}', mostMessages: 2 },
+  });
+  const answer = {
+    name: 'Answer',
+    type: 'n8n-nodes-base.httpRequest',
+    typeVersion: 4.2,
+    parameters: {
+      method: 'POST',
+      url: `=${witness.url}/effects/{{ $json.task_id }}-{{ $json.data.text?.replace('\\n', '-') }}`,
+    },
+  };
+  await publish(n8n, chain('pasted paths', [trigger, answer]));
+  await logged('Silence (300 s) exceeds Longest Wait (30 s)');
+
+  for (const [id, text] of ['hi', 'there'].entries()) {
+    const data = telegramUpdate(id, 'message', 42, { message_id: id, text });
+    await plain.publish('pasted', { task_id: text, intent: 'answer', data });
+  }
+  await witness.waitFor((seen) => seen.counts().has('42-hi-there'), 60_000);
+
+  const data = telegramUpdate(2, 'edited_message', 42, { message_id: 1, text: 'here' });
+  await plain.publish('pasted', { task_id: 'edit', intent: 'answer', data });
+  await logged('Conversation From found no text or number');
+});
