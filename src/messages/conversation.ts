@@ -101,9 +101,11 @@ export function messageNameOf(task: Task, conversation: ConversationName): strin
   return idOf(conversationIdOf(conversation), key, fingerprint, replays ?? sending);
 }
 
-/** The name under which version 1.1 lists a message in a task. */
-export function legacyNameOf({ messageId, fingerprint }: Task): string | undefined {
-  return messageId === '' ? undefined : sha256(`${messageId}\n${fingerprint}`).slice(0, 16);
+/** The name under which version 1.1 may have listed a message in a task. Without a message ID it begins with a dash. */
+export function legacyNameOf({ messageId, fingerprint, seenBefore }: Task): string | undefined {
+  const name = sha256(`${messageId}\n${fingerprint}`).slice(0, 16);
+  if (messageId !== '') return name;
+  return seenBefore ? `-${name}` : undefined;
 }
 
 /** The copy of a message that keeps it in RabbitMQ while it is in a mailbox. */

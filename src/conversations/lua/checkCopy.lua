@@ -14,8 +14,9 @@ if not message.closed_at and (not conversation.chat or message.run and message.r
   return 'unknown'
 end
 if needs_copy(message) then
-  if not message.run and redis.call('ZADD', mailbox, message.sent, message.position) == 1 then schedule(now_ms) end
-  if not redis.call('ZSCORE', due_set, conversation_id) then schedule(now_ms) end
+  if not message.run then redis.call('ZADD', mailbox, message.sent, message.position) end
+  -- The settings of the trigger may have changed since the conversation was scheduled.
+  schedule(now_ms)
   expect_copy(name, message, tonumber(ARGV[2]))
   return 'keep'
 end

@@ -104,6 +104,10 @@ local function start_again()
   end
 end
 
+-- RabbitMQ may redeliver the messages of a task of version 1.1 in any order. They go first, as that task lists them.
+local legacy_rank = given.legacy and string.find(redis.call('HGET', KEYS[6], 'lines') or '', given.legacy, 1, true)
+if legacy_rank then given.sent, given.position = '0', string.format('%016d:%s', legacy_rank, name) end
+
 close_finished_run()
 local known = read_fields(key, 'position', 'id', 'run', 'closed_at')
 local is_after_window = known.closed_at and sent > known.closed_at + window and not (given.id and given.id == known.id)

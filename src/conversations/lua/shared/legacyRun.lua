@@ -21,7 +21,8 @@ local function legacy_run(grace)
   local returns = (task.state == 'retrying' or task.state == 'waiting') and task.published == '1' and now_ms < task.retry_at + grace
   local has_ended_messages = has_ended(task) and (task.state ~= 'dead_lettered' or task.published == '1')
   return is_leased or returns, function(name)
-    if not name then return nil end
+    -- A message without an ID may be a new one with the same text.
+    if not name or string.sub(name, 1, 1) == '-' then return nil end
     if string.find(task.past_lines or '', name, 1, true) then return 'done' end
     return has_ended_messages and string.find(task.lines, name, 1, true) and task.state or nil
   end
