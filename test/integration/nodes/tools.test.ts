@@ -320,11 +320,11 @@ describe('in a queue with conversations', () => {
   test('an agent reaches the message that it sent, but neither a chat nor a later message with the same name', async () => {
     await say('victim', 'private');
     const agent = await given({ task_id: 'curious' });
-    const send = async (taskId: string) => {
-      const options = { taskId, deduplicateBy: 'task_id' };
+    const send = async (customKey: string) => {
+      const key = { deduplicateBy: 'custom', customKey };
       const before = host.runs.length;
-      const data = JSON.stringify({ chat: `chat of ${taskId}`, text: 'mine' });
-      await tool(agent, ['task', 'dispatch'], { queue: 'chats', intent: 'chat', data, options });
+      const data = JSON.stringify({ chat: `chat of ${customKey}`, text: 'mine' });
+      await tool(agent, ['task', 'dispatch'], { queue: 'chats', intent: 'chat', data, ...key });
       await host.started(before + 1);
     };
     await send('victim');

@@ -34,6 +34,17 @@ const clientFor = (build: Build) => clientOf(build.engine, world);
 const consume = (build: Build, options: TriggerOptions, host?: TestHost, more?: MoreStart) =>
   world.consume(options, host, { engine: build.engine, instance: INSTALLATION, ...more });
 
+// The debounce interval must outlast a slow delivery of the first two messages.
+const CHATS = { conversation: { from: 'data.chat', quietMs: 2000 }, retry: { baseMs: 100 } };
+const say = (chat: string, text: string) =>
+  world.plain.publish(
+    'work',
+    { task_id: text, intent: 'chat', data: { chat, text } },
+    { messageId: text },
+  );
+const textsOf = (host: TestHost) =>
+  itemsOf(host).map(({ data }) => (data as { text: string }).text);
+
 const DIRECTIONS = releasesSince(FEATURES_SINCE).flatMap((version) => [
   { version, from: version, to: 'today' },
   { version, from: 'today', to: version },
@@ -99,37 +110,24 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
     expect(host.runs).toHaveLength(3);
   });
 
-  test('a conversation has one run at a time, its retry keeps its messages, and no message is processed twice', async () => {
+  test('a conversation loses no message, and the retry of its run keeps its messages', async () => {
     const host = manualHost();
-    // The debounce interval must outlast a slow delivery of the first two messages.
-    const options = { conversation: { from: 'data.chat', quietMs: 2000 }, retry: { baseMs: 100 } };
-    const say = (chat: string, text: string) =>
-      world.plain.publish(
-        'work',
-        { task_id: text, intent: 'chat', data: { chat, text } },
-        { messageId: text },
-      );
-    const texts = () => itemsOf(host).map(({ data }) => (data as { text: string }).text);
-    const { closed } = await takeOver(options, host, async () => {
+    const { closed } = await takeOver(CHATS, host, async () => {
       await Promise.all([say('a', 'one'), say('a', 'two')]);
       await host.started(1);
     });
     await say('a', 'three');
-    await say('b', 'other');
-    (await runOf(host, 'b')).end();
-    expect(texts()).toEqual(['one\ntwo', 'other']);
     host.runs[0]?.end(unavailable);
     await closed;
-    for (const count of [3, 4]) {
-      await host.started(count);
-      host.runs[count - 1]?.end({ kind: 'succeeded' });
-    }
-    await world.plain.waitForUnacked('work', 0);
-    // Its sender repeats a message that has been answered.
-    await say('a', 'one');
-    await say('a', 'four');
-    await host.started(5);
-    expect(texts().slice(2)).toEqual(['one\ntwo', 'three', 'four']);
+    await until(
+      'the retry and the later message',
+      async () => {
+        for (const run of host.runs.slice(1)) run.end({ kind: 'succeeded' });
+        const later = textsOf(host).slice(1);
+        return later.includes('one\ntwo') && later.some((text) => text.includes('three'));
+      },
+      30_000,
+    );
   });
 
   test('a callback that failed in one process is delivered by the other, with the same ID and a valid signature', async () => {
@@ -266,5 +264,61 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
       expect(released.tenants).toEqual([{ tenant: 'north', cost_usd: 0.2 }]);
       expect(await costsOf(today)).toMatchObject(released);
     });
+  });
+});
+
+/** Version 1.1.0 knows nothing of today's mailboxes, so only the upgrade keeps more than every message. */
+describe('a conversation of 1.1.0', () => {
+  let release: Release;
+  beforeAll(async () => {
+    release = await loadRelease('1.1.0');
+  });
+  afterEach(() => release.closeIdle());
+
+  test('has one run at a time during the upgrade, and no message is processed twice', async () => {
+    const host = manualHost();
+    const leaving = await consume(release, { drainMs: 50_000, ...CHATS }, host);
+    await Promise.all([say('a', 'one'), say('a', 'two')]);
+    await host.started(1);
+    const closed = leaving.close();
+    await consume(today, CHATS, host);
+    await say('a', 'three');
+    await say('b', 'other');
+    (await runOf(host, 'b')).end();
+    expect(textsOf(host)).toEqual(['one\ntwo', 'other']);
+    host.runs[0]?.end(unavailable);
+    await closed;
+    for (const count of [3, 4]) {
+      await host.started(count);
+      host.runs[count - 1]?.end({ kind: 'succeeded' });
+    }
+    // Its sender repeats a message that has been answered.
+    await say('a', 'one');
+    await say('a', 'four');
+    await host.started(5);
+    expect(textsOf(host).slice(2)).toEqual(['one\ntwo', 'three', 'four']);
+  });
+
+  test('stays with its trigger while that runs beside a new one', async () => {
+    const [old, joined] = [await consume(release, CHATS), await consume(today, CHATS)];
+    for (const text of ['one', 'two', 'three', 'four']) await say('a', text);
+    await old.host.started(1);
+    expect([textsOf(old.host), textsOf(joined.host)]).toEqual([['one\ntwo\nthree\nfour'], []]);
+  });
+
+  test('gets the messages of a mailbox and the runs of the lane after a rollback', async () => {
+    const options = { conversation: { from: 'data.chat', quietMs: 0 }, prefetch: 1, drainMs: 0 };
+    const leaving = await consume(today, options, manualHost());
+    await say('a', 'running');
+    await leaving.host.started(1);
+    await say('a', 'in the mailbox');
+    await say('b', 'in the lane');
+    await world.plain.waitForDepth('work.lane.0', 1);
+    await leaving.close();
+    leaving.host.runs[0]?.end({ kind: 'succeeded' });
+    const { host } = await consume(release, options);
+    const answered = () => textsOf(host).flatMap((text) => text.split('\n'));
+    const isAnswered = (text: string) => answered().includes(text);
+    await until('both', async () => ['in the mailbox', 'in the lane'].every(isAnswered), 30_000);
   });
 });

@@ -11,15 +11,17 @@ export interface CrashCase {
   readonly steps: readonly string[];
   readonly state: 'done' | 'dead_lettered' | 'no task';
   readonly settings?: TriggerOptions;
+  /** Settings of the process that takes over, where they differ. */
+  readonly nextSettings?: TriggerOptions;
   /** Reported by a node while the task is in this state. */
   readonly outcome?: NodeOutcome & { readonly while: 'waiting' | 'running' };
   /** Who had a lease on the task before the process that is killed. */
   readonly leaseHolder?: 'crashed' | 'running';
+  /** Only scripts are steps: copies of a conversation's message pass through RabbitMQ at their own times. */
+  readonly countsScripts?: true;
   /** The task is the only child of a group. */
   readonly isChild?: true;
 }
-
-export const UNORDERED = ['confirm', 'ack'];
 
 /** Later than the steps before it, also on a slow machine. */
 const LATER_MS = 3000;
@@ -55,15 +57,15 @@ const RETRY = [...call('scheduleRetry'), ...PUBLISH, ...call('markRetryPublished
 const DEAD_LETTER = [...call('recordDeadLetter'), ...PUBLISH, ...call('markDeadLetterPublished')];
 /** After the end of the child itself is recorded. */
 const COUNT_CHILD = [...call('endChild'), ...call('scheduleCheck')];
-/** The debounce interval outlasts the collection of the message, so the steps of its run come after it. */
-const CONVERSATION = { conversation: { from: 'routing_key', quietMs: 2000 } };
-/** The message is stored and its copy published. Then the run is published, and moved to the lane. */
-const COLLECT = [...call('collectMessage'), ...PUBLISH, 'ack', 'publish', 'publish'];
-/** RabbitMQ may deliver a run before it confirms it, so from then on confirms and acks have no fixed place. */
-const ofRun = (steps: readonly string[]) => [
-  ...COLLECT,
-  ...steps.filter((step) => !UNORDERED.includes(step)),
-];
+const debouncing = (quietMs: number) => ({ conversation: { from: 'routing_key', quietMs } });
+/** The run of a conversation. Apart from its scripts it takes the steps of any task. */
+const ofRun = (steps: readonly string[]) => ({
+  steps: [...call('collectMessage'), ...steps].filter(
+    (step) => ![...PUBLISH, 'ack'].includes(step),
+  ),
+  countsScripts: true as const,
+});
+const CONVERSATION = debouncing(0);
 const WAIT = [...ACQUIRE, ...call('scheduleCheck'), ...RETRY, 'ack'];
 
 /** Long enough for all that happens before, and not longer than the delay of a requeued message. */
@@ -115,24 +117,32 @@ export const CASES: readonly CrashCase[] = [
     state: 'done',
   },
   {
+    name: 'a message of a conversation, and collected',
+    body: { intent: 'succeed' },
+    settings: debouncing(600_000),
+    nextSettings: CONVERSATION,
+    steps: [...call('collectMessage'), ...PUBLISH, 'ack'],
+    state: 'done',
+  },
+  {
     name: 'a conversation, and done',
     body: { intent: 'succeed' },
     settings: CONVERSATION,
-    steps: ofRun([...ACQUIRE, ...FINISH, 'ack']),
+    ...ofRun([...ACQUIRE, ...FINISH, 'ack']),
     state: 'done',
   },
   {
     name: 'a conversation, and dead-lettered',
     body: { intent: 'fail for good' },
     settings: CONVERSATION,
-    steps: ofRun([...ACQUIRE, ...DEAD_LETTER, 'ack']),
+    ...ofRun([...ACQUIRE, ...DEAD_LETTER, 'ack']),
     state: 'dead_lettered',
   },
   {
     name: 'a conversation, retried, then done',
     body: { intent: 'fail once' },
     settings: { ...CONVERSATION, retry: { baseMs: 0 } },
-    steps: ofRun([...ACQUIRE, ...RETRY, 'ack', ...ACQUIRE, ...FINISH, 'ack']),
+    ...ofRun([...ACQUIRE, ...RETRY, 'ack', ...ACQUIRE, ...FINISH, 'ack']),
     state: 'done',
   },
   {

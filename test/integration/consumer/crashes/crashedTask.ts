@@ -17,7 +17,7 @@ import { splitAmqp } from '../../../support/amqpPieces';
 import { splitResp } from '../../../support/respPieces';
 import { startTapProxy, type TapProxy } from '../../../support/tapProxy';
 import { TestHost, type RunningConsumer, type World } from '../../../support/world';
-import { endOf, type CrashCase, UNORDERED } from './cases';
+import { endOf, type CrashCase } from './cases';
 import { CrashPoint, SCRIPT_NAMES } from './crashPoint';
 import type { KillableProcess } from './killableProcess';
 
@@ -83,7 +83,10 @@ export class CrashedTask {
   /** Another process takes over, until the task has ended. */
   async takeOver(): Promise<void> {
     const { queue, world, given } = this;
-    const { holdMs: _short, ...settings } = this.optionsOf(given.settings);
+    const { holdMs: _short, ...settings } = this.optionsOf({
+      ...given.settings,
+      ...given.nextSettings,
+    });
     const host = new TestHost(([item]) => item && endOf(item));
     const connect = 'retry_forever';
     this.successor = await world.consume({ queue, ...settings }, host, { connect });
@@ -174,12 +177,10 @@ export class CrashedTask {
   /** A consumer whose connections lead through proxies that stop at the crash point. */
   private async tapped() {
     const { broker, redis } = this.world;
-    const { point } = this;
+    const { mayPass } = this.point;
     const { conversation } = this.given.settings ?? {};
-    const isUnordered = (step = '') =>
-      conversation && point.steps.includes('ack') && UNORDERED.includes(step);
-    const mayPass = (step?: string) => point.mayPass(isUnordered(step) ? undefined : step);
-    const amqp = await startTapProxy(broker.hosts[0]?.port ?? 0, splitAmqp, mayPass);
+    const mayPassBroker = (step?: string) => mayPass(this.given.countsScripts ? undefined : step);
+    const amqp = await startTapProxy(broker.hosts[0]?.port ?? 0, splitAmqp, mayPassBroker);
     const redisPort = redis.kind === 'standalone' ? redis.port : 0;
     const resp = await startTapProxy(redisPort, () => splitResp(SCRIPT_NAMES), mayPass);
     this.taps.push(amqp, resp);
