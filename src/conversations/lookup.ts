@@ -125,6 +125,23 @@ export async function cancelWaiting(
   return { count, run: run || undefined };
 }
 
+/** The key of a task of version 1.1 that still answers the chat. It may be any tenant's, so only a bare chat ID finds it. */
+export async function legacyRunOf(
+  redis: RedisClient,
+  task: TaskName,
+  { message }: Target,
+): Promise<string | undefined> {
+  if (message || task.scope?.tenant !== undefined || task.scope?.client !== undefined)
+    return undefined;
+  const { conversationMessages, endedAt } = await readTask(
+    redis,
+    task,
+    'conversationMessages',
+    'endedAt',
+  );
+  return conversationMessages !== undefined && endedAt === undefined ? task.key : undefined;
+}
+
 export interface Chat extends Omit<ConversationName, 'chat'> {
   readonly id: string;
 }

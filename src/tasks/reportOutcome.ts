@@ -1,4 +1,4 @@
-import { cancelWaiting, findTarget } from '../conversations/lookup';
+import { cancelWaiting, findTarget, legacyRunOf } from '../conversations/lookup';
 import { ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
@@ -210,7 +210,11 @@ async function cancel(redis: RedisClient, task: TaskName, stops: string): Promis
     target = result.canceled ? await findTarget(redis, task) : undefined;
     if (!target) return result;
   }
-  const { count, run } = await cancelWaiting(redis, queueId, target);
+  const { count, run = await legacyRunOf(redis, task, target) } = await cancelWaiting(
+    redis,
+    queueId,
+    target,
+  );
   const result = run && (await cancelRecord(redis, { queueId, key: run }, stops));
   return result && count === 0 ? result : { canceled: true, state: 'canceled' };
 }

@@ -299,6 +299,22 @@ describe('a conversation of 1.1.0', () => {
     expect(textsOf(host).slice(2)).toEqual(['one\ntwo', 'three', 'four']);
   });
 
+  test('is canceled by its chat ID, together with the messages that wait behind it', async () => {
+    const host = manualHost();
+    const leaving = await consume(release, { drainMs: 0, ...CHATS }, host);
+    await say('a', 'one');
+    await host.started(1);
+    await leaving.close();
+    const { event } = await consume(today, CHATS, host);
+    await say('a', 'two');
+    await event('message_collected', ({ key }) => key === 'two');
+    const { nameOf, withRedis } = clientFor(today);
+    const chat = await nameOf('work', 'a');
+    await withRedis((redis) => engine.cancelTask(redis, chat));
+    expect(await clientFor(release).task('work', 'a')).toMatchObject({ state: 'canceled' });
+    expect(await clientFor(today).task('work', 'two')).toMatchObject({ state: 'canceled' });
+  });
+
   test('stays with its trigger while that runs beside a new one', async () => {
     const [old, joined] = [await consume(release, CHATS), await consume(today, CHATS)];
     for (const text of ['one', 'two', 'three', 'four']) await say('a', text);
