@@ -1,3 +1,4 @@
+import { conversationIdOf } from '../../src/messages/conversation';
 import { byName } from '../../scripts/demo/workflows';
 import { swarmWithJoin } from '../pictures/drawn';
 import type { LlmRequest } from '../support/provider';
@@ -35,21 +36,25 @@ test('first-agent.json answers each of five texts once', async () => {
 describe('chat.json', () => {
   const QUESTION = 'in one short message.\n\n';
   const asked: (string | undefined)[] = [];
+  const answered = (chat: string) => {
+    const conversation = conversationIdOf({ client: '', tenant: '', chat });
+    return world.tasks.named(`:task:conversation-${conversation}`, 'done', 120_000);
+  };
   beforeEach(() => {
     asked.length = 0;
     const answer = ({ text }: LlmRequest) => `${asked.push(text.split(QUESTION).at(-1))}`;
     world.provider.configure({ answer });
   });
 
-  test('gives each chat one answer, to all its lines in their order', async () => {
+  test('gives each chat one answer, to all its messages in their order', async () => {
     const workflow = await world.publish('chat.json');
     expect(await world.send(workflow, 'Dispatch')).toHaveLength(5);
-    for (const chat of ['ada', 'ben']) await world.tasks.named(`:task:${chat}`, 'done', 120_000);
+    for (const chat of ['ada', 'ben']) await answered(chat);
     const ada = ['Hi', 'my parcel is late', 'it is order 42', 'can you check?'].join('\n');
     expect(asked.sort()).toEqual(['Do you ship to Norway?', ada]);
   });
 
-  test('with Start Again With All aborts the running call of the model when a line comes, and pays for one answer', async () => {
+  test('with Start Again With All aborts the running call of the model when a message arrives, and pays for one answer', async () => {
     const { provider, plain } = world;
     const queue = byName('interrupted');
     const conversations = { ifMessageComes: 'start_again', silenceSeconds: 1 };
@@ -66,7 +71,7 @@ describe('chat.json', () => {
     await provider.waitFor((calls) => calls.length > before, 120_000);
     provider.configure({ faults: [] });
     await type('where is my parcel?');
-    await world.tasks.named(':task:eve', 'done', 120_000);
+    await answered('eve');
     expect(provider.calls.slice(before).map(({ status }) => status)).toEqual(['aborted', 200]);
     expect(asked).toEqual(['Hi\nwhere is my parcel?']);
   });
