@@ -12,14 +12,13 @@ import type {
   RedisSettings,
   TriggerSettings,
 } from '../domain/settings';
-import { HEADER, laneOf } from '../domain/names';
+import { laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { TEST_TOKEN } from '../tasks/token';
-import { conversationOf } from '../messages/conversation';
+import { conversationOf, isStandalone } from '../messages/conversation';
 import { runMessage, toStoredMessage } from '../messages/conversationRun';
 import { decode, itemOf } from '../messages/decode';
-import { valueAt } from '../messages/paths';
 import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
@@ -55,7 +54,9 @@ export async function peekTestItem(
   const { queue } = settings.topology;
   const connection = await BrokerConnection.open(broker, 'test', 'fail_fast');
   try {
-    const came = await firstDelivery(connection, broker, queue, maxLanes(settings), signal);
+    // A queue with conversations has at least one lane, for its tasks.
+    const lanes = Math.max(maxLanes(settings), settings.conversation ? 1 : 0);
+    const came = await firstDelivery(connection, broker, queue, lanes, signal);
     const delivery = await withRedis(redis, (open) => signerOf(open).verified(came));
     const decoded = decode(delivery, settings);
     if (decoded.kind === 'unreadable') {
@@ -130,13 +131,12 @@ function runOf(
   onUnmatched: OnUnmatched | undefined,
 ): Task | undefined {
   const { delivery, reference, fingerprint } = task;
-  if (!conversation || HEADER.conversation in delivery.headers) return undefined;
+  if (!conversation || isStandalone(task)) return undefined;
   const report = (setting: UnmatchedPath['setting']) =>
     onUnmatched?.({ setting, path: conversation[setting], task: reference.task_id });
   const chat = conversationOf(task, loaded.reference, conversation);
   if (chat === undefined) {
-    const data = loaded.reference.data ?? {};
-    if (valueAt(conversation.from, delivery, data) === undefined) report('from');
+    report('from');
     return undefined;
   }
   const message = toStoredMessage(task, loaded, conversation);

@@ -6,7 +6,7 @@ import {
   type MessageProperties,
   readTraceparent,
 } from '../domain/message';
-import { HEADER, MAX_BODY_BYTES, WIRE_VERSION } from '../domain/names';
+import { HEADER, WIRE_VERSION } from '../domain/names';
 import { MAX_LEVELS, readHops, type Reference } from '../domain/reference';
 import type { ConversationSettings } from '../domain/settings';
 import type { Loaded, Task } from '../domain/task';
@@ -15,15 +15,7 @@ import { callbacksIn, foreignHeaders, originOf } from './decode';
 import { propertiesOf, type Unrouted } from './encode';
 import { claimsWithin, grantsHeader, grantsOf } from './grants';
 import { valueAt } from './paths';
-import {
-  claimOf,
-  dataOf,
-  entriesIn,
-  type Entry,
-  ORIGINAL,
-  withoutRepetition,
-  withPayloadMark,
-} from './runData';
+import { claimOf, dataOf, entriesIn, type Entry, ORIGINAL, withPayloadMark } from './runData';
 
 /** What a run needs of one of its messages. It waits in the mailbox as JSON, so fields may only be added. */
 export interface StoredMessage {
@@ -163,13 +155,10 @@ export function runMessage(
   const round = Math.max(...messages.map((message) => message.round));
   const firstSentAt = Math.min(...messages.map(({ sentAt }) => sentAt));
   const deadline = latestDeadline(messages);
-  const encode = (content: JsonObject) =>
-    Buffer.from(JSON.stringify({ ...reference, task_id: taskId, deadline, data: content }));
-  const body = encode(data);
   const priorities = messages.flatMap(({ properties }) => properties.priority ?? []);
   return {
     messageId: key,
-    body: body.length > MAX_BODY_BYTES ? encode(withoutRepetition(data)) : body,
+    body: Buffer.from(JSON.stringify({ ...reference, task_id: taskId, deadline, data })),
     properties: {
       ...last.properties,
       contentType: 'application/json',

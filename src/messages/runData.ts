@@ -10,9 +10,8 @@ import { looksLikeClaim } from './claims';
  * | `messages` | an entry for each message in the order of sending: its task, with `sent_at` |
  * | `original_text`, `original_messages` | what the last message itself had in the two fields above |
  *
- * Two things are left out of the published run and filled in before it starts. An entry has `payload: null` if its own
- * message was allowed to load its `ref`. In a run that would exceed the size limit, the last entry names in `x-swarm-shared` the
- * large fields of its data, which the run has as well.
+ * Stored payloads are not part of the published run. An entry has `payload: null` if its own message was allowed to load
+ * its `ref`, and the payload is filled in before the run starts.
  */
 
 export const ORIGINAL = { text: 'original_text', messages: 'original_messages' } as const;
@@ -58,38 +57,11 @@ export function completedData(
   const entries = entriesIn(data).map((entry) =>
     entry.payload === null ? { ...entry, payload: payloadOf(claimOf(entry)) ?? null } : entry,
   );
-  const last = entries.pop();
-  if (!last) return data;
-  return { ...data, messages: [...entries, withSharedFields(last, data)] };
+  return entries.length > 0 ? { ...data, messages: entries } : data;
 }
 
 /** The data of a run without the loaded payloads, which would exceed the size limit of a task that it is sent on in. */
 export function withoutPayloads(data: JsonObject): JsonObject {
   const messages = entriesIn(data).map((entry) => withPayloadMark(entry, []));
   return messages.length > 0 ? { ...data, messages } : data;
-}
-
-const SHARED = 'x-swarm-shared';
-const LARGE_FIELD_CHARACTERS = 1024;
-
-/** Halves the data of a run that consists of one very large message. */
-export function withoutRepetition(data: JsonObject): JsonObject {
-  const entries = entriesIn(data);
-  const last = entries.at(-1) as Entry;
-  const isShared = ([name, value]: [string, Json]) =>
-    value === data[name] && JSON.stringify(value).length > LARGE_FIELD_CHARACTERS;
-  const fields = Object.entries(dataOf(last));
-  const entry = {
-    ...last,
-    data: Object.fromEntries(fields.filter((field) => !isShared(field))),
-    [SHARED]: fields.filter(isShared).map(([name]) => name),
-  };
-  return { ...data, messages: [...entries.slice(0, -1), entry] };
-}
-
-function withSharedFields(entry: Entry, data: JsonObject): Entry {
-  const { [SHARED]: names, ...others } = entry;
-  if (!Array.isArray(names)) return entry;
-  const shared = Object.entries(data).filter(([name]) => names.includes(name));
-  return { ...others, data: { ...dataOf(entry), ...Object.fromEntries(shared) } };
 }

@@ -164,8 +164,8 @@ export class TaskPayloads {
     const { settings } = this;
     if (claimsNamed(reference).length === 0 && claimsOfMessages(task).length === 0) {
       if (signal.aborted) throw new ClosedError('closed');
-      if (isRun(task)) return withPayloads(task, [], settings);
-      return checkLoaded({ kind: 'loaded', reference, claims: [] }, settings.dataSchema);
+      const dataSchema = isRun(task) ? undefined : settings.dataSchema;
+      return checkLoaded({ kind: 'loaded', reference, claims: [] }, dataSchema);
     }
     const load = () => loadClaims(this.redis, task, settings);
     const result = await this.waitForRedis(load, signal);

@@ -3,6 +3,7 @@ import { messageOf } from '../../../src/core/errors';
 import type { JsonObject } from '../../../src/core/json';
 import type { DispatchRequest } from '../../../src/dispatch/request';
 import type { DeliveryItem } from '../../../src/domain/host';
+import { laneOf } from '../../../src/domain/names';
 import { type ConversationOptions, triggerSchema } from '../../../src/domain/settings';
 import { deletePayload, storePayload } from '../../../src/payloads/payloads';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
@@ -100,7 +101,7 @@ describe('WhatsApp Cloud API', () => {
       data: { text: 'hi\nrefund', messages: events.map((data) => ({ data })) },
       swarm: { hops: [{ queue: 'work', note: 'wants money' }] },
     });
-    expect(next.happened.map(({ name }) => name)).toContain('message_collected');
+    expect((await next.event('message_collected')).chat).toBe(ADA);
   });
 });
 
@@ -207,18 +208,21 @@ describe('stored payloads', () => {
   const CHAT = { chat: 'a', text: 'see' };
   const payloadsIn = ({ data }: { data: RunData }) => data.messages.map(({ payload }) => payload);
 
-  test("each message has its own payload, unless it has expired or is another sender's", async () => {
-    const trigger = await world.consume(inRunsOf(4));
+  test("each message has its payload or null if that expired, and one that names another sender's is dead-lettered", async () => {
+    const trigger = await world.consume(inRunsOf(3));
     const [first, expired, secret, last] = await Promise.all(['1', '2', '3', '4'].map(store));
     await send('1', CHAT, { ref: first });
     await send('2', CHAT, { ref: expired });
     await trigger.event('message_collected', ({ key }) => key === '2');
     await withRedis(world.redis, (redis) => deletePayload(redis, expired as string));
     await world.plain.publish('work', { task_id: '3', intent: 'answer', data: CHAT, ref: secret });
-    await trigger.event('message_collected', ({ key }) => key === '3');
+    expect((await trigger.event('settled')).result).toEqual({
+      kind: 'dead_lettered',
+      reason: 'payload_not_found',
+    });
     await send('4', CHAT, { ref: last });
     const item = await itemOf(trigger.host);
-    expect(payloadsIn(item)).toEqual(['1', null, undefined, '4']);
+    expect(payloadsIn(item)).toEqual(['1', null, '4']);
     expect(item.payload).toBe('4');
   });
 
@@ -246,4 +250,12 @@ describe('stored payloads', () => {
       data: { messages: [{ payload: 'stored' }] },
     });
   });
+});
+
+test('a test in the editor finds a task that waits in the lane of a queue with conversations', async () => {
+  await (await world.consume(inRunsOf(1))).close();
+  await world.plain.publish(laneOf('work', 0), { task_id: 'in the lane', intent: 'answer' });
+  const settings = triggerSchema.parse({ topology: { queue: 'work' }, ...inRunsOf(1) });
+  const item = await peekTestItem(world.broker, world.redis, settings, AbortSignal.timeout(10_000));
+  expect(item.task_id).toBe('in the lane');
 });

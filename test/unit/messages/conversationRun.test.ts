@@ -1,7 +1,7 @@
 import { testItemOfJson } from '../../../src/consumer/testDelivery';
 import type { JsonObject } from '../../../src/core/json';
 import type { Delivery, Headers, MessageProperties } from '../../../src/domain/message';
-import { HEADER, MAX_BODY_BYTES } from '../../../src/domain/names';
+import { HEADER } from '../../../src/domain/names';
 import { triggerSchema } from '../../../src/domain/settings';
 import type { Task } from '../../../src/domain/task';
 import { conversationOf } from '../../../src/messages/conversation';
@@ -224,17 +224,9 @@ test('a message at the depth limit gives a readable run, with its deepest part a
   expect(dataOf(runOf([handedOff(run)])).messages).toMatchObject([entriesIn(dataOf(run))[0], {}]);
 });
 
-test('a message of more than half the size limit gives a readable run with all its data', () => {
-  const settings = settingsOf({}, { maxBytes: MAX_BODY_BYTES });
-  const data = { chat: 'a', text: 'a photo', base64: 'A'.repeat(MAX_BODY_BYTES * 0.6) };
-  const run = runOf([taskOf(event(data), {}, {}, settings)], settings);
-  const [entry] = entriesIn(completedData(dataOf(run), () => undefined));
-  expect(entry).toEqual({ ...event(data), sent_at: expect.any(String) as string });
-});
-
 test.each<[string, object, Headers]>([
   ['has no chat ID', { data: { text: 'hi' } }, {}],
-  ['replays a dead letter', {}, { [HEADER.replays]: 'dead' }],
+  ['is a retry', {}, { [HEADER.attempt]: 2 }],
 ])('a message that %s is a task of its own', (_what, more, headers) => {
   const task = taskOf(said('hi', more), headers);
   expect(conversationOf(task, task.reference, SETTINGS.conversation)).toBeUndefined();
