@@ -1,5 +1,5 @@
-import { conversationIdOf } from '../../src/messages/conversation';
 import { byName } from '../../scripts/demo/workflows';
+import { conversationIdOf } from '../../src/messages/conversation';
 import { swarmWithJoin } from '../pictures/drawn';
 import type { LlmRequest } from '../support/provider';
 import { until } from '../support/until';
