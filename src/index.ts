@@ -32,7 +32,14 @@ export type * from './domain/llmRequest';
 export { bookAbandonedRequests } from './costs/inFlight';
 export { isTimeZone, UTC } from './costs/periods';
 export { DOLLAR } from './domain/usage';
-export { itemOfJson, peekDelivery, peekTestItem, testItemOfJson } from './consumer/testDelivery';
+export {
+  itemOfJson,
+  peekDelivery,
+  peekTestItem,
+  previewJson,
+  previewMessage,
+  testItemOfJson,
+} from './consumer/testDelivery';
 export { parseJson } from './messages/body';
 export {
   ALERT_TYPES,

@@ -15,8 +15,8 @@ import {
   type EventName,
   formatError,
   howToMove,
-  testItemOfJson,
-  peekTestItem,
+  previewJson,
+  previewMessage,
   rateLimiterFor,
   readCallbackSettings,
   registerTrigger,
@@ -195,11 +195,11 @@ export async function readTestItem(context: IExecuteFunctions): Promise<INodeExe
   const longSilence = settings.conversation && describeLongSilence(settings.conversation);
   if (longSilence) hint(longSilence);
   const json = readTestJson(form);
-  if (json !== undefined) return toNodeItems([testItemOfJson(json, settings, onUnmatched)]);
+  if (json !== undefined) return toNodeItems([previewJson(json, settings, onUnmatched)]);
   const [broker, redis] = [await brokerOf(form), await redisOf(form)];
   const stopped = context.getExecutionCancelSignal() ?? new AbortController().signal;
   try {
-    return toNodeItems([await peekTestItem(broker, redis, settings, stopped, onUnmatched)]);
+    return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
     const step = `Publish once to create the queue "${settings.topology.queue}", or set Test Data to This JSON.`;

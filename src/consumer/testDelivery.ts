@@ -40,11 +40,21 @@ export async function peekDelivery(
   return await peekTestItem(broker, redis, settings, signal);
 }
 
+/** The same. A message of a conversation is shown as a run with only this message. */
+export async function peekTestItem(
+  broker: BrokerSettings,
+  redis: RedisSettings,
+  settings: TriggerSettings,
+  signal: AbortSignal,
+): Promise<DeliveryItem> {
+  return await previewMessage(broker, redis, settings, signal);
+}
+
 /** Called for a path of the conversation settings that the message of a test does not match. */
 type OnUnmatched = (unmatched: UnmatchedPath) => void;
 
-/** The same. A message of a conversation is shown as a run with only this message. */
-export async function peekTestItem(
+/** The same, and reports the paths that the message does not match. */
+export async function previewMessage(
   broker: BrokerSettings,
   redis: RedisSettings,
   settings: TriggerSettings,
@@ -98,6 +108,14 @@ export function itemOfJson(
 
 /** The same. A message of a conversation is shown as a run with only this message. */
 export function testItemOfJson(
+  json: unknown,
+  settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
+): DeliveryItem {
+  return previewJson(json, settings);
+}
+
+/** The same, and reports the paths that the message does not match. */
+export function previewJson(
   json: unknown,
   settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
   onUnmatched?: OnUnmatched,
