@@ -158,6 +158,7 @@ export { fittingResult } from './tasks/result';
 export { extendLease, followExecution, MAX_LEASE_MS } from './tasks/runningExecution';
 export type * from './tasks/runningExecution';
 export {
+  cancelQueried,
   cancelTask,
   type NodeOutcome,
   reportExecutionEnd,
@@ -169,7 +170,7 @@ export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
 export { watchForStop } from './tasks/stops';
-export { getTask } from './tasks/getTask';
+export { getTask, queryTask } from './tasks/getTask';
 export { readPercent, reportProgress } from './tasks/taskProgress';
 export { type ChatCall, ChatSpan } from './telemetry/chatSpan';
 export { startExecutionSpan } from './telemetry/executionSpan';

@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { type DeliveryItem, getTask, readToken, withRedis } from '../../src';
+import { type DeliveryItem, queryTask, readToken, withRedis } from '../../src';
 import { redisOf } from '../shared/credentials';
 import { isMissing, reportMissing } from './report';
 
@@ -20,7 +20,7 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
     const token = readToken(swarm.delivery);
     if (token.test) return;
     const name = { ...token, scope: { match: 'delivery' } } as const;
-    const task = await withRedis(await redisOf(context), (redis) => getTask(redis, name));
+    const task = await withRedis(await redisOf(context), (redis) => queryTask(redis, name));
     if (task.state === 'unknown') return;
     if (task.execution === undefined) misses += 1;
     if (task.execution !== undefined || misses === MAX_MISSES) state = 'decided';

@@ -4,11 +4,16 @@ import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import type { KeyScope } from '../domain/task';
 import { logAct } from '../deadLetters/auditLog';
-import { cancelTask, stopTask } from '../tasks/reportOutcome';
+import { cancelQueried } from '../tasks/reportOutcome';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
-import { formatConversation, getTask, type HistoryEvent, type TaskReport } from '../tasks/getTask';
+import {
+  formatConversation,
+  queryTask,
+  type HistoryEvent,
+  type TaskReport,
+} from '../tasks/getTask';
 import { WAITS } from '../tasks/waits';
 import {
   type Exit,
@@ -87,7 +92,7 @@ async function findTasks(key: string, flags: Flags, { env }: Terminal): Promise<
     return await Promise.all(
       found.map(async ({ queueId, lanes: _lanes, report: _report, ...registered }) => ({
         ...registered,
-        ...(await getTask(redis, { queueId, key, scope: scopeOf(flags) })),
+        ...(await queryTask(redis, { queueId, key, scope: scopeOf(flags) })),
       })),
     );
   });
@@ -112,7 +117,7 @@ async function cancel(
   const { queue, queueId } = task;
   const stop = flags.stop ?? false;
   await logAct(redis, { act: 'cancel', by: operatorOf(flags, env), queue, key, stop });
-  await (stop ? stopTask : cancelTask)(redis, { queueId, key, scope: scopeOf(flags) });
+  await cancelQueried(redis, { queueId, key, scope: scopeOf(flags) }, stop);
 }
 
 const scopeOf = ({ keyType, tenant, client }: Flags): KeyScope => ({

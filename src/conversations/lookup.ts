@@ -1,6 +1,6 @@
 import { ValidationError } from '../core/errors';
 import { currentTime } from '../core/time';
-import type { KeyScope, TaskName } from '../domain/task';
+import type { KeyScope, TaskName, TaskQuery } from '../domain/task';
 import { conversationIdOf, type ConversationName } from '../messages/conversation';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -41,7 +41,7 @@ export interface ConversationRecord extends ConversationName {
  * @returns undefined when the key names an ordinary task, a run, or nothing
  * @throws ValidationError when the key is ambiguous
  */
-export async function findTarget(redis: RedisClient, name: TaskName): Promise<Target | undefined> {
+export async function findTarget(redis: RedisClient, name: TaskQuery): Promise<Target | undefined> {
   const { key, scope = {} } = name;
   const { tenant, client } = scope;
   const isNarrowed = tenant !== undefined || client !== undefined;
@@ -128,7 +128,7 @@ export async function cancelWaiting(
 /** The key of a task of version 1.1 that still answers the chat. It may be any tenant's, so only a bare chat ID finds it. */
 export async function legacyRunOf(
   redis: RedisClient,
-  task: TaskName,
+  task: TaskQuery,
   { message }: Target,
 ): Promise<string | undefined> {
   if (message || task.scope?.tenant !== undefined || task.scope?.client !== undefined)
@@ -149,7 +149,7 @@ export interface Chat extends Omit<ConversationName, 'chat'> {
 /** The conversations whose chat ID is the key, within its scope. */
 export async function findChats(
   redis: RedisClient,
-  { queueId, key, scope = {} }: TaskName,
+  { queueId, key, scope = {} }: TaskQuery,
 ): Promise<Chat[]> {
   const index = redis.keys.chatIndex(queueId, key);
   const members = await redis.ask((client) => client.zrangebyscore(index, currentTime(), '+inf'));

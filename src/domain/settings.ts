@@ -182,10 +182,6 @@ export type ConsumerOptions = z.input<typeof consumerSchema>;
 /** What a trigger is set to: its consumer, and which messages belong together. */
 export const triggerSchema = consumerSchema
   .and(z.object({ conversation: conversationSchema.optional() }))
-  .refine(
-    ({ conversation, taskTimeoutMs }) => !conversation || conversation.maxWaitMs <= taskTimeoutMs,
-    { path: ['conversation', 'maxWaitMs'], message: 'is longer than Task Timeout' },
-  )
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:

@@ -37,6 +37,10 @@ export interface Task {
 export interface TaskName {
   readonly queueId: string;
   readonly key: string;
+}
+
+/** A key that somebody looks up. */
+export interface TaskQuery extends TaskName {
   /** By default the key may be that of a task, that of a conversation's message, or a chat ID. */
   readonly scope?: KeyScope | undefined;
 }

@@ -33,7 +33,7 @@ import { ConfirmingPublisher } from '../rabbitmq/publisher';
 import { RedisClient } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { queueIdOfQueue } from '../queues/queues';
-import { getTask, type TaskReport } from '../tasks/getTask';
+import { queryTask, type TaskReport } from '../tasks/getTask';
 
 /** Refuses a field that it does not know, and names the one that was meant. */
 function only<Shape extends z.ZodRawShape>(shape: Shape) {
@@ -232,7 +232,7 @@ export class Intake {
     const report =
       queueId === undefined
         ? undefined
-        : await getTask(redis, { queueId, key, scope: { match: 'key' } });
+        : await queryTask(redis, { queueId, key, scope: { match: 'key' } });
     if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, usage, progress } = report;

@@ -8,7 +8,7 @@ import {
 import { parseMembership } from '../domain/groups';
 import type { UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
-import { type Attempt, attemptsOf, type TaskName } from '../domain/task';
+import { type Attempt, attemptsOf, type TaskName, type TaskQuery } from '../domain/task';
 import { getGroup, type GroupReport } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
@@ -159,7 +159,12 @@ export function formatConversation(conversation: ConversationReport): string {
  *
  * @throws ValidationError when the key is ambiguous
  */
-export async function getTask(redis: RedisClient, task: TaskName): Promise<TaskReport> {
+export async function getTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> {
+  return await queryTask(redis, { queueId, key });
+}
+
+/** `getTask` for a key whose meaning may be narrowed. */
+export async function queryTask(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
   const report = await reportIn(redis, task);
   if (report.state !== 'unknown') return report;
   // Whoever sent a task before RabbitMQ moved may still ask for it.
@@ -170,7 +175,7 @@ export async function getTask(redis: RedisClient, task: TaskName): Promise<TaskR
   return report;
 }
 
-async function reportIn(redis: RedisClient, task: TaskName): Promise<TaskReport> {
+async function reportIn(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
   const target = await findTarget(redis, task);
   if (target) return await reportTarget(redis, task, target);
   const found = await readWholeTask(redis, task);

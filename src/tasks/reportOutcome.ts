@@ -4,7 +4,7 @@ import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
 import { MAX_DELAY_MS } from '../domain/settings';
-import type { TaskName, LiveToken } from '../domain/task';
+import type { LiveToken, TaskName, TaskQuery } from '../domain/task';
 import { GroupProgress } from '../groups/progress';
 import {
   plainResult,
@@ -189,8 +189,11 @@ export interface Canceled {
  *
  * @throws ValidationError when the key is ambiguous
  */
-export async function cancelTask(redis: RedisClient, task: TaskName): Promise<Canceled> {
-  return await cancel(redis, task, '');
+export async function cancelTask(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+): Promise<Canceled> {
+  return await cancelQueried(redis, { queueId, key }, false);
 }
 
 /**
@@ -198,11 +201,17 @@ export async function cancelTask(redis: RedisClient, task: TaskName): Promise<Ca
  * next is refused. Also stops the execution of a task that is canceled already.
  */
 export async function stopTask(redis: RedisClient, task: TaskName): Promise<Canceled> {
-  return await cancel(redis, task, redis.keys.stops(task.queueId));
+  return await cancelQueried(redis, task, true);
 }
 
-async function cancel(redis: RedisClient, task: TaskName, stops: string): Promise<Canceled> {
+/** `cancelTask`, or with `stop` `stopTask`, for a key whose meaning may be narrowed. */
+export async function cancelQueried(
+  redis: RedisClient,
+  task: TaskQuery,
+  stop: boolean,
+): Promise<Canceled> {
   const { queueId } = task;
+  const stops = stop ? redis.keys.stops(queueId) : '';
   let target = await findTarget(redis, task);
   if (!target) {
     const result = await cancelRecord(redis, task, stops);

@@ -6,7 +6,7 @@ import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
-import { cancelTask } from './reportOutcome';
+import { cancelQueried } from './reportOutcome';
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
 
@@ -106,7 +106,9 @@ export class TaskStateStore {
 
   async cancel({ key }: Task): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
-    await waitForRedis(() => cancelTask(redis, { queueId, key, scope: { match: 'delivery' } }));
+    await waitForRedis(() =>
+      cancelQueried(redis, { queueId, key, scope: { match: 'delivery' } }, false),
+    );
   }
 
   async recordDeadLetter(

@@ -15,7 +15,7 @@ import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readAuditLog } from '../../deadLetters/auditLog';
 import { browse, browseForDisplay, browseWhole } from '../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
-import { cancelTask, stopTask } from '../../tasks/reportOutcome';
+import { cancelQueried } from '../../tasks/reportOutcome';
 import { withRedisOf } from '../../redis/client';
 import {
   currentQueues,
@@ -24,7 +24,7 @@ import {
   registeredQueue,
   registeredQueues,
 } from '../../queues/queues';
-import { getTask } from '../../tasks/getTask';
+import { queryTask } from '../../tasks/getTask';
 import { type ActionKind, BulkActions, filterOf, type Selection } from './bulkActions';
 import { costPage } from './costs';
 import {
@@ -259,7 +259,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     const scope = scopeOf(context.req.query());
     const [known, report] = await withRedis(async (client) => {
       const { queueId, ...rest } = await registeredQueue(client, queue, broker.vhost);
-      return [rest, await getTask(client, { queueId, key, scope })] as const;
+      return [rest, await queryTask(client, { queueId, key, scope })] as const;
     });
     const source = { broker, withRedis, queue: deadQueueBehind(known) };
     const filter = id ? { ids: [id] } : { key: report.conversation?.run ?? key };
@@ -293,7 +293,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       );
       const all = await withRedis((client) =>
         Promise.all(
-          action.keys.map((key) => getTask(client, { queueId, key, scope: { match: 'key' } })),
+          action.keys.map((key) => queryTask(client, { queueId, key, scope: { match: 'key' } })),
         ),
       );
       for (const { state } of all) states.set(state, (states.get(state) ?? 0) + 1);
@@ -356,7 +356,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       };
       const { name: by } = context.get('user');
       await actions.log({ act: 'cancel', by, queue, key, stop: stop !== undefined });
-      await withRedis((client) => (stop === undefined ? cancelTask : stopTask)(client, task));
+      await withRedis((client) => cancelQueried(client, task, stop !== undefined));
       const shown = { queue, key, type: form.type, tenant: scope.tenant, client: scope.client };
       return context.redirect(selectionLink('task', shown), 303);
     });

@@ -5,8 +5,8 @@ import type { KeyScope } from '../../../src/domain/task';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer } from '../../../src/server/server';
-import { getTask } from '../../../src/tasks/getTask';
-import { cancelTask, stopTask } from '../../../src/tasks/reportOutcome';
+import { queryTask } from '../../../src/tasks/getTask';
+import { cancelQueried } from '../../../src/tasks/reportOutcome';
 import { dispatchAll } from '../../support/dispatchAll';
 import { hostOf, report, SUCCEEDED } from '../../support/groupWorld';
 import { type Receiver, startReceiver } from '../../support/receiver';
@@ -38,7 +38,7 @@ type Request = Partial<DispatchRequest> & { readonly callbackUrl?: string };
 export function chatsIn(world: World) {
   const withRedis: ReturnType<typeof withRedisOf> = (act) => withRedisOf(world.redis)(act);
   const about =
-    <T>(act: (...given: Parameters<typeof getTask>) => Promise<T>) =>
+    <T>(act: (...given: Parameters<typeof queryTask>) => Promise<T>) =>
     (key: string, scope?: KeyScope) =>
       withRedis(async (redis) =>
         act(redis, { queueId: await queueIdOfQueue(redis, 'work'), key, scope }),
@@ -55,9 +55,9 @@ export function chatsIn(world: World) {
   return {
     withRedis,
     request,
-    get: about(getTask),
-    cancel: about(cancelTask),
-    stop: about(stopTask),
+    get: about(queryTask),
+    cancel: about((redis, task) => cancelQueried(redis, task, false)),
+    stop: about((redis, task) => cancelQueried(redis, task, true)),
     /** Publishes like another program: no signature, timestamp or message ID. The text is the task ID. */
     async publish(chat: string, ...texts: string[]) {
       for (const text of texts) {

@@ -1,4 +1,4 @@
-import { cancelTask, stopTask } from '../../../../src';
+import { cancelQueried } from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, shownIf } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
@@ -29,8 +29,8 @@ export const cancelOperation = passThroughOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { recorded: false, state: null, test: true };
-      const cancel = run.values(index).stopExecution ? stopTask : cancelTask;
-      const { canceled, state } = await withRedis((redis) => cancel(redis, task));
+      const { stopExecution: stop } = run.values(index);
+      const { canceled, state } = await withRedis((redis) => cancelQueried(redis, task, stop));
       return { recorded: canceled, state, test: false };
     };
   },

@@ -3,7 +3,7 @@ import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 import {
   type KeyScope,
   queueIdOfQueue,
-  type TaskName,
+  type TaskQuery,
   ValidationError,
   type WithRedis,
   MAX_ROUNDS,
@@ -180,7 +180,7 @@ export function readTarget(
   { context, values, finder, reach }: Run<TargetField>,
   withRedis: WithRedis,
   read: typeof tokenIn = genuineToken,
-): ForItem<TaskName | 'test'> {
+): ForItem<TaskQuery | 'test'> {
   const queueIds = new Map<string, Promise<string>>();
   const queueIdOf = (queue: string, vhost: string | undefined) => {
     const name = JSON.stringify([queue, vhost]);

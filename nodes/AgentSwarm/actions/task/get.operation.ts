@@ -1,4 +1,4 @@
-import { claimsOfResult, getTask } from '../../../../src';
+import { claimsOfResult, queryTask } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { itemOperation } from '../../operation';
 import { trimForTool } from '../../tools';
@@ -32,7 +32,7 @@ export const getOperation = itemOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
-      const report = await withRedis((redis) => getTask(redis, task));
+      const report = await withRedis((redis) => queryTask(redis, task));
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
           message: `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, not the task_id.`,
