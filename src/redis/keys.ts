@@ -21,6 +21,12 @@ export class Keys {
   /** Hash: what models answered in earlier attempts of a task. Not below `:task:`, where `anyTask` finds tasks only. */
   readonly answers = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:answers:${short(key)}`;
+  /**
+   * Text: marks a retry or wait-limit message whose task has ended and whose key was reused. `shared/duplicates.lua`
+   * derives this name itself.
+   */
+  readonly endedMessage = (queueId: string, messageId: string) =>
+    `${this.ofQueue(queueId)}:ended-message:${messageId}`;
   /** Hash: counts of the tasks of a queue. */
   readonly counts = (queueId: string) => `${this.ofQueue(queueId)}:counts`;
   /**

@@ -44,7 +44,7 @@ const FIELDS = {
   state: text('state') as Field<TaskState | undefined>,
   /** Fencing token of the last lease. It only grows. */
   fence: number('fence'),
-  /** Hash of the task's content. */
+  /** Hash of the task's content, or its first 16 digits: compare it with `hasFingerprint`. */
   fingerprint: text('fingerprint'),
   failedAttempts: counter('attempts'),
   snoozes: counter('snoozes'),
@@ -176,6 +176,10 @@ function decode<F extends TaskField>(stored: Stored, fields: readonly F[]): Task
 
 /** Decodes a copy of hash fields that a script has made. */
 export const decodeTask = (stored: Stored): TaskRecord => decode(stored, ALL_FIELDS);
+
+/** Whether a record belongs to this content. A record that was written from a delivery token has only the first digits. */
+export const hasFingerprint = (record: TaskRecord<'fingerprint'>, fingerprint: string): boolean =>
+  record.fingerprint !== undefined && fingerprint.startsWith(record.fingerprint);
 
 /** Reads only the given properties: the whole hash may contain a message and a long history. */
 export function readTask<F extends TaskField>(

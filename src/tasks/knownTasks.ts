@@ -2,7 +2,7 @@ import { findMessage } from '../conversations/lookup';
 import { currentTime } from '../core/time';
 import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
-import { readTask } from '../redis/taskRecord';
+import { hasFingerprint, readTask } from '../redis/taskRecord';
 import { currentQueues, type RegisteredQueue, registeredQueues } from '../queues/queues';
 
 export type TaskQuestion = (queue: string, key: string, fingerprint: string) => Promise<boolean>;
@@ -43,7 +43,7 @@ export class KnownTasks {
     const record = await this.withRedis((redis) =>
       readTask(redis, task, 'fingerprint', 'state', 'endedAt', 'nextMessage'),
     );
-    if (record.fingerprint !== fingerprint) return undefined;
+    if (!hasFingerprint(record, fingerprint)) return undefined;
     return { ...record, deduplicationMs };
   }
 }

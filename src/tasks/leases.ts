@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { serializeMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
 import { messageNamesIn } from '../messages/conversation';
+import { isWaitLimitId } from '../messages/waitLimit';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
 import type {
@@ -139,7 +140,7 @@ export class TaskLeases extends Renewer<KeptLease> {
         task.replays ?? '',
         task.child ? serializeMembership(task.child) : '',
         task.sentAt === undefined ? '' : Math.round(task.sentAt),
-        HEADER.attempt in task.delivery.headers ? 1 : 0,
+        delayKindOf(task),
         isBehind ? '' : Math.round(task.firstSeen),
         messageNamesIn(task.delivery),
       ]),
@@ -181,6 +182,12 @@ export class TaskLeases extends Renewer<KeptLease> {
       }
     });
   }
+}
+
+/** Why a task scheduled this message for itself; empty for the message that a sender published. */
+function delayKindOf({ messageId, delivery }: Task): 'wait_limit' | 'retry' | '' {
+  if (isWaitLimitId(messageId)) return 'wait_limit';
+  return HEADER.attempt in delivery.headers ? 'retry' : '';
 }
 
 /** Identifies a delivery within this process. */

@@ -4,10 +4,13 @@
 --   same task.
 -- Reply: 1, or 0 when the key belongs to other work by now.
 -- include callbacks/scheduleCallbacks
+-- include redis/fingerprint
 local MAX = 16000
 local key = KEYS[1]
-local task = read_fields(key, 'state', 'fingerprint', 'callbacks')
-if not task.state or task.fingerprint and task.fingerprint ~= ARGV[1] then return 0 end
+local task = read_fields(key, 'state', 'fence', 'fingerprint', 'callbacks')
+-- An early Cancel may cover several contents.
+local is_own = is_early_cancel(task) or task.state and task.fingerprint and not is_other_content(task, ARGV[1])
+if not is_own then return 0 end
 local notified = cjson.decode(task.callbacks or '{}')
 for i = 2, #ARGV do notified[ARGV[i]] = notified[ARGV[i]] or '' end
 local callbacks = cjson.encode(notified)

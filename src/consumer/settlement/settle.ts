@@ -21,6 +21,7 @@ import type { GroupProgress } from '../../groups/progress';
 import type { RunResult, TaskOutcomeKind } from '../../domain/outcome';
 import { roundDelay } from '../../rabbitmq/delayQueues';
 import { joinedGroup } from '../../messages/grants';
+import { newWaitLimitId } from '../../messages/waitLimit';
 import { attemptEntry, failureContext } from './failureContext';
 import { deadLetter, type NextState, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';
@@ -273,7 +274,7 @@ export class Settlement {
         const { waitLimitMs, suspendUntilResumed } = this.options;
         await suspendUntilResumed(task.key, next.untilMs);
         const { attempt, snoozes } = attemptInfo;
-        const retry = { id: randomUUID(), delayMs: waitLimitMs, attempt, snoozes };
+        const retry = { id: newWaitLimitId(), delayMs: waitLimitMs, attempt, snoozes };
         const entry = attemptEntry({ message: 'waits at a Wait node' }, waitLimitMs, false);
         const request = { to: 'waiting', retry, entry, by } as const;
         return await this.scheduleRetry(leased, request, { kind: 'waiting', retry });

@@ -6,9 +6,10 @@
 --   prefix; 1 when executions may wait in a queue of n8n (else ''); 1 when other content under a known key is an error
 --   (else 0); channel on which those are called that wait for a key. Then ten for each key: message id ('' for none),
 --   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), group membership (''), when
---   it was sent (ms, ''), 1 for a retry (else 0), its rank among those that wait for the key (ms since 1970; '' when
---   another one in its process is before it), its conversation header if it is a conversation's run (else ''). Owner prefix
---   and arrival name the holder of the lease, so that a call whose answer was lost can be repeated.
+--   it was sent (ms, ''), retry | wait_limit for a delayed message of a task (else ''), its rank among those that wait for
+--   the key (ms since 1970; '' when another one in its process is before it), its conversation header if it is a
+--   conversation's run (else ''). Owner prefix and arrival name the holder of the lease, so that a call whose answer was lost
+--   can be repeated.
 -- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
 --   snooze (0: none).
 --
@@ -23,7 +24,7 @@
 -- | retry_unpublished retry_id delay_ms attempt_info | publish the retry again |
 -- | dead_letter_unpublished dead_id reason failure | publish the dead letter again |
 -- | dead_letter_published dead_id reason error | drop the delivery if RabbitMQ still has the dead letter |
--- | wait_timed_out fence attempt_info | the Wait node took too long |
+-- | wait_timed_out fence attempt_info | the Wait node took too long, or Redis lost the task while it waited there |
 -- | crash_loop fence crashes attempt_info | too many leases expired |
 -- | conflict state | the key belongs to other content |
 --
@@ -39,28 +40,35 @@ local ttl = int(2 * window + lease_ms)
 -- include tasks/duplicates
 
 -- Most tasks are new, and this takes half the time of the rest (measured).
-local function begin(key, delivery, fence)
+local function begin(key, delivery, fence, longer_ttl)
   redis.call('HSET', key, 'state', 'running', 'fence', fence, 'owner', delivery.owner, 'lease_until', lease_until, 'id', delivery.id,
     'fingerprint', delivery.fingerprint, 'attempts', '0', 'snoozes', '0', 'crashes', '0', 'first_seen', now)
   if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
   if idle ~= '' then redis.call('HSET', key, 'idle', idle) end
   if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines, 'occupied', 1) end
-  redis.call('PEXPIRE', key, ttl)
+  redis.call('PEXPIRE', key, longer_ttl or ttl)
+  if delivery.is_wait_limit then
+    -- Its execution may have succeeded, so a person decides whether it runs again.
+    redis.call('HSET', key, 'timed_out', 1)
+    return {'wait_timed_out', fence, '1', '0', '0', '0'}
+  end
   return {'acquired', fence, '0', '1', '0', '0', '0', now}
 end
 
 local function acquire(key, delivery)
-  if delivery.rank ~= '' and redis.call('EXISTS', key) == 0 then return begin(key, delivery, next_fence()) end
+  delivery.is_marked = delivery.is_delayed and redis.call('EXISTS', marker_of(key, delivery.id)) == 1
+  if delivery.rank ~= '' and not delivery.is_marked and redis.call('EXISTS', key) == 0 then return begin(key, delivery, next_fence()) end
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
-    'lines', 'past_lines', 'answers', 'conversation', 'withdrawn')
+    'not_done', 'answers', 'conversation', 'withdrawn')
   local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
   -- No sender may reuse the key of a conversation's run: the messages of the run would report the sender's result.
   if task.conversation and delivery.lines == '' then return {'conflict', state or 'running'} end
   -- Another run has its messages, so it does not count as a canceled task.
   if task.withdrawn then return {'duplicate', 'done'} end
+  if not state and delivery.is_marked then return {'duplicate', 'done'} end
   if not state and delivery.rank == '' then return {'waiting_for_key', '1000'} end
   if not state then return begin(key, delivery, next_fence()) end
   local is_owner = state == 'running' and task.owner == delivery.owner
@@ -78,6 +86,12 @@ local function acquire(key, delivery)
   local attempts, snoozes, crashes = tonumber(task.attempts) or 0, tonumber(task.snoozes) or 0, tonumber(task.crashes) or 0
   local first_seen = task.first_seen or now
   local attempt, snoozed, age, snoozing = attempt_info(task)
+  local name = name_of(id, delivery.fingerprint)
+  -- After RabbitMQ was restored from a backup, or its delay queues were purged, a message that the task had before may be
+  -- the only one left. Without ids it cannot be told from a copy that its sender repeats.
+  local is_own = id == '' or has(task.ids or name_of(task.id or '', task.fingerprint or ''), name) or is_replay_of(task, delivery, name)
+  -- Redis lost the record of this retry, as in a failover. It may be the only message that the task has left.
+  local is_lost_retry = delivery.is_delayed and not has(task.ids, name)
 
   -- Gives the lease to this delivery.
   local function take(keep_outcome)
@@ -108,6 +122,8 @@ local function acquire(key, delivery)
       -- It stays until it is settled, because this process may crash before that.
       return {'outcome_pending', take(true), outcome, task.outcome_data or '', attempt, snoozed, age, snoozing}
     end
+    -- Redis lost the record of this wait, so the task got further than the record says.
+    if delivery.is_wait_limit and not is_own then task.timed_out = redis.call('HSET', key, 'timed_out', 1) end
     if task.timed_out then return {'wait_timed_out', take(), attempt, snoozed, age, snoozing} end
     if is_crash then
       crashes = crashes + 1
@@ -117,12 +133,6 @@ local function acquire(key, delivery)
     return run_again(is_crash and int(crashes) or '0')
   end
   local function is_message(known) return (id ~= '' and id == known) or (id == '' and delivery.seen) end
-  local name = name_of(id, delivery.fingerprint)
-  -- After RabbitMQ was restored from a backup, or its delay queues were purged, a message that the task had before may be
-  -- the only one left. Without ids it cannot be told from a copy that its sender repeats.
-  local is_own = id == '' or has(task.ids or name_of(task.id or '', task.fingerprint or ''), name) or is_replay_of(task, name)
-  -- Redis lost the record of this retry, as in a failover. It may be the only message that the task has left.
-  local is_lost_retry = delivery.is_retry and not has(task.ids, name)
 
   if state == 'running' then
     local left = (tonumber(task.lease_until) or 0) - now_ms
@@ -180,8 +190,8 @@ for i, key in ipairs(KEYS) do
   local at = 10 * i - 2
   replies[i] = acquire(key, {
     id = ARGV[at + 1], seen = ARGV[at + 2] == '1', fingerprint = ARGV[at + 3], owner = ARGV[5] .. ARGV[at + 4], replays = ARGV[at + 5],
-    group = ARGV[at + 6], sent = ARGV[at + 7], is_retry = ARGV[at + 8] == '1', rank = ARGV[at + 9],
-    lines = ARGV[at + 10],
+    group = ARGV[at + 6], sent = ARGV[at + 7], is_delayed = ARGV[at + 8] ~= '', is_wait_limit = ARGV[at + 8] == 'wait_limit',
+    rank = ARGV[at + 9], lines = ARGV[at + 10],
   })
 end
 return replies

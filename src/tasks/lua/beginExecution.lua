@@ -5,6 +5,7 @@
 -- Reply: for each key 1, or 0 when the task has ended or belongs to another run by now. A task that Redis has lost
 --   still belongs to it.
 -- include redis/fields
+-- include redis/fingerprint
 -- include redis/lease
 -- include tasks/notDone
 local lease_ms, execution = tonumber(ARGV[1]), ARGV[2]
@@ -12,10 +13,9 @@ local replies = {}
 for i, key in ipairs(KEYS) do
   local fence, digits = ARGV[i * 2 + 1], ARGV[i * 2 + 2]
   local task = read_fields(key, 'state', 'fence', 'fingerprint', 'outcome', 'lease_until', 'not_done')
-  local is_other_work = task.fingerprint and string.sub(task.fingerprint, 1, #digits) ~= digits
   if not task.state then
     replies[i] = 1
-  elseif task.state == 'running' and task.fence == fence and not task.outcome and not is_other_work then
+  elseif task.state == 'running' and task.fence == fence and not task.outcome and not is_other_content(task, digits) then
     lengthen_lease(key, task, lease_ms)
     redis.call('HSET', key, 'execution', execution, 'tasks', #KEYS)
     redis.call('HDEL', key, 'idle', 'released')
@@ -23,7 +23,7 @@ for i, key in ipairs(KEYS) do
     replies[i] = 1
   else
     -- The execution skips this task. It will end well, and that must not count as the end of the task.
-    if not is_other_work then mark_not_done(key, task, fence) end
+    mark_not_done(key, task, fence)
     replies[i] = 0
   end
 end

@@ -9,6 +9,7 @@
 --   (another outcome has decided, or the execution did not get the task).
 -- include tasks/endTask
 -- include redis/fields
+-- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName
 -- include tasks/notDone
@@ -20,12 +21,16 @@ for i, key in ipairs(KEYS) do
   local task = read_fields(key, 'state', 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'call',
     'answers', 'callbacks')
   local outcome = task.outcome
-  if task.fingerprint and task.fingerprint ~= fingerprint then
+  local is_other = is_other_content(task, fingerprint)
+  if is_other and is_end and is_not_done(task, fence) then
+    replies[i] = 'outcome_settled'
+  elseif is_other then
     -- So that a redelivery of its message is recognised.
     local name, past = name_of(ARGV[at + 4], fingerprint), task.past and task.past .. '\n' or ''
     if not string.find(past, name, 1, true) then redis.call('HSET', key, 'past', past .. name) end
     replies[i] = 'other'
   elseif task.state == 'done' then
+    set_fingerprint(key, task, fingerprint)
     extend_ttl(key, ttl)
     replies[i] = 'already'
   elseif is_end and task.state == 'running' and task.fence == fence and outcome and outcome ~= 'complete' and outcome ~= 'ended' then
@@ -33,10 +38,10 @@ for i, key in ipairs(KEYS) do
   elseif is_end and outcome ~= 'complete' and is_not_done(task, fence) then
     replies[i] = 'outcome_settled'
   else
-    if not task.state then redis.call('HSET', key, 'fence', fence, 'fingerprint', fingerprint) end
+    if not task.state then redis.call('HSET', key, 'fence', fence, 'id', ARGV[at + 4]) end
+    set_fingerprint(key, task, fingerprint)
     if task.state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
-    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'not_done', 'reason', 'error',
-      'idle')
+    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'reason', 'error', 'idle')
     end_task(key, task, 'done', ttl)
     replies[i] = 'done'
   end

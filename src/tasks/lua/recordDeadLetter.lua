@@ -14,6 +14,8 @@ local other = end_run(key, task, fence, fingerprint, ARGV[8], ttl)
 if other then return other end
 redis.call('HSET', key, 'state', 'dead_lettered', 'fence', fence, 'dead_id', dead_id, 'reason', ARGV[3], 'failure', ARGV[4], 'from', ARGV[5],
   'fingerprint', fingerprint, 'published', 0, 'ended', int(now_ms))
+-- Redis may have lost the record. Without the ID a redelivery could not write a lost dead letter again.
+if not task.state then redis.call('HSET', key, 'id', ARGV[5]) end
 -- A replay after the budget was raised must not pay for them again. They expire soon.
 if ARGV[3] ~= 'budget_exceeded' then delete_responses(key, task) end
 local is_json, failure = pcall(cjson.decode, ARGV[4])

@@ -18,6 +18,7 @@
 -- include tasks/countEnd
 -- include tasks/endTask
 -- include redis/fields
+-- include redis/fingerprint
 -- include tasks/history
 -- include tasks/notDone
 -- include tasks/publishOutcome
@@ -26,7 +27,7 @@ local ended_well = ARGV[8] == '1'
 local task = read_fields(key, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
   'answers', 'retry_id', 'callbacks')
 local state, group = task.state or '', task.group or ''
-if task.fingerprint and string.sub(task.fingerprint, 1, #digits) ~= digits then return {'other', state} end
+if is_other_content(task, digits) then return {'other', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == fence
 
 if outcome == 'ended' and not is_current then
@@ -35,6 +36,8 @@ if outcome == 'ended' and not is_current then
   if not counts then return {'stale', state} end
 end
 if outcome == 'complete' or (outcome == 'ended' and not is_current) then
+  -- Redis may have lost the record. Without a fingerprint the end would apply to any content that follows.
+  set_fingerprint(key, task, digits)
   if state == 'done' or (state == 'running' and task.outcome == 'complete') then
     -- The execution may have ended before a sub-workflow that it did not wait for.
     local is_first_result = ARGV[9] ~= '' and redis.call('HSETNX', key, 'result', ARGV[9]) == 1

@@ -22,7 +22,8 @@ redis.call('HSETNX', key, 'first_seen', int(now_ms))
 if tonumber(ARGV[7]) > 0 then redis.call('HSETNX', key, 'snoozed_at', int(now_ms)) else redis.call('HDEL', key, 'snoozed_at') end
 -- An ack may be lost: each of these messages may be delivered again when the key has other work.
 local ids = (task.ids or name_of(from, fingerprint)) .. '\n' .. name_of(retry_id, fingerprint)
-if #ids <= 4000 then redis.call('HSET', key, 'ids', ids) end
+-- A wait-limit message is always listed, because it returns long after the task has ended.
+if #ids <= 4000 or new_state == 'waiting' then redis.call('HSET', key, 'ids', ids) end
 add_to_history(key, ARGV[10])
 if envelope ~= '' then
   redis.call('HSET', key, 'envelope', envelope, 'waited', 1)

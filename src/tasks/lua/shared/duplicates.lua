@@ -17,9 +17,11 @@
 -- Only the first of those that wait in one process may be next: `delivery.rank` is empty for the others.
 --
 -- `start_next(key, task, is_replay)` deletes the current work, except the names of its messages, and returns the fence
--- of the next. The names of work that never ended are not kept: one of its messages may still arrive and must run. A
--- replay keeps the history and the usage too: people want to see what happened before, and what all of it cost.
+-- and the TTL of the next. The names of work that never ended are not kept: one of its messages may still arrive and must
+-- not be dropped. A replay keeps the history and the usage too: people want to see what happened before, and what all
+-- of it cost.
 -- include tasks/endTask
+-- include redis/fingerprint
 -- include tasks/messageName
 local MAX_PAST = 4000
 -- How long others wait for earlier work of which nothing is heard, ms.
@@ -30,61 +32,53 @@ local function has(list, name) return list and string.find('\n' .. list .. '\n',
 
 -- Whether a message belongs to the dead letter whose replay is the current work. After RabbitMQ was restored from a backup
 -- it may be the only one left.
-local function is_replay_of(task, name)
-  return task.earlier and task.state ~= 'done' and task.state ~= 'canceled' and has(task.past, name)
+local function is_replay_of(task, delivery, name)
+  return task.earlier and task.state ~= 'done' and task.state ~= 'canceled' and (delivery.is_marked or has(task.past, name))
 end
 
--- The order of messages of a conversation that are a part of the current work, or have more than that. Its run was
--- stopped for them, or after a crash they came to several processes. So nobody else can take it over, and it is not waited
--- for. Returns nil when they have nothing in common.
-local function order_of_messages(key, delivery, task)
-  local state, current, common, all = task.state, ' ' .. task.lines .. ' ', 0, 0
-  local has_succeeded = task.outcome == 'complete'
-    or task.outcome == 'ended' and string.find(task.outcome_data or '', '"kind":"succeeded"', 1, true)
-  local is_done = state == 'done' or state == 'canceled' or has_succeeded or task.published == '1'
-  for name in string.gmatch(delivery.lines, '%S+') do
-    all = all + 1
-    -- A message without an id may be new: somebody says "ok" again.
-    local is_known = not is_done or string.sub(name, 1, 1) ~= '-' or state == 'running' and delivery.seen
-    if is_known and string.find(current, ' ' .. name .. ' ', 1, true) then common = common + 1 end
-  end
-  if common == 0 then return nil end
-  if state == 'running' and now_ms < (tonumber(task.lease_until) or 0) then
-    register_wake_channel(key, task, channel)
-    return 'waiting_for_key', int(POLL_MS)
-  end
-  if not is_done or common < all then return 'next' end
-  -- Its process vanished before it settled this.
-  if state == 'running' then
-    task.callbacks = redis.call('HGET', key, 'callbacks')
-    end_task(key, task, 'done', ttl)
-  end
-  return 'duplicate', state
+-- The key of a retry or wait-limit message whose task has ended and was replaced (`Keys.endedMessage`). Such a message may
+-- return after days, when `past` has long forgotten it.
+local function marker_of(key, id) return string.match(key, '^.*}') .. ':ended-message:' .. id end
+
+-- Whether an early Cancel applies to a delivery: to the first that arrives, and to all that were sent before the Cancel.
+local function is_canceled_early(task, delivery, is_later)
+  if not is_early_cancel(task) then return false end
+  if not task.fingerprint then return not is_later end
+  local sent = delivery.replays == '' and tonumber(delivery.sent)
+  -- An AMQP timestamp has whole seconds, so the message may be up to a second younger.
+  return sent and sent + (sent % 1000 == 0 and 1000 or 0) < (tonumber(task.ended) or 0)
 end
 
 local function order_of(key, delivery, task)
   local id, state = delivery.id, task.state
-  -- A task that was canceled before its first delivery has no fingerprint yet.
-  local same_content = not task.fingerprint or task.fingerprint == delivery.fingerprint
+  local same_content = task.fingerprint and not is_other_content(task, delivery.fingerprint)
   local name = name_of(id, delivery.fingerprint)
   local current = task.ids or name_of(task.id or '', task.fingerprint or '')
   -- Only the end is compared: a message without an id gets one when it is requeued.
   local is_ahead = task.ahead and string.sub(name, -#task.ahead) == task.ahead
-  if delivery.replays == '' and (id ~= '' or delivery.seen) and has(task.past, name) and not has(current, name) and not is_ahead
-    and not (same_content and is_replay_of(task, name)) then
+  local is_past = delivery.is_marked or delivery.replays == '' and (id ~= '' or delivery.seen) and has(task.past, name) and not is_ahead
+  if is_past and not has(current, name) and not (same_content and is_replay_of(task, delivery, name)) then
     return 'duplicate', 'done'
   end
   -- The clock of a sender may be fast.
   local sent = math.min(tonumber(delivery.sent) or now_ms, now_ms)
   local ended = (state == 'done' or state == 'dead_lettered' or state == 'canceled') and (tonumber(task.ended) or now_ms)
   local is_later = ended and sent > ended + window
+  if is_canceled_early(task, delivery, is_later) then
+    set_fingerprint(key, task, delivery.fingerprint)
+    local ids = task.ids and task.ids .. '\n' .. name or name
+    if not has(task.ids, name) and #ids <= MAX_PAST then redis.call('HSET', key, 'ids', ids) end
+    return 'duplicate', state
+  end
+  -- Version 1.1 did not record whose success this is. Only a task that had the key has delayed messages; any other message,
+  -- even a redelivered one, may have been waiting for the key.
+  if state == 'done' and not task.fingerprint and delivery.is_delayed then
+    set_fingerprint(key, task, delivery.fingerprint)
+    return nil
+  end
   local is_known = id == '' and delivery.seen and not (is_later and delivery.sent ~= '')
     or id ~= '' and (id == task.id or id == task.retry_id or id == task.from or id == task.previous_id or has(task.ids, name))
   if same_content and (is_known or delivery.replays ~= '') then return nil end
-  if delivery.lines ~= '' and task.lines and delivery.replays == '' then
-    local order, detail = order_of_messages(key, delivery, task)
-    if order then return order, detail end
-  end
 
   local rank = tonumber(delivery.rank)
   if is_ahead and not rank then
@@ -99,7 +93,7 @@ local function order_of(key, delivery, task)
     if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
     return nil
   end
-  if is_strict and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
+  if is_strict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
 
   local wait
   if state == 'running' then
@@ -130,24 +124,35 @@ local function history_before_replay(key, task)
   return before.earlier and #before.earlier < MAX_PAST and before.earlier .. ',' .. history or history
 end
 
--- What a replay takes over from the work that it repeats, and a conversation that begins again with more messages.
+-- What a replay takes over from the work that it repeats.
 local KEPT = {'conversation', 'answers', 'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared',
   'used_estimated', 'used_list_date'}
 
+-- Only messages that the task scheduled itself: the first one in `ids` is the sender's.
+local function mark_delayed_messages(key, task, ms)
+  if not task.fence then return end
+  for id in string.gmatch(task.ids or '', '\n([^\n]*)#') do redis.call('SET', marker_of(key, id), 1, 'PX', ms) end
+  -- `ids` may have been full.
+  if task.retry_id then redis.call('SET', marker_of(key, task.retry_id), 1, 'PX', ms) end
+end
+
 local function start_next(key, task, is_replay)
-  local names = task.ended and (task.ids or name_of(task.id or '', task.fingerprint or ''))
+  -- The record outlives every delayed message of its tasks.
+  local left_ms = int(math.max(redis.call('PTTL', key), tonumber(ttl)))
+  -- If the dead letter was never published, the message that it replaces is the only one left.
+  local has_ended = task.ended and task.fingerprint and (task.state ~= 'dead_lettered' or task.published == '1' or is_replay)
+  if has_ended then mark_delayed_messages(key, task, left_ms) end
+  local names = has_ended and (task.ids or name_of(task.id or '', task.fingerprint))
   local past = task.past and names and task.past .. '\n' .. names or task.past or names or ''
   if #past > MAX_PAST then past = string.match(string.sub(past, -MAX_PAST), '\n(.*)') or '' end
-  local lines = task.lines and task.ended and (task.past_lines or '') .. ' ' .. task.lines or task.past_lines
-  if lines and #lines > MAX_PAST then lines = string.match(string.sub(lines, -MAX_PAST), ' .*') end
   local earlier = is_replay and history_before_replay(key, task)
-  local kept = (is_replay or task.lines and not task.ended) and read_fields(key, unpack(KEPT)) or {}
+  local kept = is_replay and read_fields(key, unpack(KEPT)) or {}
+  kept.not_done = task.not_done
   redis.call('DEL', key)
   -- Now another is the next one.
   wake_waiters(key, task)
   if past ~= '' then redis.call('HSET', key, 'past', past) end
-  if lines then redis.call('HSET', key, 'past_lines', lines) end
   if earlier then redis.call('HSET', key, 'earlier', earlier) end
   for name, value in pairs(kept) do redis.call('HSET', key, name, value) end
-  return next_fence(task.fence)
+  return next_fence(task.fence), left_ms
 end

@@ -10,10 +10,14 @@
 -- | outcome_pending | a node reported an outcome, which has precedence over the end of the execution |
 -- include tasks/endTask
 -- include redis/fields
+-- include redis/fingerprint
 local function end_run(key, task, fence, fingerprint, settled, ttl)
   local state, outcome = task.state, task.outcome
-  if task.fingerprint and task.fingerprint ~= fingerprint then return 'lease_lost' end
-  if state == 'done' or state == 'canceled' then return state end
+  if is_other_content(task, fingerprint) then return 'lease_lost' end
+  if state == 'done' or state == 'canceled' then
+    set_fingerprint(key, task, fingerprint)
+    return state
+  end
   if state and (state ~= 'running' or task.fence ~= fence) then return 'lease_lost' end
   if settled == 'ended' and outcome and outcome ~= 'complete' and outcome ~= settled then return 'outcome_pending' end
   redis.call('HDEL', key, 'owner', 'outcome', 'outcome_data', 'released', 'idle', 'timed_out')

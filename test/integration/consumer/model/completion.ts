@@ -70,7 +70,11 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
     const { state, dead_id: id, published: isPublished } = hash;
     const text = `${key} ${JSON.stringify(hash)}`;
     const hasEnded = ['done', 'dead_lettered', 'canceled'].includes(String(state));
-    expect(hasEnded || simulation.hasRestoredDeadLetter(key), `has not ended: ${text}`);
+    const isForgotten = simulation.wasEmptied && state === undefined;
+    expect(
+      hasEnded || isForgotten || simulation.hasRestoredDeadLetter(key),
+      `has not ended: ${text}`,
+    );
     if (state !== 'dead_lettered') continue;
     expect(isPublished === '1', `the dead letter is not marked as published: ${text}`);
     const isThere = broker.deadLetters.some(({ messageId }) => messageId === id);
@@ -82,6 +86,7 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
   for (const { process, token, succeeded } of runs) {
     const { key } = token;
     const hasOtherContent = published.some((task) => task.key === key && task.version !== 0);
+    if (simulation.wasEmptied) break;
     if (!succeeded || !process.isAlive || hasOtherContent || reported.has(key)) continue;
     const { state } = await simulation.hashOf(key);
     expect(state === 'done', `a run of ${key} succeeded, but its state is ${String(state)}`);

@@ -1,15 +1,14 @@
 import * as fc from 'fast-check';
 
-import { ValidationError } from '../../../../src/core/errors';
 import { dayOf, recordTracked } from '../../../../src/costs/recordCosts';
 import { USED } from '../../../../src/domain/usage';
 import { HEADER } from '../../../../src/domain/names';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { extendLease } from '../../../../src/tasks/runningExecution';
-import { reportOutcome, type NodeOutcome, cancelTask } from '../../../../src/tasks/reportOutcome';
+import { type NodeOutcome, cancelTask } from '../../../../src/tasks/reportOutcome';
 import { makeAllCalls } from './completion';
 import { settled, type CallEnd } from './simulatedProcess';
-import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
+import { ifRefused, LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 
 /** Something that happens in the simulation. It is both the model and the real system of fast-check. */
 class Event implements fc.AsyncCommand<Simulation, Simulation, true> {
@@ -152,26 +151,20 @@ const failOver = event(
   },
 );
 
-/** Complete is accepted from a run that lost its lease. Its other calls are refused with an error. */
-function ifRefused(error: unknown): void {
-  if (!(error instanceof ValidationError)) throw error;
-}
-
 /** Reported by any run, also by one that lost its lease or whose process has crashed. */
 const report = event(
   'report an outcome',
   ifRan,
   { run: index, outcome: fc.constantFrom(...OUTCOMES), isHeard: fc.boolean() },
   async (simulation, { run, outcome, isHeard }) => {
-    const { token } = simulation.run(run);
-    simulation.reported.add(token.key);
-    await reportOutcome(simulation.redis, token, outcome).catch(ifRefused);
+    await simulation.report(simulation.run(run), outcome);
     await simulation.notify(isHeard);
   },
 );
 
 const extend = event('extend a lease', ifRan, { run: index }, async (simulation, { run }) => {
-  await extendLease(simulation.redis, simulation.run(run).token, 2 * LEASE_MS).catch(ifRefused);
+  const { token, isOverdue } = simulation.run(run);
+  if (!isOverdue) await extendLease(simulation.redis, token, 2 * LEASE_MS).catch(ifRefused);
 });
 
 /** Any process may do this at any time, for any run. It must neither change the task's state nor create its record. */
@@ -213,14 +206,14 @@ const replay = event(
   'replay',
   ({ broker }) => broker.deadLetters.length > 0,
   { deadLetter: index, isKept: fc.boolean() },
-  ({ broker, published }, { deadLetter: index, isKept }) => {
+  ({ broker, published, replayed }, { deadLetter: index, isKept }) => {
     const at = index % broker.deadLetters.length;
     const deadLetter = broker.deadLetters[at];
     if (!deadLetter) return;
     const headers = { ...deadLetter.headers, [HEADER.replays]: deadLetter.messageId };
     const messageId = `replay-${published.length}-${broker.ready.length}-${broker.now}`;
     broker.ready.push({ ...deadLetter, headers, messageId });
-    if (!isKept) broker.deadLetters.splice(at, 1);
+    if (!isKept) replayed.push(...broker.deadLetters.splice(at, 1));
   },
 );
 
@@ -354,10 +347,38 @@ const restore = event(
     // Redis from before the restore would not take that long.
     await makeAllCalls(simulation);
     await simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
+    for (const run of simulation.runs) run.isOverdue = true;
     lost.forEach((task, at) =>
       simulation.publish(task, `restored-${simulation.published.length}-${at}`),
     );
   },
+);
+
+const emptyRedis = event('empty Redis', always, {}, (simulation) => simulation.emptyRedis());
+
+/** Without this shortcut few cases would reach a Wait node, end there, and reuse the key before the wait limit. */
+const reuseAfterWait = event(
+  'a run waits at a Wait node and ends there; other content follows under its key',
+  ifRunning,
+  { run: index, by: fc.constantFrom('complete', 'cancel'), version: fc.nat({ max: 2 }), steps },
+  async (simulation, { run: back, by, version, steps }) => {
+    const run = simulation.run(back, simulation.liveRuns);
+    const { key, queueId } = run.token;
+    await simulation.end({ kind: 'waiting' }, 9, run);
+    if (by === 'complete') await simulation.report(run, { kind: 'complete' });
+    else await cancelTask(simulation.redis, { queueId, key });
+    simulation.reported.add(key);
+    await simulation.notify(true);
+    simulation.publish({ key, version }, `${key}${version}-${simulation.published.length}`);
+    await simulation.take(back, steps, simulation.broker.ready.length - 1);
+  },
+);
+
+const forgetPast = event(
+  'reuse a key so often that its record forgets earlier messages',
+  always,
+  { key },
+  (simulation, { key }) => simulation.forgetPastMessages(key),
 );
 
 export const events: fc.Arbitrary<Event> = fc.oneof(
@@ -384,4 +405,7 @@ export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 1, arbitrary: purge },
   { weight: 4, arbitrary: backUp },
   { weight: 3, arbitrary: restore },
+  { weight: 3, arbitrary: emptyRedis },
+  { weight: 4, arbitrary: reuseAfterWait },
+  { weight: 3, arbitrary: forgetPast },
 );

@@ -25,7 +25,10 @@ type Field =
   | 'outcome'
   | 'dead_id'
   | 'published'
-  | 'past';
+  | 'past'
+  | 'id'
+  | 'ids'
+  | 'timed_out';
 
 /** The hash of a task in Redis. */
 export type Hash = Readonly<Partial<Record<Field, string>>>;
@@ -54,6 +57,10 @@ export class Invariants {
   readonly canceled = new Set<string>();
   /** Ids of the dead letters that tasks have recorded. */
   readonly deadLetterIds = new Set<string>();
+  /** IDs of retries and wait-limit messages, with the state in which their task waited for them. */
+  readonly delayedMessages = new Map<string, 'retrying' | 'waiting'>();
+  /** IDs of the messages of tasks that are done or canceled, as far as Redis has not lost them. */
+  readonly endedMessages = new Set<string>();
 
   constructor(private readonly real: RealRedis) {}
 
@@ -76,21 +83,40 @@ export class Invariants {
     const after = await read();
     tasks.forEach((key, index) => {
       const change = { before: before[index] ?? {}, after: after[index] ?? {} };
-      this.remember(key, change.after);
       for (const field of Object.keys(change.after)) {
         if (STORED_TASK_FIELDS.has(field)) continue;
         this.violations.push(`${script.name} wrote "${field}", which the task record lacks`);
       }
       const call = readCall(script.name, args.map(String), index);
       const transition = { key, now, script: script.name, ...change, ...call };
-      for (const invariant of brokenInvariants(transition)) {
+      for (const invariant of [...brokenInvariants(transition), ...this.brokenStarts(transition)]) {
         this.violations.push(`${invariant}: ${JSON.stringify(transition)}`);
       }
+      this.remember(key, change.after);
     });
     return answer;
   }
 
-  private remember(key: string, { state, fingerprint, dead_id, past = '' }: Hash): void {
+  /** Which delayed messages must not begin a task. Returns the rules that a transition breaks. */
+  private brokenStarts({ script, before, after }: Transition): string[] {
+    const { id = '' } = after;
+    const begins = script === acquireLeaseScript.name && before.first_seen !== after.first_seen;
+    if (!begins || !this.delayedMessages.has(id)) return [];
+    if (this.endedMessages.has(id)) return ['a delayed message of an ended task is dropped'];
+    const startsRun = this.delayedMessages.get(id) === 'waiting' && after.timed_out === undefined;
+    return startsRun ? ['a wait-limit message never starts a run of a new task'] : [];
+  }
+
+  private remember(key: string, hash: Hash): void {
+    const { state, fingerprint, dead_id, retry_id, past = '', ids = '' } = hash;
+    if (state === 'retrying' || state === 'waiting') {
+      this.delayedMessages.set(String(retry_id), state);
+    }
+    if ((state === 'done' || state === 'canceled') && hash.fence !== undefined) {
+      // The first message is the one that began the task.
+      for (const name of ids.split('\n').slice(1))
+        this.endedMessages.add(name.replace(/#\w+$/, ''));
+    }
     if (state === 'done') this.done.add(`${key} ${String(fingerprint).slice(0, 16)}`);
     // Content that succeeded after its key was used for other content is recorded only here.
     for (const [, digits] of past.matchAll(/#(\w+)$/gm)) this.done.add(`${key} ${digits}`);
@@ -130,7 +156,8 @@ const TOLERANCE_MS = 5000;
 /** What no script may ever do to a task. Returns the rules that a transition breaks. */
 function brokenInvariants(transition: Transition): string[] {
   const { script, before, after, now, fence, settles, fingerprint } = transition;
-  const isUnchanged = isSame(before, after);
+  // The record of an early Cancel takes the fingerprint of the first task that meets it.
+  const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before }, after);
   const acquires = script === acquireLeaseScript.name;
   /** The key is used for other content from now on. */
   const isNewTask =
@@ -147,13 +174,19 @@ function brokenInvariants(transition: Transition): string[] {
   const isOfOtherContent =
     fingerprint !== undefined &&
     before.fingerprint !== undefined &&
-    before.fingerprint !== fingerprint;
+    !fingerprint.startsWith(before.fingerprint);
   const withPast = { ...before, past: after.past ?? '' };
 
   const rules: [holds: boolean, rule: string][] = [
     [
       before.state !== 'done' || after.state === 'done' || isNewTask,
       'a task that is done stays done',
+    ],
+    [
+      after.state === undefined ||
+        after.fingerprint !== undefined ||
+        (after.state === 'canceled' && after.fence === undefined),
+      'every record has a fingerprint, except that of an early Cancel',
     ],
     [!isCompleted(before) || isCompleted(after) || isNewTask, 'the first Complete decides'],
     [

@@ -260,6 +260,44 @@ describe('a task ends once although', () => {
     },
   );
 
+  test('Redis is emptied before its dead letter is recorded, and RabbitMQ loses the dead letter', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      simulation.backUp();
+      await simulation.take(0, 1);
+      await simulation.emptyRedis();
+      await simulation.end(failed(400), 5);
+      simulation.restoreBroker();
+    });
+  });
+
+  test('Redis is rewound to before its Wait node, and its wait-limit message starts no run', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      const running = await simulation.hashOf('a');
+      await simulation.end({ kind: 'waiting' }, 9);
+      await simulation.restore('a', running);
+      await simulation.pass(WAIT_LIMIT_MS + 1000);
+      await simulation.take(1, 9);
+      expect(simulation.runs).toHaveLength(1);
+      expect(await simulation.hashOf('a')).toMatchObject({
+        ...DEAD_LETTERED,
+        reason: 'wait_timeout',
+      });
+    });
+  });
+
+  test('its process crashes before the dead letter is published, and its message returns after its correction', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      await simulation.end(failed(400), 2);
+      simulation.crash(0);
+      await simulation.pass(WAIT_LIMIT_MS);
+      simulation.publish({ key: 'a', version: 1 }, 'a1');
+      await simulation.take(1, 1, 1);
+      expect(await simulation.hashOf('a')).toMatchObject({ state: 'running', id: 'a1' });
+    });
+  });
+
   test('its correction arrives before its dead letter is published', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);

@@ -2,10 +2,12 @@ import { randomUUID } from 'node:crypto';
 
 import type { Cluster, Redis } from 'ioredis';
 
+import { ValidationError } from '../../../../src/core/errors';
 import { consumerSchema } from '../../../../src/domain/settings';
 import type { DeliveryItem } from '../../../../src/domain/host';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { fingerprint } from '../../../../src/domain/reference';
+import { type NodeOutcome, reportOutcome } from '../../../../src/tasks/reportOutcome';
 import { readToken } from '../../../../src/tasks/token';
 import type { LiveToken } from '../../../../src/domain/task';
 import type { RedisClient } from '../../../../src/redis/client';
@@ -45,6 +47,10 @@ export interface SimulatedRun {
   /** Undefined when the run has ended. */
   end: ((end: RunEnd) => void) | undefined;
   succeeded: boolean;
+  /** A node of the run reported Complete. */
+  completed: boolean;
+  /** Its Task Timeout passed long ago, so that it no longer extends its lease. */
+  isOverdue?: boolean;
 }
 
 /** Processes with the real consumer code, a simulated RabbitMQ, and a real Redis under a queue id of its own. */
@@ -57,6 +63,10 @@ export class Simulation {
   readonly reported = new Set<string>();
   readonly invariants: Invariants;
   readonly queueId = `model-${randomUUID()}`;
+  /** Dead letters that were deleted after their replay. */
+  readonly replayed: Message[] = [];
+  /** Whether Redis has lost all of its data at some time. */
+  wasEmptied = false;
   /** For calls from outside the processes, which happen at once. */
   readonly redis: RedisClient;
   private saved: { readonly broker: BrokerBackup; readonly published: number } | undefined;
@@ -114,6 +124,13 @@ export class Simulation {
     run.succeeded = end.kind === 'succeeded';
   }
 
+  /** A node of the run reports an outcome. */
+  async report(run: SimulatedRun, outcome: NodeOutcome): Promise<void> {
+    this.reported.add(run.token.key);
+    run.completed ||= outcome.kind === 'complete';
+    await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
+  }
+
   /** Backs RabbitMQ up, while consumers may have unacked messages. */
   backUp(): void {
     const unacked = this.processes.flatMap((process) => process.unacked);
@@ -128,7 +145,7 @@ export class Simulation {
     for (const process of this.processes) process.loseChannel();
     const lost = this.published.slice(saved.published);
     // These dead letters stay, because no message in the backup could write them again.
-    const deadLetters = this.broker.deadLetters.filter((one) =>
+    const deadLetters = [...this.broker.deadLetters, ...this.replayed.splice(0)].filter((one) =>
       lost.some((task) => isOf(one, task)),
     );
     this.broker.restore(saved.broker);
@@ -170,7 +187,19 @@ export class Simulation {
   /** Resets what Redis knows about a task, as after a failover that lost the last writes. */
   async restore(key: string, hash: Hash): Promise<void> {
     const name = this.real.client.keys.task(this.queueId, key);
-    await this.client.multi().del(name).hset(name, hash).exec();
+    await this.client.del(name);
+    if (Object.keys(hash).length > 0) await this.client.hset(name, hash);
+  }
+
+  /** Redis loses everything that it knows about the tasks. */
+  async emptyRedis(): Promise<void> {
+    this.wasEmptied = true;
+    await this.deleteKeys();
+    this.invariants.endedMessages.clear();
+  }
+
+  async forgetPastMessages(key: string): Promise<void> {
+    await this.client.hdel(this.real.client.keys.task(this.queueId, key), 'past');
   }
 
   async pendingOutcomes(): Promise<number> {
@@ -180,8 +209,7 @@ export class Simulation {
   async remove(): Promise<void> {
     for (const process of this.processes) process.crash();
     publishers.clear();
-    const pending = this.real.client.keys.pendingOutcomes(this.queueId);
-    await this.client.unlink(...this.taskKeys(), pending);
+    await this.deleteKeys();
   }
 
   /** @throws when an invariant was broken */
@@ -194,8 +222,12 @@ export class Simulation {
   hasEnded(task: SimulatedTask): boolean {
     const name = this.real.client.keys.task(this.queueId, task.key);
     const digits = fingerprint(bodyOf(task)).slice(0, 16);
+    const runs = this.runs.filter(
+      ({ token }) => token.key === task.key && token.fingerprint === digits,
+    );
     return (
-      this.invariants.done.has(`${name} ${digits}`) ||
+      (runs.some(({ succeeded, completed }) => succeeded || completed) &&
+        this.invariants.done.has(`${name} ${digits}`)) ||
       this.invariants.canceled.has(name) ||
       this.hasDeadLetter(task)
     );
@@ -210,6 +242,14 @@ export class Simulation {
 
   private hasDeadLetter(task: SimulatedTask): boolean {
     return this.broker.deadLetters.some((one) => isOf(one, task));
+  }
+
+  private async deleteKeys(): Promise<void> {
+    const { keys } = this.real.client;
+    const markers = [...this.invariants.delayedMessages.keys()].map((id) =>
+      keys.endedMessage(this.queueId, id),
+    );
+    await this.client.unlink(...this.taskKeys(), ...markers, keys.pendingOutcomes(this.queueId));
   }
 
   private taskKeys(): string[] {
@@ -240,9 +280,14 @@ export class Simulation {
       this.invariants.violations.push(`two runs of ${token.key} have the same fence`);
     }
     return new Promise((resolve) => {
-      this.runs.push({ process, token, end: resolve, succeeded: false });
+      this.runs.push({ process, token, end: resolve, succeeded: false, completed: false });
     });
   }
+}
+
+/** Complete is accepted from a run that lost its lease. Its other calls are refused with an error. */
+export function ifRefused(error: unknown): void {
+  if (!(error instanceof ValidationError)) throw error;
 }
 
 function bodyOf({ key, version }: SimulatedTask) {
