@@ -106,6 +106,10 @@ local function acquire(key, delivery)
       'previous_id', 'heard_until', 'stop')
     if not keep_outcome then redis.call('HDEL', key, 'outcome', 'outcome_data') end
     if idle == '' then redis.call('HDEL', key, 'idle') else redis.call('HSET', key, 'idle', idle) end
+    -- A message that takes the task over belongs to it from now on, so that its redelivery is recognised.
+    if task.ids and id ~= '' and not has(task.ids, name) and #task.ids < MAX_PAST then
+      redis.call('HSET', key, 'ids', task.ids .. '\n' .. name)
+    end
     if previous_id then redis.call('HSET', key, 'previous_id', previous_id) end
     if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
     extend_ttl(key, ttl)

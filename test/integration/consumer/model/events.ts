@@ -303,11 +303,12 @@ const pass = event(
   (simulation, { until }) => simulation.pass(DURATIONS[until](simulation)),
 );
 
+const AFTER_TASK_TIMEOUT_MS = 26 * 60_000;
+
 const fireTimers = event(
   'fire timers',
   always,
-  // The second one is longer than Task Timeout.
-  { ms: fc.constantFrom(PAUSE_MS, PAUSE_MS, 26 * 60_000) },
+  { ms: fc.constantFrom(PAUSE_MS, PAUSE_MS, AFTER_TASK_TIMEOUT_MS) },
   async (_simulation, { ms }) => {
     await jest.advanceTimersByTimeAsync(ms);
   },
@@ -344,7 +345,9 @@ const restore = event(
     await settled();
     if (lost.length === 0) return;
     // A copy is dropped while its task looks alive, so tasks are sent again only after a long quiet period. A call to
-    // Redis from before the restore would not take that long.
+    // Redis from before the restore would not take that long, and neither would a run, which reaches its Task Timeout.
+    await makeAllCalls(simulation);
+    await jest.advanceTimersByTimeAsync(AFTER_TASK_TIMEOUT_MS);
     await makeAllCalls(simulation);
     await simulation.pass(WAIT_LIMIT_MS + GRACE_MS);
     for (const run of simulation.runs) run.isOverdue = true;

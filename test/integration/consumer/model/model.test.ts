@@ -298,6 +298,20 @@ describe('a task ends once although', () => {
     });
   });
 
+  test('a new message takes over from a purged retry, and RabbitMQ loses the dead letter', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      await simulation.end(failed(), 5);
+      simulation.broker.purge((await simulation.hashOf('a')).retry_id);
+      await simulation.pass(WAIT_LIMIT_MS);
+      simulation.publish({ key: 'a', version: 0 }, 'again');
+      simulation.backUp();
+      await simulation.take(0, 1);
+      await simulation.end(failed(400), 5);
+      simulation.restoreBroker();
+    });
+  });
+
   test('its correction arrives before its dead letter is published', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
