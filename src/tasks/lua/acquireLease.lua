@@ -86,10 +86,10 @@ local function acquire(key, delivery)
   local attempts, snoozes, crashes = tonumber(task.attempts) or 0, tonumber(task.snoozes) or 0, tonumber(task.crashes) or 0
   local first_seen = task.first_seen or now
   local attempt, snoozed, age, snoozing = attempt_info(task)
-  local name = name_of(id, delivery.fingerprint)
+  local name, ids = name_of(id, delivery.fingerprint), task.ids or name_of(task.id or '', task.fingerprint or '')
   -- After RabbitMQ was restored from a backup, or its delay queues were purged, a message that the task had before may be
   -- the only one left. Without ids it cannot be told from a copy that its sender repeats.
-  local is_own = id == '' or has(task.ids or name_of(task.id or '', task.fingerprint or ''), name) or is_replay_of(task, delivery, name)
+  local is_own = id == '' or has(ids, name) or is_replay_of(task, delivery, name)
   -- Redis lost the record of this retry, as in a failover. It may be the only message that the task has left.
   local is_lost_retry = delivery.is_delayed and not has(task.ids, name)
 
@@ -107,9 +107,7 @@ local function acquire(key, delivery)
     if not keep_outcome then redis.call('HDEL', key, 'outcome', 'outcome_data') end
     if idle == '' then redis.call('HDEL', key, 'idle') else redis.call('HSET', key, 'idle', idle) end
     -- A message that takes the task over belongs to it from now on, so that its redelivery is recognised.
-    if task.ids and id ~= '' and not has(task.ids, name) and #task.ids < MAX_PAST then
-      redis.call('HSET', key, 'ids', task.ids .. '\n' .. name)
-    end
+    if id ~= '' and not has(ids, name) and #ids < MAX_PAST then redis.call('HSET', key, 'ids', ids .. '\n' .. name) end
     if previous_id then redis.call('HSET', key, 'previous_id', previous_id) end
     if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
     extend_ttl(key, ttl)
@@ -181,10 +179,11 @@ local function acquire(key, delivery)
 
   if state == 'dead_lettered' then
     if is_replay then return begin(key, delivery, start_next(key, task, true)) end
-    if task.published ~= '1' and is_message(task.from) then
+    -- After Redis lost data, a run whose message was replaced long ago may have recorded the dead letter.
+    if task.published ~= '1' and (is_message(task.from) or is_lost_retry) then
       return {'dead_letter_unpublished', task.dead_id, task.reason, task.failure}
     end
-    if is_own then return {'dead_letter_published', task.dead_id, task.reason, redis.call('HGET', key, 'error') or ''} end
+    if is_own or is_lost_retry then return {'dead_letter_published', task.dead_id, task.reason, redis.call('HGET', key, 'error') or ''} end
   end
   return {'duplicate', state}
 end

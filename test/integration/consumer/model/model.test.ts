@@ -312,6 +312,35 @@ describe('a task ends once although', () => {
     });
   });
 
+  test('a run that lost its lease records a dead letter in an emptied Redis, and crashes', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      const stale = simulation.run();
+      simulation.process(0).loseChannel();
+      await simulation.pass(LEASE_MS + 1000);
+      await simulation.take(1, 1);
+      await simulation.end(failed(), 5);
+      await simulation.emptyRedis();
+      await simulation.end(failed(400), 2, stale);
+      simulation.crash(0);
+      expect(await simulation.hashOf('a')).toMatchObject({ ...DEAD_LETTERED, published: '0' });
+    });
+  });
+
+  test('a retry that Redis lost takes over, and RabbitMQ is restored to its first message', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      simulation.backUp();
+      const running = await simulation.hashOf('a');
+      await simulation.end(failed(), 5);
+      await simulation.restore('a', running);
+      await simulation.pass(LEASE_MS + 1000);
+      await simulation.take(1, 1);
+      await simulation.end(failed(400), 5);
+      simulation.restoreBroker();
+    });
+  });
+
   test('its correction arrives before its dead letter is published', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
