@@ -57,6 +57,8 @@ export class Invariants {
   readonly canceled = new Set<string>();
   /** Ids of the dead letters that tasks have recorded. */
   readonly deadLetterIds = new Set<string>();
+  /** Like `done`, for dead-lettered tasks whose key was then used for other content. */
+  readonly replacedDeadLetters = new Set<string>();
   /** IDs of retries and wait-limit messages, with the state in which their task waited for them. */
   readonly delayedMessages = new Map<string, 'retrying' | 'waiting'>();
   /** IDs of the messages of tasks that are done or canceled, as far as Redis has not lost them. */
@@ -93,6 +95,10 @@ export class Invariants {
         this.violations.push(`${invariant}: ${JSON.stringify(transition)}`);
       }
       this.remember(key, change.after);
+      const { state, fingerprint = '' } = change.before;
+      if (state === 'dead_lettered' && fingerprint !== change.after.fingerprint) {
+        this.replacedDeadLetters.add(`${key} ${fingerprint.slice(0, 16)}`);
+      }
     });
     return answer;
   }

@@ -229,6 +229,8 @@ export class Simulation {
       (runs.some(({ succeeded, completed }) => succeeded || completed) &&
         this.invariants.done.has(`${name} ${digits}`)) ||
       this.invariants.canceled.has(name) ||
+      // A documented limit: a dead letter that RabbitMQ lost is written again only from the task's record.
+      (this.isRestored && this.invariants.replacedDeadLetters.has(`${name} ${digits}`)) ||
       this.hasDeadLetter(task)
     );
   }
