@@ -70,7 +70,9 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
     const { state, dead_id: id, published: isPublished } = hash;
     const text = `${key} ${JSON.stringify(hash)}`;
     const hasEnded = ['done', 'dead_lettered', 'canceled'].includes(String(state));
-    const isForgotten = simulation.wasEmptied && state === undefined;
+    // A late call of a process whose message is gone may leave a lease in the emptied Redis. Whether the task itself has
+    // ended is checked below.
+    const isForgotten = simulation.wasEmptied && (state === undefined || state === 'running');
     expect(
       hasEnded || isForgotten || simulation.hasRestoredDeadLetter(key),
       `has not ended: ${text}`,
