@@ -8,6 +8,7 @@ import type { ConsumerSettings, ConversationSettings } from '../domain/settings'
 import type { Task } from '../domain/task';
 import { joinedGroup } from './grants';
 import { valueAt } from './paths';
+import { isWaitLimitId } from './waitLimit';
 
 /* Which conversation a message belongs to, and which messages are the same. */
 
@@ -40,11 +41,12 @@ export function messageNamesIn({ headers }: Pick<Delivery, 'headers'>): string {
  * Whether a task runs by itself whatever its chat ID is. Runs and retries are tasks already. Children and joins would
  * deadlock with a parent in the same conversation.
  */
-export function isStandalone({ delivery, key, child }: Task): boolean {
+export function isStandalone({ delivery, key, messageId, child }: Task): boolean {
   const { headers } = delivery;
-  // A run is known by its key, too: it loses its headers if the signing key is lost with Redis.
+  // Runs and wait-limit messages are also known without their headers, which are lost with the signing key.
   const isRun = HEADER.conversation in headers || conversationOfRun(key) !== undefined;
-  return isRun || HEADER.attempt in headers || !!child || !!joinedGroup(headers, key);
+  const isRetry = HEADER.attempt in headers || isWaitLimitId(messageId);
+  return isRun || isRetry || !!child || !!joinedGroup(headers, key);
 }
 
 /** The chat ID of a message; undefined for a task of its own. */

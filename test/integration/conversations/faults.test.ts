@@ -1,4 +1,6 @@
 import { conversationSchema } from '../../../src/domain/settings';
+import { newWaitLimitId } from '../../../src/messages/waitLimit';
+import { delayRoute } from '../../../src/rabbitmq/delayQueues';
 import { failure } from '../../support/failingRuns';
 import { startFaultProxy } from '../../support/faultProxy';
 import { report, SUCCEEDED } from '../../support/groupWorld';
@@ -135,6 +137,28 @@ test('a Complete after Redis was emptied does not swallow the later messages of 
   await chats.publish('a', 'two');
   await host.started(2);
   expect(textsOf(host)).toEqual(['one', 'two']);
+});
+
+test('a wait-limit message that has lost its signature is not taken for a message of its chat', async () => {
+  const { host, settled } = await world.consume({ conversation: inRunsOf(1) });
+  const child = { task_id: 'child', intent: 'research', data: { chat: 'a', text: 'hi' } };
+  await world.plain.publish('work', child, { messageId: newWaitLimitId() });
+  expect((await settled(1))[0]?.result).toMatchObject({ reason: 'wait_timeout' });
+  expect(host.runs).toEqual([]);
+});
+
+test('messages whose routing key was lost with their signature do not become one conversation', async () => {
+  const { host } = await world.consume({ conversation: { from: 'routing_key', quietMs: 1000 } });
+  for (const text of ['of ada', 'of bob']) {
+    const { exchange, routingKey } = delayRoute(100, 'work');
+    const body = { task_id: text, intent: 'chat', data: { text } };
+    world.plain.channel.publish(exchange, routingKey, Buffer.from(JSON.stringify(body)), {
+      messageId: text,
+    });
+  }
+  await host.started(1);
+  expect(textsOf(host)[0]).toMatch(/^of (ada|bob)$/);
+  await host.started(2);
 });
 
 test('while Redis is nearly full, messages wait in RabbitMQ and a warning says why', async () => {
