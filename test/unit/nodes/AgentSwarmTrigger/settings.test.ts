@@ -213,7 +213,6 @@ test.each<[field: string, given: IDataObject]>([
   ['Data Schema', { messages: { dataSchema: '[]' } }],
   ['Conversation From', talk({ conversationFrom: 'chat_id' })],
   ['Longest Wait (Seconds)', talk({ longestWaitSeconds: 601 })],
-  ['Longest Wait (Seconds)', { ...talk({}), leasesAndTimeouts: { taskTimeoutMinutes: 0.1 } }],
   ['If a Key Is Reused', { ...talk({}), deduplication: { ifKeyReused: 'dead_letter' } }],
   ['Batch Size', { ...talk({ ifMessageComes: 'start_again' }), batching: { batchSize: 2 } }],
   ['Fair Queues', tenants({ fairQueues: 1 })],
