@@ -20,14 +20,17 @@ export interface RealRedis {
   close(): Promise<void>;
 }
 
-/** Also stops the timers of this process, so that the test decides when they fire. Redis keeps its own time. */
-export async function openRealRedis(): Promise<RealRedis> {
+/**
+ * Also stops the timers of this process, so that the test decides when they fire. Redis keeps its own time.
+ *
+ * @param date `simulated`: `Date` advances only with the timers
+ */
+export async function openRealRedis(date: 'real' | 'simulated' = 'real'): Promise<RealRedis> {
   const plain = await connectPlainRedisAt(integrationServers().redis, `model-${randomUUID()}`);
   const client = await RedisClient.open(integrationRedis(plain.prefix), 'fail_fast');
   const listener = await listen(plain.client, `${plain.prefix}:*`);
-  jest.useFakeTimers({
-    doNotFake: ['Date', 'hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'],
-  });
+  const real = ['hrtime', 'nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] as const;
+  jest.useFakeTimers({ doNotFake: date === 'real' ? ['Date', ...real] : [...real] });
   return {
     client,
     plain,

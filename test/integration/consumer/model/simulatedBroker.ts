@@ -73,6 +73,9 @@ export class SimulatedBroker {
   /** Ids of all dead letters, also of those that were replayed. */
   readonly deadLetterIds = new Set<string>();
 
+  /** @param onPublished called for each message that was routed */
+  constructor(private readonly onPublished: (message: Message) => void = () => undefined) {}
+
   publish(message: Outgoing): void {
     const { exchange, routingKey, body, headers, properties, messageId } = message;
     const arrived: Message = { body, headers, properties, messageId, redelivered: false };
@@ -82,9 +85,12 @@ export class SimulatedBroker {
     } else if (isDelayQueue(exchange) && headers[HEADER.queue] === QUEUE) {
       this.delayed.push({ due: this.now + delayOf(routingKey), message: arrived });
       this.pass(0);
+    } else if (exchange === '' && routingKey === QUEUE) {
+      this.ready.push(arrived);
     } else {
       throw new RejectedError('unroutable', `${exchange} cannot route "${routingKey}"`, '');
     }
+    this.onPublished(arrived);
   }
 
   /** Publishes to the queue like a producer. */

@@ -1,11 +1,16 @@
 import { createConsumerContext, type ConsumerContext } from '../../../../src/consumer/context';
+import type { SessionChannel } from '../../../../src/consumer/deliveries';
 import { processDelivery } from '../../../../src/consumer/processDelivery';
 import { UnavailableError } from '../../../../src/core/errors';
 import { ClosedError } from '../../../../src/core/retryWhileUnavailable';
-import { brokerSchema, type ConsumerSettings } from '../../../../src/domain/settings';
+import {
+  brokerSchema,
+  type ConsumerSettings,
+  type ConversationSettings,
+} from '../../../../src/domain/settings';
 import type { RunHost } from '../../../../src/domain/host';
 import type { SettleResult } from '../../../../src/domain/task';
-import type { Outgoing, Publisher } from '../../../../src/domain/message';
+import type { Delivery, Outgoing, Publisher } from '../../../../src/domain/message';
 import { delayRoute } from '../../../../src/rabbitmq/delayQueues';
 import type { RedisClient } from '../../../../src/redis/client';
 import type { Notification } from './redis';
@@ -29,19 +34,22 @@ export interface ProcessOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly settings: ConsumerSettings;
+  readonly conversation?: ConversationSettings;
+  /** Timers renew leases and search for outcomes. Otherwise the test triggers both. */
+  readonly hasTimers?: boolean;
   readonly host: RunHost;
   /** Called when a delivery is settled, or fails with an unexpected error. */
   ended(result: SettleResult | Error): void;
 }
 
-/** By connection name. `model.test.ts` uses them instead of the shared publishers. */
+/** By connection name. The tests use them instead of the shared publishers. */
 export const publishers = new Map<string, Publisher>();
 
 let epochs = 0;
 
 /**
  * A process with a consumer. The code that handles deliveries is the real one, but each of its calls to Redis and RabbitMQ
- * waits until the test lets it happen. The test also triggers the renewal of leases and the search for outcomes.
+ * waits until the test lets it happen.
  */
 export class SimulatedProcess {
   readonly calls: PendingCall[] = [];
@@ -60,19 +68,22 @@ export class SimulatedProcess {
     this.channel = new SimulatedChannel(broker, ++epochs);
     this.ctx = createConsumerContext({
       settings,
+      conversation: options.conversation,
       broker: brokerSchema.parse({ hosts: [{ host: 'none', port: 1 }], connectionName: name }),
       redis: this.withPendingCalls(options.redis),
       queueId,
       deadQueueId: `${queueId}.dead`,
       host,
       workflow: { name: 'a model' },
-      emit(_name, event) {
+      emit(name, event) {
+        if (name === 'internal_error') options.ended(new Error(JSON.stringify(event)));
         // A task that has waited ends without a delivery.
         if ('result' in event) options.ended(event.result);
       },
       delayRoute: (delayMs, priority) => delayRoute(delayMs, settings.topology.queue, priority),
       hasDeadLetter: async (id) => broker.deadLetters.some(({ messageId }) => messageId === id),
     });
+    if (options.hasTimers) return;
     this.ctx.runs.taskLeases.stop();
     this.ctx.pendingOutcomes.stop();
   }
@@ -90,8 +101,9 @@ export class SimulatedProcess {
       // A sent ack may reach the broker at any later time, or never, if the channel ends first.
       void this.call('ack', async () => channel.ack(number));
     };
-    processDelivery(channel.take(index), { ack, signal }, this.ctx).then(
-      (result) => this.options.ended(result),
+    const restart = () => this.loseChannel();
+    this.receive(channel.take(index), { ack, signal, restart }).then(
+      (result) => result && this.options.ended(result),
       (error: unknown) => {
         if (!(error instanceof ClosedError)) this.options.ended(error as Error);
       },
@@ -133,10 +145,22 @@ export class SimulatedProcess {
   loseChannel(): void {
     this.channel.close();
     this.closing.abort();
+    this.ctx.conversations?.forget();
     this.ctx.waitingRoom.wakeAll();
     for (const ack of this.calls.filter(({ name }) => name === 'ack')) this.remove(ack);
     this.channel = new SimulatedChannel(this.options.broker, ++epochs);
     this.closing = new AbortController();
+  }
+
+  /** With conversations the result is reported as an event. */
+  private async receive(
+    delivery: Delivery,
+    channel: SessionChannel,
+  ): Promise<SettleResult | undefined> {
+    const { conversations } = this.ctx;
+    if (!conversations) return await processDelivery(delivery, channel, this.ctx);
+    await conversations.process(delivery, channel);
+    return undefined;
   }
 
   private async happen(call: PendingCall, end: CallEnd): Promise<void> {
@@ -175,9 +199,9 @@ export class SimulatedProcess {
 
   private withPendingCalls(redis: RedisClient): RedisClient {
     const own: Pick<RedisClient, 'run' | 'ask' | 'listen' | 'close'> = {
-      // The index of dead letters and the signing keys do not decide about a task.
+      // The index of dead letters, the signing keys and the counters do not decide about a task.
       run: async (script, keys, args) =>
-        ['indexDeadLetter', 'signingKeys'].includes(script.name)
+        ['indexDeadLetter', 'signingKeys', 'addCounts'].includes(script.name)
           ? []
           : await this.call(script.name, () => redis.run(script, keys, args)),
       ask: (act) => this.call('ask', () => redis.ask(act)),

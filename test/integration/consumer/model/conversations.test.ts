@@ -1,0 +1,95 @@
+import { randomInt } from 'node:crypto';
+
+import * as fc from 'fast-check';
+
+import { complete } from './conversations/completion';
+import { events, eventsWithDataLoss, runEnds } from './conversations/events';
+import { ChatSimulation, type Setup } from './conversations/simulation';
+import { openRealRedis, type RealRedis } from './redis';
+import type { publishers as Publishers } from './simulatedProcess';
+
+// Simulated processes have no connections: what they publish goes to the simulated broker.
+jest.mock('../../../../src/rabbitmq/publisher', () => ({
+  withPublisher: async (
+    { connectionName }: { connectionName: string },
+    use: (publisher: unknown) => Promise<unknown>,
+  ) => {
+    const { publishers } = jest.requireActual<{ publishers: typeof Publishers }>(
+      './simulatedProcess',
+    );
+    return await use(publishers.get(connectionName));
+  },
+}));
+
+/**
+ * Without variables the cases are always the same. `MODEL_RUNS=5000` runs so many others, and `MODEL_LENGTH` sets their
+ * number of events. A failure prints seed and path, which repeat it as `MODEL_SEED` and `MODEL_PATH`.
+ */
+const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
+const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
+const RUNS = Number(MODEL_RUNS ?? 100);
+
+jest.setTimeout(RUNS * 1000 + 120_000);
+
+let real: RealRedis;
+beforeAll(async () => {
+  real = await openRealRedis('simulated');
+});
+afterAll(async () => {
+  await real.close();
+});
+beforeEach(() => {
+  // The jitter of retries would make a case unrepeatable.
+  jest.spyOn(Math, 'random').mockReturnValue(0.5);
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+});
+
+const USUAL: Setup = { triggers: 2, ifRunning: 'answer_next', maxMessages: 50, tenantAtOnce: 0 };
+
+/** Everything that `play` leaves unfinished must end by itself. */
+async function expectGuarantees(
+  setup: Partial<Setup>,
+  play: (simulation: ChatSimulation) => Promise<void>,
+): Promise<void> {
+  const simulation = new ChatSimulation(real, { ...USUAL, ...setup });
+  try {
+    await play(simulation);
+    await complete(simulation);
+  } finally {
+    await simulation.remove();
+  }
+}
+
+test(`conversations keep their guarantees whatever happens in whatever order (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+  const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
+  await fc.assert(
+    fc.asyncProperty(
+      fc.record<Setup>({
+        triggers: fc.constantFrom(2, 2, 1, 3),
+        ifRunning: fc.constantFrom('answer_next', 'start_again'),
+        maxMessages: fc.constantFrom(50, 50, 2),
+        tenantAtOnce: fc.constantFrom(0, 0, 0, 1),
+      }),
+      fc.oneof(
+        { weight: 2, arbitrary: fc.array(events, length) },
+        fc.array(eventsWithDataLoss, length),
+      ),
+      fc.array(runEnds, { maxLength: 4 }),
+      (setup, happenings, ends) =>
+        expectGuarantees(setup, async (simulation) => {
+          for (const event of happenings) {
+            await event.happen(simulation);
+            await simulation.guarantees.verify();
+          }
+          await complete(simulation, ends);
+        }),
+    ),
+    {
+      numRuns: RUNS,
+      seed: Number(MODEL_SEED),
+      ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
+    },
+  );
+});

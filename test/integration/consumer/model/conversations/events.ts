@@ -1,0 +1,288 @@
+import * as fc from 'fast-check';
+
+import type { RunEnd } from '../../../../../src/domain/outcome';
+import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import type { SimulatedProcess } from '../simulatedProcess';
+import { dataOf, KINDS, namesInRun, type ConversationName } from './messages';
+import { DEBOUNCE_MS, LEASE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
+
+/** Something that happens in the simulation. It does nothing when its subject does not exist. */
+export interface ChatEvent {
+  happen(simulation: ChatSimulation): Promise<void> | void;
+  toString(): string;
+}
+
+function event<T extends object>(
+  name: string,
+  parameters: { [K in keyof T]: fc.Arbitrary<T[K]> },
+  act: (simulation: ChatSimulation, given: T) => Promise<void> | void,
+): fc.Arbitrary<ChatEvent> {
+  return fc.record(parameters).map((given) => ({
+    happen: (simulation) => act(simulation, given),
+    toString: () => `\n${name} ${JSON.stringify(given)}`,
+  }));
+}
+
+/** Counts from the latest. */
+const pick = <T>(some: readonly T[], back: number): T | undefined =>
+  some.at(-1 - (back % some.length));
+
+const index = fc.nat({ max: 5 });
+const mostly = <const T>(usual: T, ...others: T[]) =>
+  fc.oneof({ weight: 2, arbitrary: fc.constant(usual) }, fc.constantFrom(...others));
+/** Mostly one conversation, so that events affect each other. */
+const conversation = mostly<ConversationName>('ann', 'otherTenant', 'otherClient', 'otherChat');
+
+/** What happens to a process after some of its calls. */
+const FAULTS = {
+  none: (simulation, process) => simulation.steps(process, 20),
+  pause: () => undefined,
+  crash: (simulation, process) => simulation.crash(process),
+  'lost channel': (_simulation, process) => process.loseChannel(),
+  'lost request': (simulation, process) => simulation.step(process, 0, 'lost_before'),
+  'lost reply': (simulation, process) => simulation.step(process, 0, 'lost_after'),
+  'late reply': (simulation, process) => simulation.step(process, 0, 'unanswered'),
+  'lost notifications': (simulation) => simulation.notify(false),
+  /** The other triggers work until its leases and reservations have expired. */
+  async freeze(simulation, process) {
+    const others = simulation.processes.filter((other) => other !== process);
+    if (others.length === 0) return;
+    await simulation.work(others);
+    await simulation.pass(LEASE_MS + 1000);
+    await simulation.work(others);
+  },
+} satisfies Record<string, (simulation: ChatSimulation, process: SimulatedProcess) => unknown>;
+
+interface Interruption {
+  readonly steps: number;
+  readonly fault: keyof typeof FAULTS;
+}
+
+const interruption = {
+  steps: fc.nat({ max: 6 }),
+  fault: fc.constantFrom(...(Object.keys(FAULTS) as Interruption['fault'][]), 'crash', 'none'),
+};
+
+async function proceed(
+  simulation: ChatSimulation,
+  process: SimulatedProcess,
+  { steps, fault }: Interruption,
+): Promise<void> {
+  await simulation.steps(process, steps);
+  await FAULTS[fault](simulation, process);
+}
+
+const FAILURE = { name: 'Error', message: 'no' };
+
+export const runEnds = fc.constantFrom<RunEnd>(
+  { kind: 'succeeded' },
+  { kind: 'failed', error: FAILURE },
+  { kind: 'waiting' },
+  { kind: 'failed', error: { ...FAILURE, httpStatus: 400 } },
+  { kind: 'stopped', error: FAILURE },
+);
+
+const message = {
+  conversation,
+  kind: fc.constantFrom('own key', 'own key', ...KINDS),
+  deadlineMs: fc.oneof(
+    { weight: 5, arbitrary: fc.constant(undefined) },
+    fc.constantFrom(-1000, 2000, 20_000),
+  ),
+};
+
+const send = event('send', message, (simulation, { conversation, kind, deadlineMs }) => {
+  simulation.send(conversation, kind, deadlineMs);
+});
+
+const sendAndTake = event(
+  'send and take',
+  { ...message, process: index, ...interruption },
+  async (simulation, given) => {
+    const process = simulation.process(given.process);
+    simulation.send(given.conversation, given.kind, given.deadlineMs);
+    await simulation.take(process, simulation.broker.ready.length - 1);
+    await proceed(simulation, process, given);
+  },
+);
+
+const repeat = event('send again', { message: index }, (simulation, { message }) => {
+  const found = pick(
+    simulation.messages.filter((one) => one.isDeduplicated),
+    message,
+  );
+  if (found) simulation.publish(found);
+});
+
+const duplicate = event('duplicate in RabbitMQ', { message: index }, (simulation, { message }) => {
+  const { ready } = simulation.broker;
+  const found = pick(
+    [...ready, ...simulation.processes.flatMap(({ unacked }) => unacked)],
+    message,
+  );
+  if (found) simulation.duplicate(found);
+});
+
+const take = event(
+  'take',
+  { process: index, message: index, ...interruption },
+  async (simulation, given) => {
+    const { length } = simulation.broker.ready;
+    if (length === 0) return;
+    const process = simulation.process(given.process);
+    await simulation.take(process, given.message % length);
+    await proceed(simulation, process, given);
+  },
+);
+
+const call = event(
+  'call',
+  { process: index, call: index, ...interruption },
+  async (simulation, given) => {
+    const process = simulation.process(given.process);
+    await simulation.step(process, given.call);
+    await proceed(simulation, process, given);
+  },
+);
+
+const schedule = event(
+  'let the debounce interval pass for one trigger',
+  { process: index, ...interruption },
+  async (simulation, given) => {
+    await simulation.pass(DEBOUNCE_MS + 100);
+    await proceed(simulation, simulation.process(given.process), given);
+  },
+);
+
+const work = event('work', {}, (simulation) => simulation.work());
+
+const debounce = event('debounce', {}, (simulation) => simulation.debounce());
+
+const end = event(
+  'end or resume an execution',
+  { execution: index, end: runEnds, ...interruption },
+  async (simulation, given) => {
+    const execution = pick(
+      simulation.executions.filter(({ state }) => state !== 'over'),
+      given.execution,
+    );
+    if (!execution) return;
+    await simulation.end(execution, given.end);
+    await proceed(simulation, execution.process, given);
+  },
+);
+
+const report = event(
+  'report an outcome',
+  {
+    execution: index,
+    outcome: fc.constantFrom<NodeOutcome>(
+      { kind: 'complete' },
+      { kind: 'fail', error: FAILURE },
+      { kind: 'retry_later', afterMs: 5000, counts: false, message: 'later' },
+      { kind: 'dead_letter', message: 'enough' },
+    ),
+    isHeard: fc.boolean(),
+  },
+  async (simulation, { execution: back, outcome, isHeard }) => {
+    const execution = pick(
+      simulation.executions.filter(({ state }) => state !== 'over'),
+      back,
+    );
+    if (!execution) return;
+    const result = `answer ${simulation.executions.indexOf(execution)}`;
+    await simulation.report(
+      execution,
+      outcome.kind === 'complete' ? { ...outcome, result } : outcome,
+    );
+    await simulation.notify(isHeard);
+  },
+);
+
+const cancel = event(
+  'cancel a message',
+  { message: index, isHeard: fc.boolean() },
+  async (simulation, given) => {
+    const found = pick(
+      simulation.messages.filter(({ hasOwnKey }) => hasOwnKey),
+      given.message,
+    );
+    if (found) await simulation.cancel(found);
+    await simulation.notify(given.isHeard);
+  },
+);
+
+const cancelChat = event(
+  'cancel a chat',
+  { conversation, isScoped: fc.boolean(), isHeard: fc.boolean() },
+  async (simulation, { conversation, isScoped, isHeard }) => {
+    await simulation.cancelChat(conversation, isScoped);
+    await simulation.notify(isHeard);
+  },
+);
+
+const replay = event('replay', { deadLetter: index }, (simulation, { deadLetter }) => {
+  const found = pick(simulation.broker.deadLetters, deadLetter);
+  if (found) simulation.replay(found);
+});
+
+const purge = event('purge a run', { run: index }, (simulation, { run }) => {
+  const found = pick(
+    simulation.broker.ready.filter((one) => namesInRun(dataOf(one))),
+    run,
+  );
+  if (found) simulation.purge(found);
+});
+
+const pass = event(
+  'let time pass',
+  {
+    ms: fc.constantFrom(
+      1000,
+      7000,
+      7000,
+      LEASE_MS + 1000,
+      LEASE_MS + 1000,
+      6 * 60_000,
+      WAIT_LIMIT_MS + 1000,
+    ),
+  },
+  (simulation, { ms }) => simulation.pass(ms),
+);
+
+const weighted = (weight: number, arbitrary: fc.Arbitrary<ChatEvent>) => ({ weight, arbitrary });
+
+export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
+  weighted(8, send),
+  weighted(14, sendAndTake),
+  weighted(3, repeat),
+  weighted(2, duplicate),
+  weighted(12, take),
+  weighted(6, call),
+  weighted(9, schedule),
+  weighted(6, work),
+  weighted(12, debounce),
+  weighted(14, end),
+  weighted(4, report),
+  weighted(3, cancel),
+  weighted(1, cancelChat),
+  weighted(2, replay),
+  weighted(1, purge),
+  weighted(6, pass),
+);
+
+export const eventsWithDataLoss: fc.Arbitrary<ChatEvent> = fc.oneof(
+  weighted(20, events),
+  weighted(
+    1,
+    event('empty Redis', {}, (simulation) => simulation.emptyRedis()),
+  ),
+  weighted(
+    2,
+    event('snapshot Redis', {}, (simulation) => simulation.snapshotRedis()),
+  ),
+  weighted(
+    2,
+    event('rewind Redis', {}, (simulation) => simulation.rewindRedis()),
+  ),
+);

@@ -1,0 +1,317 @@
+import { HEADER } from '../../../../../src/domain/names';
+import { getTask } from '../../../../../src/tasks/getTask';
+import type { Message } from '../simulatedBroker';
+import {
+  CONVERSATIONS,
+  dataOf,
+  namesIn,
+  namesInRun,
+  type ChatData,
+  type ChatMessage,
+  type ConversationName,
+} from './messages';
+import { QUEUE_ID } from './queueData';
+import { LEASE_MS, type ChatSimulation, type Execution } from './simulation';
+
+/** A run that was published or executed. */
+interface Run {
+  readonly key: string;
+  readonly messages: readonly ChatMessage[];
+  readonly conversation: ConversationName;
+}
+
+type RunState = Awaited<ReturnType<typeof getTask>>['state'] | 'withdrawn';
+
+const ENDED: readonly RunState[] = ['done', 'dead_lettered', 'canceled', 'withdrawn'];
+/** A retry that would begin after the deadline is dead-lettered at once, so much before the deadline, ms. */
+const LONGEST_RETRY_MS = 16_000;
+/** Totals for metrics, which are kept as long as the queue. */
+const PERMANENT_KEYS = ['counts'];
+
+/**
+ * What conversations promise, checked from outside: by the items of executions, the messages in RabbitMQ, Task: Get
+ * and the callbacks that are due.
+ *
+ * Always:
+ * - A message that has not ended is in RabbitMQ: itself, as a copy or within its run.
+ * - A run has messages of one API client, tenant and chat, in the order of sending.
+ * - A message is dead-lettered for a deadline only if its own has passed.
+ * - Each key in Redis expires.
+ *
+ * While Redis keeps its data:
+ * - A message is in one run that was not withdrawn. Its status and its callbacks are that run's.
+ * - The messages of a run never change.
+ * - A conversation has one unfinished run and one execution at a time, replays aside.
+ * - No run passes over an older message that was stored.
+ * - Cancel prevents the run of its message, and affects no other conversation or run.
+ */
+export class Guarantees {
+  private readonly violations: string[] = [];
+  /** Checks that need Redis. They are made before the next call of a process. */
+  private readonly pending: (() => Promise<void>)[] = [];
+  private readonly runs = new Map<string, Run>();
+  private readonly replayedRuns = new Set<string>();
+  /** An execution with them succeeded, or they were dead-lettered. */
+  private readonly ended = new Set<ChatMessage>();
+  /** When Cancel confirmed that a message is canceled, µs since 1970. */
+  private readonly canceledAt = new Map<ChatMessage, number>();
+  /** Their chat or their run was canceled. */
+  private readonly mayBeCanceled = new Set<ChatMessage>();
+  /** Only Redis may know them. */
+  private readonly inPurgedRuns = new Set<ChatMessage>();
+
+  constructor(private readonly simulation: ChatSimulation) {}
+
+  violate(violation: string): void {
+    this.violations.push(violation);
+  }
+
+  /** @throws when a guarantee was broken */
+  async verify(): Promise<void> {
+    for (const check of this.pending.splice(0)) await check();
+    const carried = new Set(this.simulation.inBroker.flatMap(namesIn));
+    for (const message of this.open) {
+      const isKept = carried.has(message.name) || this.inPurgedRuns.has(message);
+      this.expect(isKept, `"${message.name}" has not ended and is not in RabbitMQ`);
+    }
+    if (this.violations.length > 0) throw new Error(this.violations.join('\n'));
+  }
+
+  /** Messages that must still be answered or dead-lettered. */
+  get open(): ChatMessage[] {
+    const { messages, hasLostData } = this.simulation;
+    return messages.filter(
+      (one) =>
+        !this.ended.has(one) &&
+        !this.mayBeCanceled.has(one) &&
+        !(hasLostData && this.inPurgedRuns.has(one)),
+    );
+  }
+
+  get hasPurgedRuns(): boolean {
+    return this.inPurgedRuns.size > 0;
+  }
+
+  published(message: Message): void {
+    const { [HEADER.idempotencyKey]: key, [HEADER.reason]: reason } = message.headers;
+    if (namesInRun(dataOf(message))) this.observe(String(key), dataOf(message));
+    if (reason === undefined) return;
+    for (const one of this.simulation.named(namesIn(message))) {
+      this.ended.add(one);
+      const hasExpired = (one.deadline ?? Infinity) <= Date.now() + LONGEST_RETRY_MS;
+      this.expect(
+        reason !== 'deadline_exceeded' || hasExpired,
+        `"${one.name}" is dead-lettered for the deadline of another message`,
+      );
+    }
+  }
+
+  started(execution: Execution): void {
+    const { item, token } = execution;
+    const data = item.data as unknown as ChatData;
+    const run = this.observe(token.key, data);
+    if (!run) return this.violate(`"${data.text}" is executed outside its conversation`);
+    const { chat, tenant } = CONVERSATIONS[run.conversation];
+    const text = data.messages?.map((message) => message.data.text).join('\n');
+    this.expect(
+      item.task_id === chat && item.tenant === tenant && data.text === text,
+      `the item does not match its messages: ${JSON.stringify(item)}`,
+    );
+    if (this.simulation.hasLostData || this.replayedRuns.has(run.key)) return;
+    for (const message of run.messages) {
+      // The fence is the time at which the lease was granted.
+      const isLate = token.fence > (this.canceledAt.get(message) ?? Infinity);
+      this.expect(!isLate, `"${message.name}" is executed although it was canceled`);
+    }
+    this.checkOneExecution(execution, run);
+    this.pending.push(() => this.checkOrder(run));
+  }
+
+  answered({ item }: Execution): void {
+    const names = namesInRun(item.data as unknown as ChatData) ?? [];
+    for (const message of this.simulation.named(names)) this.ended.add(message);
+  }
+
+  replayed(key: string): void {
+    this.replayedRuns.add(key);
+  }
+
+  purged(run: Message): void {
+    for (const message of this.simulation.named(namesIn(run))) this.inPurgedRuns.add(message);
+  }
+
+  async canceledMessage(message: ChatMessage): Promise<void> {
+    const { data, messages } = this.simulation;
+    if (!this.canceledAt.has(message)) this.canceledAt.set(message, data.nowUs);
+    this.mayBeCanceled.add(message);
+    // Its run may be sealed and not published yet, so that the other messages in it are unknown.
+    const run = [...this.runs.values()].findLast((one) => one.messages.includes(message));
+    const isKnown = run && !this.simulation.hasLostData && (await this.stateOf(run)) === 'canceled';
+    const stored = messages.filter(
+      (one) => one.conversation === message.conversation && one.takenAt < Infinity,
+    );
+    for (const other of isKnown ? run.messages : stored) {
+      const isRuledOut = other.hasOwnKey && (await this.statusOf(other)).state !== 'canceled';
+      if (!isRuledOut) this.mayBeCanceled.add(other);
+    }
+  }
+
+  canceledChat(conversation: ConversationName, isScoped: boolean): void {
+    const { chat } = CONVERSATIONS[conversation];
+    for (const message of this.simulation.messages) {
+      const isMeant = isScoped
+        ? message.conversation === conversation
+        : CONVERSATIONS[message.conversation].chat === chat;
+      if (isMeant) this.mayBeCanceled.add(message);
+    }
+  }
+
+  neverExpire(keys: readonly string[]): void {
+    for (const key of keys) this.expect(PERMANENT_KEYS.includes(key), `${key} never expires`);
+  }
+
+  /** To be called when nothing is left to do. @throws when a guarantee was broken */
+  async verifyEnd(): Promise<void> {
+    const { data, messages, hasLostData } = this.simulation;
+    this.neverExpire(await data.age(0));
+    if (!hasLostData) {
+      const callbacks = await data.dueCallbacks();
+      for (const message of messages) await this.checkEnd(message, callbacks);
+    }
+    await this.verify();
+  }
+
+  private expect(holds: boolean, violation: string): void {
+    if (!holds) this.violate(violation);
+  }
+
+  /** @returns undefined when the data is not that of a run */
+  private observe(key: string, data: ChatData): Run | undefined {
+    const messages = this.simulation.named(namesInRun(data) ?? []);
+    if (!messages[0]) return undefined;
+    const run = { key, messages, conversation: messages[0].conversation };
+    const isIsolated = messages.every(({ conversation }) => conversation === run.conversation);
+    this.expect(isIsolated, `${textOf(run)} mixes conversations`);
+    const isSorted = messages.every(
+      (one, at) => !messages.slice(at).some((later) => isOlder(later, one)),
+    );
+    this.expect(isSorted, `${textOf(run)} is not in the order of sending`);
+    if (this.simulation.hasLostData) return run;
+    const known = this.runs.get(key);
+    if (known) {
+      this.expect(textOf(known) === textOf(run), `${textOf(known)} has become ${textOf(run)}`);
+      return known;
+    }
+    this.runs.set(key, run);
+    this.pending.push(() => this.checkRuns(run.conversation));
+    return run;
+  }
+
+  private async checkRuns(conversation: ConversationName): Promise<void> {
+    if (this.simulation.hasLostData) return;
+    const runs = await this.runsOf(conversation);
+    const unfinished = runs.filter(
+      ({ key, state }) => !ENDED.includes(state) && !this.replayedRuns.has(key),
+    );
+    this.expect(
+      unfinished.length <= 1,
+      `${unfinished.map(textOf).join(' and ')} are unfinished at once`,
+    );
+    const sealed = runs.flatMap(({ messages }) => messages);
+    for (const [at, message] of sealed.entries()) {
+      const isOnce = sealed.indexOf(message) === at || message.mayBeDoubled;
+      this.expect(isOnce, `"${message.name}" is sealed twice: ${runs.map(textOf).join(', ')}`);
+    }
+  }
+
+  /** An execution that is older than a lease may have been given up. */
+  private checkOneExecution(execution: Execution, run: Run): void {
+    for (const other of this.simulation.executionsThat('running')) {
+      const otherRun = this.runs.get(other.token.key);
+      if (otherRun === run || otherRun?.conversation !== run.conversation) continue;
+      const isGivenUp = execution.startedAt - other.token.fence / 1000 >= LEASE_MS - 1;
+      this.expect(
+        isGivenUp || this.replayedRuns.has(otherRun.key),
+        `${textOf(run)} starts during the execution of ${textOf(otherRun)}`,
+      );
+    }
+  }
+
+  private async checkOrder(run: Run): Promise<void> {
+    if (this.simulation.hasLostData || (await this.stateOf(run)) === 'withdrawn') return;
+    const sealed = (await this.runsOf(run.conversation)).flatMap(({ messages }) => messages);
+    // The run cannot have been sealed earlier.
+    const sealedAfter = Math.max(...run.messages.map(({ takenAt }) => takenAt));
+    for (const message of this.simulation.messages) {
+      const isPassedOver =
+        message.conversation === run.conversation &&
+        message.storedAt <= sealedAfter &&
+        run.messages.some((one) => isOlder(message, one)) &&
+        !sealed.includes(message) &&
+        !this.mayBeCanceled.has(message) &&
+        (message.deadline ?? Infinity) > Date.now();
+      this.expect(!isPassedOver, `${textOf(run)} passes over "${message.name}"`);
+    }
+  }
+
+  private async checkEnd(
+    message: ChatMessage,
+    callbacks: Awaited<ReturnType<ChatSimulation['data']['dueCallbacks']>>,
+  ): Promise<void> {
+    const { name } = message;
+    const run = (await this.runsOf(message.conversation)).find(({ messages }) =>
+      messages.includes(message),
+    );
+    const state = run?.state ?? 'canceled';
+    this.expect(ENDED.includes(state), `the run of "${name}" is still ${state}`);
+    this.expect(
+      state !== 'canceled' || this.mayBeCanceled.has(message),
+      `"${name}" is canceled or in no run`,
+    );
+    if (message.hasOwnKey) {
+      const status = await this.statusOf(message);
+      const { result } = run ? await this.statusOf(run) : { result: undefined };
+      this.expect(
+        status.state === state && status.result === result,
+        `"${name}" is ${status.state} with ${JSON.stringify(status.result)}, its run ${state} with ${JSON.stringify(result)}`,
+      );
+    }
+    const hash = run && this.simulation.data.redis.keys.task(QUEUE_ID, run.key);
+    for (const recipient of message.callbacks) {
+      const calls = callbacks.filter(({ to }) => to === recipient);
+      const text = `"${name}" is ${state}, and ${recipient} gets ${JSON.stringify(calls)}`;
+      this.expect(
+        calls.some((call) => call.state === state),
+        text,
+      );
+      this.expect(!hash || calls.every(({ task }) => task === hash), text);
+      this.expect(run !== undefined || calls.length <= 1, text);
+    }
+  }
+
+  /** Those that were not withdrawn. */
+  private async runsOf(conversation: ConversationName): Promise<(Run & { state: RunState })[]> {
+    const runs = [...this.runs.values()].filter((run) => run.conversation === conversation);
+    const all = await Promise.all(
+      runs.map(async (run) => ({ ...run, state: await this.stateOf(run) })),
+    );
+    return all.filter(({ state }) => state !== 'withdrawn');
+  }
+
+  private async stateOf({ key }: Run): Promise<RunState> {
+    const { state = 'queued', withdrawn } = await this.simulation.data.hashOf(key);
+    return withdrawn === '1' && state === 'canceled' ? 'withdrawn' : (state as RunState);
+  }
+
+  private async statusOf({ key }: { readonly key: string }) {
+    return await getTask(this.simulation.data.redis, { queueId: QUEUE_ID, key });
+  }
+}
+
+const textOf = ({ messages }: Run) => `the run [${messages.map(({ name }) => name).join(', ')}]`;
+
+/** A message without an ID has no time of sending, and counts from its arrival. */
+function isOlder(one: ChatMessage, other: ChatMessage): boolean {
+  const latest = one.hasId ? Math.max(...one.sentAt) : one.storedAt / 1000;
+  return !one.mayBeDoubled && latest < Math.min(...other.sentAt);
+}

@@ -1,0 +1,335 @@
+import { randomUUID } from 'node:crypto';
+
+import { ValidationError } from '../../../../../src/core/errors';
+import type { DeliveryItem } from '../../../../../src/domain/host';
+import { HEADER } from '../../../../../src/domain/names';
+import type { RunEnd } from '../../../../../src/domain/outcome';
+import { consumerSchema, conversationSchema } from '../../../../../src/domain/settings';
+import type { LiveToken } from '../../../../../src/domain/task';
+import { replayMessage } from '../../../../../src/messages/encode';
+import {
+  cancelTask,
+  reportExecutionEnd,
+  reportOutcome,
+  type NodeOutcome,
+} from '../../../../../src/tasks/reportOutcome';
+import { readToken } from '../../../../../src/tasks/token';
+import type { RealRedis } from '../redis';
+import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';
+import { publishers, settled, SimulatedProcess, type CallEnd } from '../simulatedProcess';
+import { Guarantees } from './guarantees';
+import { ChatMessage, CONVERSATIONS, namesIn, type ConversationName, type Kind } from './messages';
+import { QUEUE_ID, QueueData, type Snapshot } from './queueData';
+
+export const LEASE_MS = 30_000;
+export const DEBOUNCE_MS = 3000;
+/** A single delay queue has this delay. It is longer than any other wait, so that a chat which waits for it has stalled. */
+export const WAIT_LIMIT_MS = 3_276_800;
+const TASK_TIMEOUT_MS = 5 * 60_000;
+/** Of a longer pause only so much passes for the timers of the processes, ms: intervals would fire thousands of times. */
+const MAX_TIMER_MS = TASK_TIMEOUT_MS + 1000;
+/** Calls and deliveries after which the triggers must have come to rest, if no time passes. */
+const MAX_WORK = 3000;
+
+export interface Setup {
+  readonly triggers: number;
+  readonly ifRunning: 'answer_next' | 'start_again';
+  readonly maxMessages: number;
+  /** Parallel Tasks per Tenant; 0: no limit. */
+  readonly tenantAtOnce: number;
+}
+
+export interface Execution {
+  readonly process: SimulatedProcess;
+  readonly token: LiveToken;
+  readonly item: DeliveryItem;
+  /** ms since 1970 */
+  readonly startedAt: number;
+  /** An execution at a Wait node survives its process. */
+  state: 'running' | 'waiting' | 'over';
+  end(end: RunEnd): void;
+}
+
+/**
+ * Triggers with conversations: the real consumer code, a simulated RabbitMQ, and a real Redis. All share one simulated
+ * clock. The methods are what can happen; `Guarantees` watches it.
+ */
+export class ChatSimulation {
+  readonly broker = new SimulatedBroker((message) => this.guarantees.published(message));
+  readonly processes: SimulatedProcess[] = [];
+  readonly messages: ChatMessage[] = [];
+  readonly executions: Execution[] = [];
+  readonly data: QueueData;
+  readonly guarantees: Guarantees;
+  /** Redis was emptied or rewound. */
+  hasLostData = false;
+  private saved: Snapshot | undefined;
+
+  constructor(
+    private readonly real: RealRedis,
+    readonly setup: Setup,
+  ) {
+    this.data = new QueueData(real);
+    this.guarantees = new Guarantees(this);
+    for (let index = 0; index < setup.triggers; index += 1) this.startProcess(index);
+  }
+
+  process(index: number): SimulatedProcess {
+    return this.processes[index % this.processes.length] as SimulatedProcess;
+  }
+
+  executionsThat(state: Execution['state']): Execution[] {
+    return this.executions.filter((execution) => execution.state === state);
+  }
+
+  /** Everything in RabbitMQ but the dead letters. */
+  get inBroker(): Message[] {
+    const { broker, processes } = this;
+    const delayed = broker.delayed.map(({ message }) => message);
+    return [...broker.ready, ...delayed, ...processes.flatMap(({ unacked }) => unacked)];
+  }
+
+  /** @param deadlineMs from now */
+  send(
+    conversation: ConversationName = 'ann',
+    kind: Kind = 'own key',
+    deadlineMs?: number,
+  ): ChatMessage {
+    const deadline = deadlineMs === undefined ? undefined : Date.now() + deadlineMs;
+    const message = new ChatMessage(this.messages.length + 1, conversation, kind, deadline);
+    this.messages.push(message);
+    this.publish(message);
+    return message;
+  }
+
+  /** Publishes a message, or publishes it again as a repeated webhook does. */
+  publish(message: ChatMessage): void {
+    this.broker.publish(message.outgoing());
+    // No two publications have the same time.
+    jest.advanceTimersByTime(1);
+  }
+
+  /** RabbitMQ has a message twice, as after a lost confirm. */
+  duplicate(message: Message): void {
+    this.broker.ready.push({ ...message, redelivered: true });
+  }
+
+  /** An operator purges a run from the queue. */
+  purge(run: Message): void {
+    this.broker.ready.splice(this.broker.ready.indexOf(run), 1);
+    this.guarantees.purged(run);
+  }
+
+  async take(process: SimulatedProcess, index = 0): Promise<void> {
+    const message = this.broker.ready[index] as Message;
+    for (const one of this.named(namesIn(message))) {
+      one.takenAt = Math.min(one.takenAt, this.data.nowUs);
+      if (message.redelivered && message.messageId === '') one.wasRedelivered = true;
+    }
+    process.take(index);
+    await settled();
+  }
+
+  /** Lets one pending call of a process happen. */
+  async step(process: SimulatedProcess, call = 0, end: CallEnd = 'answered'): Promise<void> {
+    const before = process.unacked;
+    await process.step(call, end);
+    const after = [...process.unacked, ...this.broker.ready];
+    for (const one of this.named(before.filter((one) => !after.includes(one)).flatMap(namesIn))) {
+      one.storedAt = Math.min(one.storedAt, this.data.nowUs);
+    }
+    await this.guarantees.verify();
+  }
+
+  async steps(process: SimulatedProcess, count: number): Promise<void> {
+    await settled();
+    for (let step = 0; step < count && process.calls.length > 0; step += 1)
+      await this.step(process);
+  }
+
+  /** Sends the notifications of Redis to every process, or loses them. */
+  async notify(isHeard = true): Promise<void> {
+    const notifications = await this.real.notifications();
+    if (!isHeard || notifications.length === 0) return;
+    for (const notification of notifications) {
+      for (const process of this.processes) process.notify(notification);
+    }
+    await settled();
+  }
+
+  /** The triggers take turns until they have nothing left to do. No time passes, and no execution ends. */
+  async work(processes: readonly SimulatedProcess[] = this.processes): Promise<void> {
+    await settled();
+    for (let turn = 0; turn < MAX_WORK; turn += 1) {
+      const calling = processes.filter(({ calls }) => calls.length > 0);
+      for (const process of calling) await this.step(process);
+      if (calling.length > 0) continue;
+      if (this.broker.ready.length > 0) {
+        await this.take(processes[turn % processes.length] as SimulatedProcess);
+        continue;
+      }
+      await this.notify();
+      if (processes.every(({ calls }) => calls.length === 0)) return;
+    }
+    throw new Error('the triggers never come to rest');
+  }
+
+  /** Time passes and timers fire, but no call happens meanwhile: leases expire as if all processes were frozen. */
+  async pass(ms: number): Promise<void> {
+    const timerMs = Math.min(ms, MAX_TIMER_MS);
+    jest.setSystemTime(Date.now() + ms - timerMs);
+    jest.advanceTimersByTime(timerMs);
+    this.broker.pass(ms);
+    this.guarantees.neverExpire(await this.data.age(ms));
+    await settled();
+  }
+
+  /** The triggers collect what was sent, and start the runs that are due after the debounce interval. */
+  async debounce(): Promise<void> {
+    await this.work();
+    await this.pass(DEBOUNCE_MS + 100);
+    await this.work();
+  }
+
+  /** Ends an execution, or suspends it at a Wait node. After a Wait node only Redis is told. */
+  async end(execution: Execution, end: RunEnd): Promise<void> {
+    const wasWaiting = execution.state === 'waiting';
+    execution.state = end.kind === 'waiting' ? 'waiting' : 'over';
+    if (end.kind === 'succeeded') this.guarantees.answered(execution);
+    if (!wasWaiting) execution.end(end);
+    else if (end.kind !== 'waiting')
+      await reportExecutionEnd(this.data.redis, execution.token, end);
+    await settled();
+  }
+
+  /** A node of an execution reports an outcome. The execution continues. */
+  async report(execution: Execution, outcome: NodeOutcome): Promise<void> {
+    if (outcome.kind === 'complete') this.guarantees.answered(execution);
+    await reportOutcome(this.data.redis, execution.token, outcome).catch(ifRefused);
+  }
+
+  async cancel(message: ChatMessage): Promise<void> {
+    const { state } = await cancelTask(this.data.redis, { queueId: QUEUE_ID, key: message.key });
+    if (state === 'canceled') await this.guarantees.canceledMessage(message);
+  }
+
+  /** @param isScoped whether the call names the tenant and the API client; otherwise it may be refused as ambiguous */
+  async cancelChat(conversation: ConversationName, isScoped: boolean): Promise<void> {
+    const { chat, ...scope } = CONVERSATIONS[conversation];
+    const name = { queueId: QUEUE_ID, key: chat, ...(isScoped && { scope }) };
+    const canceled = await cancelTask(this.data.redis, name).catch(ifRefused);
+    if (canceled) this.guarantees.canceledChat(conversation, isScoped);
+  }
+
+  replay(deadLetter: Message): void {
+    const { deadLetters } = this.broker;
+    deadLetters.splice(deadLetters.indexOf(deadLetter), 1);
+    const { body, headers, properties, messageId } = deadLetter;
+    const route = {
+      exchange: '',
+      routingKey: QUEUE,
+      redelivered: false,
+      tag: { epoch: 0, number: 0 },
+    };
+    const delivery = { body, headers, properties: { ...properties, messageId }, ...route };
+    const details = { to: QUEUE, from: `${QUEUE}.dead`, batch: 'batch', withoutDeadline: true };
+    this.guarantees.replayed(String(headers[HEADER.idempotencyKey]));
+    this.broker.publish(replayMessage(delivery, details, Date.now()));
+  }
+
+  /** Kills a process with its executions, and starts another one. */
+  crash(process: SimulatedProcess): void {
+    if (!process.isAlive) return;
+    process.crash();
+    void process.ctx.stop();
+    for (const execution of this.executionsThat('running')) {
+      if (execution.process === process) execution.state = 'over';
+    }
+    this.startProcess(this.processes.indexOf(process));
+  }
+
+  async emptyRedis(): Promise<void> {
+    this.hasLostData = true;
+    await this.data.empty();
+  }
+
+  async snapshotRedis(): Promise<void> {
+    this.saved = await this.data.snapshot();
+  }
+
+  /** Redis returns to its last snapshot, as after a failover to a replica that lagged. */
+  async rewindRedis(): Promise<void> {
+    if (!this.saved) return;
+    this.hasLostData = true;
+    await this.data.restore(this.saved);
+  }
+
+  async remove(): Promise<void> {
+    for (const process of this.processes) process.crash();
+    publishers.clear();
+    jest.clearAllTimers();
+    await this.data.empty();
+    await this.notify(false);
+  }
+
+  named(names: readonly string[]): ChatMessage[] {
+    return names.map((name) => {
+      const message = this.messages.find((one) => one.name === name);
+      if (!message) throw new Error(`nobody sent "${name}"`);
+      return message;
+    });
+  }
+
+  private startProcess(index: number): void {
+    const { ifRunning, maxMessages, tenantAtOnce } = this.setup;
+    const process: SimulatedProcess = new SimulatedProcess({
+      name: randomUUID(),
+      broker: this.broker,
+      redis: this.data.redis,
+      queueId: QUEUE_ID,
+      settings: consumerSchema.parse({
+        topology: { queue: QUEUE },
+        leaseMs: LEASE_MS,
+        taskTimeoutMs: TASK_TIMEOUT_MS,
+        waitLimitMs: WAIT_LIMIT_MS,
+        maxCrashes: 3,
+        retry: { baseMs: 1000, attempts: 3, snoozes: 2 },
+        tenantAtOnce,
+      }),
+      conversation: conversationSchema.parse({
+        from: 'data.chat',
+        quietMs: DEBOUNCE_MS,
+        ifRunning,
+        maxMessages,
+      }),
+      hasTimers: true,
+      host: { start: ([item]) => this.startExecution(process, item as DeliveryItem) },
+      ended: (result) => {
+        if (result instanceof Error)
+          this.guarantees.violate(`an unexpected error: ${String(result.stack)}`);
+      },
+    });
+    process.ctx.joins.stop();
+    this.processes[index] = process;
+  }
+
+  private startExecution(process: SimulatedProcess, item: DeliveryItem): Promise<RunEnd> {
+    return new Promise((end) => {
+      const token = readToken(item.swarm.delivery) as LiveToken;
+      const execution: Execution = {
+        process,
+        token,
+        item,
+        startedAt: Date.now(),
+        state: 'running',
+        end,
+      };
+      this.executions.push(execution);
+      this.guarantees.started(execution);
+    });
+  }
+}
+
+function ifRefused(error: unknown): undefined {
+  if (!(error instanceof ValidationError)) throw error;
+}
