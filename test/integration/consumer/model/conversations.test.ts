@@ -41,6 +41,12 @@ afterAll(async () => {
 beforeEach(() => {
   // The jitter of retries would make a case unrepeatable.
   jest.spyOn(Math, 'random').mockReturnValue(0.5);
+  // Jest does not simulate the timer of this signal.
+  jest.spyOn(AbortSignal, 'timeout').mockImplementation((ms) => {
+    const controller = new AbortController();
+    setTimeout(() => controller.abort(), ms);
+    return controller.signal;
+  });
 });
 afterEach(() => {
   jest.restoreAllMocks();

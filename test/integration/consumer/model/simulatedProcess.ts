@@ -145,7 +145,6 @@ export class SimulatedProcess {
   loseChannel(): void {
     this.channel.close();
     this.closing.abort();
-    this.ctx.conversations?.forget();
     this.ctx.waitingRoom.wakeAll();
     for (const ack of this.calls.filter(({ name }) => name === 'ack')) this.remove(ack);
     this.channel = new SimulatedChannel(this.options.broker, ++epochs);
@@ -157,9 +156,9 @@ export class SimulatedProcess {
     delivery: Delivery,
     channel: SessionChannel,
   ): Promise<SettleResult | undefined> {
-    const { conversations } = this.ctx;
+    const { conversations, deliveries } = this.ctx;
     if (!conversations) return await processDelivery(delivery, channel, this.ctx);
-    await conversations.process(delivery, channel);
+    await conversations.receive(delivery, channel, (task) => deliveries.process(task, channel));
     return undefined;
   }
 

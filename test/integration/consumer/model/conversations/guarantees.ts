@@ -113,15 +113,18 @@ export class Guarantees {
     if (!run) return this.violate(`"${data.text}" is executed outside its conversation`);
     const { chat, tenant } = CONVERSATIONS[run.conversation];
     const text = data.messages?.map((message) => message.data.text).join('\n');
+    // The dead letter of an expired message has the task ID of that message.
+    const isNamed = item.task_id === chat || this.replayedRuns.has(run.key);
     this.expect(
-      item.task_id === chat && item.tenant === tenant && data.text === text,
+      isNamed && item.tenant === tenant && data.text === text,
       `the item does not match its messages: ${JSON.stringify(item)}`,
     );
     if (this.simulation.hasLostData || this.replayedRuns.has(run.key)) return;
     for (const message of run.messages) {
       // The fence is the time at which the lease was granted.
-      const isLate = token.fence > (this.canceledAt.get(message) ?? Infinity);
-      this.expect(!isLate, `"${message.name}" is executed although it was canceled`);
+      const canceledAt = this.canceledAt.get(message) ?? Infinity;
+      const isSentAgain = message.sentAt.some((ms) => ms >= Math.floor(canceledAt / 1000));
+      this.expect(token.fence < canceledAt || isSentAgain || message.mayBeDoubled, `"${message.name}" is executed although it was canceled`);
     }
     this.checkOneExecution(execution, run);
     this.pending.push(() => this.checkOrder(run));
@@ -141,8 +144,8 @@ export class Guarantees {
   }
 
   async canceledMessage(message: ChatMessage): Promise<void> {
-    const { data, messages } = this.simulation;
-    if (!this.canceledAt.has(message)) this.canceledAt.set(message, data.nowUs);
+    const { messages } = this.simulation;
+    this.recordCancel(message);
     this.mayBeCanceled.add(message);
     // Its run may be sealed and not published yet, so that the other messages in it are unknown.
     const run = [...this.runs.values()].findLast((one) => one.messages.includes(message));
@@ -162,7 +165,10 @@ export class Guarantees {
       const isMeant = isScoped
         ? message.conversation === conversation
         : CONVERSATIONS[message.conversation].chat === chat;
-      if (isMeant) this.mayBeCanceled.add(message);
+      if (!isMeant) continue;
+      this.mayBeCanceled.add(message);
+      // Nothing shows whether a message without an ID that is still in the queue was sent before the Cancel.
+      if (isScoped && (message.hasId || message.storedAt < Infinity)) this.recordCancel(message);
     }
   }
 
@@ -179,6 +185,10 @@ export class Guarantees {
       for (const message of messages) await this.checkEnd(message, callbacks);
     }
     await this.verify();
+  }
+
+  private recordCancel(message: ChatMessage): void {
+    if (!this.canceledAt.has(message)) this.canceledAt.set(message, this.simulation.data.nowUs);
   }
 
   private expect(holds: boolean, violation: string): void {

@@ -6,7 +6,7 @@ import { QUEUE, type Message } from '../simulatedBroker';
 
 export interface Conversation {
   readonly client?: string;
-  readonly tenant?: string;
+  readonly tenant: string;
   readonly chat: string;
 }
 
@@ -110,7 +110,7 @@ export class ChatMessage {
     const body = Buffer.from(JSON.stringify(reference));
     const route = { exchange: '', routingKey: QUEUE };
     const messageId = `sent-${this.serial}-${this.sentAt.push(Date.now())}`;
-    const headers = client === undefined ? {} : { 'x-swarm-client': [client] };
+    const headers = client === undefined ? {} : { [HEADER.client]: [client] };
     if (!this.hasId) return { ...route, body, headers, properties: {}, messageId: '' };
     const callback = `https://sender.invalid/${messageId} ${reference.task_id}`;
     this.callbacks.push(callback);

@@ -18,7 +18,7 @@ import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';
 import { publishers, settled, SimulatedProcess, type CallEnd } from '../simulatedProcess';
 import { Guarantees } from './guarantees';
-import { ChatMessage, CONVERSATIONS, namesIn, type ConversationName, type Kind } from './messages';
+import { ChatMessage, CONVERSATIONS, namesIn, type Conversation, type ConversationName, type Kind } from './messages';
 import { QUEUE_ID, QueueData, type Snapshot } from './queueData';
 
 export const LEASE_MS = 30_000;
@@ -215,7 +215,8 @@ export class ChatSimulation {
 
   /** @param isScoped whether the call names the tenant and the API client; otherwise it may be refused as ambiguous */
   async cancelChat(conversation: ConversationName, isScoped: boolean): Promise<void> {
-    const { chat, ...scope } = CONVERSATIONS[conversation];
+    const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[conversation];
+ const scope = { tenant, client };
     const name = { queueId: QUEUE_ID, key: chat, ...(isScoped && { scope }) };
     const canceled = await cancelTask(this.data.redis, name).catch(ifRefused);
     if (canceled) this.guarantees.canceledChat(conversation, isScoped);
