@@ -1,5 +1,6 @@
+import { DAY_MS } from '../../../../../src/core/time';
 import type { RunEnd } from '../../../../../src/domain/outcome';
-import { WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
+import { DEBOUNCE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
 
 /** Longest time without an execution or an end, ms: an expired lease, a requeued delivery and a sweep follow each other. */
 const STALL_MS = 3 * 60_000;
@@ -7,10 +8,11 @@ const STALL_MS = 3 * 60_000;
 const STALL_AFTER_PURGE_MS = 12 * 60_000;
 /** The same when only the message at the end of a wait is left of a run. */
 const STALL_AFTER_LOSS_MS = WAIT_LIMIT_MS + STALL_AFTER_PURGE_MS;
+const LONG_PAUSE_MS = 6 * 60_000;
 const MAX_ROUNDS = 300;
 
 /**
- * Lets the triggers work without further faults, until each message has ended and RabbitMQ is empty.
+ * Lets the triggers work without further faults, until each message has ended and no work is left in RabbitMQ or Redis.
  *
  * @param ends how the next executions end; all later ones succeed
  * @throws when a chat stalls or a guarantee is broken
@@ -39,12 +41,21 @@ export async function complete(
     if (open.length > 0 && idleMs > stallMs) {
       throw new Error(`nothing has happened for ${idleMs} ms to ${open.join(', ')}`);
     }
-    if (open.length === 0 && simulation.inBroker.length === 0) return await guarantees.verifyEnd();
-    const stepMs = Math.max(3100, Math.round(idleMs / 2));
-    const ms = open.length > 0 ? stepMs : Math.max(stepMs, broker.nextDue() ?? 0);
+    const isEmpty = open.length === 0 && simulation.inBroker.length === 0;
+    if (isEmpty && (await workInRedis(simulation)).length === 0) return await guarantees.verifyEnd();
+    // Once all messages have ended, time may jump to whatever comes next.
+    const nextMs = isEmpty ? LONG_PAUSE_MS : open.length === 0 ? (broker.nextDue() ?? 0) : 0;
+    const ms = Math.max(DEBOUNCE_MS + 100, Math.round(idleMs / 2), nextMs);
     await simulation.pass(ms);
     idleMs += ms;
+    if (idleMs > DAY_MS) break;
   }
-  const headers = simulation.inBroker.map((message) => message.headers);
-  throw new Error(`RabbitMQ never becomes empty: ${JSON.stringify(headers)}`);
+  const inBroker = simulation.inBroker.map(({ headers }) => headers);
+  const inRedis = await workInRedis(simulation);
+  throw new Error(`work is left forever: ${JSON.stringify({ inBroker, inRedis })}`);
+}
+
+/** Mailboxes, the due set of conversations, and outcomes that are not settled. */
+async function workInRedis({ data }: ChatSimulation): Promise<string[]> {
+  return (await data.keys()).filter((key) => /:mailbox$|^conversations$|^pending-outcomes$/.test(key));
 }

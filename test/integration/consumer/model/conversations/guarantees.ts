@@ -18,6 +18,8 @@ interface Run {
   readonly key: string;
   readonly messages: readonly ChatMessage[];
   readonly conversation: ConversationName;
+  /** It was published only to be dead-lettered. */
+  readonly hasExpired: boolean;
 }
 
 type RunState = Awaited<ReturnType<typeof getTask>>['state'] | 'withdrawn';
@@ -25,8 +27,8 @@ type RunState = Awaited<ReturnType<typeof getTask>>['state'] | 'withdrawn';
 const ENDED: readonly RunState[] = ['done', 'dead_lettered', 'canceled', 'withdrawn'];
 /** A retry that would begin after the deadline is dead-lettered at once, so much before the deadline, ms. */
 const LONGEST_RETRY_MS = 16_000;
-/** Totals for metrics, which are kept as long as the queue. */
-const PERMANENT_KEYS = ['counts'];
+/** Totals for metrics, and outcomes that must wait for a trigger however long that takes. */
+const PERMANENT_KEYS = ['counts', 'pending-outcomes'];
 
 /**
  * What conversations promise, checked from outside: by the items of executions, the messages in RabbitMQ, Task: Get
@@ -41,7 +43,7 @@ const PERMANENT_KEYS = ['counts'];
  * While Redis keeps its data:
  * - A message is in one run that was not withdrawn. Its status and its callbacks are that run's.
  * - The messages of a run never change.
- * - A conversation has one unfinished run and one execution at a time, replays aside.
+ * - A conversation has one unfinished run and one execution at a time, replays and expired messages aside.
  * - No run passes over an older message that was stored.
  * - Cancel prevents the run of its message, and affects no other conversation or run.
  */
@@ -199,7 +201,8 @@ export class Guarantees {
   private observe(key: string, data: ChatData): Run | undefined {
     const messages = this.simulation.named(namesInRun(data) ?? []);
     if (!messages[0]) return undefined;
-    const run = { key, messages, conversation: messages[0].conversation };
+    const hasExpired = messages.every(({ deadline = Infinity }) => deadline <= Date.now());
+const run = { key, messages, conversation: messages[0].conversation, hasExpired };
     const isIsolated = messages.every(({ conversation }) => conversation === run.conversation);
     this.expect(isIsolated, `${textOf(run)} mixes conversations`);
     const isSorted = messages.every(
@@ -221,7 +224,7 @@ export class Guarantees {
     if (this.simulation.hasLostData) return;
     const runs = await this.runsOf(conversation);
     const unfinished = runs.filter(
-      ({ key, state }) => !ENDED.includes(state) && !this.replayedRuns.has(key),
+      (run) => !ENDED.includes(run.state) && !this.replayedRuns.has(run.key) && !run.hasExpired,
     );
     this.expect(
       unfinished.length <= 1,
