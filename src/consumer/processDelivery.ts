@@ -82,10 +82,9 @@ export async function processDelivery(
         entered.kind === 'acquired'
           ? await processLeased({ task, ...entered }, slot, channel, ctx)
           : await settlement.settleWithoutRun(task, entered, channel.ack);
+      if (entered.kind === 'acquired') await ctx.conversationRuns.vacate(entered.lease);
       // Undefined: the lease was lost meanwhile. The task's state, read again, decides what becomes of this delivery.
-      if (!result) continue;
-      await ctx.conversationRuns.vacate(task);
-      return result;
+      if (result) return result;
     }
   } finally {
     slot.free();

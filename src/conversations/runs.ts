@@ -1,5 +1,5 @@
 import type { RunResult } from '../domain/outcome';
-import type { Lease, Task } from '../domain/task';
+import type { Lease } from '../domain/task';
 import { conversationOfRun } from '../messages/conversation';
 import type { RedisClient, WaitForRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -25,13 +25,13 @@ export class ConversationRuns {
     return (await this.waitForRedis(withdraw)) === 1;
   }
 
-  /** The delivery of a run is settled and its execution is over, so the next run may start. Never rejects. */
-  async vacate({ key }: Task): Promise<void> {
+  /** The execution under a lease is over or never began, so the next run may start. Never rejects. */
+  async vacate({ key, fence }: Lease): Promise<void> {
     if (conversationOfRun(key) === undefined) return;
     const { redis, queueId } = this;
-    const channel = redis.keys.changedTasks(queueId);
+    const args = [String(fence), redis.keys.changedTasks(queueId)];
     // After a failure the next run starts one lease later.
-    await redis.run(vacateRunScript, [redis.keys.task(queueId, key)], [channel]).catch(() => 0);
+    await redis.run(vacateRunScript, [redis.keys.task(queueId, key)], args).catch(() => 0);
   }
 }
 

@@ -46,13 +46,14 @@ local function begin(key, delivery, fence, longer_ttl)
   if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
   if idle ~= '' then redis.call('HSET', key, 'idle', idle) end
-  if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines, 'occupied', 1) end
+  if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines) end
   redis.call('PEXPIRE', key, longer_ttl or ttl)
   if delivery.is_wait_limit then
     -- Its execution may have succeeded, so a person decides whether it runs again.
     redis.call('HSET', key, 'timed_out', 1)
     return {'wait_timed_out', fence, '1', '0', '0', '0'}
   end
+  if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', fence) end
   return {'acquired', fence, '0', '1', '0', '0', '0', now}
 end
 
@@ -115,9 +116,10 @@ local function acquire(key, delivery)
   end
   local function run_again(crashed)
     redis.call('HSET', key, 'last_started', now)
-    if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', 1) end
     redis.call('HDEL', key, 'execution')
-    return {'acquired', take(), crashed, attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
+    local new_fence = take()
+    if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', new_fence) end
+    return {'acquired', new_fence, crashed, attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
   end
   local function take_over(is_crash)
     if outcome then

@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 
 import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
-import { ChatSimulation, type Setup } from './conversations/simulation';
+import { ChatSimulation, type Execution, type Setup } from './conversations/simulation';
 import { openRealRedis, type RealRedis } from './redis';
 import type { publishers as Publishers } from './simulatedProcess';
 
@@ -98,4 +98,24 @@ test(`conversations keep their guarantees whatever happens in whatever order (${
       ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
     },
   );
+});
+
+/** Faults that random cases have found. */
+describe('a conversation keeps its guarantees although', () => {
+  test('another trigger settles a completed run whose execution continues', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      const [first] = simulation.executions as [Execution];
+      simulation.send();
+      await simulation.report(first, { kind: 'complete' });
+      first.process.loseChannel();
+      await simulation.work(simulation.processes.filter((process) => process !== first.process));
+      await simulation.debounce();
+      expect(simulation.executions).toHaveLength(1);
+      await simulation.end(first, { kind: 'succeeded' });
+      await simulation.work();
+      expect(simulation.executions).toHaveLength(2);
+    });
+  });
 });

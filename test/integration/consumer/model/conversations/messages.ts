@@ -142,8 +142,14 @@ export function namesInRun({ messages }: ChatData): string[] | undefined {
   return messages?.map(({ data, sent_at }) => nameOf(data.text, sent_at));
 }
 
-export const dataOf = ({ body }: Message) =>
-  (JSON.parse(body.toString()) as { data: ChatData }).data;
+/** RabbitMQ is searched after every step. */
+const parsed = new WeakMap<Buffer, ChatData>();
+
+export function dataOf({ body }: Message): ChatData {
+  const data = parsed.get(body) ?? (JSON.parse(body.toString()) as { data: ChatData }).data;
+  parsed.set(body, data);
+  return data;
+}
 
 /** The names of the chat messages that a message in RabbitMQ carries: as itself, as a copy or as a run. */
 export function namesIn(message: Message): string[] {

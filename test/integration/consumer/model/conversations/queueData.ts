@@ -1,4 +1,5 @@
 import type { RedisClient } from '../../../../../src/redis/client';
+import type { Script } from '../../../../../src/redis/script';
 import type { RealRedis } from '../redis';
 
 export const QUEUE_ID = 'conversations';
@@ -6,6 +7,15 @@ export const QUEUE_ID = 'conversations';
 const CLOCK = "redis.call('TIME')";
 const TAKE_TIME = 'local given_us = tonumber(table.remove(ARGV)) ';
 const GIVEN_TIME = '{math.floor(given_us / 1000000), given_us % 1000000}';
+
+const rewritten = new Map<Script, Script>();
+
+/** The script with its last argument as its clock. */
+function inGivenTime(script: Script): Script {
+  const given = rewritten.get(script) ?? { ...script, lua: TAKE_TIME + script.lua.replaceAll(CLOCK, GIVEN_TIME) };
+  rewritten.set(script, given);
+  return given;
+}
 
 /** Each script gets one key of the queue, by which a Cluster finds the node, and the pattern of all. */
 const FOR_EACH_KEY = (body: string) =>
@@ -37,8 +47,7 @@ export class QueueData {
     const { client } = real;
     const run: RedisClient['run'] = (script, keys, args) => {
       this.nowUs = Math.max(this.nowUs + 1, Date.now() * 1000);
-      const lua = TAKE_TIME + script.lua.replaceAll(CLOCK, GIVEN_TIME);
-      return client.run({ ...script, lua }, keys, [...args, this.nowUs]);
+      return client.run(inGivenTime(script), keys, [...args, this.nowUs]);
     };
     this.redis = new Proxy(client, {
       get: (target, name) => (name === 'run' ? run : target[name as keyof RedisClient]) as unknown,
