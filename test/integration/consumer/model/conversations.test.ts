@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 
 import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
-import { ChatSimulation, type Execution, type Setup } from './conversations/simulation';
+import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './conversations/simulation';
 import { openRealRedis, type RealRedis } from './redis';
 import type { publishers as Publishers } from './simulatedProcess';
 
@@ -95,7 +95,7 @@ test(`conversations keep their guarantees whatever happens in whatever order (${
     {
       numRuns: RUNS,
       seed: Number(MODEL_SEED),
-      ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
+      ...(MODEL_PATH && { path: MODEL_PATH }),
     },
   );
 });
@@ -116,6 +116,18 @@ describe('a conversation keeps its guarantees although', () => {
       await simulation.end(first, { kind: 'succeeded' });
       await simulation.work();
       expect(simulation.executions).toHaveLength(2);
+    });
+  });
+
+  test('its trigger is slow to record that the run has reached a Wait node', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      const [first] = simulation.executions as [Execution];
+      await simulation.end(first, { kind: 'waiting' });
+      await simulation.steps(first.process, 1);
+      await simulation.pass(LEASE_MS / 2);
+      await simulation.work(simulation.processes.filter((process) => process !== first.process));
     });
   });
 });

@@ -38,7 +38,7 @@ export async function complete(
       continue;
     }
     const open = guarantees.open.map(({ name }) => name);
-    if (open.length > 0 && idleMs > stallMs) {
+    if (open.length > 0 && idleMs > stallMs + pollingDelay(simulation)) {
       throw new Error(`nothing has happened for ${idleMs} ms to ${open.join(', ')}`);
     }
     const isEmpty = open.length === 0 && simulation.inBroker.length === 0;
@@ -53,6 +53,12 @@ export async function complete(
   const inBroker = simulation.inBroker.map(({ headers }) => headers);
   const inRedis = await workInRedis(simulation);
   throw new Error(`work is left forever: ${JSON.stringify({ inBroker, inRedis })}`);
+}
+
+/** A trigger asks for the end of an execution less often the longer it has waited, ms. */
+function pollingDelay({ executions }: ChatSimulation): number {
+  const first = executions.find(({ endAfterWait }) => endAfterWait);
+  return first ? (Date.now() - first.startedAt) / 4 : 0;
 }
 
 /** Mailboxes, the due set of conversations, and outcomes that are not settled. */

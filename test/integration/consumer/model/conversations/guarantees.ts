@@ -293,10 +293,9 @@ const run = { key, messages, conversation: messages[0].conversation, hasExpired 
     for (const recipient of message.callbacks) {
       const calls = callbacks.filter(({ to }) => to === recipient);
       const text = `"${name}" is ${state}, and ${recipient} gets ${JSON.stringify(calls)}`;
-      this.expect(
-        calls.some((call) => call.state === state),
-        text,
-      );
+      // As with any task, a replay calls back only those whom its dead letter names.
+      const states = run && this.replayedRuns.has(run.key) && message.callbacks.length > 1 ? ENDED : [state];
+      this.expect(calls.some((call) => states.includes(call.state as RunState)), text);
       this.expect(!hash || calls.every(({ task }) => task === hash), text);
       this.expect(run !== undefined || calls.length <= 1, text);
     }
@@ -325,6 +324,7 @@ const textOf = ({ messages }: Run) => `the run [${messages.map(({ name }) => nam
 
 /** A message without an ID has no time of sending, and counts from its arrival. */
 function isOlder(one: ChatMessage, other: ChatMessage): boolean {
-  const latest = one.hasId ? Math.max(...one.sentAt) : one.storedAt / 1000;
-  return !one.mayBeDoubled && latest < Math.min(...other.sentAt);
+  const arrival = one.wasRedelivered || one.sentAt.length > 1 ? Infinity : one.storedAt / 1000;
+  const latest = one.hasId ? Math.max(...one.sentAt) : arrival;
+  return latest < Math.min(...other.sentAt);
 }

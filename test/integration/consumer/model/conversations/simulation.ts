@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
 
 import { ValidationError } from '../../../../../src/core/errors';
 import type { DeliveryItem } from '../../../../../src/domain/host';
@@ -7,9 +8,9 @@ import type { RunEnd } from '../../../../../src/domain/outcome';
 import { consumerSchema, conversationSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
 import { replayMessage } from '../../../../../src/messages/encode';
+import { luaScript } from '../../../../../src/redis/script';
 import {
   cancelTask,
-  reportExecutionEnd,
   reportOutcome,
   type NodeOutcome,
 } from '../../../../../src/tasks/reportOutcome';
@@ -31,6 +32,8 @@ const MAX_TIMER_MS = TASK_TIMEOUT_MS + 1000;
 /** Calls and deliveries after which the triggers must have come to rest, if no time passes. */
 const MAX_WORK = 3000;
 
+const beginExecutionScript = luaScript(join(__dirname, '../../../../../src/tasks'), 'beginExecution');
+
 export interface Setup {
   readonly triggers: number;
   readonly ifRunning: 'answer_next' | 'start_again';
@@ -47,6 +50,7 @@ export interface Execution {
   readonly startedAt: number;
   /** An execution at a Wait node survives its process. */
   state: 'running' | 'waiting' | 'over';
+  endAfterWait?: RunEnd;
   end(end: RunEnd): void;
 }
 
@@ -105,8 +109,7 @@ export class ChatSimulation {
   /** Publishes a message, or publishes it again as a repeated webhook does. */
   publish(message: ChatMessage): void {
     this.broker.publish(message.outgoing());
-    // No two publications have the same time.
-    jest.advanceTimersByTime(1);
+    tick();
   }
 
   /** RabbitMQ has a message twice, as after a lost confirm. */
@@ -191,19 +194,21 @@ export class ChatSimulation {
     await this.work();
   }
 
-  /** Ends an execution, or suspends it at a Wait node. After a Wait node only Redis is told. */
+  /** Ends an execution, or suspends it at a Wait node. After a Wait node n8n tells no trigger, which has to ask. */
   async end(execution: Execution, end: RunEnd): Promise<void> {
-    const wasWaiting = execution.state === 'waiting';
+    tick();
+    const isFirst = execution.state === 'running';
+    if (isFirst && end.kind === 'waiting') await this.recordId(execution);
     execution.state = end.kind === 'waiting' ? 'waiting' : 'over';
     if (end.kind === 'succeeded') this.guarantees.answered(execution);
-    if (!wasWaiting) execution.end(end);
-    else if (end.kind !== 'waiting')
-      await reportExecutionEnd(this.data.redis, execution.token, end);
+    if (isFirst) execution.end(end);
+    else execution.endAfterWait = end;
     await settled();
   }
 
   /** A node of an execution reports an outcome. The execution continues. */
   async report(execution: Execution, outcome: NodeOutcome): Promise<void> {
+    tick();
     if (outcome.kind === 'complete') this.guarantees.answered(execution);
     await reportOutcome(this.data.redis, execution.token, outcome).catch(ifRefused);
   }
@@ -281,6 +286,14 @@ export class ChatSimulation {
     });
   }
 
+  /** Executions record their ID when they start. Here only those do for which the trigger will need it. */
+  private async recordId(execution: Execution): Promise<void> {
+    const { redis } = this.data;
+    const { key, fence, fingerprint } = execution.token;
+    const args = [LEASE_MS, this.executions.indexOf(execution), String(fence), fingerprint];
+    await redis.run(beginExecutionScript, [redis.keys.task(QUEUE_ID, key)], args);
+  }
+
   private startProcess(index: number): void {
     const { ifRunning, maxMessages, tenantAtOnce } = this.setup;
     const process: SimulatedProcess = new SimulatedProcess({
@@ -304,7 +317,10 @@ export class ChatSimulation {
         maxMessages,
       }),
       hasTimers: true,
-      host: { start: ([item]) => this.startExecution(process, item as DeliveryItem) },
+      host: {
+        start: ([item]) => this.startExecution(process, item as DeliveryItem),
+        endOf: async (id) => this.executions[Number(id)]?.endAfterWait ?? { kind: 'waiting' },
+      },
       ended: (result) => {
         if (result instanceof Error)
           this.guarantees.violate(`an unexpected error: ${String(result.stack)}`);
@@ -329,6 +345,11 @@ export class ChatSimulation {
       this.guarantees.started(execution);
     });
   }
+}
+
+/** Messages are told apart by their time of sending, and the ends of a run by theirs. */
+function tick(): void {
+  jest.advanceTimersByTime(1);
 }
 
 function ifRefused(error: unknown): undefined {
