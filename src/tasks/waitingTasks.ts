@@ -78,6 +78,8 @@ export class WaitingTasks extends Sweeper {
       retryAt = 0,
       batchSize,
     } = await readTask(redis, { queueId, key }, ...WAIT_FIELDS);
+    // A task is added before its wait is recorded. If it were removed in between, nobody would ask for its end.
+    if (state === 'running') return await this.checkIn(key, MIN_BACKOFF_MS);
     if (state === 'waiting' && fence !== undefined && fingerprint) {
       const end = execution
         ? await host.endOf?.(execution).catch((error: unknown): RunEnd => {

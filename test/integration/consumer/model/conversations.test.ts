@@ -128,6 +128,7 @@ describe('a conversation keeps its guarantees although', () => {
       await simulation.steps(first.process, 1);
       await simulation.pass(LEASE_MS / 2);
       await simulation.work(simulation.processes.filter((process) => process !== first.process));
+      simulation.send();
     });
   });
 });
