@@ -82,7 +82,6 @@ export async function processDelivery(
         entered.kind === 'acquired'
           ? await processLeased({ task, ...entered }, slot, channel, ctx)
           : await settlement.settleWithoutRun(task, entered, channel.ack);
-      if (entered.kind === 'acquired') await ctx.conversationRuns.vacate(entered.lease);
       // Undefined: the lease was lost meanwhile. The task's state, read again, decides what becomes of this delivery.
       if (result) return result;
     }
@@ -122,6 +121,7 @@ async function processLeased(
     const startedAt = performance.now();
     if ('begin' in slot) slot.begin();
     const run = leasedRun.start(loaded);
+    held.over = run.over;
     held.endRun = ctx.begins();
     const { reservation } = held;
     held.reservation = undefined;
@@ -153,11 +153,15 @@ async function processLeased(
     held.endTrial?.();
     held.endRun?.();
     void held.reservation?.notSent();
+    // A delivery that has lost its lease gets here before its execution is over.
+    void Promise.resolve(held.over).then(() => ctx.conversationRuns.vacate(leased.lease));
   }
 }
 
 /** What a task was granted, and gives back if it does not run after all. */
 interface Held {
+  /** Resolves when its execution is over. */
+  over?: Promise<void>;
   endRun?(): void;
   endTrial?: EndTrial | undefined;
   reservation?: RateLimitedCall | undefined;

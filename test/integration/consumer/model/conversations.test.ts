@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 
 import * as fc from 'fast-check';
 
+import type { NodeOutcome } from '../../../../src/tasks/reportOutcome';
 import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
 import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './conversations/simulation';
@@ -102,13 +103,13 @@ test(`conversations keep their guarantees whatever happens in whatever order (${
 
 /** Faults that random cases have found. */
 describe('a conversation keeps its guarantees although', () => {
-  test('another trigger settles a completed run whose execution continues', async () => {
+  test.each<NodeOutcome>([{ kind: 'complete' }, { kind: 'dead_letter', message: 'enough' }])('another trigger settles the outcome $kind of a run whose execution continues', async (outcome) => {
     await expectGuarantees({}, async (simulation) => {
       simulation.send();
       await simulation.debounce();
       const [first] = simulation.executions as [Execution];
       simulation.send();
-      await simulation.report(first, { kind: 'complete' });
+      await simulation.report(first, outcome);
       first.process.loseChannel();
       await simulation.work(simulation.processes.filter((process) => process !== first.process));
       await simulation.debounce();

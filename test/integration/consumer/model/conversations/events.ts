@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import type { Message } from '../simulatedBroker';
 import type { SimulatedProcess } from '../simulatedProcess';
 import { dataOf, KINDS, namesInRun, type ConversationName } from './messages';
 import { DEBOUNCE_MS, LEASE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
@@ -26,6 +27,8 @@ function event<T extends object>(
 /** Counts from the latest. */
 const pick = <T>(some: readonly T[], back: number): T | undefined =>
   some.at(-1 - (back % some.length));
+
+const hasDeadline = ({ body }: Message) => 'deadline' in (JSON.parse(body.toString()) as object);
 
 const index = fc.nat({ max: 5 });
 const mostly = <const T>(usual: T, ...others: T[]) =>
@@ -226,9 +229,10 @@ const replay = event('replay', { deadLetter: index }, (simulation, { deadLetter 
   if (found) simulation.replay(found);
 });
 
+/** Not a run with a deadline: that of an expired message is published only once. */
 const purge = event('purge a run', { run: index }, (simulation, { run }) => {
   const found = pick(
-    simulation.broker.ready.filter((one) => namesInRun(dataOf(one))),
+    simulation.broker.ready.filter((one) => namesInRun(dataOf(one)) && !hasDeadline(one)),
     run,
   );
   if (found) simulation.purge(found);
