@@ -103,22 +103,25 @@ test(`conversations keep their guarantees whatever happens in whatever order (${
 
 /** Faults that random cases have found. */
 describe('a conversation keeps its guarantees although', () => {
-  test.each<NodeOutcome>([{ kind: 'complete' }, { kind: 'dead_letter', message: 'enough' }])('another trigger settles the outcome $kind of a run whose execution continues', async (outcome) => {
-    await expectGuarantees({}, async (simulation) => {
-      simulation.send();
-      await simulation.debounce();
-      const [first] = simulation.executions as [Execution];
-      simulation.send();
-      await simulation.report(first, outcome);
-      first.process.loseChannel();
-      await simulation.work(simulation.processes.filter((process) => process !== first.process));
-      await simulation.debounce();
-      expect(simulation.executions).toHaveLength(1);
-      await simulation.end(first, { kind: 'succeeded' });
-      await simulation.work();
-      expect(simulation.executions).toHaveLength(2);
-    });
-  });
+  test.each<NodeOutcome>([{ kind: 'complete' }, { kind: 'dead_letter', message: 'enough' }])(
+    'another trigger settles the outcome $kind of a run whose execution continues',
+    async (outcome) => {
+      await expectGuarantees({}, async (simulation) => {
+        simulation.send();
+        await simulation.debounce();
+        const [first] = simulation.executions as [Execution];
+        simulation.send();
+        await simulation.report(first, outcome);
+        first.process.loseChannel();
+        await simulation.work(simulation.processes.filter((process) => process !== first.process));
+        await simulation.debounce();
+        expect(simulation.executions).toHaveLength(1);
+        await simulation.end(first, { kind: 'succeeded' });
+        await simulation.work();
+        expect(simulation.executions).toHaveLength(2);
+      });
+    },
+  );
 
   test('its trigger is slow to record that the run has reached a Wait node', async () => {
     await expectGuarantees({}, async (simulation) => {

@@ -42,7 +42,8 @@ export async function complete(
       throw new Error(`nothing has happened for ${idleMs} ms to ${open.join(', ')}`);
     }
     const isEmpty = open.length === 0 && simulation.inBroker.length === 0;
-    if (isEmpty && (await workInRedis(simulation)).length === 0) return await guarantees.verifyEnd();
+    if (isEmpty && (await workInRedis(simulation)).length === 0)
+      return await guarantees.verifyEnd();
     // Once all messages have ended, time may jump to whatever comes next.
     const nextMs = isEmpty ? LONG_PAUSE_MS : open.length === 0 ? (broker.nextDue() ?? 0) : 0;
     const ms = Math.max(DEBOUNCE_MS + 100, Math.round(idleMs / 2), nextMs);
@@ -63,5 +64,7 @@ function pollingDelay({ executions }: ChatSimulation): number {
 
 /** Mailboxes, the due set of conversations, and outcomes that are not settled. */
 async function workInRedis({ data }: ChatSimulation): Promise<string[]> {
-  return (await data.keys()).filter((key) => /:mailbox$|^conversations$|^pending-outcomes$/.test(key));
+  return (await data.keys()).filter((key) =>
+    /:mailbox$|^conversations$|^pending-outcomes$/.test(key),
+  );
 }

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 
+import { HEADER } from '../../../../../src/domain/names';
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
 import type { Message } from '../simulatedBroker';
@@ -28,7 +29,11 @@ function event<T extends object>(
 const pick = <T>(some: readonly T[], back: number): T | undefined =>
   some.at(-1 - (back % some.length));
 
-const hasDeadline = ({ body }: Message) => 'deadline' in (JSON.parse(body.toString()) as object);
+/** Whether it is a run that its conversation publishes again when it is overdue: neither a replay nor an expired message. */
+const isRepublished = (message: Message): boolean =>
+  namesInRun(dataOf(message)) !== undefined &&
+  !(HEADER.replayedFrom in message.headers) &&
+  !('deadline' in (JSON.parse(message.body.toString()) as object));
 
 const index = fc.nat({ max: 5 });
 const mostly = <const T>(usual: T, ...others: T[]) =>
@@ -224,15 +229,19 @@ const cancelChat = event(
   },
 );
 
+const lookUp = event('look a message and its chat up', { message: index }, async (simulation, { message }) => {
+  const found = pick(simulation.messages, message);
+  if (found) await simulation.guarantees.checkLookups(found);
+});
+
 const replay = event('replay', { deadLetter: index }, (simulation, { deadLetter }) => {
   const found = pick(simulation.broker.deadLetters, deadLetter);
   if (found) simulation.replay(found);
 });
 
-/** Not a run with a deadline: that of an expired message is published only once. */
 const purge = event('purge a run', { run: index }, (simulation, { run }) => {
   const found = pick(
-    simulation.broker.ready.filter((one) => namesInRun(dataOf(one)) && !hasDeadline(one)),
+    simulation.broker.ready.filter(isRepublished),
     run,
   );
   if (found) simulation.purge(found);
@@ -270,6 +279,7 @@ export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
   weighted(4, report),
   weighted(3, cancel),
   weighted(1, cancelChat),
+  weighted(4, lookUp),
   weighted(2, replay),
   weighted(1, purge),
   weighted(6, pass),

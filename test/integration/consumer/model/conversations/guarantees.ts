@@ -8,6 +8,7 @@ import {
   namesInRun,
   type ChatData,
   type ChatMessage,
+  type Conversation,
   type ConversationName,
 } from './messages';
 import { QUEUE_ID } from './queueData';
@@ -126,7 +127,10 @@ export class Guarantees {
       // The fence is the time at which the lease was granted.
       const canceledAt = this.canceledAt.get(message) ?? Infinity;
       const isSentAgain = message.sentAt.some((ms) => ms >= Math.floor(canceledAt / 1000));
-      this.expect(token.fence < canceledAt || isSentAgain || message.mayBeDoubled, `"${message.name}" is executed although it was canceled`);
+      this.expect(
+        token.fence < canceledAt || isSentAgain || message.mayBeDoubled,
+        `"${message.name}" is executed although it was canceled`,
+      );
     }
     this.checkOneExecution(execution, run);
     this.pending.push(() => this.checkOrder(run));
@@ -178,6 +182,29 @@ export class Guarantees {
     for (const key of keys) this.expect(PERMANENT_KEYS.includes(key), `${key} never expires`);
   }
 
+  /** A stored message has the status of its run, and its chat ID never leads to the run of another conversation. */
+  async checkLookups(message: ChatMessage): Promise<void> {
+    const { data, hasLostData } = this.simulation;
+    if (hasLostData || message.storedAt === Infinity) return;
+    const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[message.conversation];
+    const ofChat = await getTask(data.redis, { queueId: QUEUE_ID, key: chat, scope: { tenant, client } });
+    const { conversation = message.conversation } = this.runs.get(ofChat.conversation?.run ?? '') ?? {};
+    this.expect(
+      ofChat.state !== 'unknown' && conversation === message.conversation,
+      `the chat of "${message.name}" has the status ${JSON.stringify(ofChat)}`,
+    );
+    if (!message.hasOwnKey) return;
+    const status = await this.statusOf(message);
+    const run = await this.runOf(message);
+    const text = `"${message.name}" has the status ${JSON.stringify(status)}`;
+    if (!run) return this.expect(status.state === 'queued' || status.state === 'canceled', text);
+    const { result } = await this.statusOf(run);
+    this.expect(
+      status.conversation?.run === run.key && status.state === run.state && status.result === result,
+      `${text}, but ${textOf(run)} is ${run.state}`,
+    );
+  }
+
   /** To be called when nothing is left to do. @throws when a guarantee was broken */
   async verifyEnd(): Promise<void> {
     const { data, messages, hasLostData } = this.simulation;
@@ -202,7 +229,7 @@ export class Guarantees {
     const messages = this.simulation.named(namesInRun(data) ?? []);
     if (!messages[0]) return undefined;
     const hasExpired = messages.every(({ deadline = Infinity }) => deadline <= Date.now());
-const run = { key, messages, conversation: messages[0].conversation, hasExpired };
+    const run = { key, messages, conversation: messages[0].conversation, hasExpired };
     const isIsolated = messages.every(({ conversation }) => conversation === run.conversation);
     this.expect(isIsolated, `${textOf(run)} mixes conversations`);
     const isSorted = messages.every(
@@ -272,33 +299,36 @@ const run = { key, messages, conversation: messages[0].conversation, hasExpired 
     callbacks: Awaited<ReturnType<ChatSimulation['data']['dueCallbacks']>>,
   ): Promise<void> {
     const { name } = message;
-    const run = (await this.runsOf(message.conversation)).find(({ messages }) =>
-      messages.includes(message),
-    );
+    const run = await this.runOf(message);
     const state = run?.state ?? 'canceled';
     this.expect(ENDED.includes(state), `the run of "${name}" is still ${state}`);
     this.expect(
       state !== 'canceled' || this.mayBeCanceled.has(message),
       `"${name}" is canceled or in no run`,
     );
-    if (message.hasOwnKey) {
-      const status = await this.statusOf(message);
-      const { result } = run ? await this.statusOf(run) : { result: undefined };
-      this.expect(
-        status.state === state && status.result === result,
-        `"${name}" is ${status.state} with ${JSON.stringify(status.result)}, its run ${state} with ${JSON.stringify(result)}`,
-      );
+    await this.checkLookups(message);
+    if (!run && message.hasOwnKey) {
+      this.expect((await this.statusOf(message)).state === 'canceled', `"${name}" is in no run`);
     }
     const hash = run && this.simulation.data.redis.keys.task(QUEUE_ID, run.key);
     for (const recipient of message.callbacks) {
       const calls = callbacks.filter(({ to }) => to === recipient);
       const text = `"${name}" is ${state}, and ${recipient} gets ${JSON.stringify(calls)}`;
       // As with any task, a replay calls back only those whom its dead letter names.
-      const states = run && this.replayedRuns.has(run.key) && message.callbacks.length > 1 ? ENDED : [state];
-      this.expect(calls.some((call) => states.includes(call.state as RunState)), text);
+      const states =
+        run && this.replayedRuns.has(run.key) && message.callbacks.length > 1 ? ENDED : [state];
+      this.expect(
+        calls.some((call) => states.includes(call.state as RunState)),
+        text,
+      );
       this.expect(!hash || calls.every(({ task }) => task === hash), text);
       this.expect(run !== undefined || calls.length <= 1, text);
     }
+  }
+
+  private async runOf(message: ChatMessage) {
+    const runs = await this.runsOf(message.conversation);
+    return runs.find(({ messages }) => messages.includes(message));
   }
 
   /** Those that were not withdrawn. */

@@ -12,7 +12,10 @@ const rewritten = new Map<Script, Script>();
 
 /** The script with its last argument as its clock. */
 function inGivenTime(script: Script): Script {
-  const given = rewritten.get(script) ?? { ...script, lua: TAKE_TIME + script.lua.replaceAll(CLOCK, GIVEN_TIME) };
+  const given = rewritten.get(script) ?? {
+    ...script,
+    lua: TAKE_TIME + script.lua.replaceAll(CLOCK, GIVEN_TIME),
+  };
   rewritten.set(script, given);
   return given;
 }

@@ -19,7 +19,14 @@ import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';
 import { publishers, settled, SimulatedProcess, type CallEnd } from '../simulatedProcess';
 import { Guarantees } from './guarantees';
-import { ChatMessage, CONVERSATIONS, namesIn, type Conversation, type ConversationName, type Kind } from './messages';
+import {
+  ChatMessage,
+  CONVERSATIONS,
+  namesIn,
+  type Conversation,
+  type ConversationName,
+  type Kind,
+} from './messages';
 import { QUEUE_ID, QueueData, type Snapshot } from './queueData';
 
 export const LEASE_MS = 30_000;
@@ -32,7 +39,10 @@ const MAX_TIMER_MS = TASK_TIMEOUT_MS + 1000;
 /** Calls and deliveries after which the triggers must have come to rest, if no time passes. */
 const MAX_WORK = 3000;
 
-const beginExecutionScript = luaScript(join(__dirname, '../../../../../src/tasks'), 'beginExecution');
+const beginExecutionScript = luaScript(
+  join(__dirname, '../../../../../src/tasks'),
+  'beginExecution',
+);
 
 export interface Setup {
   readonly triggers: number;
@@ -221,7 +231,7 @@ export class ChatSimulation {
   /** @param isScoped whether the call names the tenant and the API client; otherwise it may be refused as ambiguous */
   async cancelChat(conversation: ConversationName, isScoped: boolean): Promise<void> {
     const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[conversation];
- const scope = { tenant, client };
+    const scope = { tenant, client };
     const name = { queueId: QUEUE_ID, key: chat, ...(isScoped && { scope }) };
     const canceled = await cancelTask(this.data.redis, name).catch(ifRefused);
     if (canceled) this.guarantees.canceledChat(conversation, isScoped);
