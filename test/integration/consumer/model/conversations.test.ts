@@ -28,7 +28,7 @@ jest.mock('../../../../src/rabbitmq/publisher', () => ({
  */
 const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
 const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
-const RUNS = Number(MODEL_RUNS ?? 100);
+const RUNS = Number(MODEL_RUNS ?? 150);
 
 jest.setTimeout(RUNS * 1000 + 120_000);
 
@@ -103,6 +103,35 @@ test(`conversations keep their guarantees whatever happens in whatever order (${
 
 /** Faults that random cases have found. */
 describe('a conversation keeps its guarantees although', () => {
+  test.each(['otherTenant', 'otherClient'] as const)(
+    '%s writes the same text under the same chat ID',
+    async (other) => {
+      await expectGuarantees({}, async (simulation) => {
+        simulation.send('ann', 'content key');
+        simulation.send(other, 'content key');
+        await simulation.debounce();
+        expect(simulation.executions).toHaveLength(2);
+      });
+    },
+  );
+
+  test('its chat ID was canceled before it began', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      await simulation.cancelChat('ann', false);
+      simulation.send();
+      await simulation.debounce();
+      expect(simulation.executions).toHaveLength(1);
+    });
+  });
+
+  test('a message is canceled while it is still in the queue', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      await simulation.cancel(simulation.send());
+      await simulation.debounce();
+      expect(simulation.executions).toHaveLength(0);
+    });
+  });
+
   test.each<NodeOutcome>([{ kind: 'complete' }, { kind: 'dead_letter', message: 'enough' }])(
     'another trigger settles the outcome $kind of a run whose execution continues',
     async (outcome) => {

@@ -5,7 +5,7 @@ import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
 import type { Message } from '../simulatedBroker';
 import type { SimulatedProcess } from '../simulatedProcess';
-import { dataOf, KINDS, namesInRun, type ConversationName } from './messages';
+import { dataOf, KINDS, namesInRun, type ChatData, type ConversationName } from './messages';
 import { DEBOUNCE_MS, LEASE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
 
 /** Something that happens in the simulation. It does nothing when its subject does not exist. */
@@ -79,6 +79,9 @@ async function proceed(
   await simulation.steps(process, steps);
   await FAULTS[fault](simulation, process);
 }
+
+/** After this time the first copy of a message is back, ms. */
+const COPY_RETURNS_MS = 7000;
 
 const FAILURE = { name: 'Error', message: 'no' };
 
@@ -166,6 +169,22 @@ const work = event('work', {}, (simulation) => simulation.work());
 
 const debounce = event('debounce', {}, (simulation) => simulation.debounce());
 
+/** With Start Again this is how a new message stops a run. */
+const interrupt = event(
+  'write during an execution, which then fails',
+  { execution: index, afterMs: fc.constantFrom(0, COPY_RETURNS_MS), ...interruption },
+  async (simulation, given) => {
+    const execution = pick(simulation.executionsThat('running'), given.execution);
+    if (!execution) return;
+    const [first] = simulation.named(namesInRun(execution.item.data as unknown as ChatData) ?? []);
+    await simulation.pass(given.afterMs);
+    simulation.send(first?.conversation);
+    await simulation.work();
+    await simulation.end(execution, { kind: 'failed', error: FAILURE });
+    await proceed(simulation, execution.process, given);
+  },
+);
+
 const end = event(
   'end or resume an execution',
   { execution: index, end: runEnds, ...interruption },
@@ -229,10 +248,14 @@ const cancelChat = event(
   },
 );
 
-const lookUp = event('look a message and its chat up', { message: index }, async (simulation, { message }) => {
-  const found = pick(simulation.messages, message);
-  if (found) await simulation.guarantees.checkLookups(found);
-});
+const lookUp = event(
+  'look a message and its chat up',
+  { message: index },
+  async (simulation, { message }) => {
+    const found = pick(simulation.messages, message);
+    if (found) await simulation.guarantees.checkLookups(found);
+  },
+);
 
 const replay = event('replay', { deadLetter: index }, (simulation, { deadLetter }) => {
   const found = pick(simulation.broker.deadLetters, deadLetter);
@@ -240,10 +263,7 @@ const replay = event('replay', { deadLetter: index }, (simulation, { deadLetter 
 });
 
 const purge = event('purge a run', { run: index }, (simulation, { run }) => {
-  const found = pick(
-    simulation.broker.ready.filter(isRepublished),
-    run,
-  );
+  const found = pick(simulation.broker.ready.filter(isRepublished), run);
   if (found) simulation.purge(found);
 });
 
@@ -252,8 +272,8 @@ const pass = event(
   {
     ms: fc.constantFrom(
       1000,
-      7000,
-      7000,
+      COPY_RETURNS_MS,
+      COPY_RETURNS_MS,
       LEASE_MS + 1000,
       LEASE_MS + 1000,
       6 * 60_000,
@@ -276,6 +296,7 @@ export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
   weighted(6, work),
   weighted(12, debounce),
   weighted(14, end),
+  weighted(5, interrupt),
   weighted(4, report),
   weighted(3, cancel),
   weighted(1, cancelChat),

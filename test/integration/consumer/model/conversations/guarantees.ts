@@ -187,8 +187,13 @@ export class Guarantees {
     const { data, hasLostData } = this.simulation;
     if (hasLostData || message.storedAt === Infinity) return;
     const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[message.conversation];
-    const ofChat = await getTask(data.redis, { queueId: QUEUE_ID, key: chat, scope: { tenant, client } });
-    const { conversation = message.conversation } = this.runs.get(ofChat.conversation?.run ?? '') ?? {};
+    const ofChat = await getTask(data.redis, {
+      queueId: QUEUE_ID,
+      key: chat,
+      scope: { tenant, client },
+    });
+    const { conversation = message.conversation } =
+      this.runs.get(ofChat.conversation?.run ?? '') ?? {};
     this.expect(
       ofChat.state !== 'unknown' && conversation === message.conversation,
       `the chat of "${message.name}" has the status ${JSON.stringify(ofChat)}`,
@@ -200,7 +205,9 @@ export class Guarantees {
     if (!run) return this.expect(status.state === 'queued' || status.state === 'canceled', text);
     const { result } = await this.statusOf(run);
     this.expect(
-      status.conversation?.run === run.key && status.state === run.state && status.result === result,
+      status.conversation?.run === run.key &&
+        status.state === run.state &&
+        status.result === result,
       `${text}, but ${textOf(run)} is ${run.state}`,
     );
   }
