@@ -164,4 +164,23 @@ describe('a conversation keeps its guarantees although', () => {
       simulation.send();
     });
   });
+
+  test('Redis loses the record of the second retry of its run', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      const fail = async () => {
+        await simulation.debounce();
+        const [execution] = simulation.executionsThat('running') as [Execution];
+        await simulation.end(execution, {
+          kind: 'failed',
+          error: { name: 'Error', message: 'no' },
+        });
+        await simulation.work();
+      };
+      simulation.send();
+      await fail();
+      await simulation.snapshotRedis();
+      await fail();
+      await simulation.rewindRedis();
+    });
+  });
 });
