@@ -1,5 +1,5 @@
 import { HEADER } from '../../../../../src/domain/names';
-import { getTask } from '../../../../../src/tasks/getTask';
+import { getTask, queryTask } from '../../../../../src/tasks/getTask';
 import type { Message } from '../simulatedBroker';
 import {
   CONVERSATIONS,
@@ -187,7 +187,7 @@ export class Guarantees {
     const { data, hasLostData } = this.simulation;
     if (hasLostData || message.storedAt === Infinity) return;
     const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[message.conversation];
-    const ofChat = await getTask(data.redis, {
+    const ofChat = await queryTask(data.redis, {
       queueId: QUEUE_ID,
       key: chat,
       scope: { tenant, client },

@@ -10,6 +10,7 @@ import type { LiveToken } from '../../../../../src/domain/task';
 import { replayMessage } from '../../../../../src/messages/encode';
 import { luaScript } from '../../../../../src/redis/script';
 import {
+  cancelQueried,
   cancelTask,
   reportOutcome,
   type NodeOutcome,
@@ -233,7 +234,7 @@ export class ChatSimulation {
     const { chat, tenant, client = '' }: Conversation = CONVERSATIONS[conversation];
     const scope = { tenant, client };
     const name = { queueId: QUEUE_ID, key: chat, ...(isScoped && { scope }) };
-    const canceled = await cancelTask(this.data.redis, name).catch(ifRefused);
+    const canceled = await cancelQueried(this.data.redis, name, false).catch(ifRefused);
     if (canceled) this.guarantees.canceledChat(conversation, isScoped);
   }
 
