@@ -23,6 +23,7 @@ import { signerOf, type Signer } from '../../src/redis/signingKeys';
 import { integrationServers } from './integrationServers';
 import { connectPlainBroker, type PlainBroker } from './plainRabbitmq';
 import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';
+import type { RabbitMqNode } from './rabbitMqNode';
 import type { RedisAddress } from './redisAddress';
 import type { Engine } from './release';
 import { borrowVhost, type BorrowedVhost } from './vhostPool';
@@ -107,19 +108,20 @@ export interface World {
 /**
  * @param at another Redis instead of the shared one
  * @param given a vhost instead of a borrowed one
+ * @param node the RabbitMQ of that vhost, if it is not the shared one
  */
 export async function newWorld(
   at: RedisAddress = integrationServers().redis,
   given?: BorrowedVhost,
+  node: RabbitMqNode = integrationServers().broker,
 ): Promise<World> {
-  const servers = integrationServers();
-  const vhost = given ?? (await borrowVhost(servers.broker));
+  const vhost = given ?? (await borrowVhost(node));
   const vhostUrl = vhost.url;
   const keys = await connectPlainRedisAt(at, `test-${randomUUID()}`);
-  const plain = await connectPlainBroker(vhostUrl, servers.broker);
+  const plain = await connectPlainBroker(vhostUrl, node);
   const url = new URL(vhostUrl);
   const broker = brokerSchema.parse({
-    hosts: [{ host: '127.0.0.1', port: servers.broker.port }],
+    hosts: [{ host: '127.0.0.1', port: node.port }],
     vhost: decodeURIComponent(url.pathname.slice(1)),
   });
   const redis = redisSchema.parse({ ...at, prefix: keys.prefix });

@@ -1,0 +1,84 @@
+import type { Attempt, Journal } from './journal';
+
+/*
+ * Checks of what the workflow saw. Each returns its violations. After Redis was emptied a message may be answered twice
+ * or out of order, so those checks cover only the attempts that began before.
+ */
+
+export function journalViolations(journal: Journal): string[] {
+  const guaranteed = journal.attempts.filter(({ startedAt }) => startedAt < journal.emptiedAt);
+  return [
+    ...journal.defects,
+    ...mixedRuns(journal),
+    ...answeredAgain(journal, guaranteed),
+    ...[...byConversation(journal, guaranteed)].flatMap(([conversation, attempts]) => [
+      ...outOfOrder(journal, conversation, attempts),
+      ...overlaps(conversation, attempts),
+    ]),
+  ];
+}
+
+const listOf = ({ messages }: Attempt) => `[${messages.join()}]`;
+
+function conversationOf(journal: Journal, id: string): string | undefined {
+  const message = journal.message(id);
+  return message?.chat === undefined ? undefined : `${message.tenant}/${message.chat}`;
+}
+
+function byConversation(journal: Journal, attempts: readonly Attempt[]): Map<string, Attempt[]> {
+  const all = new Map<string, Attempt[]>();
+  for (const attempt of attempts) {
+    const name = conversationOf(journal, attempt.messages[0] ?? '');
+    if (name !== undefined) all.set(name, [...(all.get(name) ?? []), attempt]);
+  }
+  return all;
+}
+
+/** A run has the messages of one tenant and chat, and no message of a chat runs as an ordinary task. */
+function mixedRuns(journal: Journal): string[] {
+  return journal.attempts.flatMap((attempt) => {
+    const { messages, tenant, isMerged } = attempt;
+    const names = [...new Set(messages.map((id) => conversationOf(journal, id)))];
+    const [name] = names;
+    if (names.length > 1) return `run ${listOf(attempt)} mixes ${names.join(' and ')}`;
+    if (name === undefined) return isMerged ? `task ${listOf(attempt)} ran as a conversation` : [];
+    if (!name.startsWith(`${tenant}/`)) return `run ${listOf(attempt)} has the tenant ${tenant}`;
+    return isMerged ? [] : `message ${listOf(attempt)} ran outside its conversation`;
+  });
+}
+
+function answeredAgain(journal: Journal, attempts: readonly Attempt[]): string[] {
+  const ids = new Set(attempts.flatMap(({ messages }) => messages));
+  return [...ids].flatMap((id) => {
+    const own = attempts.filter(({ messages }) => messages.includes(id));
+    const answers = own.flatMap(({ answer, messages }) =>
+      answer ? messages.filter((other) => other === id) : [],
+    );
+    if (answers.length > 1) return `${id} was answered ${answers.length} times`;
+    const answeredAt = journal.answerOf(id)?.at ?? Infinity;
+    const ranAgain = own.some(({ startedAt }) => startedAt > answeredAt);
+    return ranAgain ? `${id} ran again after its answer` : [];
+  });
+}
+
+/** The runs that answered, in the order of their first attempts, have the messages in the order of sending. */
+function outOfOrder(journal: Journal, conversation: string, attempts: Attempt[]): string[] {
+  const runs = [...new Set(attempts.map(({ run }) => run))];
+  const answered = runs
+    .flatMap((run) => attempts.find((one) => one.run === run && one.answer)?.messages ?? [])
+    .filter((id) => journal.sent.has(id));
+  const sent = [...journal.sent.keys()].filter((id) => answered.includes(id));
+  if ([...new Set(answered)].join() === sent.join()) return [];
+  return [`${conversation} was answered in the order ${answered.join()}`];
+}
+
+/** A conversation has one attempt at a time, also while that waits. A replay may run beside it. */
+function overlaps(conversation: string, all: readonly Attempt[]): string[] {
+  const attempts = all.filter(({ isReplay }) => !isReplay);
+  return attempts.flatMap((later, index) =>
+    attempts
+      .slice(0, index)
+      .filter(({ endedAt = Infinity }) => endedAt > later.startedAt)
+      .map((earlier) => `${conversation}: ${listOf(later)} began during ${listOf(earlier)}`),
+  );
+}

@@ -1,0 +1,158 @@
+import type { ConsumerOptions, ConversationOptions } from '../../../../src/domain/settings';
+import { seededChance } from '../../../support/provider/chance';
+
+export const QUEUE = 'work';
+
+/** What the workflow does with a run. The run's last message decides, because the run has that message's data. */
+export type Action =
+  /** Task: Complete with a result. */
+  | 'complete'
+  /** The execution succeeds without a Complete node. */
+  | 'succeed'
+  /** The first attempt fails, and the retry completes. */
+  | 'fail_once'
+  /** The run is dead-lettered, and completes when it is replayed. */
+  | 'reject'
+  | 'wait'
+  | 'run_in_parallel'
+  | 'fan_out'
+  | 'hand_off';
+
+export interface Message {
+  /** The task ID. It is also the key, unless `isKeyedByContent`. */
+  readonly id: string;
+  readonly tenant: string;
+  /** Absent for an ordinary task. */
+  readonly chat?: string | undefined;
+  readonly action: Action;
+  readonly priority?: number;
+  /** Its data is stored as a payload in Redis. */
+  readonly isLarge?: boolean;
+  /** A "yes" with Deduplicate By Content: equal messages share a key, and each of them counts. */
+  readonly isKeyedByContent?: boolean;
+}
+
+export type Fault =
+  /** SIGKILL for the process of a trigger, which is then started again. */
+  | 'kill'
+  /** The workflow is published again: the trigger closes and starts in the same process. */
+  | 'republish'
+  /** All triggers lose their connections to RabbitMQ. */
+  | 'cut'
+  | 'empty_redis'
+  | 'restart_rabbitmq';
+
+export type Step =
+  | { readonly kind: 'send' | 'repeat'; readonly message: Message; readonly pauseMs: number }
+  | { readonly kind: 'fault'; readonly fault: Fault; readonly trigger: number };
+
+/** Everything that a seed decides. The timing of the servers and processes differs from run to run. */
+export interface Plan {
+  readonly seed: number;
+  readonly triggers: number;
+  /** Executions outlive the process of their trigger, as they do in the workers of n8n. */
+  readonly isQueueMode: boolean;
+  readonly options: Omit<ConsumerOptions, 'topology'>;
+  readonly conversation: ConversationOptions;
+  readonly steps: readonly Step[];
+}
+
+const MESSAGES = 60;
+const TENANTS = ['acme', 'globex'];
+/** Both tenants use these chat IDs. */
+const CHATS = ['1', '2', '3'];
+const ACTIONS: readonly Action[] = [
+  ...Array<Action>(5).fill('complete'),
+  ...(['succeed', 'succeed', 'fail_once', 'fail_once', 'reject'] as const),
+  ...(['wait', 'wait', 'run_in_parallel', 'run_in_parallel', 'fan_out', 'hand_off'] as const),
+];
+
+interface Dice {
+  below(limit: number): number;
+  oneIn(count: number): boolean;
+  pick<T>(choices: readonly T[]): T;
+}
+
+function diceOf(seed: number): Dice {
+  const chance = seededChance(seed);
+  let rolls = 0;
+  const below = (limit: number) => Math.floor(chance((rolls += 1)) * limit);
+  return {
+    below,
+    oneIn: (count) => below(count) === 0,
+    pick: <T>(choices: readonly T[]) => choices[below(choices.length)] as T,
+  };
+}
+
+export const hasFault = ({ steps }: Plan, fault: Fault): boolean =>
+  steps.some((step) => step.kind === 'fault' && step.fault === fault);
+
+/**
+ * Every third seed empties Redis, every tenth restarts RabbitMQ, and even seeds have two triggers. These are not left to
+ * chance, so that a few consecutive seeds cover them.
+ */
+export function planOf(seed: number): Plan {
+  const dice = diceOf(seed);
+  const emptiesRedis = seed % 3 === 0;
+  const restartsRabbitMq = seed % 10 === 0;
+  const triggers = seed % 2 === 0 ? 2 : dice.pick([1, 1, 2]);
+  const ifRunning = dice.pick(['answer_next', 'answer_next', 'start_again'] as const);
+  const prefetch = dice.pick([1, 3, 10]);
+  const options: Plan['options'] = {
+    prefetch,
+    batchSize: prefetch > 1 && ifRunning === 'answer_next' ? dice.pick([1, 1, 3]) : 1,
+    lanes: dice.pick([0, 0, 2]),
+    priorities: dice.oneIn(3),
+    tenantAtOnce: dice.pick([0, 0, 1, 2]),
+    drainMs: dice.pick([0, 500]),
+    leaseMs: 5000,
+    maxCrashes: 50,
+    retry: { baseMs: 400, factor: 1 },
+    // An execution never continues once Redis has lost its group. Only the wait limit ends its run.
+    ...(emptiesRedis && { waitLimitMs: 12_000 }),
+  };
+  const conversation = {
+    from: 'data.chat',
+    quietMs: dice.pick([0, 100, 400]),
+    maxMessages: dice.pick([3, 50]),
+    ifRunning,
+  };
+
+  const steps: Step[] = [];
+  const sent: Message[] = [];
+  const send = (kind: 'send' | 'repeat', message: Message) =>
+    steps.push({ kind, message, pauseMs: 2 + dice.below(200) });
+  for (let index = 0; index < MESSAGES; index += 1) {
+    // Payloads are lost with Redis, as the guarantees say.
+    const message = messageOf(dice, `m${index}`, !emptiesRedis);
+    send('send', message);
+    if (!message.isKeyedByContent) sent.push(message);
+    if (sent.length > 0 && dice.oneIn(8)) send('repeat', dice.pick(sent));
+  }
+
+  const faults: Fault[] = ['kill', 'republish', 'cut'];
+  for (let more = dice.below(3); more > 0; more -= 1) faults.push(dice.pick(faults));
+  if (emptiesRedis) faults.push('empty_redis');
+  if (restartsRabbitMq) faults.push('restart_rabbitmq');
+  for (const fault of faults) {
+    const at = 5 + dice.below(steps.length - 4);
+    steps.splice(at, 0, { kind: 'fault', fault, trigger: dice.below(triggers) });
+  }
+  return { seed, triggers, isQueueMode: dice.oneIn(2), options, conversation, steps };
+}
+
+function messageOf(dice: Dice, id: string, mayBeLarge: boolean): Message {
+  const tenant = dice.pick(TENANTS);
+  const chat = dice.oneIn(7) ? undefined : dice.pick(CHATS);
+  if (chat !== undefined && dice.oneIn(6)) {
+    return { id, tenant, chat, action: 'complete', isKeyedByContent: true };
+  }
+  return {
+    id,
+    tenant,
+    chat,
+    action: dice.pick(ACTIONS),
+    ...(dice.oneIn(5) && { priority: 9 }),
+    isLarge: dice.oneIn(15) && mayBeLarge,
+  };
+}

@@ -1,0 +1,235 @@
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { conversationSchema } from '../../../../src/domain/settings';
+import { withRedisOf } from '../../../../src/redis/client';
+import { DEAD, replayed } from '../../../support/deadLetterWorld';
+import { dispatchAll } from '../../../support/dispatchAll';
+import { type FaultProxy, startFaultProxy } from '../../../support/faultProxy';
+import { type Resources, startOwning } from '../../../support/owned';
+import { connectPlainBroker } from '../../../support/plainRabbitmq';
+import { type RabbitMq, startRabbitMq } from '../../../support/rabbitMq';
+import { type Receiver, startReceiver } from '../../../support/receiver';
+import { newWorld, settingsOf, type World } from '../../../support/world';
+import {
+  keysWithoutExpiry,
+  unanswered,
+  undrained,
+  unfinished,
+  wrongCallbacks,
+  wrongStatuses,
+} from './endChecks';
+import { Journal } from './journal';
+import { journalViolations } from './journalChecks';
+import { type Fault, hasFault, type Message, type Plan, QUEUE } from './plan';
+import { startTriggerProcess, type TriggerProcess } from './triggerProcess';
+import { INSTALLATION, Workflow } from './workflow';
+
+export interface Outcome {
+  readonly violations: readonly string[];
+  readonly log: readonly string[];
+}
+
+/**
+ * How long a scenario waits for its end state after the last attempt, ms. A copy of a message that has waited for 45 s
+ * returns 51 s later, and a callback whose process was killed is repeated after 30 s. A run that the scheduler must
+ * publish again after five minutes counts as stalled.
+ */
+const PATIENCE_MS = 110_000;
+const POLL_MS = 500;
+
+interface Servers {
+  readonly world: World;
+  /** Between the triggers and RabbitMQ. Senders and executions connect directly. */
+  readonly proxy: FaultProxy;
+  readonly receiver: Receiver;
+  /** Only a plan that restarts RabbitMQ has its own. */
+  readonly rabbit: RabbitMq | undefined;
+}
+
+/** Carries out a plan on real servers, and checks the guarantees. */
+export function runScenario(plan: Plan): Promise<Outcome> {
+  return startOwning(async (resources) => {
+    const scenario = new Scenario(plan, await startServers(plan, resources));
+    resources.onStop(() => scenario.killTriggers());
+    const outcome = await scenario.run();
+    await resources.stop();
+    return outcome;
+  });
+}
+
+async function startServers(plan: Plan, { own, onStop }: Resources): Promise<Servers> {
+  // The setting that docs/guarantees.md recommends: without it delayed messages are three minutes late after a restart.
+  const settings = { dead_letter_worker_publisher_confirm_timeout: 5000 };
+  const rabbit = hasFault(plan, 'restart_rabbitmq')
+    ? await own(startRabbitMq({ settings }))
+    : undefined;
+  const vhost = rabbit && { url: await rabbit.newVhost(), giveBack: () => undefined };
+  const world = await newWorld(undefined, vhost, rabbit?.node);
+  onStop(() => world.end());
+  const proxy = await own(startFaultProxy({ port: Number(new URL(world.vhostUrl).port) }));
+  const receiver = await own(startReceiver((_call, count) => (count % 10 === 0 ? 503 : 200)));
+  return { world, proxy, receiver, rabbit };
+}
+
+class Scenario {
+  private readonly journal = new Journal();
+  private readonly workflow: Workflow;
+  private readonly triggers: TriggerProcess[];
+  private world: World;
+
+  constructor(
+    private readonly plan: Plan,
+    private readonly servers: Servers,
+  ) {
+    this.world = servers.world;
+    this.workflow = new Workflow(this.world, plan, this.journal);
+    this.triggers = Array.from({ length: plan.triggers }, () => this.startTrigger());
+  }
+
+  async run(): Promise<Outcome> {
+    const { plan, journal } = this;
+    const { steps, ...settings } = plan;
+    journal.note(JSON.stringify(settings));
+    await Promise.all(this.triggers.map(({ ready }) => ready));
+    for (const step of steps) {
+      if (step.kind === 'fault') {
+        await this.inject(step.fault, step.trigger);
+      } else {
+        await this.send(step.message, step.kind);
+        await delay(step.pauseMs);
+      }
+    }
+    const missing = await this.reachEnd();
+    const violations = [
+      ...journalViolations(journal),
+      ...missing,
+      ...(await keysWithoutExpiry(this.world)),
+    ];
+    return { violations: [...new Set(violations)], log: journal.log };
+  }
+
+  async killTriggers(): Promise<void> {
+    await Promise.all(this.triggers.map((trigger) => trigger.kill()));
+  }
+
+  private startTrigger(): TriggerProcess {
+    const { options, conversation, isQueueMode } = this.plan;
+    const { world, proxy, receiver } = this.servers;
+    const start = {
+      settings: settingsOf({ topology: { queue: QUEUE }, ...options }),
+      conversation: conversationSchema.parse(conversation),
+      broker: { ...world.broker, hosts: [{ host: proxy.host, port: proxy.port }] },
+      redis: world.redis,
+      instance: INSTALLATION,
+      isQueueMode,
+      callbackUrl: receiver.url,
+    };
+    return startTriggerProcess(start, this.workflow, this.journal);
+  }
+
+  private async send(message: Message, kind: 'send' | 'repeat'): Promise<void> {
+    const { world, journal } = this;
+    const { id, tenant, chat, action, priority, isLarge, isKeyedByContent } = message;
+    const data = {
+      ...(chat !== undefined && { chat }),
+      text: isKeyedByContent ? 'yes' : id,
+      action,
+      ...(isLarge && { attachment: 'x'.repeat(60_000) }),
+    };
+    const request = {
+      to: { kind: 'queue', queue: QUEUE },
+      intent: 'say',
+      taskId: id,
+      deduplicateBy: isKeyedByContent ? 'content' : 'task_id',
+      tenant,
+      priority,
+      data,
+      // Dispatch refuses a callback URL until the triggers have registered in the empty Redis.
+      ...(journal.emptiedAt === Infinity && { callbackUrl: this.servers.receiver.url }),
+    } as const;
+    journal.sent.set(id, message);
+    journal.note(`${kind} ${JSON.stringify(message)}`);
+    const [result] = await dispatchAll(world.broker, [request], withRedisOf(world.redis));
+    if (!result?.ok) throw result?.error;
+  }
+
+  private async inject(fault: Fault, index: number): Promise<void> {
+    const { world, journal, triggers, servers } = this;
+    journal.note(`FAULT ${fault}`);
+    switch (fault) {
+      case 'kill':
+        await triggers[index]?.kill();
+        triggers[index] = this.startTrigger();
+        // Otherwise a single trigger would miss most of the plan while its process starts.
+        if (triggers.length === 1) await triggers[index].ready;
+        return;
+      case 'republish':
+        return triggers[index]?.republish();
+      case 'cut':
+        return servers.proxy.cut();
+      case 'empty_redis': {
+        journal.emptiedAt = journal.now();
+        return await emptyRedis(world);
+      }
+      case 'restart_rabbitmq': {
+        const { rabbit } = servers;
+        if (!rabbit) throw new Error('The shared RabbitMQ must not be restarted.');
+        await rabbit.restart();
+        this.world = { ...world, plain: await connectPlainBroker(world.vhostUrl, rabbit.node) };
+      }
+    }
+  }
+
+  /** Waits until every message has ended, then replays the dead letters. @returns what did not happen */
+  private async reachEnd(): Promise<string[]> {
+    const { world, journal } = this;
+    const reports =
+      journal.emptiedAt < Infinity
+        ? []
+        : [
+            () => unfinished(journal),
+            () => wrongCallbacks(this.servers.receiver, journal),
+            () => wrongStatuses(world, journal),
+          ];
+    const beforeReplay = await this.eventually(reports);
+    if (beforeReplay.length > 0) return beforeReplay;
+    this.workflow.isReplaying = true;
+    return await this.eventually([
+      () => this.replayDeadLetters(),
+      () => unanswered(journal),
+      ...reports,
+      () => undrained(world),
+    ]);
+  }
+
+  private async replayDeadLetters(): Promise<string[]> {
+    if ((await this.world.plain.depth(DEAD)).ready === 0) return [];
+    const { replayed: count } = await replayed(this.world, {});
+    if (count > 0) this.journal.note(`replayed ${count} dead letters`);
+    return [];
+  }
+
+  /** Polls until all checks pass. @returns the findings of the first that still fails when the patience is used up */
+  private async eventually(checks: readonly (() => string[] | Promise<string[]>)[]) {
+    for (;;) {
+      let missing: string[] = [];
+      for (const check of checks) if (missing.length === 0) missing = await check();
+      if (missing.length === 0 || this.journal.idleMs > PATIENCE_MS) return missing;
+      await delay(POLL_MS);
+    }
+  }
+}
+
+/**
+ * Deletes the keys of a world. The server is shared, so FLUSHALL is not possible. Unlike `clear()`, one script deletes
+ * the keys of each hash tag, so that the engine's scripts see all of them or none.
+ */
+async function emptyRedis({ keys }: World): Promise<void> {
+  const tags = new Set((await keys.keys()).flatMap((key) => /^.*?\{.*?\}/.exec(key) ?? []));
+  const script = `for _, key in ipairs(redis.call('KEYS', KEYS[1] .. '*')) do redis.call('DEL', key) end`;
+  const untagged = (await keys.keys()).filter((key) => !key.includes('{'));
+  await Promise.all([
+    ...[...tags].map((tag) => keys.client.eval(script, 1, tag)),
+    ...untagged.map((key) => keys.client.del(key)),
+  ]);
+}

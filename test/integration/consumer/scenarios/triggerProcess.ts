@@ -1,0 +1,64 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+
+import { node24 } from '../../../support/programs';
+import type { Journal } from './journal';
+import type { Command, Report, TriggerStart } from './triggerProcessHost';
+import type { Workflow } from './workflow';
+
+/** A trigger in a child process. Its executions run in the test's process, so that the journal survives a kill. */
+export interface TriggerProcess {
+  /** Resolves when the trigger consumes for the first time. */
+  readonly ready: Promise<void>;
+  republish(): void;
+  /** SIGKILL. */
+  kill(): Promise<void>;
+}
+
+export function startTriggerProcess(
+  start: TriggerStart,
+  workflow: Workflow,
+  journal: Journal,
+): TriggerProcess {
+  const child = fork(join(__dirname, 'triggerProcessHost.ts'), {
+    execPath: node24(),
+    execArgv: ['--import', 'tsx'],
+  });
+  const name = `trigger ${child.pid}`;
+  const killed = new AbortController();
+  // The callback takes the error of a process that has just been killed.
+  const send = (command: Command) => child.send(command, () => undefined);
+  const exited = once(child, 'exit').then(([code]) => {
+    if (!killed.signal.aborted) journal.defect(`${name} exited with code ${code}`);
+  });
+  let isReady: () => void;
+  const ready = Promise.race([new Promise<void>((resolve) => (isReady = resolve)), exited]);
+
+  child.on('message', (report: Report) => {
+    if (report.kind === 'event') {
+      journal.event(name, report.happened);
+      if (report.happened.name === 'ready') isReady();
+    } else if (report.kind === 'resume') {
+      workflow.resume(report.execution);
+    } else if (!killed.signal.aborted) {
+      void workflow
+        .execute(report.items, name, start.isQueueMode ? undefined : killed.signal)
+        .then((end) => send({ kind: 'end', run: report.run, end }));
+    }
+  });
+  send({ kind: 'publish', start });
+  return {
+    ready,
+    republish() {
+      journal.note(`${name} is published again`);
+      send({ kind: 'publish', start });
+    },
+    async kill() {
+      journal.note(`${name} is killed`);
+      child.kill('SIGKILL');
+      killed.abort();
+      await exited;
+    },
+  };
+}
