@@ -1,104 +1,82 @@
 /**
- * People who type while an agent works: each chat gets five lines within ten seconds, and a run takes eight. Real RabbitMQ
- * and Redis, the engine without n8n, and runs that only wait.
+ * People who type while an agent works: each chat gets five messages within ten seconds, and a run takes eight. Two
+ * triggers in separate processes share the queue. Real RabbitMQ and Redis, the engine without n8n, and runs that only wait.
  *
- * `late_ms`: how much later than planned a run begins. It is planned when the silence after the last line is over, and the
- * run before has ended.
+ * `late_ms`: how long after its due time a run begins. A run is due when the debounce interval after its last message is
+ * over and the previous run of its chat has ended. The interval counts from the call of Dispatch, so the figure includes
+ * the way to the mailbox. The target is one second.
  *
- * Arguments: --chats 500 --silence 3 (seconds) --run 8 (seconds) --json (the last line alone)
+ * Exits with 1 when a message is missing, answered twice or out of order, or when two runs of a chat overlap.
+ *
+ * Arguments: --chats 500 --triggers 2 --debounce 3 (seconds) --run 8 (seconds) --json (prints only the result)
  */
-import { performance } from 'node:perf_hooks';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { DeliveryItem } from '../../src/domain/host';
+import type { BrokerSettings } from '../../src/domain/settings';
+import { dispatchAll } from '../support/dispatchAll';
+import { startForked } from '../support/forked';
+import { startOwning } from '../support/owned';
 import { quantile } from '../support/quantile';
 import { startRabbitMq } from '../support/rabbitMq';
 import { startRedis } from '../support/redis';
 import { runMain } from '../support/runMain';
-import { dispatchAll } from '../support/dispatchAll';
-import { startConsumer, TestHost } from '../support/world';
+import { type ChatRun, type ChatTrigger, now, QUEUE } from './chats/chatRun';
 import { machine, readOptions, rounded, settingsFor } from './shared/benchmark';
 
-const LINES = 5;
+const MESSAGES = 5;
 const TYPING_MS = 10_000;
-const { chats, silence, run, say } = readOptions({ chats: 500, silence: 3, run: 8 });
+/** A message that has no answer this long after the last one was sent counts as missing, ms. */
+const PATIENCE_MS = 120_000;
+/** Duplicates come from the copies of messages. Those of a message that waited 6.4 s return 12.8 s later. */
+const COPIES_RETURN_MS = 13_000;
+const TARGET_MS = 1000;
 
-interface Chat {
-  readonly sentAt: number[];
-  readonly answered: number[];
-  runs: number;
-  /** When the last run ended, ms of the monotonic clock. */
-  endedAt: number;
+const { say, ...options } = readOptions({ chats: 500, triggers: 2, debounce: 3, run: 8 });
+const { chats, triggers, debounce, run } = options;
+
+/** The pauses differ between chats, and are the same in each run of the benchmark. @returns the times of sending */
+async function type(broker: BrokerSettings, chat: number): Promise<number[]> {
+  const pauses = Array.from({ length: MESSAGES }, (_, index) => 1 + ((chat * 7 + index * 13) % 10));
+  const total = pauses.reduce((sum, pause) => sum + pause, 0);
+  const sentAt: number[] = [];
+  for (const [index, pause] of pauses.entries()) {
+    await sleep((pause / total) * TYPING_MS);
+    sentAt.push(now());
+    const data = { chat, index, text: `message ${index}` };
+    const [result] = await dispatchAll(broker, [
+      { to: { kind: 'queue', queue: QUEUE }, intent: 'chat', taskId: `${chat}-${index}`, data },
+    ]);
+    if (!result?.ok) throw result?.error;
+  }
+  return sentAt;
 }
 
-async function main(): Promise<void> {
-  const rabbit = await startRabbitMq();
-  const redisServer = await startRedis();
-  const servers = settingsFor({ rabbit, redisServer });
-  const all = Array.from({ length: chats }, (): Chat => ({
-    sentAt: [],
-    answered: [],
-    runs: 0,
-    endedAt: 0,
-  }));
+const distinctAnswers = (runs: readonly ChatRun[]) =>
+  new Set(runs.flatMap(({ chat, messages }) => messages.map((index) => `${chat}-${index}`))).size;
+
+function judge(runs: readonly ChatRun[], sentAt: readonly number[][]) {
   const late: number[] = [];
-  const work = async ([item]: readonly DeliveryItem[]) => {
-    const now = performance.now();
-    const { chat, messages } = item?.data as {
-      chat: number;
-      messages: { data: { line: number } }[];
-    };
-    const one = all[chat] as Chat;
-    const lines = messages.map(({ data }) => data.line);
-    const last = one.sentAt[Math.max(...lines)] ?? 0;
-    late.push(now - Math.max(last + silence * 1000, one.endedAt));
-    one.answered.push(...lines);
-    one.runs += 1;
-    await sleep(run * 1000);
-    one.endedAt = performance.now();
-    return { kind: 'succeeded' } as const;
-  };
-  const conversation = { from: 'data.chat', quietMs: silence * 1000 };
-  const consumer = await startConsumer(
-    servers,
-    { queue: 'chats', prefetch: Math.min(2000, chats), conversation },
-    Object.assign(new TestHost(), { start: work }),
-  );
-  try {
-    await Promise.all(
-      all.map(async ({ sentAt }, chat) => {
-        // At other moments in each chat, and the same in each run of the benchmark.
-        const pauses = Array.from(
-          { length: LINES },
-          (_, line) => 1 + ((chat * 7 + line * 13) % 10),
-        );
-        const sum = pauses.reduce((one, other) => one + other, 0);
-        for (const [line, pause] of pauses.entries()) {
-          await sleep((pause / sum) * TYPING_MS);
-          sentAt.push(performance.now());
-          const to = { kind: 'queue', queue: 'chats' } as const;
-          const data = { chat, line, text: `line ${line}` };
-          await dispatchAll(servers.broker, [
-            { to, intent: 'chat', taskId: `${chat}-${line}`, data },
-          ]);
-        }
-      }),
-    );
-    while (all.some(({ answered }) => answered.length < LINES)) await sleep(100);
-    await consumer.settled(late.length);
-  } finally {
-    await consumer.close();
-    await redisServer.stop();
-    await rabbit.stop();
+  let [inOrder, overlapping] = [0, 0];
+  for (const [chat, times] of sentAt.entries()) {
+    const own = runs.filter((one) => one.chat === chat).sort((a, b) => a.startedAt - b.startedAt);
+    if (own.flatMap(({ messages }) => messages).join() === [...times.keys()].join()) inOrder += 1;
+    own.forEach(({ messages, startedAt }, index) => {
+      const previousEnd = own[index - 1]?.endedAt ?? 0;
+      if (startedAt < previousEnd) overlapping += 1;
+      const quietAt = (times[Math.max(...messages)] ?? NaN) + debounce * 1000;
+      late.push(startedAt - Math.max(quietAt, previousEnd));
+    });
   }
-  const inOrder = all.filter(({ answered }) => answered.every((line, at) => line === at));
-  const result = {
-    bench: 'chats',
-    settings: { chats, silence, run, rabbitmq: rabbit.version, ...machine() },
-    answered: all.reduce((sum, { answered }) => sum + answered.length, 0),
-    chats_in_order: inOrder.length,
-    most_runs: Math.max(...all.map(({ runs }) => runs)),
-    runs: late.length,
+  const answered = distinctAnswers(runs);
+  return {
+    answered,
+    missing: chats * MESSAGES - answered,
+    duplicates: runs.flatMap(({ messages }) => messages).length - answered,
+    chats_in_order: inOrder,
+    overlapping_runs: overlapping,
+    runs: runs.length,
+    runs_later_than_target: late.filter((ms) => ms > TARGET_MS).length,
     late_ms: {
       earliest: rounded(Math.min(...late)),
       p50: rounded(quantile(late, 0.5)),
@@ -106,8 +84,45 @@ async function main(): Promise<void> {
       latest: rounded(Math.max(...late)),
     },
   };
-  say(JSON.stringify(result.settings));
-  console.log(JSON.stringify(result));
 }
 
-runMain(main);
+const measure = () =>
+  startOwning(async ({ own, stop }) => {
+    const [rabbit, redisServer] = await Promise.all([own(startRabbitMq()), own(startRedis())]);
+    const servers = settingsFor({ rabbit, redisServer });
+    // Each trigger could run all chats, so that no run waits for a slot.
+    const prefetch = Math.min(2000, chats);
+    const given: ChatTrigger = { servers, prefetch, quietMs: debounce * 1000, runMs: run * 1000 };
+    const processes = await Promise.all(
+      Array.from({ length: triggers }, () =>
+        own(startForked<'runs', ChatRun[]>(join(__dirname, 'chats', 'trigger.ts'), given)),
+      ),
+    );
+    const endedRuns = () => Promise.all(processes.map((one) => one.ask('runs')));
+
+    say(`${chats} chats send ${MESSAGES} messages each to ${triggers} triggers`);
+    const sentAt = await Promise.all(
+      Array.from({ length: chats }, (_, chat) => type(servers.broker, chat)),
+    );
+    const deadline = now() + PATIENCE_MS;
+    while (distinctAnswers((await endedRuns()).flat()) < chats * MESSAGES && now() < deadline) {
+      await sleep(1000);
+    }
+    await sleep(COPIES_RETURN_MS + given.quietMs + given.runMs);
+    const byTrigger = await endedRuns();
+    await stop();
+    return {
+      bench: 'chats',
+      settings: { chats, triggers, debounce, run, rabbitmq: rabbit.version, ...machine() },
+      ...judge(byTrigger.flat(), sentAt),
+      runs_by_trigger: byTrigger.map(({ length }) => length),
+    };
+  });
+
+runMain(async () => {
+  const result = await measure();
+  console.log(JSON.stringify(result));
+  if (result.chats_in_order < chats || result.overlapping_runs > 0) {
+    throw new Error('Not every chat was answered once, in order and one run at a time.');
+  }
+});

@@ -1,0 +1,23 @@
+import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
+
+export const QUEUE = 'chats';
+
+/** The settings of a trigger process. */
+export interface ChatTrigger {
+  readonly servers: { readonly broker: BrokerSettings; readonly redis: RedisSettings };
+  readonly prefetch: number;
+  readonly quietMs: number;
+  readonly runMs: number;
+}
+
+/** A run that has ended. Times are those of `now()`. */
+export interface ChatRun {
+  readonly chat: number;
+  /** The index of each message within its chat. */
+  readonly messages: readonly number[];
+  readonly startedAt: number;
+  readonly endedAt: number;
+}
+
+/** ms of the system's monotonic clock, which all processes share. */
+export const now = (): number => Number(process.hrtime.bigint()) / 1e6;

@@ -1,0 +1,31 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import type { RunHost } from '../../../src/domain/host';
+import { serve } from '../../support/forked';
+import { startConsumer, TestHost } from '../../support/world';
+import { type ChatRun, type ChatTrigger, now, QUEUE } from './chatRun';
+
+interface RunData {
+  readonly chat: number;
+  readonly messages: readonly { readonly data: { readonly index: number } }[];
+}
+
+/** One trigger of the benchmark `chats`. It answers each question with the runs that have ended. */
+void serve(async ({ servers, prefetch, quietMs, runMs }: ChatTrigger) => {
+  const runs: ChatRun[] = [];
+  const start: RunHost['start'] = async ([item]) => {
+    const startedAt = now();
+    const { chat, messages } = item?.data as unknown as RunData;
+    await sleep(runMs);
+    runs.push({
+      chat,
+      messages: messages.map(({ data }) => data.index),
+      startedAt,
+      endedAt: now(),
+    });
+    return { kind: 'succeeded' };
+  };
+  const options = { queue: QUEUE, prefetch, conversation: { from: 'data.chat', quietMs } };
+  await startConsumer(servers, options, new TestHost(), { host: { start } });
+  return async () => runs;
+});
