@@ -114,7 +114,8 @@ export class Consumer {
     // Before anything that RabbitMQ has to answer: what has not begun must not wait for it.
     this.closing.abort();
     ctx?.runs.runBatcher.close();
-    await Promise.all([session?.cancel(), ctx?.conversations?.close()]);
+    ctx?.conversations?.scheduler.close();
+    await session?.cancel();
     await ctx?.deliveries.inFlight.empty(drainMs);
     if (ctx && ctx.deliveries.inFlight.size > 0) {
       await closeWithTimeout(

@@ -3,7 +3,7 @@ import { setMaxListeners } from 'node:events';
 
 import type { Delivery } from '../domain/message';
 import { laneOf } from '../domain/names';
-import { ClosedError } from '../core/retryWhileUnavailable';
+import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import type { Model } from '../rabbitmq/connection';
@@ -49,7 +49,7 @@ export interface ConsumerSession {
    * consumer closes, or a delivery has restarted the session.
    */
   readonly ended: Promise<string>;
-  /** No more deliveries come. */
+  /** No more deliveries come. The messages of conversations that have arrived are collected first. */
   cancel(): Promise<void>;
   /** Unacked deliveries return to their queues. */
   close(): Promise<void>;
@@ -78,14 +78,20 @@ export async function openSession(
   setMaxListeners(0, signal);
   // One listener for all that wait there.
   signal.addEventListener('abort', () => waitingRoom.wakeAll());
+  // Aborts later than `signal`: a message that a closing trigger left unacked would return to the queue only after the
+  // drain time, when another trigger has answered the later messages of its conversation.
+  const collecting = new AbortController();
+  setMaxListeners(0, collecting.signal);
   const opened: ConsumerChannel[] = [];
   const close = async () => {
+    collecting.abort();
     await Promise.all(opened.map((one) => one.close()));
   };
   /** The end of one channel ends the others: left open, they would consume beside the next session. */
   const lost = async (reason: string) => {
     if (stopped.signal.aborted) return;
     stopped.abort();
+    collecting.abort();
     // When the connection is lost, all channels end in the same turn of the event loop, and closing them needs no
     // answer.
     await Promise.resolve();
@@ -95,7 +101,8 @@ export async function openSession(
   const open: Open = async (from, prefetch, onDelivery, priority) => {
     const channel: SessionChannel = {
       ack: (tag) => consumerChannel.ack(tag),
-      signal,
+      // Only the consumer that collects messages has a priority.
+      signal: priority === undefined ? signal : collecting.signal,
       restart: () => void lost(''),
     };
     const consumerChannel: ConsumerChannel = await ConsumerChannel.start(model, {
@@ -147,7 +154,9 @@ export async function openSession(
     epoch: Math.max(...opened.map(({ epoch }) => epoch)),
     ended,
     cancel: async () => {
-      await Promise.all(opened.map((one) => one.cancel()));
+      const canceling = Promise.all(opened.map((one) => one.cancel()));
+      await closeWithTimeout(canceling.then(() => ctx.conversations?.finish()));
+      collecting.abort();
     },
     close,
   };

@@ -1,5 +1,4 @@
 import { type IncomingMessage, Mailboxes } from '../../conversations/mailbox';
-import { closeWithTimeout } from '../../core/retryWhileUnavailable';
 import { currentTime } from '../../core/time';
 import type { Delivery } from '../../domain/message';
 import type { ConsumerSettings } from '../../domain/settings';
@@ -94,9 +93,8 @@ export class ConversationCollector {
   }
 
   /** Finishes the messages that are being stored: one without an ID or key would count twice if it were redelivered. */
-  async close(): Promise<void> {
-    this.scheduler.close();
-    await closeWithTimeout(this.inFlight.empty());
+  async finish(): Promise<void> {
+    await this.inFlight.empty();
   }
 
   /** A message whose payload is loaded first must not fall behind the next one. */
