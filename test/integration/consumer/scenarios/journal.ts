@@ -1,5 +1,6 @@
 import type { Json } from '../../../../src/core/json';
 import type { Happened } from '../../../support/world';
+import type { Intake } from './intake';
 import type { Message } from './plan';
 
 /** One attempt of a run or an ordinary task. Times are those of `Journal.now()`. */
@@ -41,6 +42,8 @@ export class Journal {
   private activeAt = 0;
   private readonly origin = performance.now();
 
+  constructor(readonly intake: Intake) {}
+
   /** ms since the scenario began. */
   now(): number {
     return performance.now() - this.origin;
@@ -60,7 +63,9 @@ export class Journal {
     this.write(`DEFECT ${text}`);
   }
 
-  event(trigger: string, { name, event }: Happened): void {
+  event(trigger: string, happened: Happened): void {
+    const { name, event } = happened;
+    this.intake.event(trigger, happened);
     const text = `${trigger} ${name} ${JSON.stringify(event)}`;
     // No fault makes Redis unavailable, so this event stands for a script that failed.
     const isRedisError = name === 'unavailable' && event.server === 'redis';

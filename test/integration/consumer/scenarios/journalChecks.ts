@@ -63,13 +63,23 @@ function answeredAgain(journal: Journal, attempts: readonly Attempt[]): string[]
 
 /** The runs that answered, in the order of their first attempts, have the messages in the order of sending. */
 function outOfOrder(journal: Journal, conversation: string, attempts: Attempt[]): string[] {
-  const runs = [...new Set(attempts.map(({ run }) => run))];
-  const answered = runs
-    .flatMap((run) => attempts.find((one) => one.run === run && one.answer)?.messages ?? [])
-    .filter((id) => journal.sent.has(id));
-  const sent = [...journal.sent.keys()].filter((id) => answered.includes(id));
-  if ([...new Set(answered)].join() === sent.join()) return [];
-  return [`${conversation} was answered in the order ${answered.join()}`];
+  const order = [...journal.sent.values()];
+  const answered = [...new Set(attempts.map(({ run }) => run))].flatMap((run) => {
+    const ids = attempts.find((one) => one.run === run && one.answer)?.messages ?? [];
+    return ids.flatMap((id) => journal.sent.get(id) ?? []).map((message) => ({ run, message }));
+  });
+  return answered.flatMap((first, index) =>
+    answered
+      .slice(index + 1)
+      .filter(({ message }) => order.indexOf(message) < order.indexOf(first.message))
+      .filter(
+        ({ run, message }) =>
+          run === first.run || !journal.intake.mayOvertake(first.message, message),
+      )
+      .map(
+        ({ message }) => `${conversation}: ${first.message.id} was answered before ${message.id}`,
+      ),
+  );
 }
 
 /** A conversation has one attempt at a time, also while that waits. A replay may run beside it. */

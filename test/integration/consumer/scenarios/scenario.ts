@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
+import { fingerprint } from '../../../../src/domain/reference';
 import { conversationSchema } from '../../../../src/domain/settings';
 import { withRedisOf } from '../../../../src/redis/client';
 import { DEAD, replayed } from '../../../support/deadLetterWorld';
@@ -18,6 +19,7 @@ import {
   wrongCallbacks,
   wrongStatuses,
 } from './endChecks';
+import { Intake } from './intake';
 import { Journal } from './journal';
 import { journalViolations } from './journalChecks';
 import { type Fault, hasFault, type Message, type Plan, QUEUE } from './plan';
@@ -35,7 +37,7 @@ export interface Outcome {
  * publish again after five minutes counts as stalled.
  */
 const PATIENCE_MS = 110_000;
-const POLL_MS = 500;
+const POLL_MS = 1000;
 
 interface Servers {
   readonly world: World;
@@ -72,9 +74,10 @@ async function startServers(plan: Plan, { own, onStop }: Resources): Promise<Ser
 }
 
 class Scenario {
-  private readonly journal = new Journal();
+  private readonly journal: Journal;
   private readonly workflow: Workflow;
   private readonly triggers: TriggerProcess[];
+  /** Its plain client is replaced when RabbitMQ restarts. */
   private world: World;
 
   constructor(
@@ -82,6 +85,7 @@ class Scenario {
     private readonly servers: Servers,
   ) {
     this.world = servers.world;
+    this.journal = new Journal(new Intake(plan));
     this.workflow = new Workflow(this.world, plan, this.journal);
     this.triggers = Array.from({ length: plan.triggers }, () => this.startTrigger());
   }
@@ -147,7 +151,10 @@ class Scenario {
       // Dispatch refuses a callback URL until the triggers have registered in the empty Redis.
       ...(journal.emptiedAt === Infinity && { callbackUrl: this.servers.receiver.url }),
     } as const;
-    journal.sent.set(id, message);
+    if (kind === 'send') {
+      journal.sent.set(id, message);
+      journal.intake.sending(message, isKeyedByContent ? fingerprint(request) : id);
+    }
     journal.note(`${kind} ${JSON.stringify(message)}`);
     const [result] = await dispatchAll(world.broker, [request], withRedisOf(world.redis));
     if (!result?.ok) throw result?.error;
@@ -166,14 +173,15 @@ class Scenario {
       case 'republish':
         return triggers[index]?.republish();
       case 'cut':
+        journal.intake.interrupted();
         return servers.proxy.cut();
-      case 'empty_redis': {
+      case 'empty_redis':
         journal.emptiedAt = journal.now();
         return await emptyRedis(world);
-      }
       case 'restart_rabbitmq': {
         const { rabbit } = servers;
         if (!rabbit) throw new Error('The shared RabbitMQ must not be restarted.');
+        journal.intake.interrupted();
         await rabbit.restart();
         this.world = { ...world, plain: await connectPlainBroker(world.vhostUrl, rabbit.node) };
       }
@@ -197,8 +205,8 @@ class Scenario {
     return await this.eventually([
       () => this.replayDeadLetters(),
       () => unanswered(journal),
-      ...reports,
       () => undrained(world),
+      ...reports,
     ]);
   }
 

@@ -52,10 +52,12 @@ export function startTriggerProcess(
     ready,
     republish() {
       journal.note(`${name} is published again`);
+      journal.intake.interrupted(name);
       send({ kind: 'publish', start });
     },
     async kill() {
       journal.note(`${name} is killed`);
+      journal.intake.interrupted(name);
       child.kill('SIGKILL');
       killed.abort();
       await exited;

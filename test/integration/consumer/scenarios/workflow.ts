@@ -168,13 +168,13 @@ export class Workflow {
     if (action === 'hand_off') successor = await this.handOff(work);
     killed?.throwIfAborted();
     await this.complete(work, successor);
+    // The nodes after Complete, such as the one that sends the reply. The next run must wait for them.
+    await delay(this.durationOf(attempt, 0, 80));
     return SUCCEEDED;
   }
 
   private async complete({ item, attempt }: Work, successor?: string): Promise<void> {
     const result = { answers: [...attempt.messages] };
-    // The next run may begin before Redis's reply is here.
-    this.end(attempt);
     const { recorded } = await report(this.world, item, { kind: 'complete', result });
     attempt.answer = { at: this.journal.now(), result, successor };
     this.journal.note(`completed [${attempt.messages.join()}], recorded: ${recorded}`);
@@ -190,13 +190,18 @@ export class Workflow {
   /** n8n stores a waiting execution, so it survives a kill. */
   private waitFor(work: Work, execution: string): void {
     const { item, action, attempt } = work;
+    const complete = () => {
+      // No trigger follows a resumed execution, so the next run may begin before Redis's reply is here.
+      this.end(attempt);
+      return this.complete(work);
+    };
     if (action === 'wait') {
-      this.inBackground(delay(this.durationOf(attempt, 300, 1000)).then(() => this.complete(work)));
+      this.inBackground(delay(this.durationOf(attempt, 300, 1000)).then(complete));
       return;
     }
     const resume = async () => {
       this.waiting.delete(execution);
-      if (await this.runInParallel(item, execution)) await this.complete(work);
+      if (await this.runInParallel(item, execution)) await complete();
       else this.waiting.set(execution, resume);
     };
     this.waiting.set(execution, resume);
