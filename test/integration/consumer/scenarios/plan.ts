@@ -7,6 +7,8 @@ export const QUEUE = 'work';
 export type Action =
   /** Task: Complete with a result. */
   | 'complete'
+  /** The execution goes on after Task: Complete, as one that sends its reply last. The next run must wait for it. */
+  | 'complete_early'
   /** The execution succeeds without a Complete node. */
   | 'succeed'
   /** The first attempt fails, and the retry completes. */
@@ -62,7 +64,7 @@ const TENANTS = ['acme', 'globex'];
 /** Both tenants use these chat IDs. */
 const CHATS = ['1', '2', '3'];
 const ACTIONS: readonly Action[] = [
-  ...Array<Action>(5).fill('complete'),
+  ...(['complete', 'complete', 'complete', 'complete_early', 'complete_early'] as const),
   ...(['succeed', 'succeed', 'fail_once', 'fail_once', 'reject'] as const),
   ...(['wait', 'wait', 'run_in_parallel', 'run_in_parallel', 'fan_out', 'hand_off'] as const),
 ];

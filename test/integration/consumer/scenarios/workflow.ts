@@ -168,8 +168,7 @@ export class Workflow {
     if (action === 'hand_off') successor = await this.handOff(work);
     killed?.throwIfAborted();
     await this.complete(work, successor);
-    // The nodes after Complete, such as the one that sends the reply. The next run must wait for them.
-    await delay(this.durationOf(attempt, 0, 80));
+    if (action === 'complete_early') await delay(this.durationOf(attempt, 500, 500));
     return SUCCEEDED;
   }
 
