@@ -35,6 +35,10 @@ interface Results {
       settings: Record<'tasks' | 'calls_each' | 'limited' | 'agents' | 'overlap_limit_usd', number>;
     };
   workers: { light: OfWorkers; waiting: OfWorkers };
+  chats: Record<'answered' | 'missing' | 'duplicates' | 'chats_in_order' | 'runs', number> & {
+    settings: Record<'chats' | 'triggers' | 'debounce' | 'run', number>;
+    late_ms: Record<'p50' | 'p99' | 'latest', number>;
+  };
 }
 
 export type AllMeasured = { readonly [Bench in keyof Results]: Measured<Results[Bench]> };
@@ -49,7 +53,7 @@ interface Section {
 const FOLDER = join(__dirname, '../../docs/figures');
 
 export function readMeasured(): AllMeasured {
-  const benches = ['host', 'agents', 'engine', 'webhook', 'intake', 'cost', 'workers'];
+  const benches = ['host', 'agents', 'engine', 'webhook', 'intake', 'cost', 'workers', 'chats'];
   const read = (bench: string): unknown =>
     JSON.parse(readFileSync(join(FOLDER, `${bench}.json`), 'utf8'));
   return Object.fromEntries(benches.map((bench) => [bench, read(bench)])) as AllMeasured;
@@ -77,6 +81,15 @@ function costText({ settings, ...cost }: Results['cost']): string {
     overlap('2,000', cost.overlapping),
     overlap('not set', cost.overlapping_without_maximum),
   ].join('\n');
+}
+
+function chatsText({ settings, late_ms: late, ...chats }: Results['chats']): string {
+  return [
+    `Without n8n. ${settings.chats} chats each send five messages within ten seconds to ${settings.triggers} triggers, and a run takes ${settings.run} s.`,
+    `${chats.answered.toLocaleString('en')} messages were answered in ${chats.runs.toLocaleString('en')} runs, with ${chats.missing} missing and ${chats.duplicates} duplicates; ${chats.chats_in_order} chats were in order.`,
+    `A run is due when the debounce interval of ${settings.debounce} s is over and the chat's previous run has ended.`,
+    `Half of the runs started within ${Math.ceil(late.p50)} ms of that time, 99 % within ${Math.ceil(late.p99)} ms, and all within ${Math.ceil(late.latest)} ms.`,
+  ].join(' ');
 }
 
 function sections(all: AllMeasured): Section[] {
@@ -152,6 +165,11 @@ function sections(all: AllMeasured): Section[] {
       title: 'What models cost',
       bench: 'cost',
       text: costText(all.cost.result),
+    },
+    {
+      title: 'Many chats at once',
+      bench: 'chats',
+      text: chatsText(all.chats.result),
     },
   ];
 }
