@@ -124,8 +124,8 @@ local function seal(messages, is_expired)
   return publish()
 end
 
--- After Task: Complete or Cancel an execution goes on, and may still send its reply. Its trigger reports when it is over.
--- If that trigger has crashed, the wait ends after one lease.
+-- After Task: Complete or Cancel an execution goes on, and may still send its reply. The next run waits until it is over,
+-- but at most for one lease, because its process may have crashed.
 local function occupied_until()
   local run = conversation.previous_run and read_fields(task_key(conversation.previous_run), 'occupied', 'ended') or {}
   return run.occupied and run.ended and run.ended + given.lease or 0

@@ -25,10 +25,15 @@
 local key, outcome, data, fence, digits, task_key = KEYS[1], ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
 local ended_well = ARGV[8] == '1'
 local task = read_fields(key, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
-  'answers', 'retry_id', 'callbacks')
+  'answers', 'retry_id', 'callbacks', 'occupied')
 local state, group = task.state or '', task.group or ''
 if is_other_content(task, digits) then return {'other', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == fence
+-- The trigger that started the run of a conversation would report this too, but it may have crashed.
+if outcome == 'ended' and task.occupied == fence then
+  redis.call('HDEL', key, 'occupied')
+  wake_waiters(key, task)
+end
 
 if outcome == 'ended' and not is_current then
   local is_known = tonumber(fence) >= 1000 * (tonumber(task.first_seen) or 0)

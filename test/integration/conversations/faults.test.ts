@@ -1,6 +1,10 @@
 import { conversationSchema } from '../../../src/domain/settings';
 import { newWaitLimitId } from '../../../src/messages/waitLimit';
 import { delayRoute } from '../../../src/rabbitmq/delayQueues';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { readWholeTask } from '../../../src/redis/taskRecord';
+import { reportExecutionEnd } from '../../../src/tasks/reportOutcome';
+import { tokenOf } from '../../../src/tasks/token';
 import { failure } from '../../support/failingRuns';
 import { startFaultProxy } from '../../support/faultProxy';
 import { report, SUCCEEDED } from '../../support/groupWorld';
@@ -87,6 +91,34 @@ test('the run of a killed process starts again when its lease has expired, befor
   await killed.kill();
   await until('both runs', async () => host.runs.length === 2, 20_000);
   expect(textsOf(host)).toEqual(['one\ntwo', 'three\nfour']);
+});
+
+test('when a worker ends the run of a killed trigger, the next run does not wait for the lease', async () => {
+  const killed = startKillableProcess();
+  const { broker, redis } = world;
+  const options = { conversation: conversationSchema.parse(inRunsOf(1)), leaseMs: 600_000 };
+  const settings = settingsOf({ topology: { queue: 'work' }, leaseMs: options.leaseMs });
+  await killed.start({
+    id: 'killed',
+    hangs: true,
+    settings,
+    conversation: options.conversation,
+    broker,
+    redis,
+  });
+  await chats.publish('a', 'one');
+  await killed.running('killed');
+  await killed.kill();
+  const { host } = await world.consume(options);
+  await chats.publish('a', 'two');
+  const key = (await chats.get('one')).conversation?.run ?? '';
+  await chats.withRedis(async (client) => {
+    const queueId = await queueIdOfQueue(client, 'work');
+    const { fence = 0, fingerprint = '' } = await readWholeTask(client, { queueId, key });
+    await reportExecutionEnd(client, tokenOf(queueId, { key, fence }, fingerprint), SUCCEEDED);
+  });
+  await until('the next run', async () => host.runs.length > 0, 20_000);
+  expect(textsOf(host)).toEqual(['two']);
 });
 
 test('a dead letter that was recorded and not published is published by another trigger, with all messages', async () => {
