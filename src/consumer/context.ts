@@ -24,7 +24,7 @@ import { ConversationCollector } from './conversations/collector';
 import { Deliveries, type DeliveriesContext } from './deliveries';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
-import type { SessionContext } from './session';
+import type { SessionContext } from './sources';
 import { createSettlement, type SettlementPartOptions } from './settlement/createSettlement';
 
 export interface ConsumerStart {
