@@ -20,7 +20,7 @@ import { TaskLeases } from '../tasks/leases';
 import type { PendingOutcomes } from '../tasks/pendingOutcomes';
 import { type Admission, createAdmission } from './admission/createAdmission';
 import { dispatchJoins, followOutcomes, type JoinsPart } from './background';
-import { ConversationCollector } from './conversations/collector';
+import { ConversationCollector } from './collector';
 import { Deliveries, type DeliveriesContext } from './deliveries';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';

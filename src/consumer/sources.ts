@@ -6,7 +6,7 @@ import type { ConsumerSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { WaitingRoom } from './admission/waitingRoom';
-import type { ConversationCollector } from './conversations/collector';
+import type { ConversationCollector } from './collector';
 import type { Deliveries, SessionChannel } from './deliveries';
 import type { AutoPrefetch } from './prefetch/autoPrefetch';
 import { LanePoller, type TenantRouter } from './prefetch/fairQueues';

@@ -1,14 +1,14 @@
-import { type Mailboxes, PUBLISH_MS, type SealedRun } from '../../conversations/mailbox';
-import { ClosedError } from '../../core/retryWhileUnavailable';
-import { Sweeper } from '../../core/sweeper';
-import type { EmitEvent } from '../../domain/events';
-import type { Outgoing } from '../../domain/message';
-import { HEADER } from '../../domain/names';
-import type { ConversationSettings } from '../../domain/settings';
-import { conversationOfRun } from '../../messages/conversation';
-import { runMessage } from '../../messages/conversationRun';
-import type { RedisClient } from '../../redis/client';
-import { takeDueScript } from '../../redis/dueSet';
+import { type Mailboxes, PUBLISH_MS, type SealedRun } from './mailbox';
+import { ClosedError } from '../core/retryWhileUnavailable';
+import { Sweeper } from '../core/sweeper';
+import type { EmitEvent } from '../domain/events';
+import type { Outgoing } from '../domain/message';
+import { HEADER } from '../domain/names';
+import type { ConversationSettings } from '../domain/settings';
+import { conversationOfRun } from '../messages/conversation';
+import { runMessage } from '../messages/conversationRun';
+import type { RedisClient } from '../redis/client';
+import { takeDueScript } from '../redis/dueSet';
 
 export interface SchedulerOptions {
   readonly redis: RedisClient;

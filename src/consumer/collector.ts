@@ -1,8 +1,8 @@
-import { type IncomingMessage, Mailboxes } from '../../conversations/mailbox';
-import { currentTime } from '../../core/time';
-import type { Delivery } from '../../domain/message';
-import type { ConsumerSettings } from '../../domain/settings';
-import type { SettleResult, Task } from '../../domain/task';
+import { type IncomingMessage, Mailboxes } from '../conversations/mailbox';
+import { currentTime } from '../core/time';
+import type { Delivery } from '../domain/message';
+import type { ConsumerSettings } from '../domain/settings';
+import type { SettleResult, Task } from '../domain/task';
 import {
   asCopy,
   clientOf,
@@ -13,14 +13,14 @@ import {
   hasLostOrigin,
   isStandalone,
   messageNameOf,
-} from '../../messages/conversation';
-import { toStoredMessage } from '../../messages/conversationRun';
-import { decode } from '../../messages/decode';
-import type { TaskPayloads } from '../../payloads/taskPayloads';
-import type { WaitForRedis } from '../../redis/client';
-import { type Deliveries, InFlight, type SessionChannel } from '../deliveries';
-import type { Settlement } from '../settlement/settle';
-import { ConversationScheduler, type SchedulerOptions } from './scheduler';
+} from '../messages/conversation';
+import { toStoredMessage } from '../messages/conversationRun';
+import { decode } from '../messages/decode';
+import type { TaskPayloads } from '../payloads/taskPayloads';
+import type { WaitForRedis } from '../redis/client';
+import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
+import type { Settlement } from './settlement/settle';
+import { ConversationScheduler, type SchedulerOptions } from '../conversations/scheduler';
 
 export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
   readonly settings: ConsumerSettings;
