@@ -317,7 +317,13 @@ export class Guarantees {
     if (!run && message.hasOwnKey) {
       this.expect((await this.statusOf(message)).state === 'canceled', `"${name}" is in no run`);
     }
-    const hash = run && this.simulation.data.redis.keys.task(QUEUE_ID, run.key);
+    // A replayed run has told its earlier end, even if Start Again then withdraws it.
+    const hashes = [...this.runs.values()]
+      .filter(
+        ({ key, messages }) =>
+          key === run?.key || (this.replayedRuns.has(key) && messages.includes(message)),
+      )
+      .map(({ key }) => this.simulation.data.redis.keys.task(QUEUE_ID, key));
     for (const recipient of message.callbacks) {
       const calls = callbacks.filter(({ to }) => to === recipient);
       const text = `"${name}" is ${state}, and ${recipient} gets ${JSON.stringify(calls)}`;
@@ -328,7 +334,7 @@ export class Guarantees {
         calls.some((call) => states.includes(call.state as RunState)),
         text,
       );
-      this.expect(!hash || calls.every(({ task }) => task === hash), text);
+      this.expect(!run || calls.every(({ task = '' }) => hashes.includes(task)), text);
       this.expect(run !== undefined || calls.length <= 1, text);
     }
   }
