@@ -107,4 +107,7 @@ export function chatsIn(world: World) {
 
 /** The callbacks so far, sorted, as `<task_id>: <state> <result>`. */
 export const callsOf = ({ calls }: Receiver) =>
-  calls.map(({ json }) => `${json.task_id}: ${json.state} ${json.result ?? ''}`.trim()).sort();
+  calls
+    .map(({ json }) => json as Record<string, string | undefined>)
+    .map(({ task_id, state, result = '' }) => `${task_id}: ${state} ${result}`.trim())
+    .sort();

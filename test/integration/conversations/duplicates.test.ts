@@ -58,7 +58,7 @@ test('Dispatch reports a duplicate for a key that a conversation has, and none f
   const requests = [chats.request('a', 'one'), yes, yes];
   const results = await withPublisher(world.broker, (publisher) =>
     dispatch({
-      ...{ count: 3, request: (index) => requests[index]!, publisher, mergeEqual: true },
+      ...{ count: 3, request: (index) => requests[index] ?? yes, publisher, mergeEqual: true },
       origin: () => Promise.resolve('event'),
       withRedis: chats.withRedis,
       isKnown: new KnownTasks(chats.withRedis, world.broker.vhost).isKnown,
