@@ -94,7 +94,7 @@ export async function undrained({ plain }: World): Promise<string[]> {
     delayQueueName(level, 'ordinary'),
     delayQueueName(level, 'urgent'),
   ]).reverse();
-  for (const queue of [...delays.flat(), UNDELIVERABLE, QUEUE, ...lanes, `${QUEUE}.dead`]) {
+  for (const queue of [...delays.flat(), UNDELIVERABLE, QUEUE, ...lanes]) {
     if (!(await plain.exists(queue))) continue;
     const left = (await plain.depth(queue)).ready + (await plain.unacked(queue));
     if (left > 0) return [`${queue} still has ${left} messages`];

@@ -210,11 +210,12 @@ class Scenario {
     ]);
   }
 
+  /** After a loss of Redis a run can have two dead letters. The second stays in its queue once the run is done. */
   private async replayDeadLetters(): Promise<string[]> {
     if ((await this.world.plain.depth(DEAD)).ready === 0) return [];
-    const { replayed: count } = await replayed(this.world, {});
+    const { replayed: count, problem } = await replayed(this.world, {});
     if (count > 0) this.journal.note(`replayed ${count} dead letters`);
-    return [];
+    return problem === null ? [] : [`a dead letter cannot be replayed: ${problem}`];
   }
 
   /** Polls until all checks pass. @returns the findings of the first that still fails when the patience is used up */
