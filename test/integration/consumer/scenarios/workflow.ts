@@ -92,8 +92,10 @@ export class Workflow {
     if (end.kind !== 'waiting') endAttempts();
     // A kill must not come between the answer in the journal and its record in Redis: the run would rightly repeat.
     if (end.kind === 'succeeded') await this.recordSuccess(all, killed);
+    // n8n stores a waiting execution before its hook reports that, so a kill during the report does not end it.
+    const isStored = end.kind === 'waiting' && !killed?.aborted;
     await followed.ended(end);
-    if (end.kind === 'waiting' && !killed?.aborted) this.waitFor(all[0] as Work, execution);
+    if (isStored) this.waitFor(all[0] as Work, execution);
     else endAttempts();
     return end;
   }
