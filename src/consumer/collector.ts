@@ -146,7 +146,7 @@ export class ConversationCollector {
     return { kind: 'message', message: { ...copy, task, conversation, stored, json }, copy };
   }
 
-  /** @returns undefined for a copy, which is not reported as a settled task */
+  /** @returns undefined when no task has ended: the message is in its mailbox, or the delivery was only a copy */
   private async settle(
     reading: Reading,
     delivery: Delivery,
