@@ -38,9 +38,18 @@ export class Gateway {
     private readonly models: Map<string, Observation>,
   ) {}
 
-  /** @param address the base URL. It may be private, so only its hash is stored */
-  static async load(redis: RedisClient, withRedis: WithRedis, address: string): Promise<Gateway> {
+  /**
+   * @param address the base URL. It may be private, so only its hash is stored
+   * @param isFresh whether to read Redis even if this process has just done so
+   */
+  static async load(
+    redis: RedisClient,
+    withRedis: WithRedis,
+    address: string,
+    isFresh = false,
+  ): Promise<Gateway> {
     const key = redis.keys.gateway(sha256(address.replace(/(\/v1)?\/*$/, '')).slice(0, 32));
+    if (isFresh) cache.expire(redis, key);
     const models = await cache.get(redis, key, async (known = new Map<string, Observation>()) => {
       const stored = await redis.ask((client) => client.hgetall(key));
       for (const [model, json] of Object.entries(stored)) {

@@ -60,6 +60,8 @@ export interface PricingOptions {
   /** Replace the published prices. */
   readonly ownPrices: OwnPrices | undefined;
   readonly withRedis: WithRedis;
+  /** A request that is refused if it has no price. */
+  readonly required?: ModelRequest | undefined;
 }
 
 /** What Redis adds to the bundled list. */
@@ -73,12 +75,21 @@ const REDIS_WAIT_MS = 2000;
 
 /** Never rejects, and waits at most two seconds for an unavailable Redis. Most calls need no round trip. */
 export async function loadPricing(options: PricingOptions): Promise<Pricing> {
+  const pricing = await readPricing(options, false);
+  const quote = options.required && pricing.quote(options.required);
+  // Another process may have learned within the last seconds that the gateway states its costs.
+  return quote?.kind === 'unpriced' && !quote.unavailable
+    ? await readPricing(options, true)
+    : pricing;
+}
+
+async function readPricing(options: PricingOptions, isFresh: boolean): Promise<Pricing> {
   const { model, ownPrices, withRedis } = options;
   const address = !ownPrices && model.provider === 'openai_compatible' ? model.address : undefined;
   const reading = withRedis(async (redis): Promise<Knowledge> => {
     const [lists, gateway] = await Promise.all([
       priceListsInUse(redis),
-      address === undefined ? undefined : Gateway.load(redis, withRedis, address),
+      address === undefined ? undefined : Gateway.load(redis, withRedis, address, isFresh),
     ]);
     return { lists, gateway };
   });

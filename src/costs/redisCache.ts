@@ -13,6 +13,13 @@ interface Cached<T> {
 export class RedisCache<T> {
   private readonly clients = new WeakMap<RedisClient, Map<string, Cached<T>>>();
 
+  /** Makes the next `get` read from Redis. */
+  expire(redis: RedisClient, key: string): void {
+    const values = this.clients.get(redis);
+    const cached = values?.get(key);
+    if (cached) values?.set(key, { ...cached, readAt: -Infinity });
+  }
+
   /**
    * @param read gets the previous value, which also stays in use if `read` fails
    * @throws what `read` throws, if there is no previous value

@@ -64,7 +64,8 @@ export class RequestCosts {
   async reserve(request: ModelRequest, wait: ReservationWait): Promise<Charge> {
     const { options } = this;
     options.check?.(this.budgets);
-    const pricing = await loadPricing(options);
+    const required = this.budgets.length > 0 ? request : undefined;
+    const pricing = await loadPricing({ ...options, required });
     try {
       const reserved =
         this.budgets.length > 0 ? await this.reserveMost(request, pricing, wait) : undefined;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { BUNDLED, bundledProviders } from '../../../src/costs/priceList';
 import { loadPricing } from '../../../src/costs/pricing';
 import { storePriceList } from '../../../src/costs/storedPriceList';
-import type { CallUsage } from '../../../src/domain/llmRequest';
+import type { CallUsage, ModelRequest } from '../../../src/domain/llmRequest';
 import { RedisClient } from '../../../src/redis/client';
 import { redisOf, runCli } from '../../support/cli';
 import { inGroupWorlds } from '../../support/groupWorld';
@@ -29,8 +29,9 @@ afterAll(() => rm(folder, { recursive: true }));
 async function newProcess(provider = 'openai', address?: string) {
   const redis = await RedisClient.open(world.redis, 'fail_fast');
   clients.push(redis);
-  const pricing = () =>
+  const pricing = (required?: ModelRequest) =>
     loadPricing({
+      required,
       model: { provider, address },
       ownPrices: undefined,
       withRedis: (use) => use(redis),
@@ -39,6 +40,8 @@ async function newProcess(provider = 'openai', address?: string) {
   return {
     redis,
     quote: async (model: string) => (await pricing()).quote(request(model)),
+    /** As for a request with a budget. */
+    require: async (model: string) => (await pricing(request(model))).quote(request(model)),
     async price(model: string, used: Partial<CallUsage> = {}) {
       const price = (await pricing()).price(request(model), {
         ...request(model),
@@ -143,6 +146,13 @@ describe('a gateway', () => {
     });
     expect(await (await at('http://other:4000/v1')).quote('smart')).toEqual({ kind: 'unpriced' });
     expect(await first.redis.ask((client) => client.keys('*litellm*'))).toEqual([]);
+  });
+
+  test('is read again before a budget would refuse a model, because another process may just have learned of it', async () => {
+    const [first, second] = [await at(), await at()];
+    expect(await second.require('fast')).toEqual({ kind: 'unpriced' });
+    await first.price('smart', STATED);
+    expect(await second.require('fast')).toEqual({ kind: 'stated_later' });
   });
 
   test('that states a cost in the body is trusted for this model only', async () => {
