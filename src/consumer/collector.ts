@@ -17,9 +17,11 @@ import {
 import { toStoredMessage } from '../messages/conversationRun';
 import { decode } from '../messages/decode';
 import type { TaskPayloads } from '../payloads/taskPayloads';
+import { delayLevel } from '../rabbitmq/delayQueues';
 import type { WaitForRedis } from '../redis/client';
 import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
 import type { Settlement } from './settlement/settle';
+import { maxDelayLevel } from './setup/registeredSettings';
 import { ConversationScheduler, type SchedulerOptions } from '../conversations/scheduler';
 
 export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
@@ -43,8 +45,6 @@ const TASK: Reading = { kind: 'task' };
 /** Delay of the first copy, ms. It doubles, so each copy passes through a single delay queue. */
 const FIRST_COPY_MS = 6400;
 const MAX_DOUBLINGS = 6;
-/** The delay queues up to this delay are always declared, ms. */
-const DECLARED_DELAY_MS = 60_000;
 /** How much later than its delay a copy may return, ms. */
 const COPY_LATE_MS = 30_000;
 /** A run has the data of its last message up to three times, and must fit into a RabbitMQ message of 16 MiB. */
@@ -216,8 +216,8 @@ export class ConversationCollector {
   }
 
   private delayOf({ count }: Copy): number {
-    const longestMs = Math.max(this.options.settings.retry.capMs, DECLARED_DELAY_MS);
-    const doublings = Math.floor(Math.log2(longestMs / FIRST_COPY_MS));
+    // With Verify Only, no longer delay queue may exist than those that the trigger has checked.
+    const doublings = maxDelayLevel(this.options.settings) - delayLevel(FIRST_COPY_MS);
     return FIRST_COPY_MS * 2 ** Math.min(count, doublings, MAX_DOUBLINGS);
   }
 }

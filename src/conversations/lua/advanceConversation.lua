@@ -14,6 +14,7 @@
 -- | idle | it has no messages |
 -- include conversations/conversation
 -- include conversations/legacyRun
+-- include redis/usage
 local given = named_arguments()
 local max_messages = tonumber(given.max_messages)
 local HOUR_MS = 3600000
@@ -22,8 +23,6 @@ local MAX_RUN_BYTES = 1024 * 1024
 local BEFORE_DEADLINE_MS = 1000
 -- A run whose message is this late counts as lost, ms. acquireLease has the same grace period.
 local GRACE_MS = 300000
-local USAGE = {'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared', 'used_estimated',
-  'used_list_date'}
 
 local function wait_until(at)
   schedule(at)
@@ -109,7 +108,7 @@ local function seal(messages, is_expired)
   if next(recipients) then redis.call('HSET', key, 'callbacks', cjson.encode(recipients)) end
   -- What a withdrawn run has spent belongs to the cost of its messages.
   if not is_expired and conversation.previous_run and redis.call('HGET', task_key(conversation.previous_run), 'withdrawn') then
-    for field, value in pairs(read_fields(task_key(conversation.previous_run), unpack(USAGE))) do redis.call('HSET', key, field, value) end
+    for field, value in pairs(read_fields(task_key(conversation.previous_run), unpack(USAGE_FIELDS))) do redis.call('HSET', key, field, value) end
   end
   update({
     run = run, fingerprint = given.random, messages = table.concat(names, ' '), sealed_at = int(now_ms), publish_at = 0, renewed_at = 0,

@@ -6,10 +6,10 @@
 -- of that end, because the task may run again or expire before the receiver responds.
 -- include redis/clock
 -- include redis/fields
+-- include redis/usage
 local CALLBACK_TTL_MS = 90 * 86400000
 local function schedule_callbacks(key, callbacks)
-  local call = read_fields(key, 'state', 'ended', 'reason', 'error', 'result', 'used_calls', 'used_input', 'used_cached',
-    'used_output', 'used_cost', 'used_unpriced', 'used_shared', 'used_estimated', 'used_list_date')
+  local call = read_fields(key, 'state', 'ended', 'reason', 'error', 'result', unpack(USAGE_FIELDS))
   local due, notified = string.match(key, '^.*}') .. ':callbacks', cjson.decode(callbacks)
   for to, known in pairs(notified) do
     if known ~= 'passed on' and string.match(known, '^%d*') ~= call.ended then

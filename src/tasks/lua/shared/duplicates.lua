@@ -23,6 +23,7 @@
 -- include tasks/endTask
 -- include redis/fingerprint
 -- include tasks/messageName
+-- include redis/usage
 local MAX_PAST = 4000
 -- How long others wait for earlier work of which nothing is heard, ms.
 local AHEAD_MS = 60000
@@ -125,8 +126,7 @@ local function history_before_replay(key, task)
 end
 
 -- What a replay takes over from the work that it repeats.
-local KEPT = {'conversation', 'answers', 'used_calls', 'used_input', 'used_cached', 'used_output', 'used_cost', 'used_unpriced', 'used_shared',
-  'used_estimated', 'used_list_date'}
+local KEPT = {'conversation', 'answers', unpack(USAGE_FIELDS)}
 
 -- Only messages that the task scheduled itself: the first one in `ids` is the sender's.
 local function mark_delayed_messages(key, task, ms)
