@@ -5,7 +5,7 @@ import type { ConsumerSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
 import type { SettleResult, Task } from '../domain/task';
 import type { GroupProgress } from '../groups/progress';
-import { messageNamesIn } from '../messages/conversation';
+import { conversationHeaderOf } from '../messages/conversation';
 import { decode } from '../messages/decode';
 import type { Ack, Delivery } from '../domain/message';
 import type { RunResult } from '../domain/outcome';
@@ -71,7 +71,7 @@ export async function processDelivery(
   const slot = waitingRoom.slotOf(task, channel.signal);
   try {
     // Without a lane more runs are delivered than may start. If each took its lease, a crash would count for all of them.
-    const isConversation = messageNamesIn(delivery) !== '' && !('enter' in slot);
+    const isConversation = conversationHeaderOf(delivery) !== '' && !('enter' in slot);
     const until = performance.now() + ctx.settings.taskTimeoutMs / 2;
     if (isConversation && !(await slot.take(until))) {
       return await settlement.requeueLater(task, REQUEUE_DELAY_MS, channel.ack);

@@ -40,7 +40,7 @@ export async function peekDelivery(
   return await peekTestItem(broker, redis, settings, signal);
 }
 
-/** The same. A message of a conversation is shown as a run with only this message. */
+/** Like `peekDelivery`, but a message of a conversation is shown as a run with only this message. */
 export async function peekTestItem(
   broker: BrokerSettings,
   redis: RedisSettings,
@@ -53,7 +53,7 @@ export async function peekTestItem(
 /** Called for a path of the conversation settings that the message of a test does not match. */
 type OnUnmatched = (unmatched: UnmatchedPath) => void;
 
-/** The same, and reports the paths that the message does not match. */
+/** Like `peekTestItem`, and reports the paths that the message does not match. */
 export async function previewMessage(
   broker: BrokerSettings,
   redis: RedisSettings,
@@ -106,7 +106,7 @@ export function itemOfJson(
   return testItemOfJson(json, { topology, message, dataSchema });
 }
 
-/** The same. A message of a conversation is shown as a run with only this message. */
+/** Like `itemOfJson`, but a message of a conversation is shown as a run with only this message. */
 export function testItemOfJson(
   json: unknown,
   settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
@@ -114,7 +114,7 @@ export function testItemOfJson(
   return previewJson(json, settings);
 }
 
-/** The same, and reports the paths that the message does not match. */
+/** Like `testItemOfJson`, and reports the paths that the message does not match. */
 export function previewJson(
   json: unknown,
   settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,

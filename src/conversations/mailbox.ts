@@ -52,7 +52,7 @@ export type CollectResult =
   /** `run`: the unfinished run of its conversation. */
   | { readonly kind: 'collected'; readonly run: string | undefined }
   | { readonly kind: 'duplicate'; readonly state: TaskState }
-  /** It began as a task of its own before the trigger had conversations. */
+  /** The message already runs as an ordinary task, because it arrived before conversations were switched on. */
   | { readonly kind: 'task' }
   /** Redis has too little memory left. */
   | { readonly kind: 'full' };
@@ -147,7 +147,8 @@ function messageFields({ task, conversation: { chat }, name, arrival }: Incoming
   const { delivery, key, messageId, fingerprint, firstSeen, deadline, seenBefore } = task;
   const { headers } = delivery;
   const callbacks = callbacksIn(headers).map((recipient) => [recipient, '']);
-  // The timestamps of other senders have seconds only, and a delayed message is not yet part of its chat.
+  // Cancel of a chat covers the messages that were sent before it. That is unknown for other senders, whose timestamps
+  // have whole seconds, and does not apply to a delayed message, such as a reminder.
   const isTimeExact = HEADER.firstSeen in headers && !(HEADER.queue in headers);
   return {
     name,

@@ -32,9 +32,9 @@ const RUN_KEY = /^conversation-([0-9a-f]{32})-[0-9a-f]{16,32}$/;
 export const conversationOfRun = (key: string): string | undefined => RUN_KEY.exec(key)?.[1];
 
 /** The conversation header of a run; empty for any other message. */
-export function messageNamesIn({ headers }: Pick<Delivery, 'headers'>): string {
-  const names = headers[HEADER.conversation];
-  return typeof names === 'string' ? names : '';
+export function conversationHeaderOf({ headers }: Pick<Delivery, 'headers'>): string {
+  const header = headers[HEADER.conversation];
+  return typeof header === 'string' ? header : '';
 }
 
 /**

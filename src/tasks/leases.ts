@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { serializeMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
-import { messageNamesIn } from '../messages/conversation';
+import { conversationHeaderOf } from '../messages/conversation';
 import { isWaitLimitId } from '../messages/waitLimit';
 import { parseOutcome, type TaskOutcome } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
@@ -142,7 +142,7 @@ export class TaskLeases extends Renewer<KeptLease> {
         task.sentAt === undefined ? '' : Math.round(task.sentAt),
         delayKindOf(task),
         isBehind ? '' : Math.round(task.firstSeen),
-        messageNamesIn(task.delivery),
+        conversationHeaderOf(task.delivery),
       ]),
     ])) as string[][];
     return all.map(({ key }, index) => parseAcquireResult(key, replies[index] ?? []));
