@@ -7,20 +7,10 @@ import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
 import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './conversations/simulation';
 import { openRealRedis, type RealRedis } from './redis';
-import type { publishers as Publishers } from './simulatedProcess';
 
-// Simulated processes have no connections: what they publish goes to the simulated broker.
-jest.mock('../../../../src/rabbitmq/publisher', () => ({
-  withPublisher: async (
-    { connectionName }: { connectionName: string },
-    use: (publisher: unknown) => Promise<unknown>,
-  ) => {
-    const { publishers } = jest.requireActual<{ publishers: typeof Publishers }>(
-      './simulatedProcess',
-    );
-    return await use(publishers.get(connectionName));
-  },
-}));
+jest.mock('../../../../src/rabbitmq/publisher', () =>
+  jest.requireActual<object>('./simulatedPublishers'),
+);
 
 /**
  * Without variables the cases are always the same. `MODEL_RUNS=5000` runs so many others, and `MODEL_LENGTH` sets their

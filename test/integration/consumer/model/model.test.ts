@@ -8,21 +8,11 @@ import { complete, findFaults } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
 import { openRealRedis, type RealRedis } from './redis';
-import type { publishers as Publishers } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, Simulation, WAIT_LIMIT_MS } from './simulation';
 
-// Simulated processes have no connections: what they publish goes to the simulated broker.
-jest.mock('../../../../src/rabbitmq/publisher', () => ({
-  withPublisher: async (
-    { connectionName }: { connectionName: string },
-    use: (publisher: unknown) => Promise<unknown>,
-  ) => {
-    const { publishers } = jest.requireActual<{ publishers: typeof Publishers }>(
-      './simulatedProcess',
-    );
-    return await use(publishers.get(connectionName));
-  },
-}));
+jest.mock('../../../../src/rabbitmq/publisher', () =>
+  jest.requireActual<object>('./simulatedPublishers'),
+);
 
 /**
  * Without variables the cases are always the same. `MODEL_RUNS=5000` runs so many others, and `MODEL_LENGTH` sets their

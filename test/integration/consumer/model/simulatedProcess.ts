@@ -10,11 +10,12 @@ import {
 } from '../../../../src/domain/settings';
 import type { RunHost } from '../../../../src/domain/host';
 import type { SettleResult } from '../../../../src/domain/task';
-import type { Delivery, Outgoing, Publisher } from '../../../../src/domain/message';
+import type { Delivery, Outgoing } from '../../../../src/domain/message';
 import { delayRoute } from '../../../../src/rabbitmq/delayQueues';
 import type { RedisClient } from '../../../../src/redis/client';
 import type { Notification } from './redis';
 import { SimulatedChannel, type Message, type SimulatedBroker } from './simulatedBroker';
+import { publishers } from './simulatedPublishers';
 
 /** What becomes of a call: it is answered, not answered yet, or the connection is lost before or after it has an effect. */
 export type CallEnd = 'answered' | 'unanswered' | 'lost_before' | 'lost_after';
@@ -41,9 +42,6 @@ export interface ProcessOptions {
   /** Called when a delivery is settled, or fails with an unexpected error. */
   ended(result: SettleResult | Error): void;
 }
-
-/** By connection name. The tests use them instead of the shared publishers. */
-export const publishers = new Map<string, Publisher>();
 
 let epochs = 0;
 

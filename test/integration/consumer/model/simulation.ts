@@ -14,7 +14,8 @@ import type { RedisClient } from '../../../../src/redis/client';
 import { Invariants, type Hash } from './invariants';
 import type { RealRedis } from './redis';
 import { QUEUE, SimulatedBroker, type BrokerBackup, type Message } from './simulatedBroker';
-import { publishers, settled, SimulatedProcess } from './simulatedProcess';
+import { settled, SimulatedProcess } from './simulatedProcess';
+import { publishers } from './simulatedPublishers';
 
 export const LEASE_MS = 30_000;
 /** A single delay queue has this delay, so the wait takes exactly as long. */

@@ -18,7 +18,8 @@ import {
 import { readToken } from '../../../../../src/tasks/token';
 import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';
-import { publishers, settled, SimulatedProcess, type CallEnd } from '../simulatedProcess';
+import { settled, SimulatedProcess, type CallEnd } from '../simulatedProcess';
+import { publishers } from '../simulatedPublishers';
 import { Guarantees } from './guarantees';
 import {
   ChatMessage,
