@@ -1,31 +1,15 @@
-import { createHmac } from 'node:crypto';
-
 import { mask, messageOf } from '../core/errors';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import { DAY_MS, HOUR_MS, currentTime, isoTime } from '../core/time';
+import { DAY_MS, HOUR_MS, currentTime } from '../core/time';
 import type { DeadLetterCause, Task } from '../domain/task';
 import type { EmitEvent } from '../domain/events';
-import { resultOf } from '../domain/outcome';
 import type { Headers } from '../domain/message';
-import { sha256 } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import { DueSet, scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
-import { decodeTask } from '../redis/taskRecord';
-import { CALLED, type CallbackSettings, GIVEN_UP, isAllowed, readRecipient } from './urls';
+import { callbackRequest, type DueCallback } from './request';
+import { CALLED, type CallbackSettings, GIVEN_UP, readRecipient } from './urls';
 import { callbacksIn } from '../messages/decode';
-
-/** A call that is due. Beside these it has the fields of the task's hash at its end. */
-type DueCallback = Readonly<Record<string, string | undefined>> & {
-  /** `<address> <task_id>`. */
-  readonly to: string;
-  /** ms since 1970. */
-  readonly ended: string;
-  /** Key of the task's hash; absent for a message that was refused before it became a task. */
-  readonly task?: string;
-  /** Id of the dead letter of such a message. */
-  readonly dead?: string;
-};
 
 export interface CallbacksOptions extends CallbackSettings {
   readonly redis: RedisClient;
@@ -129,26 +113,16 @@ export class Callbacks {
 
   /** @returns what went wrong */
   private async post(call: DueCallback, signal: AbortSignal): Promise<string | undefined> {
-    const { queue, addresses, secret } = this.options;
-    const { to, ended, task, dead = ended } = call;
-    const [address, taskId] = readRecipient(to, true);
-    if (!isAllowed(address, addresses)) return 'the trigger may no longer call this address';
-    const { origin } = new URL(address);
+    const request = callbackRequest(call, this.options);
+    if (request.kind === 'forbidden') return request.problem;
+    const { url, headers, body } = request;
+    const { origin } = new URL(url);
     const startedAt = performance.now();
     if (startedAt < (this.unresponsive.get(origin) ?? 0)) return UNRESPONSIVE;
-    const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
-    const timestamp = Math.floor(Date.now() / 1000);
-    const body = JSON.stringify({ task_id: taskId, queue, ...endOf(call) });
-    const mac = createHmac('sha256', secret).update(`${id}.${timestamp}.${body}`).digest('base64');
     try {
-      const response = await fetch(address, {
+      const response = await fetch(url, {
         method: 'POST',
-        headers: {
-          'content-type': 'application/json',
-          'webhook-id': id,
-          'webhook-timestamp': String(timestamp),
-          ...(secret.length > 0 && { 'webhook-signature': `v1,${mac}` }),
-        },
+        headers,
         body,
         redirect: 'manual',
         signal: AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]),
@@ -166,19 +140,6 @@ export class Callbacks {
     const { redis } = this.options;
     if (task) await redis.run(recordCallbackResultScript, [task], [to, ended, mask(result)]);
   }
-}
-
-/** The same fields as the status of a task over HTTP. */
-function endOf(callback: DueCallback) {
-  const { state, endedAt, result, reason, error, usage } = decodeTask(callback);
-  return {
-    state,
-    ended_at: isoTime(endedAt),
-    result: resultOf(result).result,
-    reason,
-    message: error,
-    usage,
-  };
 }
 
 const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks');

@@ -1,0 +1,65 @@
+import { createHmac } from 'node:crypto';
+
+import { sha256 } from '../core/json';
+import { isoTime } from '../core/time';
+import { resultOf } from '../domain/outcome';
+import { decodeTask } from '../redis/taskRecord';
+import { type CallbackSettings, isAllowed, readRecipient } from './urls';
+
+/** A call that is due. Beside these it has the fields of the task's hash at its end. */
+export type DueCallback = Readonly<Record<string, string | undefined>> & {
+  /** `<address> <task_id>`. */
+  readonly to: string;
+  /** ms since 1970. */
+  readonly ended: string;
+  /** Key of the task's hash; absent for a message that was refused before it became a task. */
+  readonly task?: string;
+  /** Id of the dead letter of such a message. */
+  readonly dead?: string;
+};
+
+/** The HTTP request of a callback, or why it may not be sent. */
+export type CallbackRequest =
+  | {
+      readonly kind: 'request';
+      readonly url: string;
+      readonly headers: Readonly<Record<string, string>>;
+      readonly body: string;
+    }
+  | { readonly kind: 'forbidden'; readonly problem: string };
+
+/** Builds and signs the request of one attempt, following the Standard Webhooks specification. */
+export function callbackRequest(
+  call: DueCallback,
+  { queue, addresses, secret }: CallbackSettings & { readonly queue: string },
+): CallbackRequest {
+  const { to, ended, task, dead = ended } = call;
+  const [url, taskId] = readRecipient(to, true);
+  if (!isAllowed(url, addresses)) {
+    return { kind: 'forbidden', problem: 'the trigger may no longer call this address' };
+  }
+  const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
+  const timestamp = Math.floor(Date.now() / 1000);
+  const body = JSON.stringify({ task_id: taskId, queue, ...endOf(call) });
+  const mac = createHmac('sha256', secret).update(`${id}.${timestamp}.${body}`).digest('base64');
+  const headers = {
+    'content-type': 'application/json',
+    'webhook-id': id,
+    'webhook-timestamp': String(timestamp),
+    ...(secret.length > 0 && { 'webhook-signature': `v1,${mac}` }),
+  };
+  return { kind: 'request', url, headers, body };
+}
+
+/** The same fields as the status of a task over HTTP. */
+function endOf(callback: DueCallback) {
+  const { state, endedAt, result, reason, error, usage } = decodeTask(callback);
+  return {
+    state,
+    ended_at: isoTime(endedAt),
+    result: resultOf(result).result,
+    reason,
+    message: error,
+    usage,
+  };
+}
