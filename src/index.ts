@@ -67,6 +67,7 @@ export {
   consumerSchema,
   type ConsumerSettings,
   conversationSchema,
+  DEFAULT_SPILL_LANES,
   dispatchSchema,
   type DispatchSettings,
   EXCHANGE_TYPES,
@@ -189,3 +190,4 @@ export const fanOutAndContinue = (
   work: FanOutWork,
   continuation: Continuation,
 ): Promise<FannedOut> => fanOutGroup(work, continuation);
+export { SHORTAGE_REMEDIES } from './queues/spillLanes';

@@ -1,4 +1,4 @@
-import { consumerSchema, conversationSchema, MAX_BODY_BYTES } from '../../src';
+import { consumerSchema, conversationSchema, DEFAULT_SPILL_LANES, MAX_BODY_BYTES } from '../../src';
 import { dataSchemaFields, type Field, field, propertiesOf, type Property } from '../shared/fields';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
 import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';
@@ -200,6 +200,11 @@ const prioritiesAndTenants = field.collection('Priorities and Tenants', {
     'How many tasks of one tenant may start within 60 seconds, in all n8n processes. 0 is no limit.',
     { max: 10000 },
   ),
+  spillLanes: field.number(
+    'Spill Lanes',
+    'How many extra RabbitMQ queues may be created for large backlogs. The backlog of one tenant or key waits in each, in order, while other tasks go on.',
+    { max: 64, default: DEFAULT_SPILL_LANES },
+  ),
   fairQueues: field.number(
     'Fair Queues',
     'Number of queues, from 2 on, over which tenants are distributed. Tasks are taken from them in turn, so that a tenant with many tasks does not delay the others. 0 is off.',
@@ -244,12 +249,12 @@ const leasesAndTimeouts = field.collection('Leases and Timeouts', {
   ),
   maxHoldSeconds: field.number(
     'Max Hold Time (Seconds)',
-    'How long a message may wait in n8n for a lease, a rate limit or its payload before it is requeued',
+    'How long a message may wait in n8n for a lease or a rate limit before it is requeued',
     { max: 600, default: DEFAULTS.holdMs / 1000 },
   ),
   brokerTimeoutMinutes: field.number(
     'Broker Consumer Timeout (Minutes)',
-    'The consumer_timeout that is set in RabbitMQ. Task Timeout must stay five minutes below it. From RabbitMQ 4.3 on only needed with Fair Queues.',
+    'The consumer_timeout that is set in RabbitMQ. Task Timeout must stay five minutes below it. From RabbitMQ 4.3 on only needed with Fair Queues and Spill Lanes.',
     { min: 6, max: 43200, default: DEFAULTS.brokerTimeoutMs / MINUTE_MS },
   ),
 });

@@ -89,6 +89,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
       initialLimits: take('initialLimits', readLimits),
     },
     lanes: take('fairQueues'),
+    spillLanes: take('spillLanes'),
     priorities: take('priorities'),
     weights: take('tenantWeights', readJson),
     tenantFrom: take('tenantFrom'),

@@ -22,6 +22,7 @@ import {
   registerTrigger,
   RejectedError,
   type UnmatchedPath,
+  SHORTAGE_REMEDIES,
   watchForShutdown,
 } from '../../src';
 import { brokerOf, redisOf } from '../shared/credentials';
@@ -40,7 +41,7 @@ import { readConsumerSettings, readTestJson } from './settings';
 export async function consumeQueue(context: ITriggerFunctions): Promise<ITriggerResponse> {
   refuseEngine2(context);
   checkActivation(context);
-  const { conversation, ...settings } = readConsumerSettings(context);
+  const { conversation, spillLanes, ...settings } = readConsumerSettings(context);
   const workflow = context.getWorkflow();
   const name = `${workflow.id ?? ''}/${context.getNode().id}`;
   const redis = await redisOf(context);
@@ -58,6 +59,7 @@ export async function consumeQueue(context: ITriggerFunctions): Promise<ITrigger
   const consumer = await Consumer.start({
     settings,
     conversation,
+    spillLanes,
     broker: await brokerOf(context),
     redis,
     reloadCredentials: {
@@ -141,6 +143,8 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
         `Agent Swarm: executions of queue "${queue}" fail in a row: ${error}. Single tasks are tried until one succeeds.`,
       ),
     outage_ended: () => logger.info(`Agent Swarm: executions of queue "${queue}" succeed again`),
+    lanes_exhausted: ({ reason }) =>
+      warn(`a backlog has no spill lane. ${SHORTAGE_REMEDIES[reason]}`),
     queue_left: (left) => logger.warn(`Agent Swarm: ${describeLeft(left, queue)}`),
     not_resumed: ({ execution, error }) =>
       warn(

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 
 import { type AgentSwarmError, formatError, UnavailableError } from '../core/errors';
 import type { Delays } from '../domain/names';
+import { DEFAULT_SPILL_LANES } from '../domain/settings';
 import {
   ClosedError,
   closeWithTimeout,
@@ -24,6 +25,7 @@ import { QueueReporter } from '../queues/queues';
 import { type ConsumerContext, type ConsumerStart, createConsumerContext } from './context';
 import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './setup/declareQueues';
 import { tenantRouterFor } from './prefetch/fairQueues';
+import { laneAccess } from './setup/laneAccess';
 import { removeOldBindings } from './setup/oldBindings';
 import { consumerTimeout, toRegisteredSettings } from './setup/registeredSettings';
 import { type ConsumerSession, openSession } from './session';
@@ -198,7 +200,7 @@ export class Consumer {
     const router = tenantRouterFor(settings, version);
     const { queue } = settings.topology;
     const queueId = settings.queueId || queueIdOf(cluster, broker.vhost, queue);
-    const { delays, oldLanes, hasTaskLane } = await connection.aside(async (model) => {
+    const { delays, spillLanes, hasTaskLane } = await connection.aside(async (model) => {
       const to = { model, connection, broker, redis: this.redis, settings, cluster, queueId };
       const declared = await declareQueues(to, router.lanes, !!this.options.conversation);
       // What fails because a server is unavailable or refuses is tried again at the next start.
@@ -218,7 +220,11 @@ export class Consumer {
         ctx,
         consumerTimeoutMs,
         router,
-        oldLanes,
+        spillLanes: {
+          existing: spillLanes,
+          count: this.options.spillLanes ?? DEFAULT_SPILL_LANES,
+          access: laneAccess(connection, settings.topology, this.closing.signal),
+        },
         hasTaskLane,
         onCanceled: (queue) => emit('consumer_canceled', { queue }),
       },

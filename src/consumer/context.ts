@@ -18,7 +18,11 @@ import type { WaitForRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { TaskLeases } from '../tasks/leases';
 import type { PendingOutcomes } from '../tasks/pendingOutcomes';
-import { type Admission, createAdmission } from './admission/createAdmission';
+import {
+  type Admission,
+  type AdmissionOptions,
+  createAdmission,
+} from './admission/createAdmission';
 import { dispatchJoins, followOutcomes, type JoinsPart } from './background';
 import { ConversationCollector } from './collector';
 import { Deliveries, type DeliveriesContext } from './deliveries';
@@ -31,6 +35,8 @@ export interface ConsumerStart {
   readonly settings: ConsumerSettings;
   /** Which messages belong together. Without it each is a task of its own. */
   readonly conversation?: ConversationSettings | undefined;
+  /** How many spill lanes it may use, 0 to 64. Absent: `DEFAULT_SPILL_LANES`. */
+  readonly spillLanes?: number | undefined;
   readonly broker: BrokerSettings;
   readonly redis: RedisSettings;
   /** Read the credentials again when a server refuses the user: passwords are rotated. */
@@ -61,7 +67,11 @@ export interface ConsumerContext extends DeliveriesContext, SessionContext {
 }
 
 export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
-  Pick<SettlementPartOptions, 'redis' | 'queueId' | 'deadQueueId' | 'delayRoute' | 'hasDeadLetter'>;
+  Pick<
+    SettlementPartOptions,
+    'redis' | 'queueId' | 'deadQueueId' | 'delayRoute' | 'hasDeadLetter'
+  > &
+  Pick<AdmissionOptions, 'backlogCapacity' | 'tenantWindowMs'>;
 
 /** What every part is created with. */
 interface PartOptions extends ConsumerContextOptions {
@@ -71,7 +81,7 @@ interface PartOptions extends ConsumerContextOptions {
   readonly onUnavailable: (error: unknown) => void;
 }
 
-/** Creates the parts of a consumer in the order in which a delivery passes them, and connects them. */
+/** Creates the parts of a consumer and connects them. */
 export function createConsumerContext(given: ConsumerContextOptions): ConsumerContext {
   const options = partOptions(given);
   const { settings, redis, queue, queueId, host, emit, waitForRedis, onUnavailable } = options;
@@ -85,18 +95,18 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     emit('settled', { messageId, result });
   };
   const taskLeases = new TaskLeases(redis, queueId, settings, host.remote === true, onUnavailable);
+  const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
+  const runs = createRuns(options, taskLeases);
+  const isOutage = () => admission.outageGate.isOutage;
+  const settling = createSettlement({ ...options, payloads, queueCounters, isOutage });
   const admission: Admission = createAdmission({
     ...options,
     taskLeases,
     queueCounters,
+    groupProgress: settling.groupProgress,
     prefetch: () => autoPrefetch.prefetch,
   });
   const autoPrefetch = createAutoPrefetch(options, admission);
-  const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
-  const runs = createRuns(options, taskLeases);
-  const { waitingRoom, outageGate, rateLimitGate } = admission;
-  const isOutage = () => outageGate.isOutage;
-  const settling = createSettlement({ ...options, payloads, queueCounters, isOutage });
   const outcomes = followOutcomes(options, taskLeases, settling, settled);
   const joins = dispatchJoins(options, settling);
 
@@ -104,13 +114,12 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     settings,
     waitForRedis,
     emit,
-    waitingRoom,
-    outageGate,
-    rateLimitGate,
+    slots: admission.slots,
+    waitingRoom: admission.waitingRoom,
+    leasedGates: admission.leasedGates,
     payloads,
     runs,
     settlement: settling.settlement,
-    groupProgress: settling.groupProgress,
     callbacks: settling.callbacks,
     conversationRuns: new ConversationRuns(redis, queueId, waitForRedis),
     settled,
@@ -141,6 +150,9 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     });
   return {
     ...path,
+    redis,
+    queueId,
+    backlog: admission.backlog,
     deliveries,
     conversations,
     autoPrefetch,
@@ -168,7 +180,7 @@ function partOptions(options: ConsumerContextOptions): PartOptions {
 
 function createAutoPrefetch(
   { settings, queueId, workflow, emit }: PartOptions,
-  { waitingRoom, outageGate, rateLimits }: Admission,
+  { slots, outageGate, rateLimits }: Admission,
 ): AutoPrefetch {
   return new AutoPrefetch({
     rateLimits,
@@ -177,10 +189,10 @@ function createAutoPrefetch(
     workflowId: workflow.id ?? '',
     min: settings.batchSize,
     max: settings.prefetch,
-    inFlight: () => waitingRoom.slots.taken,
+    inFlight: () => slots.taken,
     isOutage: () => outageGate.isOutage,
     changed(prefetch) {
-      waitingRoom.slots.wakeAll();
+      slots.wakeAll();
       emit('prefetch_changed', { prefetch });
     },
   });

@@ -3,7 +3,7 @@ import { ClosedError } from '../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../domain/settings';
 import type { DeliveryItem, RunHost } from '../domain/host';
 import type { EmitEvent } from '../domain/events';
-import type { Loaded, Task } from '../domain/task';
+import type { Loaded } from '../domain/task';
 import { clientOf } from '../messages/conversation';
 import { itemOf } from '../messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
@@ -12,7 +12,7 @@ import type { Signer } from '../redis/signingKeys';
 import { grantsOf } from '../messages/grants';
 import type { TaskLeases } from '../tasks/leases';
 import type { LeasedTask } from './settlement/settle';
-import { holdTimeLeft } from './admission/waitingRoom';
+import { runTimeLeft } from './admission/holdTimes';
 
 /**
  * One delivery's part in an execution. `result` is whatever comes first: an outcome that a node reports, the end of the
@@ -231,7 +231,7 @@ export class LeasedRun {
     };
     const run = new Run(
       itemOf(loaded, swarm, task.delivery),
-      timeLeft(task, taskTimeoutMs),
+      runTimeLeft(task, ctx.settings),
       taskTimeoutMs,
     );
     this.run = run;
@@ -242,15 +242,4 @@ export class LeasedRun {
     }
     return run;
   }
-}
-
-/**
- * Least time for an execution whose delivery waited for long, ms: fits into the margin between task timeout and
- * consumer timeout.
- */
-const MIN_RUN_MS = 4 * 60_000;
-
-/** The task timeout counts from the delivery, because RabbitMQ's consumer timeout does. ms */
-function timeLeft(task: Task, taskTimeoutMs: number): number {
-  return Math.max(holdTimeLeft(task, taskTimeoutMs), Math.min(taskTimeoutMs, MIN_RUN_MS));
 }

@@ -1,21 +1,29 @@
 import { setMaxListeners } from 'node:events';
 
+import { messageOf } from '../core/errors';
 import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
 import type { Model } from '../rabbitmq/connection';
 import { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { SessionChannel } from './deliveries';
 import type { TenantRouter } from './prefetch/fairQueues';
-import { type Open, openLanes, openQueue, openTaskLane, type SessionContext } from './sources';
-
-/** Deliveries that are moved at once from a lane that is no longer used back to the queue. */
-const PREFETCH_FROM_OLD_LANE = 20;
+import {
+  createSpillLanes,
+  type Open,
+  openLanes,
+  openQueue,
+  openTaskLane,
+  type SessionContext,
+} from './sources';
+import type { SpillLanesOptions } from './spillLanes';
 
 export interface SessionOptions {
   readonly ctx: SessionContext;
   readonly consumerTimeoutMs: number | undefined;
   readonly router: TenantRouter;
-  /** Lanes beyond those of the router, which may hold tasks of before. */
-  readonly oldLanes: readonly string[];
+  readonly spillLanes: Pick<SpillLanesOptions, 'access' | 'count'> & {
+    /** Numbers of those that exist. */
+    readonly existing: readonly number[];
+  };
   /** The tasks of a queue with conversations wait in its first lane. */
   readonly hasTaskLane: boolean;
   onCanceled(queue: string): void;
@@ -37,7 +45,7 @@ export interface ConsumerSession {
 
 /**
  * Consumes the queue. With lanes it takes tasks from them instead, and distributes what comes into the queue over them.
- * Lanes beyond a number that was lowered are emptied back into the queue.
+ * Spill lanes are read in either case.
  *
  * @param closing aborts when the consumer closes
  * @throws ClosedError when the consumer closed meanwhile; nothing is consumed then
@@ -49,7 +57,6 @@ export async function openSession(
 ): Promise<ConsumerSession> {
   const { ctx, router, consumerTimeoutMs } = options;
   const { autoPrefetch, waitingRoom, deliveries } = ctx;
-  const { queue } = ctx.settings.topology;
   const stopped = new AbortController();
   let end: (reason: string) => void = () => undefined;
   const ended = new Promise<string>((resolve) => (end = resolve));
@@ -101,21 +108,23 @@ export async function openSession(
       onLost: (error) => void lost(error?.message ?? 'the connection was lost'),
     });
     opened.push(consumerChannel);
+    // The channel of the spill lanes is opened late, perhaps while the session ends.
+    if (collecting.signal.aborted) await consumerChannel.close();
     return { consumerChannel, channel };
   };
+  const first = options.hasTaskLane ? 1 : router.lanes;
+  const onLost = (error: unknown) => void lost(messageOf(error));
+  const { existing, ...lending } = options.spillLanes;
+  const spillLanes = createSpillLanes(open, ctx, { ...lending, first, onLost }, signal);
   try {
     await autoPrefetch.prepare();
+    await spillLanes.prepare(existing);
     if (router.lanes > 0) await openLanes(open, ctx, router, signal);
     else if (options.hasTaskLane) await openTaskLane(open, ctx, signal);
     else await openQueue(open, ctx, signal);
-    for (const lane of options.oldLanes) {
-      await open(
-        lane,
-        PREFETCH_FROM_OLD_LANE,
-        (delivery, channel) => void deliveries.route(delivery, channel, () => queue),
-      );
-    }
+    spillLanes.start();
   } catch (error) {
+    stopped.abort();
     await close();
     throw error;
   }

@@ -10,8 +10,12 @@ import type { ConversationCollector } from './collector';
 import type { Deliveries, SessionChannel } from './deliveries';
 import type { AutoPrefetch } from './prefetch/autoPrefetch';
 import { LanePoller, type TenantRouter } from './prefetch/fairQueues';
+import { ReadAhead } from './readAhead';
+import { fitsBrokerTimeout } from './setup/registeredSettings';
+import { SpillLanes, type SpillLanesOptions } from './spillLanes';
 
-/* Where a session takes its tasks from: the queue itself, the one lane of a queue with conversations, or several lanes. */
+/* Where a session takes its tasks from: the queue itself, the one lane of a queue with conversations, or several lanes;
+ * and the spill lanes. */
 
 /** Deliveries that are moved at once from the queue to its lanes and mailboxes. */
 const PREFETCH_TO_LANES = 200;
@@ -19,7 +23,10 @@ const PREFETCH_TO_LANES = 200;
 const CONVERSATION_HEADROOM = 10;
 
 /** The parts of a consumer that its sessions need. */
-export interface SessionContext {
+export interface SessionContext extends Pick<
+  SpillLanesOptions,
+  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'backlog'
+> {
   readonly settings: ConsumerSettings;
   readonly autoPrefetch: AutoPrefetch;
   readonly waitingRoom: WaitingRoom;
@@ -53,7 +60,8 @@ export async function openQueue(
       void conversations.receive(delivery, channel, (task) => deliveries.process(task, channel));
     },
   );
-  void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx, headroom), prefetch, signal);
+  const readAhead = new ReadAhead(consumerChannel, prefetch, { ...ctx, headroom }, signal);
+  void autoPrefetch.adjust(readAhead, prefetch, signal);
 }
 
 /** Tasks wait in a lane, so that the messages behind them reach their mailboxes while all slots are busy. */
@@ -73,7 +81,8 @@ export async function openTaskLane(
   await emptyQueue(open, ctx, (delivery, channel) =>
     deliveries.route(delivery, channel, () => lane),
   );
-  void autoPrefetch.adjust(new ReadAhead(consumerChannel, ctx), prefetch, signal);
+  const readAhead = new ReadAhead(consumerChannel, prefetch, { ...ctx, headroom: 0 }, signal);
+  void autoPrefetch.adjust(readAhead, prefetch, signal);
 }
 
 /**
@@ -99,14 +108,13 @@ export async function openLanes(
   router: TenantRouter,
   signal: AbortSignal,
 ): Promise<void> {
-  const { settings, autoPrefetch, waitingRoom, deliveries } = ctx;
+  const { settings, autoPrefetch, backlog, deliveries } = ctx;
   const { queue } = settings.topology;
-  const { keyQueues } = waitingRoom;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
   const poller = new LanePoller({
     router,
     settings,
-    slots: () => autoPrefetch.prefetch + keyQueues.length,
+    slots: () => autoPrefetch.prefetch + Math.min(backlog.count + backlog.moving, backlog.capacity),
     async pull(lane) {
       const delivery = await pulled.pull(laneOf(queue, lane));
       return delivery && (await deliveries.verify(delivery, channel));
@@ -124,54 +132,41 @@ export async function openLanes(
     if (await deliveries.route(delivery, sourceChannel, choose)) poller.filled(lane);
   });
   const slots = { resize: () => Promise.resolve(poller.filled()) };
-  keyQueues.changed = () => poller.filled();
+  backlog.onChange(() => poller.filled(), signal);
   void autoPrefetch.adjust(slots, autoPrefetch.prefetch, signal);
   // Rejects when the channel ends, which ends the session anyway.
   poller.work(signal).catch(() => undefined);
 }
 
-/** A change of what is read ahead adds or cancels a consumer, so it comes in steps. */
-const STEP = 2;
-const MUCH = 4;
-/** The next step is asked for before this part of one waits, so that reading does not stop meanwhile. */
-const SOON = 0.75;
-
-/** Tasks that wait for their key are unacked and use no slot. So RabbitMQ may deliver more than the prefetch while some wait. */
-class ReadAhead {
-  private prefetch: number;
-  private more = 0;
-  private last: Promise<void> = Promise.resolve();
-
-  /** @param headroom deliveries that are always read ahead */
-  constructor(
-    private readonly consumerChannel: ConsumerChannel,
-    private readonly ctx: SessionContext,
-    private readonly headroom = 0,
-  ) {
-    this.prefetch = ctx.autoPrefetch.prefetch;
-    const { keyQueues } = ctx.waitingRoom;
-    keyQueues.changed = () => this.follow(keyQueues.length);
-  }
-
-  /** @param prefetch for the tasks that run */
-  async resize(prefetch: number): Promise<void> {
-    this.prefetch = prefetch;
-    await this.apply(prefetch === 0 ? 0 : prefetch + this.headroom + this.more);
-  }
-
-  private follow(waiting: number): void {
-    const grows = waiting > this.more * SOON;
-    if (!grows && waiting * MUCH >= this.more) return;
-    this.more = Math.ceil(waiting * STEP);
-    const { mode } = this.ctx.settings.topology;
-    // A queue that was declared by others may have a single active consumer.
-    const ready = grows && mode !== 'declare' ? this.apply(0) : Promise.resolve();
-    // The next session starts anew.
-    ready.then(() => this.resize(this.prefetch)).catch(() => undefined);
-  }
-
-  private async apply(prefetch: number): Promise<void> {
-    this.last = this.last.then(() => this.consumerChannel.resize(prefetch));
-    await this.last;
-  }
+/** Prepares the spill lanes, whose channel is opened when a lane is first read. */
+export function createSpillLanes(
+  open: Open,
+  ctx: SessionContext,
+  options: Pick<SpillLanesOptions, 'access' | 'first' | 'count' | 'onLost'>,
+  signal: AbortSignal,
+): SpillLanes {
+  const { settings, deliveries } = ctx;
+  const { queue } = settings.topology;
+  let opening: ReturnType<Open> | undefined;
+  const opened = () => (opening ??= open(queue, 0, () => undefined));
+  const verified = async (
+    delivery: Delivery,
+    use: (delivery: Delivery, channel: SessionChannel) => Promise<unknown>,
+  ) => {
+    const { channel } = await opened();
+    const known = await deliveries.verify(delivery, channel);
+    if (known) await use(known, channel);
+  };
+  const lanes: SpillLanesOptions = {
+    ...ctx,
+    ...options,
+    queue,
+    mayRun: fitsBrokerTimeout(settings),
+    pull: async (lane) => await (await opened()).consumerChannel.pull(lane),
+    take: (delivery, turn) =>
+      verified(delivery, (known, channel) => deliveries.process(known, { ...channel, turn })),
+    giveBack: (delivery) =>
+      verified(delivery, (known, channel) => deliveries.route(known, channel, () => queue)),
+  };
+  return new SpillLanes(lanes, signal);
 }

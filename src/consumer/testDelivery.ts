@@ -10,7 +10,7 @@ import type {
   BrokerSettings,
   ConsumerSettings,
   RedisSettings,
-  TriggerSettings,
+  ReadingSettings,
 } from '../domain/settings';
 import { laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
@@ -44,7 +44,7 @@ export async function peekDelivery(
 export async function peekTestItem(
   broker: BrokerSettings,
   redis: RedisSettings,
-  settings: TriggerSettings,
+  settings: ReadingSettings,
   signal: AbortSignal,
 ): Promise<DeliveryItem> {
   return await previewMessage(broker, redis, settings, signal);
@@ -57,7 +57,7 @@ type OnUnmatched = (unmatched: UnmatchedPath) => void;
 export async function previewMessage(
   broker: BrokerSettings,
   redis: RedisSettings,
-  settings: TriggerSettings,
+  settings: ReadingSettings,
   signal: AbortSignal,
   onUnmatched?: OnUnmatched,
 ): Promise<DeliveryItem> {
@@ -109,7 +109,7 @@ export function itemOfJson(
 /** Like `itemOfJson`, but a message of a conversation is shown as a run with only this message. */
 export function testItemOfJson(
   json: unknown,
-  settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
+  settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
 ): DeliveryItem {
   return previewJson(json, settings);
 }
@@ -117,7 +117,7 @@ export function testItemOfJson(
 /** Like `testItemOfJson`, and reports the paths that the message does not match. */
 export function previewJson(
   json: unknown,
-  settings: Pick<TriggerSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
+  settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
   onUnmatched?: OnUnmatched,
 ): DeliveryItem {
   const { topology, message, dataSchema } = settings;
@@ -145,7 +145,7 @@ export function previewJson(
 function runOf(
   task: Task,
   loaded: Loaded,
-  { conversation }: Pick<TriggerSettings, 'conversation'>,
+  { conversation }: Pick<ReadingSettings, 'conversation'>,
   onUnmatched: OnUnmatched | undefined,
 ): Task | undefined {
   const { delivery, reference, fingerprint } = task;

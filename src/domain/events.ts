@@ -11,6 +11,8 @@ import type { SettleResult, WorkflowName } from './task';
  * | waiting_for_lease | a delivery waits because another process may still work on its task |
  * | waiting_for_rate_limit | a delivery waits for its rate limit: `why` is the constraint, or blocked, warming_up, paused, unknown |
  * | prefetch_changed | the prefetch follows the rate limit and has a new value |
+ * | backlog_spilled | the tasks that wait for a tenant or key move to a spill lane |
+ * | lanes_exhausted | a backlog found no spill lane; repeated while that lasts |
  * | outage_began | executions fail in a row because a server is unavailable: single tasks are tried from now on |
  * | outage_ended | one of them succeeded |
  * | settled | the outcome of a delivery is recorded and the delivery is acked |
@@ -36,6 +38,8 @@ export interface ConsumerEvents {
     readonly why: string;
   };
   prefetch_changed: { readonly prefetch: number };
+  backlog_spilled: { readonly group: string; readonly lane: string };
+  lanes_exhausted: { readonly reason: LaneShortage };
   outage_began: { readonly since: string; readonly error: string };
   outage_ended: { readonly since: string };
   settled: { readonly messageId: string | undefined; readonly result: SettleResult };
@@ -53,6 +57,12 @@ export interface ConsumerEvents {
   consumer_canceled: { readonly queue: string };
   queue_left: LeftQueue;
 }
+
+/**
+ * Why a backlog has no spill lane. `not_declared`: a lane is missing under Verify Only, or forbidden. `consumer_timeout`:
+ * Task Timeout does not fit into the broker's timeout, which applies to lanes.
+ */
+export type LaneShortage = 'all_in_use' | 'not_declared' | 'consumer_timeout';
 
 /** A path of the conversation settings at which a message has no text or number. */
 export interface UnmatchedPath {

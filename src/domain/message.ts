@@ -71,3 +71,8 @@ export const TRACEPARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-
 export function readTraceparent(text: unknown): string | undefined {
   return typeof text === 'string' && TRACEPARENT.test(text) ? text : undefined;
 }
+
+/** From this priority on a message is urgent for quorum queues of RabbitMQ 4.0 to 4.2, which have two levels. */
+export const URGENT = 5;
+/** Urgent tasks for each normal one while both wait, as in the quorum queues of RabbitMQ 4.0. Nothing starves. */
+export const URGENT_IN_TURN = 2;

@@ -69,6 +69,8 @@ export const HEADER = {
   message: 'x-swarm-message',
   /** The API client that sent the task: a list with its name, or an empty list if the key only looks like a client's. */
   client: 'x-swarm-client',
+  /** A list with the backlog group in which the task has waited: see `backlogGroup.ts`. */
+  backlog: 'x-swarm-backlog',
   /** How many tasks led to this one, each of which sent the next. */
   round: 'x-swarm-round',
   /** Who is called back when the task has ended: a list, for the same reason. */

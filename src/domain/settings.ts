@@ -39,6 +39,12 @@ export type RetryPolicy = z.infer<typeof retrySchema>;
 /** Longest delay of the delay queues, ms: 9 days. */
 export const MAX_DELAY_MS = 9 * DAY_MS;
 
+/** Time between the task timeout and RabbitMQ's consumer timeout, ms. `admission/holdTimes.ts` shows how it is used. */
+export const TIMEOUT_MARGIN_MS = 5 * 60_000;
+
+/** Queues in which the backlogs of tenants and keys wait, one in each. */
+export const DEFAULT_SPILL_LANES = 8;
+
 /** AMQP short string: names of queues, exchanges and routing keys, up to 255 bytes. */
 export const shortString = z
   .string()
@@ -179,9 +185,14 @@ export const consumerSchema = z
 export type ConsumerSettings = z.infer<typeof consumerSchema>;
 export type ConsumerOptions = z.input<typeof consumerSchema>;
 
-/** What a trigger is set to: its consumer, and which messages belong together. */
-export const triggerSchema = consumerSchema
-  .and(z.object({ conversation: conversationSchema.optional() }))
+const readingSchema = consumerSchema.and(z.object({ conversation: conversationSchema.optional() }));
+
+/** How a trigger reads its queue: its consumer, and which messages belong together. */
+export type ReadingSettings = z.infer<typeof readingSchema>;
+
+/** Everything that a trigger is set to. */
+export const triggerSchema = readingSchema
+  .and(z.object({ spillLanes: integer(0, 64).optional() }))
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:
@@ -324,6 +335,10 @@ export function maxLife({ retry, taskTimeoutMs }: ConsumerSettings): number {
   for (let after = 1; after < attempts; after += 1) total += maxBackoff(retry, after);
   return Math.round(total);
 }
+
+/** The delay queues for delays up to so many ms are declared at the start. Longer ones follow when they are needed. */
+export const declaredDelayMs = ({ retry }: Pick<ConsumerSettings, 'retry'>): number =>
+  Math.max(retry.capMs, 60_000);
 
 /** The longest random delay before the n-th retry, ms. `n`: 1 for the first. */
 export function maxBackoff(

@@ -140,8 +140,6 @@ export type WithoutRun =
   | { readonly kind: 'duplicate'; readonly state: TaskState }
   /** The task has a later message, which is due then. This one comes back at that time, in case RabbitMQ lost it. */
   | { readonly kind: 'superseded'; readonly dueInMs: number; readonly state: TaskState }
-  /** The lease did not become free in time. The message comes back later, so that others have its place meanwhile. */
-  | { readonly kind: 'lease_wait_timeout'; readonly delayMs: number }
   /** An earlier run reported an outcome that was not settled. Settle it now, without a run. */
   | ({ readonly kind: 'outcome_pending'; readonly outcome: TaskOutcome } & Leased)
   /** A retry is scheduled, but its message may not have been published. */

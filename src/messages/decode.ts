@@ -53,7 +53,7 @@ export function decode(
   if (String(key).length > MAX_KEY) return invalidKey(`is longer than ${MAX_KEY} characters`);
   const replays = headers[HEADER.replays];
   const requeued = headers[HEADER.requeued] !== undefined;
-  const sentAt = timeOf(headers[HEADER.firstSeen]) ?? secondsToMs(properties.timestamp ?? 0);
+  const sentAt = sentAtOf(delivery);
   const retryDeadline = timeOf(headers[HEADER.deadline]) ?? expiryOf(delivery, now);
   const isRetry = headers[HEADER.attempt] !== undefined;
   return {
@@ -77,6 +77,10 @@ export function decode(
     },
   };
 }
+
+/** When a task was sent, ms since 1970; undefined when its message does not say. */
+export const sentAtOf = ({ headers, properties }: Delivery): number | undefined =>
+  timeOf(headers[HEADER.firstSeen]) ?? secondsToMs(properties.timestamp ?? 0);
 
 const unreadable = (reason: Reason, message: string): Unreadable => ({
   kind: 'unreadable',

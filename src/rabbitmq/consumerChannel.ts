@@ -11,15 +11,21 @@ import { sha256 } from '../core/json';
  * the most costly part of an ack on both sides (measured).
  */
 export class Acks {
-  /** Tags of unacked deliveries, and when each came. A map keeps the order of delivery, which is that of the tags. */
-  private readonly unacked = new Map<number, number>();
+  /** Tags of unacked deliveries, with their time and consumer. A map keeps the order of delivery, which is that of the tags. */
+  private readonly unacked = new Map<number, { readonly at: number; readonly consumer?: string }>();
   private pending: number[] = [];
 
   /** @param send sends a frame; `upTo` also acks every earlier delivery of the channel */
   constructor(private readonly send: (tag: number, upTo: boolean) => void) {}
 
-  delivered(tag: number): void {
-    this.unacked.set(tag, performance.now());
+  delivered(tag: number, consumer?: string): void {
+    this.unacked.set(tag, { at: performance.now(), consumer });
+  }
+
+  /** How many deliveries are unacked that came to none of these consumers. */
+  countBesides(consumers: readonly string[]): number {
+    return [...this.unacked.values()].filter(({ consumer = '' }) => !consumers.includes(consumer))
+      .length;
   }
 
   /** Safe to call more than once: RabbitMQ would close the channel at a second ack (406). */
@@ -37,8 +43,8 @@ export class Acks {
 
   /** How long the oldest delivery has been unacked, ms. */
   get longestMs(): number {
-    const [first = Infinity] = this.unacked.values();
-    return Math.max(0, performance.now() - first);
+    const [first] = this.unacked.values();
+    return first ? performance.now() - first.at : 0;
   }
 
   /** Sends the acks that wait for the end of the turn. */
@@ -111,6 +117,8 @@ export interface ConsumerChannelOptions {
 }
 
 const TIMEOUT = 'x-consumer-timeout';
+/** Hosted brokers limit the consumers of a channel, and close the whole connection when there are more. */
+const MAX_CONSUMERS = 4;
 /** Messages that are requeued together. */
 const MAX_REQUEUED = 30;
 /** Longest wait until requeued messages are back in the queue, ms. */
@@ -127,6 +135,7 @@ export class ConsumerChannel {
   /** Consumers at RabbitMQ. Deliveries of a cancelled one stay with the channel. */
   private readonly consumers: { readonly tag: string; readonly prefetch: number }[] = [];
   private open = true;
+  private isCanceled = false;
   private readonly acks = new Acks((tag, upTo) => this.sendAck(tag, upTo));
 
   private constructor(
@@ -161,22 +170,38 @@ export class ConsumerChannel {
     return consumerChannel;
   }
 
+  /** How many deliveries can be unacked now: the prefetch, and what canceled consumers still hold. */
+  get capacity(): number {
+    return this.prefetch + this.acks.countBesides(this.consumers.map(({ tag }) => tag));
+  }
+
+  private get prefetch(): number {
+    return this.consumers.reduce((sum, { prefetch }) => sum + prefetch, 0);
+  }
+
   /**
    * Changes the prefetch. A quorum queue reads the prefetch of a consumer only when the consumer is registered. So a
-   * higher prefetch adds a consumer, and a lower one cancels the latest consumers. Their deliveries are still finished:
-   * until then more messages may be unacked than the prefetch allows, by less than one consumer's prefetch.
+   * higher prefetch adds a consumer, or replaces the smallest, and a lower one cancels the latest consumers. The deliveries
+   * of a canceled consumer stay unacked until they are settled, in addition to the prefetch.
    *
-   * @param prefetch 1 or more. Wait for the result before the next call
+   * Wait for the result before the next call.
+   *
+   * @param maxUnacked the prefetch is set lower than asked for if `capacity` would exceed this
    */
-  async resize(prefetch: number): Promise<void> {
-    let now = this.consumers.reduce((sum, consumer) => sum + consumer.prefetch, 0);
-    while (now > prefetch) {
-      const last = this.consumers.pop();
-      if (!last) break;
-      now -= last.prefetch;
-      await this.channel.cancel(last.tag);
+  async resize(prefetch: number, maxUnacked = Infinity): Promise<void> {
+    const { consumers } = this;
+    while (this.prefetch > prefetch) await this.cancelOne(consumers.length - 1);
+    if (this.prefetch === prefetch || this.capacity >= maxUnacked) return;
+    if (consumers.length >= MAX_CONSUMERS) {
+      const sizes = consumers.map((consumer) => consumer.prefetch);
+      await this.cancelOne(sizes.indexOf(Math.min(...sizes)));
     }
-    if (now < prefetch && this.open) await this.register(prefetch - now);
+    const more = Math.min(prefetch - this.prefetch, maxUnacked - this.capacity);
+    if (more > 0 && this.open && !this.isCanceled) await this.register(more);
+  }
+
+  private async cancelOne(index: number): Promise<void> {
+    for (const { tag } of this.consumers.splice(index, 1)) await this.channel.cancel(tag);
   }
 
   private async register(prefetch: number): Promise<void> {
@@ -225,6 +250,7 @@ export class ConsumerChannel {
   /** Stops new deliveries; unacked ones stay with this channel. */
   async cancel(): Promise<void> {
     if (!this.open) return;
+    this.isCanceled = true;
     const all = this.consumers.splice(0);
     await closeWithTimeout(Promise.all(all.map(({ tag }) => this.channel.cancel(tag))));
   }
@@ -280,7 +306,7 @@ export class ConsumerChannel {
 
   private read(message: Message): Delivery {
     const { content, fields, properties } = message;
-    this.acks.delivered(fields.deliveryTag);
+    this.acks.delivered(fields.deliveryTag, fields.consumerTag);
     return {
       body: content,
       headers: ownHeaders(properties.headers),

@@ -6,6 +6,7 @@ import {
   returnQueueOf,
   UNDELIVERABLE,
 } from '../domain/names';
+import { URGENT } from '../domain/message';
 import { sha256 } from '../core/json';
 import type { Declaration } from './declare';
 
@@ -49,8 +50,6 @@ const UNIT_MS = 100;
 /** Digits in a routing key, so that it does not depend on the queues that exist: 2^23 x 100 ms are 9.7 days. */
 const LEVELS = 23;
 const MAX_UNITS = 2 ** LEVELS - 1;
-/** From this priority on a message is urgent for quorum queues of RabbitMQ 4.0 to 4.2, which have two levels. */
-export const URGENT = 5;
 
 /** The level at which a delay enters; -1 for no delay. */
 export function delayLevel(delayMs: number): number {

@@ -55,15 +55,19 @@ export class Keys {
   readonly stops = (queueId: string) => `${this.ofQueue(queueId)}:stops`;
   /** Channel: keys of task hashes whose task has ended or begun while others waited for it. */
   readonly changedTasks = (queueId: string) => `${this.ofQueue(queueId)}:changed-tasks`;
-  /** What `acquireTenantPermits.lua` knows about the tasks of a tenant: those that run, their starts, and who waits. */
+  /** What `tenantPermits.lua` knows about a tenant: its permits, its starts, and who waits. */
   tenant(queueId: string, tenant: string): readonly [string, string, string] {
-    const base = `${this.ofQueue(queueId)}:tenant:${short(tenant)}`;
+    // Other colons stay, so that the permits are shared with processes of version 1.1.
+    const name = short(tenant).replace(/:(?=(starts|waiting)$)/, '%3A');
+    const base = `${this.ofQueue(queueId)}:tenant:${name}`;
     return [base, `${base}:starts`, `${base}:waiting`];
   }
 
   /** Text: exists while a task without a lease waits for the limits of its tenant. */
   readonly tenantWait = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:tenant-wait:${short(key)}`;
+  /** Hash: which backlog uses each spill lane. `lendSpillLanes.lua` describes it. */
+  readonly spillLanes = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
   /** The keys of every conversation script: the conversation (hash; see `shared/conversation.lua`) and the due set. */
   conversation(queueId: string, id: string): readonly [hash: string, dueSet: string] {
     return [`${this.ofQueue(queueId)}:conversation:${id}`, this.dueConversations(queueId)];

@@ -32,6 +32,7 @@ export type Happened = { [N in EventName]: { name: N; event: ConsumerEvents[N] }
 
 export type TriggerOptions = Partial<ConsumerOptions> & {
   readonly conversation?: ConversationOptions | undefined;
+  readonly spillLanes?: number | undefined;
 };
 
 /** Failures are dead-lettered at once. */
@@ -186,7 +187,7 @@ export function worldForEachTest(): World {
 
 export async function startConsumer(
   servers: { broker: BrokerSettings; redis: RedisSettings },
-  { queue, conversation, ...options }: TriggerOptions & { queue: string },
+  { queue, conversation, spillLanes, ...options }: TriggerOptions & { queue: string },
   host: TestHost,
   { engine = { Consumer, consumerSchema }, ...more }: MoreStart = {},
 ): Promise<RunningConsumer> {
@@ -198,6 +199,7 @@ export async function startConsumer(
     settings: settingsOf({ topology: { queue }, drainMs: 2000, ...options }, engine.consumerSchema),
     host,
     conversation: conversation && conversationSchema.parse(conversation),
+    spillLanes,
     workflow: { name: 'a test' },
     connect: 'fail_fast',
     emit(name, event) {

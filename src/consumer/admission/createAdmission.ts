@@ -1,43 +1,96 @@
+import type { Lease } from '../../domain/task';
+import type { GroupProgress } from '../../groups/progress';
+import { conversationHeaderOf } from '../../messages/conversation';
 import { RateLimits } from '../../rateLimiter/rateLimits';
 import { reservationRenewer } from '../../rateLimiter/waitForCapacity';
+import { Backlog, backlogCapacityFor } from './backlog';
+import { Deferrals } from './deferrals';
+import { type Gate, PASS, type Reject, type Requeue, type Spill } from './gate';
 import { OutageGate } from './outageGate';
 import { RateLimitGate } from './rateLimitGate';
+import { slotGate, Slots } from './slots';
+import { TenantGate } from './tenantGate';
+import { TenantPermits } from './tenantPermits';
 import { WaitingRoom, type WaitingRoomOptions } from './waitingRoom';
+import { WaitQueues } from './waitQueues';
+import { wantedGate } from './wantedGate';
+import { declaredDelayMs } from '../../domain/settings';
+
+export interface AdmissionOptions extends Omit<
+  WaitingRoomOptions,
+  'slots' | 'backlog' | 'waitQueues' | 'gates'
+> {
+  readonly groupProgress: Pick<GroupProgress, 'isStopped'>;
+  /** By default it follows from the prefetch. */
+  readonly backlogCapacity?: number | undefined;
+  /** The window of Tasks per Minute and Tenant, ms; a minute by default. */
+  readonly tenantWindowMs?: number | undefined;
+  readonly onUnavailable: (error: unknown) => void;
+  /** How many tasks may run at a time. */
+  prefetch(): number;
+}
 
 /** Everything that a delivery may have to wait for before its task runs. */
 export interface Admission {
+  readonly slots: Slots;
+  readonly backlog: Backlog;
+  /** Has the gates that come before the lease. */
   readonly waitingRoom: WaitingRoom;
+  /** The gates that come after it. */
+  readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
   readonly outageGate: OutageGate;
   readonly rateLimits: RateLimits;
-  /** Undefined when the consumer has no rate limit. */
-  readonly rateLimitGate: RateLimitGate | undefined;
   stop(): void;
 }
 
-export function createAdmission(options: WaitingRoomOptions): Admission {
+/** The order of admission: tenant limits, lease, slot, outage, rate limit. A new limit is a gate in one of the two lists. */
+export function createAdmission(options: AdmissionOptions): Admission {
   const { settings, redis, queueId, emit, onUnavailable } = options;
-  const { rateLimit, retry } = settings;
-  const waitingRoom = new WaitingRoom(options);
-  const outageGate = new OutageGate({ redis, queueId, retry, emit });
+  const { rateLimit, tenantAtOnce, tenantPerMinute } = settings;
+  const slots = new Slots(options.prefetch, settings);
+  const capacity = options.backlogCapacity ?? backlogCapacityFor(settings.prefetch);
+  const backlog = new Backlog(capacity, new Deferrals(declaredDelayMs(settings)));
+  const waitQueues = new WaitQueues();
+  const outageGate = new OutageGate(options);
   const rateLimits = new RateLimits(redis);
   const reservations = reservationRenewer(rateLimits, onUnavailable);
-  const rateLimitGate =
-    rateLimit &&
-    new RateLimitGate({
+  const parts: { stop(): void }[] = [outageGate, reservations];
+
+  const gates: Gate<Requeue | Spill>[] = [];
+  if (tenantAtOnce || tenantPerMinute) {
+    const { owner } = options.taskLeases;
+    const permits = new TenantPermits({ ...options, owner, windowMs: options.tenantWindowMs });
+    const tenantGate = new TenantGate({ settings, permits, waitQueues, backlog });
+    gates.push((ticket) => tenantGate.enter(ticket));
+    parts.push(permits);
+  }
+  gates.push(conversationGate);
+
+  const isWanted = wantedGate(options.groupProgress);
+  const leasedGates: Gate<Requeue | Reject, Lease>[] = [
+    slotGate,
+    (ticket) => outageGate.enter(ticket),
+    isWanted,
+  ];
+  if (rateLimit) {
+    const rateLimitGate = new RateLimitGate({
+      settings,
       rateLimit,
       rateLimiter: { rateLimits, reservations },
       queueId,
       waits: (key, why) => emit('waiting_for_rate_limit', { key, rateLimit: rateLimit.name, why }),
     });
-  return {
-    waitingRoom,
-    outageGate,
-    rateLimits,
-    rateLimitGate,
-    stop() {
-      waitingRoom.stop();
-      outageGate.stop();
-      reservations.stop();
-    },
-  };
+    leasedGates.push((ticket, lease) => rateLimitGate.enter(ticket, lease), isWanted);
+  }
+
+  const waitingRoom = new WaitingRoom({ ...options, slots, backlog, waitQueues, gates });
+  const stop = () => [waitingRoom, ...parts].forEach((part) => part.stop());
+  return { slots, backlog, waitingRoom, leasedGates, outageGate, rateLimits, stop };
 }
+
+/**
+ * The run of a conversation takes its slot before its lease. Without a task lane more runs are delivered than may start,
+ * and if each had its lease, a crash would count against all of them.
+ */
+const conversationGate: Gate<Requeue> = (ticket) =>
+  conversationHeaderOf(ticket.task.delivery) === '' ? PASS : slotGate(ticket, undefined);

@@ -1,19 +1,19 @@
 import { mask } from '../../core/errors';
 import { ClosedError, sleep } from '../../core/retryWhileUnavailable';
-import { type RetryPolicy, maxBackoff } from '../../domain/settings';
+import { type ConsumerSettings, maxBackoff } from '../../domain/settings';
 import { Sweeper } from '../../core/sweeper';
 import type { EmitEvent } from '../../domain/events';
-import type { Task } from '../../domain/task';
 import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
 import type { KnownOutage } from '../../queues/queues';
 import { CircuitBreaker } from './circuitBreaker';
+import type { Permit, Requeue, Verdict } from './gate';
+import { holdUntil, REQUEUE } from './holdTimes';
+import type { Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../domain/failures';
 
 /** The pauses between two tries grow from a second to a minute. Each costs only one execution. */
 const BACKOFF = { baseMs: 1000, factor: 4, capMs: 60_000 };
-/** Longest that a delivery waits here, ms: longer than the backoff, so that a task is always in flight for the next trial. */
-const MAX_HOLD_MS = 90_000;
 /** How often a waiting delivery checks whether it may run, ms. */
 const CHECK_EVERY_MS = 500;
 /** How often the outage is written to Redis, ms. */
@@ -23,13 +23,10 @@ const MAX_ERROR = 300;
 export interface OutageGateOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
-  /** The pauses grow no faster than its delays. */
-  readonly retry: RetryPolicy;
+  /** The pauses grow no faster than the delays of retries. */
+  readonly settings: ConsumerSettings;
   readonly emit: EmitEvent;
 }
-
-/** Call it once, when the execution has a result; without one when the task did not run after all. */
-export type EndTrial = (result?: RunResult) => void;
 
 /** Lets only single tasks run while executions fail in a row because a server is unavailable. */
 export class OutageGate {
@@ -40,7 +37,7 @@ export class OutageGate {
   constructor(private readonly options: OutageGateOptions) {
     this.breaker = new CircuitBreaker((tries) =>
       Math.max(
-        Math.min(maxBackoff(options.retry, tries), maxBackoff(BACKOFF, tries)),
+        Math.min(maxBackoff(options.settings.retry, tries), maxBackoff(BACKOFF, tries)),
         BACKOFF.baseMs,
       ),
     );
@@ -57,24 +54,29 @@ export class OutageGate {
     this.sweeper.stop();
   }
 
-  /**
-   * Waits until the task may run.
-   *
-   * @returns undefined when it would wait for too long
-   * @throws ClosedError when the signal aborts
-   */
-  async enter({ key, arrivedAt }: Task, signal: AbortSignal): Promise<EndTrial | undefined> {
+  async enter({ task, signal }: Ticket): Promise<Verdict<Requeue>> {
     for (;;) {
       const now = performance.now();
       const waitMs = this.breaker.waitMs(now);
-      if (waitMs === 0) {
-        const execution = this.breaker.begin();
-        return (result) => this.end(execution, key, result);
-      }
-      if (now > arrivedAt + MAX_HOLD_MS) return undefined;
+      if (waitMs === 0) return { kind: 'pass', permit: this.begin(task.key) };
+      if (now > holdUntil('outage', task, this.options.settings)) return REQUEUE;
       await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
       if (signal.aborted) throw new ClosedError('closed');
     }
+  }
+
+  private begin(key: string): Permit {
+    const execution = this.breaker.begin();
+    let hasRun = false;
+    return {
+      ran: (result) => {
+        hasRun = true;
+        this.end(execution, key, result);
+      },
+      end: () => {
+        if (!hasRun) this.end(execution, key, undefined);
+      },
+    };
   }
 
   private end(execution: number, key: string, result: RunResult | undefined): void {

@@ -9,17 +9,22 @@ import {
   type Waits,
 } from '../../rateLimiter/waitForCapacity';
 import { reservationIdOf } from '../../rateLimiter/reservation';
+import {
+  PASS,
+  type Permit,
+  type Reject,
+  type Requeue,
+  type StartedRun,
+  type Verdict,
+} from './gate';
+import { type HoldSettings, holdUntil, MAX_RATE_LIMIT_DELAY_MS, REQUEUE } from './holdTimes';
+import type { Ticket } from './ticket';
 
-/**
- * Delay of a requeued task when it is unknown how long the rate limit is closed, ms; and the longest delay, because a
- * limit may be resumed earlier.
- */
-const UNKNOWN_MS = 30_000;
-const MAX_MS = 5 * 60_000;
 /** How long the state of a rate limit is reused, ms: deliveries that come together read it once. */
 const STATE_AGE_MS = 200;
 
 export interface RateLimitGateOptions {
+  readonly settings: HoldSettings;
   readonly rateLimit: TaskRateLimit;
   readonly rateLimiter: RateLimiter;
   readonly queueId: string;
@@ -27,13 +32,7 @@ export interface RateLimitGateOptions {
   waits(key: string, why: string): void;
 }
 
-export type AcquireRateLimitResult =
-  /** The reservation, if there is one, must be ended when the execution is over. */
-  | { readonly kind: 'go'; readonly reservation?: RateLimitedCall }
-  /** Nothing is reserved. */
-  | { readonly kind: 'not_yet'; readonly ms: number }
-  /** The task needs more than the rate limit can ever grant. */
-  | { readonly kind: 'never'; readonly message: string };
+type RateLimitVerdict = Verdict<Requeue | Reject>;
 
 /** How long the rate limit is closed, 0 for open, and why. */
 interface Closed {
@@ -50,35 +49,26 @@ export class RateLimitGate {
 
   constructor(private readonly options: RateLimitGateOptions) {}
 
-  /**
-   * @param maxMs longest time to wait here
-   * @throws ClosedError when the signal aborts; nothing is reserved then
-   */
-  async acquire(
-    task: Task,
-    lease: Lease,
-    maxMs: number,
-    signal: AbortSignal,
-  ): Promise<AcquireRateLimitResult> {
+  async enter({ task, signal }: Ticket, lease: Lease): Promise<RateLimitVerdict> {
     const { use } = this.options.rateLimit;
-    const until = performance.now() + maxMs;
+    const until = holdUntil('rate_limit', task, this.options.settings);
     const left = () => Math.max(0, until - performance.now());
     for (;;) {
       const result = await (use === 'reserve'
         ? this.reserve(task, lease, left(), signal).catch(laterWithoutRedis)
         : this.whileBlocked(task, signal));
-      if (result.kind !== 'not_yet' || left() === 0) return result;
+      if (result.kind !== 'requeue' || left() === 0) return result;
       // If it left at once, the next one would come at once, and the whole queue would go round.
-      await sleep(Math.min(result.ms * (1 + Math.random() / 10), left()), signal);
+      await sleep(Math.min(result.delayMs * (1 + Math.random() / 10), left()), signal);
     }
   }
 
-  private async whileBlocked(task: Task, signal: AbortSignal): Promise<AcquireRateLimitResult> {
+  private async whileBlocked(task: Task, signal: AbortSignal): Promise<RateLimitVerdict> {
     const { ms, why } = await this.readClosed(signal);
     if (signal.aborted) throw new ClosedError('closed');
-    if (ms === 0) return { kind: 'go' };
+    if (ms === 0) return PASS;
     this.options.waits(task.key, why);
-    return { kind: 'not_yet', ms: Math.min(ms, MAX_MS) };
+    return { kind: 'requeue', delayMs: Math.min(ms, MAX_RATE_LIMIT_DELAY_MS) };
   }
 
   private async readClosed(signal: AbortSignal): Promise<Closed> {
@@ -95,14 +85,14 @@ export class RateLimitGate {
     const { rateLimiter, rateLimit } = this.options;
     const state = await rateLimiter.rateLimits.state(rateLimit.name);
     if (!state) {
-      if (!rateLimit.initialLimits) return { ms: UNKNOWN_MS, why: 'unknown' };
+      if (!rateLimit.initialLimits) return { ms: REQUEUE.delayMs, why: 'unknown' };
       await rateLimiter.rateLimits.create(rateLimit.name, rateLimit.initialLimits, {
         ifThere: 'keep',
       });
       return { ms: 1, why: 'warming_up' };
     }
     const { paused, nextTryMs, warmUpMs } = state;
-    if (paused) return { ms: UNKNOWN_MS, why: 'paused' };
+    if (paused) return { ms: REQUEUE.delayMs, why: 'paused' };
     return warmUpMs > nextTryMs
       ? { ms: warmUpMs, why: 'warming_up' }
       : { ms: nextTryMs, why: 'blocked' };
@@ -113,7 +103,7 @@ export class RateLimitGate {
     lease: Lease,
     maxMs: number,
     signal: AbortSignal,
-  ): Promise<AcquireRateLimitResult> {
+  ): Promise<RateLimitVerdict> {
     const { rateLimiter, rateLimit, queueId, waits } = this.options;
     const { estimate, tenant } = task.reference;
     const { requests, input, output } = rateLimit.estimate;
@@ -135,27 +125,54 @@ export class RateLimitGate {
     });
     switch (result.kind) {
       case 'begun':
-        return { kind: 'go', reservation: result.call };
+        return { kind: 'pass', permit: permitOf(result.call) };
       case 'timed_out':
-        return { kind: 'not_yet', ms: unavailableFor(result.last) };
+        return { kind: 'requeue', delayMs: unavailableFor(result.last) };
       case 'unknown':
         waits(task.key, 'unknown');
-        return { kind: 'not_yet', ms: UNKNOWN_MS };
+        return REQUEUE;
       case 'oversized': {
         const { constraint, limit, asked } = result;
         const message = `needs ${asked} of ${constraint} of rate limit "${rateLimit.name}", which never grants a task more than ${limit}`;
-        return { kind: 'never', message };
+        return { kind: 'dead_lettered', cause: { reason: 'exceeds_rate_limit', message } };
       }
     }
   }
 }
 
+function permitOf(reservation: RateLimitedCall): Permit {
+  let hasStarted = false;
+  return {
+    started(run) {
+      hasStarted = true;
+      void endWithExecution(reservation, run);
+    },
+    end() {
+      if (!hasStarted) void reservation.notSent();
+    },
+  };
+}
+
+/**
+ * A 429 of the execution does not block the rate limit: it may come from any service, and only a Rate-Limited Chat Model
+ * knows that it came from the model.
+ */
+async function endWithExecution(reservation: RateLimitedCall, run: StartedRun): Promise<void> {
+  const result = await run.result.catch(() => undefined);
+  await run.over;
+  if (!run.begun) return await reservation.notSent();
+  const end = result?.kind === 'ended' ? result.end : result;
+  await reservation.end({ ok: end?.kind !== 'fail' && end?.kind !== 'failed' });
+}
+
 /** Redis was unavailable until the longest time to wait was over, or it refused the login. */
-function laterWithoutRedis(error: unknown): AcquireRateLimitResult {
+function laterWithoutRedis(error: unknown): RateLimitVerdict {
   if (!(error instanceof UnavailableError || error instanceof RejectedError)) throw error;
-  return { kind: 'not_yet', ms: UNKNOWN_MS };
+  return REQUEUE;
 }
 
 function unavailableFor(last: Waits): number {
-  return last.kind === 'paused' ? UNKNOWN_MS : Math.min(Math.max(last.ms, 1000), MAX_MS);
+  return last.kind === 'paused'
+    ? REQUEUE.delayMs
+    : Math.min(Math.max(last.ms, 1000), MAX_RATE_LIMIT_DELAY_MS);
 }

@@ -1,11 +1,11 @@
-import type { Delivery } from '../../domain/message';
+import { type Delivery, URGENT_IN_TURN } from '../../domain/message';
 import { MAX_REFERENCE_BYTES } from '../../domain/names';
 import { sleep } from '../../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../domain/settings';
 import { isObject, sha256 } from '../../core/json';
 import { normalize } from '../../domain/reference';
 import type { Task } from '../../domain/task';
-import { URGENT } from '../../rabbitmq/delayQueues';
+import { isUrgent } from '../../messages/backlogGroup';
 import { tenantOf } from '../../messages/decode';
 
 /** Decides which lane the next task is taken from. Lanes are numbered from 0. */
@@ -67,9 +67,6 @@ export class WeightedRoundRobin implements LaneScheduler {
     return this.balances[lane] ?? 0;
   }
 }
-
-/** Urgent tasks for each normal one, while both wait: the ratio of quorum queues in RabbitMQ 4.0. Nothing starves. */
-const URGENT_IN_TURN = 2;
 
 /**
  * Two classes of lanes: first those of normal tasks, then as many for urgent ones. Each class has its own scheduler.
@@ -143,10 +140,7 @@ export function tenantRouterFor(
   }
   return {
     lanes: maxLanes({ lanes, priorities }),
-    laneOf({ reference, delivery }) {
-      const urgent = (delivery.properties.priority ?? 0) >= URGENT;
-      return laneForTenant(reference.tenant, half) + (urgent ? half : 0);
-    },
+    laneOf: (task) => laneForTenant(task.reference.tenant, half) + (isUrgent(task) ? half : 0),
     scheduler: (quantum) =>
       new PriorityScheduler(
         new WeightedRoundRobin(half, quantum),

@@ -133,8 +133,6 @@ export class Settlement {
   ): Promise<SettleResult | undefined> {
     const { tag } = task.delivery;
     switch (found.kind) {
-      case 'lease_wait_timeout':
-        return await this.requeueLater(task, found.delayMs, ack);
       case 'superseded': {
         // RabbitMQ delivered an earlier message of the task again: its ack was lost, or RabbitMQ was restored from a
         // backup and does not have the later one. The first of both runs, and the other is a duplicate. A message

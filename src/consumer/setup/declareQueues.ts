@@ -27,8 +27,8 @@ export interface QueueToConsume {
 export interface DeclaredQueues {
   /** The delay queues through which its messages can return. */
   readonly delays: Delays;
-  /** Lanes beyond their number that still exist: they may hold tasks since it was lowered. */
-  readonly oldLanes: readonly string[];
+  /** Numbers of the further lanes that exist. They may also hold tasks from before a number of lanes was lowered. */
+  readonly spillLanes: readonly number[];
   /** A queue with conversations has one lane for its tasks, although it has no lanes for tenants or priorities. */
   readonly hasTaskLane: boolean;
 }
@@ -49,10 +49,22 @@ export async function declareQueues(
   await declare(model, lanePlan(topology, wanted), topology.mode, broker);
   const hasTaskLane = hasConversations && wanted === 0 && (await declareTaskLane(to));
   const lanes = hasTaskLane ? 1 : wanted;
-  // When Redis is unavailable, earlier lanes are emptied in a later session.
-  const all = await rememberLanes(redis, queueId, lanes).catch(() => lanes);
-  const old = Array.from({ length: all - lanes }, (_, at) => laneOf(topology.queue, lanes + at));
-  return { delays, hasTaskLane, oldLanes: [...(await readQueues(connection, old)).queues.keys()] };
+  const known = await rememberLanes(redis, queueId, lanes).catch(() => lanes);
+  return { delays, hasTaskLane, spillLanes: await existingLanes(to, lanes, known) };
+}
+
+/** @param known how many lanes Redis knows. It may have lost its data, so the search goes on to the first missing lane */
+async function existingLanes(
+  { connection, settings }: QueueToConsume,
+  first: number,
+  known: number,
+): Promise<number[]> {
+  const existing: number[] = [];
+  for (let lane = first; ; lane += 1) {
+    const { queues } = await readQueues(connection, [laneOf(settings.topology.queue, lane)]);
+    if (queues.size > 0) existing.push(lane);
+    else if (lane >= known - 1) return existing;
+  }
 }
 
 /** @returns false if the lane is missing or forbidden. Version 1.1 needed none, so conversations work without it. */

@@ -1,17 +1,16 @@
 import { ValidationError } from '../../core/errors';
-import { type ConsumerSettings, maxLife } from '../../domain/settings';
+import {
+  type ConsumerSettings,
+  declaredDelayMs,
+  maxLife,
+  TIMEOUT_MARGIN_MS,
+} from '../../domain/settings';
 import { delayLevel } from '../../rabbitmq/delayQueues';
 import { deadQueue } from '../../rabbitmq/topology';
 import type { RegisteredConsumerSettings } from '../../queues/queues';
 
-/**
- * Delay queues are declared at the start for delays up to the maximum backoff, and at least so many ms. Longer ones
- * follow when they are needed.
- */
-const MIN_DELAY_MS = 60_000;
-
-export const maxDelayLevel = ({ retry }: ConsumerSettings): number =>
-  delayLevel(Math.max(retry.capMs, MIN_DELAY_MS));
+export const maxDelayLevel = (settings: ConsumerSettings): number =>
+  delayLevel(declaredDelayMs(settings));
 
 /** For `doctor`, `top` and task lookups. */
 export function toRegisteredSettings(
@@ -36,8 +35,12 @@ export function toRegisteredSettings(
   };
 }
 
-/** Time between the task timeout and RabbitMQ's consumer timeout, for settling. */
-const MARGIN_MS = 5 * 60_000;
+/** Whether a task can wait and run within the server's `consumer_timeout`. */
+export const fitsBrokerTimeout = ({
+  taskTimeoutMs,
+  brokerTimeoutMs,
+}: Pick<ConsumerSettings, 'taskTimeoutMs' | 'brokerTimeoutMs'>): boolean =>
+  taskTimeoutMs + TIMEOUT_MARGIN_MS <= brokerTimeoutMs;
 
 /**
  * How long RabbitMQ lets a delivery of this consumer stay unacked before it closes the channel and delivers everything
@@ -60,12 +63,12 @@ export function consumerTimeout(
 ): number | undefined {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   const canSetTimeout = major > 4 || (major === 4 && minor >= 3);
-  if (canSetTimeout && lanes === 0) return taskTimeoutMs + MARGIN_MS;
-  if (taskTimeoutMs + MARGIN_MS <= brokerTimeoutMs) return undefined;
+  if (canSetTimeout && lanes === 0) return taskTimeoutMs + TIMEOUT_MARGIN_MS;
+  if (fitsBrokerTimeout({ taskTimeoutMs, brokerTimeoutMs })) return undefined;
   const minutes = (ms: number) => ms / 60_000;
   throw new ValidationError(
     'Task Timeout',
     `is ${minutes(taskTimeoutMs)} minutes, but RabbitMQ ${version} takes a delivery back after ${minutes(brokerTimeoutMs)}`,
-    `Set it to ${minutes(brokerTimeoutMs - MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canSetTimeout ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
+    `Set it to ${minutes(brokerTimeoutMs - TIMEOUT_MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canSetTimeout ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
   );
 }

@@ -1,16 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-import { WaitQueues, Slots } from '../../../src/consumer/admission/waitQueues';
-import { TenantLimits, type TenantSlot } from '../../../src/consumer/admission/tenantLimits';
 import type { ConsumerOptions } from '../../../src/domain/settings';
 import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
-import type { Task } from '../../../src/domain/task';
 import { withRedis } from '../../../src/redis/client';
-import { arrivalOf } from '../../../src/tasks/leases';
 import { getTask } from '../../../src/tasks/getTask';
 import { until } from '../../support/until';
-import { settingsOf, TestHost, worldForEachTest } from '../../support/world';
+import { type MoreStart, settingsOf, TestHost, worldForEachTest } from '../../support/world';
 import { startKillableProcess } from './crashes/killableProcess';
 
 const world = worldForEachTest();
@@ -143,37 +139,17 @@ test('when Redis loses its data, the limit of a tenant holds, and its running ta
 
 test('no more tasks of a tenant start within a window than its limit, and each at the first moment', async () => {
   const windowMs = 700;
-  await withRedis(world.redis, async (redis) => {
-    const waitQueues = new WaitQueues();
-    const limits = new TenantLimits({
-      ...{ redis, waitQueues, windowMs, atOnce: 0, perMinute: 2, queueId: 'q', owner: 'me' },
-      settings: { leaseMs: 10_000, taskTimeoutMs: 60_000 },
-      waitForRedis: (act) => act(),
-      onUnavailable: () => undefined,
-    });
-    const slots = new Slots(() => 10);
-    const { signal } = new AbortController();
-    const began = await Promise.all(
-      [0, 1, 2, 3, 4].map(async (n) => {
-        const delivery = { body: Buffer.alloc(0), tag: { epoch: 1, number: n } };
-        const task = { key: `${n}`, firstSeen: n, reference: { tenant: 't' }, delivery };
-        const slot = limits.slotOf(task as unknown as Task, slots.slotOf(n, signal), signal);
-        await (slot as TenantSlot).enter(() => 60_000);
-        (slot as TenantSlot).begin();
-        slot.free();
-        // By the clock of Redis: a late reply to an earlier start would make the gap look shorter.
-        const [, starts] = redis.keys.tenant('q', 't');
-        return Number(
-          (await world.keys.client.zscore(starts, `me:${arrivalOf(task as unknown as Task)}`)) ??
-            NaN,
-        );
-      }),
-    );
-    limits.stop();
-    const gaps = [2, 3, 4].map((n) => (began[n] ?? 0) - (began[n - 2] ?? 0));
-    for (const gap of gaps) expect(gap).toBeGreaterThanOrEqual(windowMs);
-    expect(Math.max(...gaps)).toBeLessThan(2 * windowMs);
-  });
+  await declare();
+  await sendMany('t', 5);
+  const more = { tenantWindowMs: windowMs } as MoreStart;
+  const began: number[] = [];
+  const host = new TestHost(() => (began.push(performance.now()), { kind: 'succeeded' }));
+  await world.consume({ tenantPerMinute: 2 }, host, more);
+  await host.started(5);
+  const gaps = [2, 3, 4].map((n) => (began[n] ?? 0) - (began[n - 2] ?? 0));
+  // Redis counts whole ms.
+  for (const gap of gaps) expect(Math.ceil(gap)).toBeGreaterThanOrEqual(windowMs);
+  expect(Math.max(...gaps)).toBeLessThan(2 * windowMs);
 });
 
 test('a lookup says that a task waits for the limit of its tenant, until it runs', async () => {

@@ -15,7 +15,7 @@ jest.mock('../../../src/consumer/setup/sharedConnections', () => ({
   shareRedis: () => Promise.resolve({ resource: mockShared.redis, release: jest.fn() }),
 }));
 jest.mock('../../../src/consumer/setup/declareQueues', () => ({
-  declareQueues: () => Promise.resolve({ delays: 'ordinary', oldLanes: [] }),
+  declareQueues: () => Promise.resolve({ delays: 'ordinary', spillLanes: [] }),
 }));
 jest.mock('../../../src/consumer/setup/oldBindings', () => ({
   removeOldBindings: () => Promise.resolve([]),

@@ -1,0 +1,236 @@
+import { HEADER } from '../../domain/names';
+import type { Task } from '../../domain/task';
+import { groupIn } from '../../messages/backlogGroup';
+import type { Deferrals } from './deferrals';
+import type { Requeue, Spill } from './gate';
+import { RENEWAL } from './holdTimes';
+import type { Ticket } from './ticket';
+
+/** A spill lane that is lent to a group. */
+export interface OpenLane {
+  readonly queue: string;
+  /** When the task was sent that was last taken from the lane, ms since 1970. */
+  readonly front: number;
+  /** A task is on its way into the lane. @returns to be called when it has arrived, or returned to the queue */
+  expect(): () => void;
+}
+
+/** What the backlog needs of a session's spill lanes. */
+export interface Lanes {
+  find(group: string): OpenLane | undefined;
+  /** Borrows a lane for a group. Resolves to undefined when there is none; never rejects. */
+  open(group: string): Promise<OpenLane | undefined>;
+}
+
+/** The place of a delivery in the backlog. */
+export interface Place {
+  /** Set when the delivery has to make room. Its waiter is woken then. */
+  readonly eviction: Requeue | Spill | undefined;
+  /** Whether the delivery may lose its turn to make room, if no lane is free. */
+  mayBeDeferred: boolean;
+  leave(): void;
+}
+
+interface Entry extends Place {
+  eviction: Requeue | Spill | undefined;
+  readonly ticket: Ticket;
+  readonly group: string;
+  /** False for the head of a lane, which has a place reserved for that lane and is never evicted. */
+  readonly isCounted: boolean;
+  wake(): void;
+}
+
+const PLACES_PER_SLOT = 4;
+const MIN_CAPACITY = 32;
+const MAX_CAPACITY = 400;
+/** How long a lane is not read after a task of its group was renewed, ms: until that task is back. */
+const RENEWAL_PAUSE_MS = 3 * RENEWAL.delayMs;
+
+export const backlogCapacityFor = (prefetch: number): number =>
+  Math.min(Math.max(PLACES_PER_SLOT * prefetch, MIN_CAPACITY), MAX_CAPACITY);
+
+/**
+ * The unacknowledged deliveries that wait for their tenant or key, without a slot. RabbitMQ delivers up to `capacity` more
+ * than the prefetch for them. So more than `capacity` can only wait while a slot is idle, and then the backlog makes room:
+ *
+ * 1. The longest group moves to a spill lane, in order. Its later tasks follow it there until the lane is empty.
+ * 2. Without a free lane, the latest task of the longest group is deferred through the delay queues and loses its turn.
+ * 3. Updates of a key that is making progress are never deferred, because their order matters more than an idle slot. They
+ *    hold up the queue instead.
+ */
+export class Backlog {
+  /** Each in the order of sending. */
+  private readonly groups = new Map<string, Entry[]>();
+  /** By group: until when one of its tasks is away for a renewal, ms of the monotonic clock. */
+  private readonly renewing = new Map<string, number>();
+  private readonly listeners = new Set<() => void>();
+  private lanes: Lanes | undefined;
+  private isMakingRoom = false;
+  /** Resolves when the deliveries that were evicted last have been published, so that none overtakes them. */
+  private evicted: Promise<void> = Promise.resolve();
+  /** Deliveries that wait here, without the heads of lanes. */
+  count = 0;
+  /** Deliveries on their way into a lane. */
+  moving = 0;
+
+  constructor(
+    readonly capacity: number,
+    private readonly deferrals: Deferrals,
+  ) {}
+
+  /** Uses the lanes of a session until the signal aborts. */
+  attach(lanes: Lanes, signal: AbortSignal): void {
+    if (signal.aborted) return;
+    this.lanes = lanes;
+    signal.addEventListener('abort', () => (this.lanes = undefined), { once: true });
+  }
+
+  /** Calls the listener after each change, and on each `poll`, until the signal aborts. */
+  onChange(listener: () => void, signal: AbortSignal): void {
+    if (signal.aborted) return;
+    this.listeners.add(listener);
+    signal.addEventListener('abort', () => this.listeners.delete(listener), { once: true });
+  }
+
+  /** To be called regularly. */
+  poll(): void {
+    const now = performance.now();
+    for (const [group, until] of this.renewing) if (until <= now) this.renewing.delete(group);
+    this.deferrals.prune(now);
+    this.changed();
+  }
+
+  /** The lane that a new delivery belongs in, because earlier tasks of its group wait there. */
+  laneAhead({ task }: Ticket, group: string): OpenLane | undefined {
+    const lane = this.lanes?.find(group);
+    return lane && !hasHadTurn(task, group, lane) ? lane : undefined;
+  }
+
+  /** Sends a new delivery after the earlier tasks of its group. */
+  async follow(ticket: Ticket, group: string, lane: OpenLane): Promise<Spill> {
+    const spill = this.spill(ticket, group, lane);
+    await this.evicted;
+    return spill;
+  }
+
+  /** Tells that a delivery of a group has come from the queue. */
+  arrived({ task, turn }: Ticket, group: string): void {
+    if (!turn && groupIn(task.delivery) === group) this.deferrals.returned(group);
+  }
+
+  /** @param wake makes the delivery look at its place again */
+  add(ticket: Ticket, group: string, wake: () => void): Place {
+    const { task, turn } = ticket;
+    const entry: Entry = {
+      ticket,
+      group,
+      wake,
+      isCounted: !turn || groupIn(task.delivery) !== group,
+      eviction: undefined,
+      mayBeDeferred: true,
+      leave: () => {
+        ticket.isWaiting = false;
+        if (!entry.eviction) this.remove(entry);
+        this.changed();
+      },
+    };
+    const entries = this.groups.get(group) ?? [];
+    this.groups.set(group, entries);
+    const before = entries.findLastIndex((one) => one.ticket.task.firstSeen <= task.firstSeen);
+    entries.splice(before + 1, 0, entry);
+    if (entry.isCounted) this.count += 1;
+    ticket.group = group;
+    ticket.isWaiting = true;
+    turn?.pass();
+    this.changed();
+    return entry;
+  }
+
+  /** For a delivery whose hold time has ended. It returns here, ahead of the tasks in its group's lane. */
+  renew({ group }: Ticket): Requeue {
+    if (group !== undefined) this.renewing.set(group, performance.now() + RENEWAL_PAUSE_MS);
+    return RENEWAL;
+  }
+
+  /** Whether the next task of a lane would have to wait behind one of its group, or would find no place. */
+  holdsUp(lane: string, group: string): boolean {
+    if (this.groups.has(group) || this.renewing.has(group)) return true;
+    if (this.count < this.capacity) return false;
+    return [...this.groups.values()].flat().some(({ ticket }) => ticket.turn?.lane === lane);
+  }
+
+  private changed(): void {
+    for (const listener of this.listeners) listener();
+    if (this.count > this.capacity && !this.isMakingRoom) void this.makeRoom();
+  }
+
+  private async makeRoom(): Promise<void> {
+    this.isMakingRoom = true;
+    // The caller of `add` has yet to complete its place.
+    await Promise.resolve();
+    while (this.count > this.capacity) {
+      // The first of a group stays. It may be asking for its permit or lease, and would then arrive after the others.
+      const group = this.longest((entry, at) => entry.isCounted && at > 0)?.[0]?.group;
+      const lane = group === undefined ? undefined : await this.lanes?.open(group);
+      if (group !== undefined && lane) this.moveGroup(group, lane);
+      else if (this.count <= this.capacity || !this.deferOne()) break;
+    }
+    this.isMakingRoom = false;
+  }
+
+  private moveGroup(group: string, lane: OpenLane): void {
+    for (const entry of (this.groups.get(group) ?? []).slice(1)) {
+      if (entry.isCounted) this.evict(entry, this.spill(entry.ticket, group, lane));
+    }
+    this.evicted = new Promise((resolve) => setImmediate(resolve));
+  }
+
+  /** @returns false when no task may be deferred */
+  private deferOne(): boolean {
+    const last = this.longest(({ isCounted, mayBeDeferred }) => isCounted && mayBeDeferred)?.at(-1);
+    if (last) this.evict(last, { kind: 'requeue', delayMs: this.deferrals.defer(last.group) });
+    return last !== undefined;
+  }
+
+  /** The chosen entries of the group that has most of them. Of equal groups the oldest, so that a new one can grow. */
+  private longest(isChosen: (entry: Entry, at: number) => boolean): Entry[] | undefined {
+    let longest: Entry[] | undefined;
+    for (const entries of this.groups.values()) {
+      const length = longest?.length ?? 0;
+      const chosen = entries.length > length ? entries.filter(isChosen) : [];
+      if (chosen.length > length) longest = chosen;
+    }
+    return longest;
+  }
+
+  private spill(ticket: Ticket, group: string, lane: OpenLane): Spill {
+    const arrived = lane.expect();
+    this.moving += 1;
+    ticket.group = group;
+    ticket.onClosed = () => {
+      this.moving -= 1;
+      arrived();
+    };
+    this.changed();
+    return { kind: 'spill', lane: lane.queue };
+  }
+
+  private evict(entry: Entry, eviction: Requeue | Spill): void {
+    entry.eviction = eviction;
+    this.remove(entry);
+    entry.wake();
+  }
+
+  private remove(entry: Entry): void {
+    const entries = this.groups.get(entry.group) ?? [];
+    entries.splice(entries.indexOf(entry), 1);
+    if (entries.length === 0) this.groups.delete(entry.group);
+    if (entry.isCounted) this.count -= 1;
+  }
+}
+
+/** Whether a task was ahead of those in a lane: it has waited in their group, is a retry, or was unacknowledged before. */
+function hasHadTurn({ delivery, sentAt }: Task, group: string, { front }: OpenLane): boolean {
+  if (groupIn(delivery) === group || HEADER.attempt in delivery.headers) return true;
+  return delivery.redelivered && (sentAt ?? -Infinity) <= front;
+}

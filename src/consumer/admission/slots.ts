@@ -1,0 +1,84 @@
+import { ClosedError } from '../../core/retryWhileUnavailable';
+import type { Task } from '../../domain/task';
+import { isUrgent } from '../../messages/backlogGroup';
+import { type Gate, PASS, type Requeue } from './gate';
+import { type HoldSettings, holdUntil, REQUEUE } from './holdTimes';
+import { rankOf, Waiter, WaitQueues } from './waitQueues';
+
+/** The right of a delivery to run its task. */
+export interface Slot {
+  /**
+   * Does nothing if the delivery already holds the slot.
+   *
+   * @returns false when its hold time ended first
+   * @throws ClosedError when the signal aborts first
+   */
+  take(): Promise<boolean>;
+  free(): void;
+}
+
+/**
+ * A semaphore for running tasks, with a limit that can change. Urgent tasks go first, and otherwise the order is that of
+ * delivery. By time of sending, the old tasks of a spill lane would keep those of the queue from ever running.
+ */
+export class Slots {
+  private readonly queues = new WaitQueues();
+  private count = 0;
+
+  constructor(
+    private readonly limit: () => number,
+    private readonly settings: HoldSettings,
+  ) {}
+
+  get taken(): number {
+    return this.count;
+  }
+
+  slotOf(task: Task, signal: AbortSignal): Slot {
+    let isTaken = false;
+    return {
+      take: async () => {
+        if (isTaken) return true;
+        if (this.queues.isEmpty && this.count < this.limit()) {
+          this.count += 1;
+          isTaken = true;
+        } else {
+          isTaken = await this.wait(task, signal);
+        }
+        return isTaken;
+      },
+      free: () => {
+        if (!isTaken) return;
+        isTaken = false;
+        this.count -= 1;
+        this.queues.wake('');
+      },
+    };
+  }
+
+  /** Call it when the limit has grown, when deliveries have returned to RabbitMQ, and regularly for the hold times. */
+  wakeAll(): void {
+    this.queues.wakeAll();
+  }
+
+  private async wait(task: Task, signal: AbortSignal): Promise<boolean> {
+    const until = holdUntil('slot', task, this.settings);
+    const urgent = isUrgent(task);
+    const waiter = this.queues.join('', new Waiter(rankOf(task.arrivedAt, urgent), urgent));
+    try {
+      do {
+        await waiter.woken();
+        if (signal.aborted) throw new ClosedError('closed');
+        if (performance.now() >= until) return false;
+      } while (this.count >= this.limit());
+      this.count += 1;
+      return true;
+    } finally {
+      this.queues.leave('', waiter);
+    }
+  }
+}
+
+/** More deliveries may be unacknowledged than may run, because those in the backlog use no slot. */
+export const slotGate: Gate<Requeue, unknown> = async ({ slot }) =>
+  (await slot.take()) ? PASS : REQUEUE;

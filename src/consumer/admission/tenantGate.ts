@@ -1,0 +1,120 @@
+import { ClosedError } from '../../core/retryWhileUnavailable';
+import type { ConsumerSettings } from '../../domain/settings';
+import { groupIn, isUrgent, keyGroupOf, tenantGroupOf } from '../../messages/backlogGroup';
+import type { Backlog, Place } from './backlog';
+import { PASS, type Requeue, type Spill, type Verdict } from './gate';
+import { type HoldSettings, holdUntil } from './holdTimes';
+import type { AcquirePermitResult, TenantPermits } from './tenantPermits';
+import type { Ticket } from './ticket';
+import { rankOf, Waiter, type WaitQueues } from './waitQueues';
+
+export interface TenantGateOptions {
+  readonly settings: HoldSettings & Pick<ConsumerSettings, 'tenantAtOnce'>;
+  readonly permits: TenantPermits;
+  readonly waitQueues: WaitQueues;
+  readonly backlog: Backlog;
+}
+
+const REFUSED: AcquirePermitResult = { kind: 'refused', waitMs: 0 };
+
+/**
+ * Limits how many tasks of a tenant run at once and start per minute. A task passes with a slot and a permit. Until then it
+ * waits in its tenant's wait queue, without a slot or a lease, and only the head of that queue asks Redis. Tasks without a
+ * tenant have no limit.
+ */
+export class TenantGate {
+  /** Permits that this process holds or is requesting, by tenant. They keep the limit even if Redis loses its data. */
+  private readonly localPermits = new Map<string, number>();
+
+  constructor(private readonly options: TenantGateOptions) {}
+
+  async enter(ticket: Ticket): Promise<Verdict<Requeue | Spill>> {
+    const { task } = ticket;
+    if (!task.reference.tenant) return PASS;
+    if (ticket.group !== undefined) return await this.waitForPermit(ticket, ticket.group);
+    const { backlog, permits } = this.options;
+    // A task that has waited for its key stays in that group. In its tenant's lane it would fall behind later updates.
+    const keyGroup = keyGroupOf(task);
+    const group = groupIn(task.delivery) === keyGroup ? keyGroup : tenantGroupOf(task);
+    ticket.group = group;
+    backlog.arrived(ticket, group);
+    const lane = backlog.laneAhead(ticket, group);
+    if (!lane) return await this.waitForPermit(ticket, group);
+    permits.recordWait(task);
+    return await backlog.follow(ticket, group, lane);
+  }
+
+  private async waitForPermit(ticket: Ticket, group: string): Promise<Verdict<Requeue | Spill>> {
+    const { settings, permits, waitQueues, backlog } = this.options;
+    const { task, signal } = ticket;
+    const name = permits.nameOf(task);
+    const rank = rankOf(Math.round(task.firstSeen), isUrgent(task));
+    const until = holdUntil('tenant', task, settings);
+    let waiter: Waiter | undefined;
+    let place: Place | undefined;
+    let notBefore = 0;
+    try {
+      for (;;) {
+        if (performance.now() >= notBefore) {
+          const isNext = () => !waitQueues.isBehind(name, rank, waiter);
+          // Not awaited unless the task is next: new tasks must join the wait queue in the order of their delivery.
+          const result =
+            isNext() && this.hasLocalRoom(name)
+              ? await this.request(ticket, name, waiter?.rank ?? rank, isNext)
+              : REFUSED;
+          if (result.kind === 'granted') return { kind: 'pass', permit: result.permit };
+          notBefore = result.waitMs > 0 ? performance.now() + result.waitMs : 0;
+        }
+        if (!waiter) permits.recordWait(task);
+        if (performance.now() >= until) return backlog.renew(ticket);
+        if (!waiter) {
+          const joined = (waiter = waitQueues.join(name, new Waiter(rank, isUrgent(task))));
+          joined.until = until;
+          if (!ticket.isWaiting) place = backlog.add(ticket, group, () => joined.wake());
+        }
+        ticket.slot.free();
+        await waiter.woken(notBefore);
+        if (signal.aborted) throw new ClosedError('closed');
+        if (place?.eviction) return place.eviction;
+      }
+    } finally {
+      if (waiter) waitQueues.leave(name, waiter);
+      place?.leave();
+    }
+  }
+
+  private hasLocalRoom(name: string): boolean {
+    return (this.localPermits.get(name) ?? 0) < (this.options.settings.tenantAtOnce || Infinity);
+  }
+
+  /** Takes the slot first: a permit that waited for a slot here could not be used by another process. */
+  private async request(
+    { task, slot, signal }: Ticket,
+    name: string,
+    rank: number,
+    isNext: () => boolean,
+  ): Promise<AcquirePermitResult> {
+    const { permits, waitQueues } = this.options;
+    const counted = () => waitQueues.wake(name);
+    const released = () => {
+      this.countLocal(name, -1);
+      waitQueues.wake(name);
+    };
+    let result = REFUSED;
+    this.countLocal(name, 1);
+    try {
+      if ((await slot.take()) && isNext()) {
+        result = await permits.acquire(task, rank, signal, { released, counted });
+      }
+      return result;
+    } finally {
+      if (result.kind === 'refused') this.countLocal(name, -1);
+    }
+  }
+
+  private countLocal(name: string, change: number): void {
+    const count = (this.localPermits.get(name) ?? 0) + change;
+    if (count > 0) this.localPermits.set(name, count);
+    else this.localPermits.delete(name);
+  }
+}

@@ -1,0 +1,84 @@
+import type { ConsumerSettings } from '../domain/settings';
+import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
+import type { Backlog } from './admission/backlog';
+
+/** Each change registers or cancels a consumer, so the read-ahead grows to this multiple of what waits. */
+const GROWTH = 2;
+/** It grows when this part of it is used, so that reading does not stop meanwhile, and shrinks below the second. */
+const GROW_AT = 0.75;
+const SHRINK_AT = 0.25;
+/** How often it may shrink, ms. */
+const REVIEW_EVERY_MS = 2000;
+/** The deliveries of a canceled consumer stay unacknowledged. Together with them the largest prefetch is exceeded by this. */
+const MAX_OVERSHOOT = 1.25;
+
+export interface ReadAheadOptions {
+  readonly settings: Pick<ConsumerSettings, 'prefetch' | 'topology'>;
+  readonly backlog: Backlog;
+  /** Deliveries that are always read ahead. */
+  readonly headroom: number;
+}
+
+/**
+ * Deliveries in the backlog are unacknowledged but use no slot. So while some wait, the prefetch of the channel exceeds the
+ * number of slots, by the backlog's capacity at most.
+ */
+export class ReadAhead {
+  private extra = 0;
+  /** The most that waited or were being moved since the last review. */
+  private peak = 0;
+  private reviewedAt = performance.now();
+  private last: Promise<void> = Promise.resolve();
+
+  /** @param slots the channel has this prefetch now, plus the headroom */
+  constructor(
+    private readonly channel: Pick<ConsumerChannel, 'resize' | 'capacity'>,
+    private slots: number,
+    private readonly options: ReadAheadOptions,
+    signal: AbortSignal,
+  ) {
+    options.backlog.onChange(() => this.follow(), signal);
+  }
+
+  /** @param slots how many tasks may run; 0 cancels all consumers */
+  async resize(slots: number): Promise<void> {
+    this.slots = slots;
+    await this.apply(false);
+  }
+
+  private follow(): void {
+    const { backlog, headroom } = this.options;
+    const used = backlog.count + backlog.moving;
+    this.peak = Math.max(this.peak, used);
+    if (used > this.extra * GROW_AT && this.extra < backlog.capacity) return this.set(used, true);
+    const now = performance.now();
+    if (now - this.reviewedAt < REVIEW_EVERY_MS) return;
+    const { peak } = this;
+    this.peak = used;
+    this.reviewedAt = now;
+    const needed = this.slots + headroom + Math.min(this.extra, used + 1);
+    if (peak < this.extra * SHRINK_AT) this.set(peak, false);
+    // The limit on unacknowledged deliveries had left no room for the whole prefetch.
+    else if (this.channel.capacity < needed) this.set(Math.max(used, this.extra / GROWTH), true);
+  }
+
+  private set(used: number, grows: boolean): void {
+    this.extra = Math.min(Math.ceil(used * GROWTH), this.options.backlog.capacity);
+    // A queue that was declared by others may have a single active consumer, so that a second one would get nothing.
+    const replaces = grows && this.options.settings.topology.mode !== 'declare';
+    // If the channel has ended, the next session starts anew.
+    this.apply(replaces).catch(() => undefined);
+  }
+
+  private async apply(replaces: boolean): Promise<void> {
+    const { settings, backlog, headroom } = this.options;
+    const maxUnacked =
+      Math.floor((settings.prefetch + backlog.capacity) * MAX_OVERSHOOT) + headroom;
+    this.last = this.last.then(async () => {
+      if (replaces) await this.channel.resize(0);
+      const prefetch = this.slots === 0 ? 0 : this.slots + headroom + this.extra;
+      await this.channel.resize(prefetch, maxUnacked);
+    });
+    await this.last;
+  }
+}

@@ -1,0 +1,44 @@
+-- Lends the spill lanes of a queue to backlog groups, one group at a time. A loan expires unless a process renews it. Loans
+-- only keep groups apart: a lane is read whatever this hash says, so losing it loses no task.
+--
+-- KEYS: the hash. Each lane's number has `<expiry, ms since 1970> <group>`, also after the expiry, so that other processes
+--   learn that the lane exists. `shortage` has `<expiry> <reason>` after a group has found no lane.
+-- ARGV: the group that needs a lane ('' for none); first lane that may be lent; how many; loan ms; the reason to record if
+--   none is free. Then three for each loan to renew or shorten: lane, group, ms from now.
+-- Reply: for each field its name, and its group or reason; '' if it has expired.
+-- include redis/clock
+local key, wanted = KEYS[1], ARGV[1]
+local SHORTAGE_MS, TTL_MS = 2 * 60000, 7 * 86400000
+local owners = {}
+local all = redis.call('HGETALL', key)
+for at = 1, #all, 2 do
+  local expiry, owner = string.match(all[at + 1], '^(%d+) (.*)$')
+  owners[all[at]] = tonumber(expiry) > now_ms and owner or ''
+end
+
+local function set(field, owner, ms)
+  owners[field] = owner
+  redis.call('HSET', key, field, int(now_ms + ms) .. ' ' .. owner)
+  extend_ttl(key, TTL_MS)
+end
+
+for at = 6, #ARGV, 3 do
+  local lane, group = ARGV[at], ARGV[at + 1]
+  if (owners[lane] or '') == '' or owners[lane] == group then set(lane, group, ARGV[at + 2]) end
+end
+
+if wanted ~= '' then
+  local own, free
+  for number = ARGV[2] + ARGV[3] - 1, tonumber(ARGV[2]), -1 do
+    local lane = int(number)
+    if owners[lane] == wanted then own = lane elseif (owners[lane] or '') == '' then free = lane end
+  end
+  if own or free then set(own or free, wanted, ARGV[4]) else set('shortage', ARGV[5], SHORTAGE_MS) end
+end
+
+local reply = {}
+for field, owner in pairs(owners) do
+  reply[#reply + 1] = field
+  reply[#reply + 1] = owner
+end
+return reply
