@@ -71,6 +71,8 @@ export const HEADER = {
   client: 'x-swarm-client',
   /** A list with the backlog group in which the task has waited: see `backlogGroup.ts`. */
   backlog: 'x-swarm-backlog',
+  /** The intake file, not the sender, chose the tenant in the body. A list, which earlier versions hide from the workflow. */
+  fixedTenant: 'x-swarm-fixed-tenant',
   /** How many tasks led to this one, each of which sent the next. */
   round: 'x-swarm-round',
   /** Who is called back when the task has ended: a list, for the same reason. */

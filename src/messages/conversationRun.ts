@@ -124,7 +124,8 @@ function headersOf(delivery: Delivery): Headers {
     [HEADER.hops]: headers[HEADER.hops],
     [HEADER.parent]: headers[HEADER.parent],
   }).filter(([, value]) => typeof value === 'string');
-  return Object.fromEntries([...foreign, ...own]);
+  const fixed = Object.entries(headers).filter(([name]) => name === HEADER.fixedTenant);
+  return Object.fromEntries([...foreign, ...own, ...fixed]);
 }
 
 /** JSON has no NaN or Infinity, and amqplib cannot send every large number that it can read. */

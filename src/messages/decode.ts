@@ -192,9 +192,13 @@ function roundOf(headers: Headers): number {
   return Number.isSafeInteger(round) && Number(round) > 0 ? Number(round) : 0;
 }
 
-/** The tenant of a task: named in the message, or its first routing key, which a retry has in a header. */
+/**
+ * The tenant of a task: named in the message, or its first routing key, which a retry has in a header. The fixed tenant
+ * of an API client always applies, because the routing key of a task over HTTP is only the name of its queue.
+ */
 export function tenantOf<T>({ headers, routingKey }: Delivery, named: T, from: TenantFrom) {
-  return from === 'message' ? named : originOf({ headers }, HEADER.originKey, routingKey);
+  if (from === 'message' || HEADER.fixedTenant in headers) return named;
+  return originOf({ headers }, HEADER.originKey, routingKey);
 }
 
 /** The delay queues and lanes overwrite where a message came from; a header keeps it. */

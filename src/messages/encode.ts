@@ -70,6 +70,8 @@ export interface TaskDetails {
   readonly round?: number | undefined;
   /** The API client that sent it, or the task that was handed off as it. */
   readonly client?: string | undefined;
+  /** Its tenant is the fixed tenant of that client. */
+  readonly hasFixedTenant?: boolean;
   /** Where it was before it was handed off, oldest first. */
   readonly hops?: readonly Hop[];
 }
@@ -117,6 +119,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       ...(round > 0 && { [HEADER.round]: [round] }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
       ...((client || details.key.includes('/')) && { [HEADER.client]: client ? [client] : [] }),
+      ...(details.hasFixedTenant && { [HEADER.fixedTenant]: [1] }),
     },
   };
 }

@@ -6,6 +6,8 @@ import { type IntakeSettings, keyPrefix } from './intake';
 export interface Client {
   readonly name: string;
   readonly queues: readonly string[];
+  /** The tenant of all its tasks, if the intake file fixes one. */
+  readonly tenant?: string | undefined;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -64,7 +66,7 @@ async function readClients(
   const all = Object.keys(queues);
   const found = new Map<string, Client>();
   const names = new Map<string, string>();
-  for (const [name, { queues: own = all, ...sources }] of Object.entries(clients)) {
+  for (const [name, { queues: own = all, tenant, ...sources }] of Object.entries(clients)) {
     const unknown = own.find((queue) => !all.includes(queue));
     if (unknown !== undefined) {
       const hint = 'Add it to queues, or correct the name.';
@@ -90,7 +92,7 @@ async function readClients(
         const problem = `has the API key of "${other.name}", too`;
         throw new ValidationError(source, problem, 'Give each client a key of its own.');
       }
-      found.set(sha256(key), { name, queues: own });
+      found.set(sha256(key), { name, queues: own, tenant });
     }
   }
   return found;

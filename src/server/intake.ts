@@ -48,6 +48,9 @@ function only<Shape extends z.ZodRawShape>(shape: Shape) {
   });
 }
 
+/** Names may be written as numbers. */
+const numberAsText = (name: unknown): unknown => (typeof name === 'number' ? String(name) : name);
+
 const queueSchema = only({
   /** Waiting tasks from which on new ones are refused, 1 to 100 million. */
   max_length: integer(1, 100_000_000).default(1_000_000),
@@ -83,6 +86,8 @@ export const intakeSchema = only({
       key_file: z.string().min(1).optional(),
       /** Queues to which the client may send, by default all. */
       queues: z.array(amqpName).optional(),
+      /** The tenant of all tasks of the client, which replaces the one that it sends. */
+      tenant: z.preprocess(numberAsText, z.string().max(255).regex(/\S/, 'is empty')).optional(),
     }).refine((one) => one.key_env !== undefined || one.key_file !== undefined, {
       error: 'needs key_env or key_file',
     }),
@@ -111,6 +116,8 @@ export interface AcceptedTask {
 export interface RequestNames {
   /** Its name begins the keys of its tasks, so that no client meets tasks of others. */
   readonly client: string;
+  /** The client's fixed tenant, if it has one. */
+  readonly tenant?: string | undefined;
   /** Key of the task. Tasks of a list get `<key>-<index>`. */
   readonly key?: string | undefined;
   readonly traceparent?: string | undefined;
@@ -177,7 +184,7 @@ export class Intake {
   async accept(
     queue: string,
     tasks: readonly Json[],
-    { client, key, traceparent }: RequestNames,
+    { client, tenant, key, traceparent }: RequestNames,
   ): Promise<(AcceptedTask | AgentSwarmError)[]> {
     const { publisher, redis } = this;
     const settings = this.queues.get(queue) as IntakeQueue;
@@ -193,7 +200,7 @@ export class Intake {
       const name = key !== undefined && tasks.length > 1 ? `${key}-${index}` : key;
       prepared.push(
         inTask(tasks.length > 1 ? index : undefined, () =>
-          readTask(task, { queue, settings, client, name, traceparent, callbackUrls }),
+          readTask(task, { queue, settings, client, tenant, name, traceparent, callbackUrls }),
         ),
       );
     }
@@ -205,11 +212,12 @@ export class Intake {
       // Clients have no payloads that they could pass on.
       passOn: () => Promise.resolve([]),
     };
+    const sender = { client: clientName(client), hasFixedTenant: tenant !== undefined };
     return await Promise.all(
       prepared.map(async (task) => {
         try {
           const { key, callbacks, warnings, request } = task;
-          await sendTask(task, { key, callbacks, client: clientName(client) }, context, signer);
+          await sendTask(task, { key, callbacks, ...sender }, context, signer);
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
@@ -303,6 +311,7 @@ interface TaskOptions {
   readonly queue: string;
   readonly settings: IntakeQueue;
   readonly client: string;
+  readonly tenant: string | undefined;
   readonly name: string | undefined;
   readonly traceparent: string | undefined;
   /** Where the triggers of the queue may call senders back. */
@@ -315,13 +324,14 @@ const callbackIn = (task: Json): Json => (isObject(task) && task[CALLBACK]) || n
 
 /** The body of a request is the message that a trigger reads: see docs/tasks.md. */
 function readTask(given: Json, options: TaskOptions): PreparedTask {
-  const { queue, settings, client, name, traceparent, callbackUrls } = options;
+  const { queue, settings, client, tenant, name, traceparent, callbackUrls } = options;
   if (!isObject(given)) {
     throw new ValidationError('task', 'is not a JSON object', 'Send {"intent": "...", ...}.');
   }
-  const { scheduled, sent, warnings } = readExtras(given, queue, settings.strict);
+  const { scheduled, sent, warnings } = readExtras(given, options);
   const key = orNothing(given.idempotency_key) ?? name;
-  const task = { ...sent, task_id: orNothing(given.task_id) ?? key ?? randomUUID() };
+  const fields = tenant === undefined ? sent : withTenant(sent, tenant);
+  const task = { ...fields, task_id: orNothing(given.task_id) ?? key ?? randomUUID() };
   const read = readReference(key === undefined ? task : { ...task, idempotency_key: key });
   if (!read.success) {
     const { field, problem } = firstProblem(read.error);
@@ -385,7 +395,8 @@ const meantBy = spellingsOf([...TASK_FIELDS, ...SCHEDULE, CALLBACK]);
 const MAX_WARNINGS = 5;
 
 /** What a request has beyond the fields of a message. */
-function readExtras(given: JsonObject, queue: string, isStrict: boolean) {
+function readExtras(given: JsonObject, { queue, settings, tenant }: TaskOptions) {
+  const isStrict = settings.strict;
   const warnings: string[] = [];
   for (const name in given) {
     const meant = meantBy(name);
@@ -394,7 +405,10 @@ function readExtras(given: JsonObject, queue: string, isStrict: boolean) {
       throw new ValidationError(meant, `is written ${JSON.stringify(name)}`, `Write "${meant}".`);
     }
     if (warnings.length === MAX_WARNINGS) continue;
-    if (meant !== undefined) warnings.push(`${JSON.stringify(name)} is not "${meant}"`);
+    if (tenant !== undefined && (meant ?? name) === 'tenant') {
+      const isSame = name === 'tenant' && numberAsText(given[name] ?? tenant) === tenant;
+      if (!isSame) warnings.push(`${JSON.stringify(name)} is ${ignoredTenant(tenant)}`);
+    } else if (meant !== undefined) warnings.push(`${JSON.stringify(name)} is not "${meant}"`);
     else if (!isStrict && SCHEDULE.includes(name))
       warnings.push(`"${name}" has no effect on this queue`);
   }
@@ -408,6 +422,16 @@ function readExtras(given: JsonObject, queue: string, isStrict: boolean) {
   });
   return { scheduled: { delayMs, priority: read.priority ?? undefined }, sent, warnings };
 }
+
+/** Other spellings of the field are removed, so that a workflow cannot mistake them for the tenant. */
+function withTenant(task: JsonObject, tenant: string): JsonObject {
+  const others = Object.entries(task).filter(([name]) => meantBy(name) !== 'tenant');
+  return { ...Object.fromEntries(others), tenant };
+}
+
+/** Tells a client with a fixed tenant what becomes of the field. */
+export const ignoredTenant = (tenant: string): string =>
+  `ignored: the tenant of this client is ${JSON.stringify(tenant)}`;
 
 function checkIntent(intent: string, data: JsonObject, { intents }: IntakeQueue): void {
   if (!intents) return;

@@ -3,7 +3,7 @@ import { bodyLimit } from 'hono/body-limit';
 import { HTTPException } from 'hono/http-exception';
 
 import { MetricsPage } from '../monitoring/metrics';
-import type { ApiKeys } from './apiKeys';
+import type { ApiKeys, Client } from './apiKeys';
 import type { Intake, IntakeSettings } from './intake';
 import type { LargeRequests } from './largeRequests';
 import { openApi } from './openApi';
@@ -27,8 +27,8 @@ const MAX_BYTES_IN_FLIGHT = 256 * 1024 * 1024;
 const MAX_BYTES_HERE = 64 * 1024;
 
 interface Env {
-  /** The name of the client that sends tasks. */
-  Variables: { client: string };
+  /** The client that sends tasks. */
+  Variables: { client: Client };
 }
 
 export interface IntakeRoutes {
@@ -94,7 +94,7 @@ export function intakeRoutes(
         const message = 'Compressed bodies are not accepted. Send it without Content-Encoding.';
         return context.json({ error: 'unsupported', message }, 415);
       }
-      context.set('client', client.name);
+      context.set('client', client);
       const bytes = Number(context.req.header('content-length') ?? MAX_REQUEST_BYTES);
       if (bytes > MAX_REQUEST_BYTES) return send(context, tooLarge(TOO_MANY_BYTES));
       if (bytesInFlight + bytes > MAX_BYTES_IN_FLIGHT) return send(context, unavailable('busy'));
@@ -110,9 +110,11 @@ export function intakeRoutes(
       onError: (context) => send(context, tooLarge(TOO_MANY_BYTES)),
     }),
     async (context) => {
+      const { name: client, tenant } = context.get('client');
       const request = {
         queue: context.req.param('queue'),
-        client: context.get('client'),
+        client,
+        tenant,
         body: await context.req.arrayBuffer(),
         contentType: context.req.header('content-type'),
         key: context.req.header('idempotency-key'),
@@ -137,7 +139,7 @@ export function intakeRoutes(
   app.get('/openapi.json', async (context) => {
     const client = await keys.clientOf(context.req.header('authorization'));
     context.header('vary', 'authorization');
-    return context.json(openApi(settings, client?.queues ?? []));
+    return context.json(openApi(settings, client?.queues ?? [], client?.tenant));
   });
 
   return {

@@ -1,6 +1,6 @@
 import { checkData, type DataSchema } from '../domain/dataSchema';
 import { isObject, type JsonObject } from '../core/json';
-import type { IntakeSettings } from './intake';
+import { ignoredTenant, type IntakeSettings } from './intake';
 
 const text = (description: string, maxLength: number) => ({
   type: 'string',
@@ -57,12 +57,20 @@ const list = (items: object) => ({ type: 'array', items });
  * The OpenAPI 3.1 description of the intake: a path for each queue, with the schema of each intent.
  *
  * @param own the queues that the caller may use; the names of others are not for everybody
+ * @param tenant the caller's fixed tenant
  */
-export function openApi({ queues }: IntakeSettings, own: readonly string[]): object {
+export function openApi(
+  { queues }: IntakeSettings,
+  own: readonly string[],
+  tenant?: string,
+): object {
+  const fixed = tenant !== undefined && {
+    tenant: text(`This field is ${ignoredTenant(tenant)}.`, 255),
+  };
   const described = Object.entries(queues).filter(([queue]) => own.includes(queue));
   const data: Record<string, object> = {};
   const paths = described.map(([queue, { intents, strict }]) => {
-    const more = strict ? SCHEDULE : {};
+    const more = { ...fixed, ...(strict && SCHEDULE) };
     const tasks = intents
       ? Object.entries(intents).map(([intent, schema]) => {
           const name = `Data${Object.keys(data).length + 1}`;

@@ -8,6 +8,8 @@ import { type AcceptedTask, type Intake, MAX_TASKS } from './intake';
 export interface TaskRequest {
   readonly queue: string;
   readonly client: string;
+  /** The client's fixed tenant, if it has one. */
+  readonly tenant?: string | undefined;
   readonly body: ArrayBuffer;
   /** The headers Content-Type, Idempotency-Key and traceparent. */
   readonly contentType: string | undefined;
@@ -33,11 +35,12 @@ export async function respondToTasks(
   request: TaskRequest,
 ): Promise<IntakeResponse> {
   try {
-    const { queue, client, contentType, base } = request;
+    const { queue, client, tenant, contentType, base } = request;
     const { tasks, isList } = readTasks(decodeText(Buffer.from(request.body), { contentType }));
     if (tasks.length > MAX_TASKS) return tooLarge(`has more than ${MAX_TASKS} tasks`);
     const results = await intake.accept(queue, tasks, {
       client,
+      tenant,
       key: readKey(request.key),
       traceparent: readTraceparent(request.traceparent),
     });

@@ -21,7 +21,8 @@ beforeEach(async () => {
   await world.plain.declare('work');
   folder = await mkdtemp(join(tmpdir(), 'intake-'));
   const intake = join(folder, 'intake.json');
-  const settings = { queues: { work: {} }, clients: { shop: { key_env: 'SHOP_KEY' } } };
+  const shop = { key_env: 'SHOP_KEY', tenant: 'acme' };
+  const settings = { queues: { work: {} }, clients: { shop } };
   await writeFile(intake, JSON.stringify(settings));
   server = await startChild({
     name: 'agent-swarm serve',
@@ -67,11 +68,13 @@ test.each([
   expect(others).toBeGreaterThan(5);
 });
 
-test('a large task arrives as it was sent, and a wrong one is rejected with its field', async () => {
+test('a large task arrives with its data and the fixed tenant, and a wrong one is rejected with its field', async () => {
   const data = { text: 'ä'.repeat(100_000) };
-  expect(await post(JSON.stringify({ intent: 'a', data }))).toMatchObject({ status: 202 });
+  expect(await post(JSON.stringify({ intent: 'a', tenant: 'other', data }))).toMatchObject({
+    status: 202,
+  });
   const [arrived] = await world.plain.take('work', 1);
-  expect(arrived?.body).toMatchObject({ intent: 'a', data });
+  expect(arrived?.body).toMatchObject({ intent: 'a', tenant: 'acme', data });
   const tooLarge = { intent: 'a', data: { text: 'x'.repeat(2_000_000) } };
   for (const [body, field] of [
     [JSON.stringify(tooLarge), 'data'],

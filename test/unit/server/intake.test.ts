@@ -16,6 +16,16 @@ test.each([
     '--intake has an unknown field "Public URL": use public_url',
   ],
   [{ clients: { shop: { 'key-env': 'A' } } }, 'has an unknown field "key-env": use key_env'],
+  [
+    { clients: { shop: { key_env: 'A', Tenant: 'a' } } },
+    'has an unknown field "Tenant": use tenant',
+  ],
+  [{ clients: { shop: { key_env: 'A', tenant: ' ' } } }, 'clients.shop.tenant is empty'],
+  [{ clients: { shop: { key_env: 'A', tenant: null } } }, 'clients.shop.tenant is not a text'],
+  [
+    { clients: { shop: { key_env: 'A', tenant: 'a'.repeat(256) } } },
+    'has more than 255 characters',
+  ],
   [{ public_url: 'localhost:8780' }, 'does not begin with http:// or https://'],
 ])('the intake settings %j are refused: %s', (given, problem) => {
   const clients = { shop: { key_env: 'SHOP_API_KEY' } };
