@@ -194,7 +194,37 @@ export function readWholeDeadLetter(
     isDeep(value) ? DEEP : value,
   ]);
   const shownHeaders = Object.fromEntries(shown) as JsonObject;
-  return { ...summary, ...readBody(delivery), stack, headers: shownHeaders };
+  return withoutCallbackQueries({
+    ...summary,
+    ...readBody(delivery),
+    stack,
+    headers: shownHeaders,
+  });
+}
+
+/** Hides the queries of callback URLs, which often have a token. The message itself keeps them for a replay. */
+export function withoutCallbackQueries(deadLetter: DeadLetter): DeadLetter {
+  const { [HEADER.callbacks]: recipients } = deadLetter.headers;
+  if (!Array.isArray(recipients)) return deadLetter;
+  const shown = recipients.map((one) =>
+    typeof one === 'string' ? one.replace(/^([^\s?]*\?)[^\s#]*/, '$1***') : one,
+  );
+  const headers = { ...deadLetter.headers, [HEADER.callbacks]: shown };
+  return { ...deadLetter, headers, body: withoutCallbackQuery(deadLetter.body) };
+}
+
+/** @param task a message, or the run of a conversation with its messages */
+function withoutCallbackQuery(task: Json): Json {
+  if (!isObject(task)) return task;
+  const { callback_url: url, data } = task;
+  return {
+    ...task,
+    ...(typeof url === 'string' && { callback_url: url.replace(/\?.*/s, '?***') }),
+    ...(isObject(data) &&
+      Array.isArray(data.messages) && {
+        data: { ...data, messages: data.messages.map(withoutCallbackQuery) },
+      }),
+  };
 }
 
 const READ_ALL = {

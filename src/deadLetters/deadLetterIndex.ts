@@ -12,6 +12,7 @@ import {
   type DeadLetterSummary,
   readDeadLetter,
   readWholeDeadLetter,
+  withoutCallbackQueries,
 } from './deadLetter';
 
 /** Most dead letters of one queue in its index. */
@@ -118,7 +119,10 @@ export class DeadLetterIndex {
     const texts = await this.query((client, { contents }) =>
       Promise.all(all.map(({ id }) => client.hget(contents, id))),
     );
-    return texts.map((text) => (text === null ? undefined : (JSON.parse(text) as DeadLetter)));
+    // Version 1.1 stored the queries of callback URLs.
+    return texts.map((text) =>
+      text === null ? undefined : withoutCallbackQueries(JSON.parse(text) as DeadLetter),
+    );
   }
 
   /**

@@ -200,3 +200,34 @@ test('all keys of the index of a queue are in one slot of a Redis Cluster', () =
   expect(new Set(all).size).toBe(4);
   expect(new Set(all.map((key) => /\{(.*?)\}/.exec(key)?.[1])).size).toBe(1);
 });
+
+test('the query of a callback URL is hidden in the header, the body and the messages of a conversation', () => {
+  const task = (url: string) => ({ task_id: 'why?', intent: 'a', callback_url: url });
+  const bodyWith = (url: string) => ({
+    ...task(url),
+    data: {
+      page: 'https://b.example/?page=2',
+      messages: [task(url), 'text', task('https://a.example/')],
+    },
+  });
+  const recipients = (query: string) => [
+    `https://a.example/b?${query}#<shop> why?`,
+    `https://a.example/b?${query} why?`,
+    'https://a.example/ why?',
+  ];
+  const { headers, body } = readWholeDeadLetter(
+    delivery({
+      body: Buffer.from(JSON.stringify(bodyWith('HTTPS://A.example/b?token=my secret'))),
+      headers: { [HEADER.callbacks]: recipients('token=my%20secret') },
+    }),
+  );
+  expect(headers).toEqual({ [HEADER.callbacks]: recipients('***') });
+  expect(body).toEqual(bodyWith('HTTPS://A.example/b?***'));
+});
+
+test('a field callback_url that is only for the workflow is shown as it was sent', () => {
+  const sent = { task_id: 't', intent: 'a', callback_url: 'https://a.example/?order=7' };
+  expect(readWholeDeadLetter(delivery({ body: Buffer.from(JSON.stringify(sent)) })).body).toEqual(
+    sent,
+  );
+});
