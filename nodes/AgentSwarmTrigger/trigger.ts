@@ -80,7 +80,11 @@ export async function consumeQueue(context: ITriggerFunctions): Promise<ITrigger
 /** A mistake in the settings must not keep tasks from running. */
 function callbackSettings({ logger }: ITriggerFunctions): CallbackSettings | undefined {
   try {
-    return readCallbackSettings(process.env);
+    const settings = readCallbackSettings(process.env);
+    for (const { problem } of settings.clients ?? []) {
+      if (problem) logger.error(`Agent Swarm: an API client gets no callbacks. ${problem}`);
+    }
+    return settings;
   } catch (error) {
     logger.error(`Agent Swarm: senders are not called back. ${formatError(error)}`);
     return undefined;

@@ -7,6 +7,7 @@ import type { Headers } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { DueSet, scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { hasAllowlist } from './allowlist';
 import { callbackRequest, type DueCallback } from './request';
 import { CALLED, type CallbackSettings, GIVEN_UP, readRecipient } from './urls';
 import { callbacksIn } from '../messages/decode';
@@ -47,8 +48,8 @@ export class Callbacks {
   private readonly unresponsive = new Map<string, number>();
 
   constructor(private readonly options: CallbacksOptions) {
-    const { redis, queueId, addresses } = options;
-    if (addresses.length === 0) return;
+    const { redis, queueId } = options;
+    if (!hasAllowlist(options)) return;
     this.calls = new DueSet({
       ...options,
       set: redis.keys.callbacks(queueId),

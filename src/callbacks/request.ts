@@ -8,7 +8,7 @@ import { type CallbackSettings, isAllowed, readRecipient } from './urls';
 
 /** A call that is due. Beside these it has the fields of the task's hash at its end. */
 export type DueCallback = Readonly<Record<string, string | undefined>> & {
-  /** `<address> <task_id>`. */
+  /** See `recipientOf`. */
   readonly to: string;
   /** ms since 1970. */
   readonly ended: string;
@@ -31,22 +31,29 @@ export type CallbackRequest =
 /** Builds and signs the request of one attempt, following the Standard Webhooks specification. */
 export function callbackRequest(
   call: DueCallback,
-  { queue, addresses, secret }: CallbackSettings & { readonly queue: string },
+  settings: CallbackSettings & { readonly queue: string },
 ): CallbackRequest {
   const { to, ended, task, dead = ended } = call;
-  const [url, taskId] = readRecipient(to, true);
-  if (!isAllowed(url, addresses)) {
+  const { queue, addresses, clients, secret, moreSecrets = [] } = settings;
+  const [url, taskId, client] = readRecipient(to, true);
+  const own = clients?.find(({ name }) => name === client);
+  if (own?.problem !== undefined) return { kind: 'forbidden', problem: own.problem };
+  if (!isAllowed(url, addresses, clients, client)) {
     return { kind: 'forbidden', problem: 'the trigger may no longer call this address' };
   }
   const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
   const timestamp = Math.floor(Date.now() / 1000);
-  const body = JSON.stringify({ task_id: taskId, queue, ...endOf(call) });
-  const mac = createHmac('sha256', secret).update(`${id}.${timestamp}.${body}`).digest('base64');
+  const body = JSON.stringify({ task_id: taskId, queue, client, ...endOf(call) });
+  const secrets = own?.secrets ?? (secret.length > 0 ? [secret, ...moreSecrets] : []);
+  const signatures = secrets.map(
+    (key) =>
+      `v1,${createHmac('sha256', key).update(`${id}.${timestamp}.${body}`).digest('base64')}`,
+  );
   const headers = {
     'content-type': 'application/json',
     'webhook-id': id,
     'webhook-timestamp': String(timestamp),
-    ...(secret.length > 0 && { 'webhook-signature': `v1,${mac}` }),
+    ...(signatures.length > 0 && { 'webhook-signature': signatures.join(' ') }),
   };
   return { kind: 'request', url, headers, body };
 }

@@ -1,99 +1,123 @@
 import { ValidationError } from '../core/errors';
+import { type Allowlists, type ClientAllowlist, judge, parseUrl } from './allowlist';
+import {
+  type ClientCallbacks,
+  CLIENTS_VARIABLE,
+  readAllowlist,
+  readClients,
+  readSecrets,
+  readVariable,
+  SECRET_VARIABLE,
+  URLS_VARIABLE,
+} from './settings';
 
-/** Where senders may be called back, and what signs the calls. */
-export interface CallbackSettings {
-  /** Addresses that may be called, with everything below them. Without one nobody is called. */
-  readonly addresses: readonly string[];
-  /** By the Standard Webhooks specification. Empty: calls are not signed. */
+/** Which URLs get callbacks, and which secrets sign them. It stays in the trigger's process. */
+export interface CallbackSettings extends Allowlists {
+  /** The shared signing secret. Empty: callbacks are not signed. */
   readonly secret: Buffer;
+  /** Further shared secrets during a rotation. Each adds a signature. */
+  readonly moreSecrets?: readonly Buffer[] | undefined;
+  readonly clients?: readonly ClientCallbacks[] | undefined;
 }
 
 export const NO_CALLBACKS: CallbackSettings = { addresses: [], secret: Buffer.alloc(0) };
 
-const URLS_VARIABLE = 'AGENT_SWARM_CALLBACK_URLS';
-const SECRET = 'AGENT_SWARM_CALLBACK_SECRET';
-
 /**
- * The settings are environment variables of n8n, because who may reach what from there is the decision of its operator.
+ * The settings are environment variables of n8n, because its operator decides which hosts n8n may reach.
  *
  * @throws ValidationError naming the variable
  */
 export function readCallbackSettings(
   env: Readonly<Record<string, string | undefined>>,
 ): CallbackSettings {
-  const addresses = (env[URLS_VARIABLE] ?? '').split(/[\s,]+/).filter(Boolean);
-  for (const address of addresses) {
-    if (parseUrl(address)) continue;
-    const problem = `contains ${JSON.stringify(address)}, which is not an address`;
-    const hint = 'Write addresses such as https://hooks.example.com/, separated by commas.';
-    throw new ValidationError(URLS_VARIABLE, problem, hint);
-  }
-  const text = (env[SECRET] ?? '').trim().replace(/^whsec_/, '');
-  const secret = Buffer.from(text, 'base64');
-  if (text === '' || (/^[A-Za-z\d+/]+=*$/.test(text) && secret.length >= 24)) {
-    return { addresses, secret };
-  }
-  const hint = 'Create one with: openssl rand -base64 32';
-  throw new ValidationError(SECRET, 'is not 24 bytes or more in Base64', hint);
+  const addresses = readAllowlist(readVariable(env, URLS_VARIABLE), URLS_VARIABLE);
+  const secrets = readVariable(env, SECRET_VARIABLE);
+  const [secret = NO_CALLBACKS.secret, ...moreSecrets] =
+    secrets === '' ? [] : readSecrets(secrets, SECRET_VARIABLE);
+  const clients = readVariable(env, CLIENTS_VARIABLE);
+  return {
+    addresses,
+    secret,
+    ...(moreSecrets.length > 0 && { moreSecrets }),
+    ...(clients !== '' && { clients: readClients(clients) }),
+  };
 }
 
-/** Undefined for what is not an HTTP address, or has a login in it. */
-function parseUrl(text: string): URL | undefined {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  const isPlain = url && /^https?:$/.test(url.protocol) && url.username + url.password === '';
-  return isPlain ? url : undefined;
-}
-
-/**
- * Whether an address is one of the allowed ones, or below one. Both are compared as they are called: in lower case,
- * without default ports and dot segments.
- */
-export function isAllowed(address: string, allowed: readonly string[]): boolean {
+/** Whether a sender may use a URL. The parameters are those of `readCallbackUrl`. */
+export function isAllowed(
+  address: string,
+  addresses: readonly string[],
+  clients?: readonly ClientAllowlist[],
+  client?: string,
+): boolean {
   const url = parseUrl(address);
-  return allowed.some((one) => {
-    const base = parseUrl(one);
-    if (!url || url.origin !== base?.origin) return false;
-    const path = base.pathname.replace(/\/$/, '');
-    if (path === '') return true;
-    // Some servers decode these, and leave the path.
-    const mayLeave = /%2e|%2f|%5c|%25|\.\./i.test(url.pathname);
-    return !mayLeave && `${url.pathname}/`.startsWith(`${path}/`);
-  });
+  return !!url && judge(url, { addresses, clients }, client) === 'allowed';
 }
 
 /**
- * Reads the address that a sender gave.
+ * Reads the callback URL that a sender gave.
  *
- * @param allowed what the triggers of the queue may call
- * @returns the address as it is called
- * @throws ValidationError when it may not be called
+ * @param addresses the shared allowlist of the queue's triggers
+ * @param client the API client that gave the URL; undefined for other senders
+ * @returns the URL as it is requested
+ * @throws ValidationError when the sender may not use it
  */
-export function readCallbackUrl(given: unknown, allowed: readonly string[]): string {
+export function readCallbackUrl(
+  given: unknown,
+  addresses: readonly string[],
+  clients?: readonly ClientAllowlist[],
+  client?: string,
+): string {
+  const refuse = (problem: string, hint: string) =>
+    new ValidationError('Callback URL', problem, hint);
   const url = typeof given === 'string' && given.length <= 2048 ? parseUrl(given) : undefined;
   if (!url) {
-    const hint = 'Send an address such as https://hooks.example.com/tasks, without a login in it.';
-    throw new ValidationError(
-      'Callback URL',
-      'is not an HTTP address of up to 2,048 characters',
-      hint,
-    );
+    const hint = 'Send a URL such as https://hooks.example.com/tasks, without credentials.';
+    throw refuse('is not an HTTP URL of up to 2,048 characters', hint);
   }
-  if (isAllowed(url.href, allowed)) return url.href;
-  throw new ValidationError(
-    'Callback URL',
-    `is at ${url.origin}, which the trigger of this queue may not call`,
-    `Who operates n8n can allow it: set ${URLS_VARIABLE}=${url.origin}/ where the trigger runs, and restart n8n.`,
-  );
+  const isListed = clients?.some(({ name }) => name === client);
+  const setting = isListed
+    ? `the "urls" of ${JSON.stringify(client)} in ${CLIENTS_VARIABLE}`
+    : URLS_VARIABLE;
+  const add = (entry: string) =>
+    `The operator of n8n can add ${entry} to ${setting} where the trigger runs, and restart n8n.`;
+  const { origin, pathname } = url;
+  switch (judge(url, { addresses, clients }, client)) {
+    case 'allowed':
+      return url.href;
+    case 'other_origin':
+      throw refuse(`is at ${origin}, which is not in the allowlist`, add(`${origin}/`));
+    case 'other_path':
+      throw refuse(
+        `has a path or query that the allowlist does not cover at ${origin}: ${pathname}`,
+        `Correct the URL. ${add(origin + pathname)}`,
+      );
+    case 'reserved':
+      throw refuse(
+        'is reserved for another API client',
+        `Send a URL of your own receiver, or check the client names in ${CLIENTS_VARIABLE}.`,
+      );
+  }
 }
 
-/** Who is called back, as messages and Redis name it: the address, and the id by which it knows the task. */
-export const recipientOf = (address: string, taskId: string): string => `${address} ${taskId}`;
+/**
+ * The recipient of a callback, as messages and Redis name it: `<URL> <task_id>`, or `<URL>#<client> <task_id>` with
+ * literal angle brackets. The client is part of the recipient so that it follows the callback into every other task.
+ * Version 1.1 reads it as a fragment, which HTTP does not send. No sender can forge it: a parsed URL has no angle brackets.
+ *
+ * @param url from `readCallbackUrl`
+ */
+export function recipientOf(url: string, taskId: string, client?: string): string {
+  return `${url}${client === undefined ? '' : `#<${encodeURIComponent(client)}>`} ${taskId}`;
+}
 
-/** @param whole with the query of the address, which may contain a secret */
-export function readRecipient(recipient: string, whole = false): [address: string, task: string] {
-  const end = recipient.indexOf(' ');
-  const address = recipient.slice(0, end);
-  return [whole ? address : (address.split('?')[0] ?? ''), recipient.slice(end + 1)];
+/** @param whole with the query of the URL, which may contain a token */
+export function readRecipient(
+  recipient: string,
+  whole = false,
+): [address: string, task: string, client: string | undefined] {
+  const [, url = '', client, task = ''] = /^(\S*?)(?:#<(\S*)>)? (.*)$/s.exec(recipient) ?? [];
+  return [whole ? url : (url.split('?')[0] ?? ''), task, client && decodeURIComponent(client)];
 }
 
 /** What came of a call, in the hash of its task. Anything else is the last problem of one that is repeated. */

@@ -280,6 +280,8 @@ export class Consumer {
       ...toRegisteredSettings(settings, new Date()),
       delays: this.delays,
       callbackUrls: callbacks?.addresses,
+      // Without their secrets, which must not reach Redis.
+      callbackClients: callbacks?.clients?.map(({ name, urls }) => ({ name, urls })),
       hasConversations: this.options.conversation && true,
     };
     const registered = { queueId, queue, vhost: broker.vhost, cluster, workflowId: workflow.id };

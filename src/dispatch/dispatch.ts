@@ -27,7 +27,7 @@ import {
   type ReadRequest,
 } from './request';
 import {
-  callbackUrlsOf,
+  allowlistsOf,
   hasConversations,
   prepare,
   type Prepared,
@@ -195,8 +195,8 @@ class Dispatch {
     if (callbackUrl === undefined) return [];
     const { withRedis } = this.context;
     if (!withRedis) throw noRedis('Callback URL', 'is given');
-    const allowed = await withRedis((redis) => callbackUrlsOf(redis, request));
-    return [recipientOf(readCallbackUrl(callbackUrl, allowed), request.reference.task_id)];
+    const { addresses } = await withRedis((redis) => allowlistsOf(redis, request));
+    return [recipientOf(readCallbackUrl(callbackUrl, addresses), request.reference.task_id)];
   }
 
   private keysOf(

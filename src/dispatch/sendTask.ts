@@ -1,3 +1,4 @@
+import type { Allowlists } from '../callbacks/allowlist';
 import { RejectedError, ValidationError, wasNotSent } from '../core/errors';
 import { MAX_REFERENCE_BYTES } from '../domain/names';
 import { type DispatchSettings, messageSchema } from '../domain/settings';
@@ -140,14 +141,17 @@ async function maxMessageBytes(redis: RedisClient, request: ReadRequest): Promis
   return Math.min(DEFAULT_MAX_BYTES, ...limits);
 }
 
-/** The addresses at which senders to this destination can be called back. */
-export async function callbackUrlsOf(
+/** The callback allowlists of the triggers that may get a message. */
+export async function allowlistsOf(
   redis: RedisClient,
   to: Pick<ReadRequest, 'exchange' | 'routingKey'>,
-): Promise<string[]> {
+): Promise<Allowlists> {
   // A person may send a task as soon as its trigger is published.
   const triggers = await triggersFor(redis, to, 200);
-  return triggers.flatMap((one) => one?.callbackUrls ?? []);
+  return {
+    addresses: triggers.flatMap((one) => one?.callbackUrls ?? []),
+    clients: triggers.flatMap((one) => one?.callbackClients ?? []),
+  };
 }
 
 /** Whether a trigger that gets messages to this destination has conversations. */

@@ -28,6 +28,8 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly rateLimit?: string | undefined;
   /** Addresses at which it calls senders back; absent if it is of an older version. */
   readonly callbackUrls?: readonly string[] | undefined;
+  /** The API clients that have a callback allowlist of their own. */
+  readonly callbackClients?: readonly { name: string; urls: readonly string[] }[] | undefined;
   /** It debounces conversations; absent if it is of an older version. */
   readonly hasConversations?: boolean | undefined;
   /** Longest time from the first run of a task to its end, without waits at Wait nodes, ms. */

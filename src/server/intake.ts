@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import { z } from 'zod/v4';
 
+import { type Allowlists, hasAllowlist } from '../callbacks/allowlist';
 import { readCallbackUrl, recipientOf } from '../callbacks/urls';
 import { checkData, dataSchema } from '../domain/dataSchema';
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
@@ -21,7 +22,7 @@ import { isObject, type Json, type JsonObject } from '../core/json';
 import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../domain/reference';
 import { readDelay, type ReadRequest } from '../dispatch/request';
 import {
-  callbackUrlsOf,
+  allowlistsOf,
   prepare,
   type Prepared,
   type SendingContext,
@@ -190,9 +191,9 @@ export class Intake {
     const settings = this.queues.get(queue) as IntakeQueue;
     publisher.assertReady();
     const signer = await signerOf(redis).ready();
-    const callbackUrls = tasks.some(callbackIn)
-      ? await callbackUrlsOf(redis, { exchange: '', routingKey: queue })
-      : [];
+    const allowlists = tasks.some(callbackIn)
+      ? await allowlistsOf(redis, { exchange: '', routingKey: queue })
+      : { addresses: [] };
     const prepared: PreparedTask[] = [];
     for (const [index, task] of tasks.entries()) {
       // Other requests go on between two tasks.
@@ -200,7 +201,7 @@ export class Intake {
       const name = key !== undefined && tasks.length > 1 ? `${key}-${index}` : key;
       prepared.push(
         inTask(tasks.length > 1 ? index : undefined, () =>
-          readTask(task, { queue, settings, client, tenant, name, traceparent, callbackUrls }),
+          readTask(task, { queue, settings, client, tenant, name, traceparent, allowlists }),
         ),
       );
     }
@@ -314,8 +315,8 @@ interface TaskOptions {
   readonly tenant: string | undefined;
   readonly name: string | undefined;
   readonly traceparent: string | undefined;
-  /** Where the triggers of the queue may call senders back. */
-  readonly callbackUrls: readonly string[];
+  /** The callback allowlists of the queue's triggers. */
+  readonly allowlists: Allowlists;
 }
 
 const CALLBACK = 'callback_url';
@@ -324,7 +325,7 @@ const callbackIn = (task: Json): Json => (isObject(task) && task[CALLBACK]) || n
 
 /** The body of a request is the message that a trigger reads: see docs/tasks.md. */
 function readTask(given: Json, options: TaskOptions): PreparedTask {
-  const { queue, settings, client, tenant, name, traceparent, callbackUrls } = options;
+  const { queue, settings, client, tenant, name, traceparent, allowlists } = options;
   if (!isObject(given)) {
     throw new ValidationError('task', 'is not a JSON object', 'Send {"intent": "...", ...}.');
   }
@@ -357,11 +358,11 @@ function readTask(given: Json, options: TaskOptions): PreparedTask {
   }
   checkIntent(reference.intent, reference.data ?? {}, settings);
   const callback = callbackIn(given);
-  const callbacks =
-    callback !== null && callbackUrls.length > 0
-      ? [recipientOf(readCallbackUrl(callback, callbackUrls), reference.task_id)]
-      : [];
-  if (callback !== null && callbackUrls.length === 0) {
+  const callbacks: string[] = [];
+  if (callback !== null && hasAllowlist(allowlists)) {
+    const url = readCallbackUrl(callback, allowlists.addresses, allowlists.clients, client);
+    callbacks.push(recipientOf(url, reference.task_id, client));
+  } else if (callback !== null) {
     // Such a field of clients of version 1.0 is one for the workflow.
     warnings.push(`"${CALLBACK}" is not called: the trigger of this queue may call no address`);
   }

@@ -116,7 +116,11 @@ export function openApi(
         ),
         Ended: {
           allOf: [ref('Status')],
-          ...object({ task_id: { type: 'string' }, queue: { type: 'string' } }),
+          ...object({
+            task_id: { type: 'string' },
+            queue: { type: 'string' },
+            client: { type: 'string', description: 'The API client that sent the task' },
+          }),
         },
         Status: object(
           {

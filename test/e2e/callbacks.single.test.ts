@@ -1,24 +1,53 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
 import { personalise, readExample } from '../../scripts/demo/workflows';
 import { brokerSchema } from '../../src/domain/settings';
 import { cancelTask } from '../../src/tasks/reportOutcome';
 import { withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
 import { queueIdOfQueue } from '../../src/queues/queues';
+import { apiKeyOf, postAs } from '../support/apiClients';
+import { startChild } from '../support/childProcess';
 import type { N8nHost } from '../support/n8n';
 import { NEWEST_VERSION } from '../support/nodeVersions';
-import { type Receiver, startReceiver } from '../support/receiver';
+import { n8nFolder, node24 } from '../support/programs';
+import { type ReceivedCall, type Receiver, startReceiver } from '../support/receiver';
+import { redisFlags } from '../support/redisAddress';
 import { startN8nWorld } from '../support/sharedWorld';
 import { ACTION, chain, effectNode, type SwarmWorld, triggerNode } from '../support/swarmWorld';
 import { publish } from '../support/workflowNodes';
 
+const newSecret = () => `whsec_${randomBytes(32).toString('base64')}`;
+const SECRETS = {
+  shared: newSecret(),
+  nextShared: newSecret(),
+  acme: newSecret(),
+  nextAcme: newSecret(),
+};
+
+let folder: string;
 let receiver: Receiver;
 let world: SwarmWorld & { readonly n8n: N8nHost };
 let status = 200;
 beforeAll(async () => {
   receiver = await startReceiver(() => status);
+  folder = await mkdtemp(join(tmpdir(), 'callbacks-'));
+  const clients = {
+    acme: { urls: [`${receiver.url}/acme`], secret: [SECRETS.acme, SECRETS.nextAcme] },
+    broken: { urls: [`${receiver.url}/broken`], secret: 'too short' },
+  };
+  await writeFile(join(folder, 'clients.json'), JSON.stringify(clients));
   world = await startN8nWorld({
     mode: 'single',
-    env: { AGENT_SWARM_CALLBACK_URLS: `${receiver.url}/` },
+    env: {
+      AGENT_SWARM_CALLBACK_URLS: `${receiver.url}/`,
+      AGENT_SWARM_CALLBACK_SECRET: `${SECRETS.shared},${SECRETS.nextShared}`,
+      AGENT_SWARM_CALLBACK_CLIENTS_FILE: join(folder, 'clients.json'),
+    },
     witness: {
       answer: (key) => {
         if (key === 'held') return new Promise<number>(() => undefined);
@@ -30,6 +59,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await world?.stop();
   await receiver?.stop();
+  await rm(folder, { recursive: true });
 });
 
 /** What a path was told, by task. */
@@ -85,6 +115,79 @@ test('tasks of Dispatch that succeed, fail for good and are canceled each call t
     ['held', 'canceled'],
     ['succeeds', 'done'],
   ]);
+});
+
+/** The names of the secrets with which the reference library of Standard Webhooks, which n8n installs, accepts a callback. */
+function acceptedWith({ text, headers }: ReceivedCall): string[] {
+  const { Webhook } = createRequire(join(n8nFolder(), 'package.json'))('standardwebhooks') as {
+    Webhook: new (secret: string) => { verify(body: string, headers: object): unknown };
+  };
+  return Object.entries(SECRETS).flatMap(([name, secret]) => {
+    try {
+      new Webhook(secret).verify(text, headers);
+      return [name];
+    } catch {
+      return [];
+    }
+  });
+}
+
+test('agent-swarm serve: a client has its fixed tenant, its own allowlist, and signatures of its old and new secret', async () => {
+  const { n8n, credentials, redis, broker } = world;
+  const { vhost } = world.brokerDraft().data as { vhost: string };
+  const complete = {
+    name: 'Complete',
+    type: ACTION,
+    typeVersion: NEWEST_VERSION,
+    credentials,
+    parameters: {
+      resource: 'task',
+      operation: 'complete',
+      result: '={{ { tenant: $json.tenant } }}',
+    },
+  };
+  await publish(n8n, chain('tenants', [triggerNode(credentials, 'tenants'), complete]));
+  const intake = join(folder, 'intake.json');
+  const clients = { acme: { key_env: 'ACME', tenant: 'Äcme' }, guest: { key_env: 'GUEST' } };
+  await writeFile(intake, JSON.stringify({ queues: { tenants: {} }, clients }));
+  const server = await startChild({
+    name: 'agent-swarm serve',
+    command: node24(),
+    args: [
+      ...[join(__dirname, '../../dist/src/cli/main.js'), 'serve', '--no-page', '--intake', intake],
+      ...['--listen', '127.0.0.1:0', '--prefix', redis.prefix, ...redisFlags(redis)],
+      ...['--rabbitmq', `amqp://127.0.0.1:${broker.port}/${encodeURIComponent(vhost)}`],
+    ],
+    env: { ...process.env, ACME: apiKeyOf('acme'), GUEST: apiKeyOf('guest') },
+  });
+  try {
+    const url = `${(await server.waitForLine(/^http:/, 60_000)).trim()}/tasks/tenants`;
+    const send = (client: string, path: string) =>
+      postAs(url, client, {
+        intent: 'a',
+        tenant: 'other',
+        callback_url: `${receiver.url}/${path}`,
+      });
+    const before = receiver.calls.length;
+    for (const client of ['acme', 'guest']) {
+      expect(await send(client, client)).toMatchObject({ status: 202 });
+    }
+    expect(await send('guest', 'acme')).toMatchObject({ status: 400, field: 'callback_url' });
+    await receiver.waitFor(before + 2);
+    const calls = receiver.calls
+      .slice(before)
+      .map((call) => [call.path, [call.json.client, call.json.result, acceptedWith(call)]]);
+    expect(Object.fromEntries(calls)).toEqual({
+      '/acme': ['acme', { tenant: 'Äcme' }, ['acme', 'nextAcme']],
+      '/guest': ['guest', { tenant: 'other' }, ['shared', 'nextShared']],
+    });
+    await n8n.logged(
+      'main',
+      /CALLBACK_CLIENTS is invalid for \\?"broken\\?": secret is not 24 bytes/,
+    );
+  } finally {
+    await server.stop();
+  }
 });
 
 test('call-back.json: a sender over HTTP is called with the result, also when n8n is killed before the call succeeds', async () => {

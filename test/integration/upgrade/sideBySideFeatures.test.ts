@@ -2,6 +2,7 @@ import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import * as engine from '../../../src';
 import type { DeliveryItem, RunEnd } from '../../../src';
 import { CALLBACK_SECRET, FEATURES_SINCE } from '../../fixtures/featureScene';
+import { apiForEachTest } from '../../support/apiClients';
 import { clientOf, INSTALLATION, itemsOf, runOf } from '../../support/engineClient';
 import { createRateLimit, type LlmRequest, requestLlm } from '../../support/llmRequest';
 import { signatureOf, startReceiver } from '../../support/receiver';
@@ -23,6 +24,7 @@ import {
 jest.setTimeout(60_000);
 
 const world = worldForEachTest();
+const startApi = apiForEachTest(world);
 const today: Build = { engine, supplyModel };
 
 const manualHost = () => new TestHost(() => undefined);
@@ -157,6 +159,28 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
         expect(call.json).toMatchObject({ task_id: 'report', state: 'done', result: { pages: 3 } });
         expect(call.headers['webhook-signature']).toBe(signatureOf(call, CALLBACK_SECRET));
       }
+    } finally {
+      await receiver.stop();
+    }
+  });
+
+  test("a task of today's HTTP server keeps its fixed tenant and its callback when one process retries it and the other ends it", async () => {
+    const receiver = await startReceiver();
+    try {
+      const env = { AGENT_SWARM_CALLBACK_URLS: receiver.url };
+      const more = { callbacks: engine.readCallbackSettings(env) };
+      const options = { retry: { baseMs: 1500 } };
+      const leaving = await consume(first, options, new TestHost(() => unavailable), more);
+      const { post } = await startApi({ shop: { tenant: 'acme' } });
+      await post('shop', { task_id: 'a', intent: 'a', callback_url: `${receiver.url}/a?b=c` });
+      await leaving.settled(1);
+      await leaving.close();
+      const { host } = await consume(second, options, undefined, more);
+      await receiver.waitFor(1);
+      expect(itemsOf(host)).toMatchObject([{ tenant: 'acme' }]);
+      expect(itemsOf(host)[0]?.swarm.message).not.toHaveProperty('headers');
+      expect(receiver.calls).toMatchObject([{ path: '/a?b=c', json: { task_id: 'a' } }]);
+      expect(receiver.calls[0]?.json.client).toBe(second === today ? 'shop' : undefined);
     } finally {
       await receiver.stop();
     }
