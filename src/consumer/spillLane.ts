@@ -1,9 +1,9 @@
+import { Alarm } from '../core/alarm';
 import type { Delivery } from '../domain/message';
 import { groupIn } from '../messages/backlogGroup';
 import { sentAtOf } from '../messages/decode';
 import type { Backlog, OpenLane } from './admission/backlog';
 import type { LaneTurn } from './admission/ticket';
-import { Waiter } from './admission/waitQueues';
 
 /** How an empty lane is polled, ms: another process may fill it, or return its deliveries. The interval doubles. */
 const FIRST_POLL_MS = 500;
@@ -31,7 +31,7 @@ export interface SpillLaneOptions {
 export class SpillLane implements OpenLane {
   group: string | undefined;
   front = Infinity;
-  private readonly reader = new Waiter(0);
+  private readonly reader = new Alarm();
   /** Tasks on their way into the lane, and how many have arrived so far. */
   private expected = 0;
   private arrivals = 0;
@@ -108,7 +108,10 @@ export class SpillLane implements OpenLane {
   private async admit(delivery: Delivery): Promise<void> {
     const { take, giveBack, mayRun } = this.options;
     // A message without a group is left from a time when the trigger had more lanes for other purposes.
-    if (!mayRun || groupIn(delivery) === undefined) return await giveBack(delivery);
-    await new Promise<void>((pass) => void take(delivery, { lane: this.queue, pass }).then(pass));
+    const group = groupIn(delivery);
+    if (!mayRun || group === undefined) return await giveBack(delivery);
+    await new Promise<void>(
+      (pass) => void take(delivery, { lane: this.queue, group, pass }).then(pass),
+    );
   }
 }

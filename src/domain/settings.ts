@@ -192,7 +192,7 @@ export type ReadingSettings = z.infer<typeof readingSchema>;
 
 /** Everything that a trigger is set to. */
 export const triggerSchema = readingSchema
-  .and(z.object({ spillLanes: integer(0, 64).optional() }))
+  .and(z.object({ spillLanes: integer(0, 64).default(DEFAULT_SPILL_LANES) }))
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:

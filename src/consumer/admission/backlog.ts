@@ -1,10 +1,10 @@
+import type { Alarm } from '../../core/alarm';
 import { HEADER } from '../../domain/names';
-import type { Task } from '../../domain/task';
-import { groupIn } from '../../messages/backlogGroup';
 import type { Deferrals } from './deferrals';
 import type { Requeue, Spill } from './gate';
 import { RENEWAL } from './holdTimes';
 import type { Ticket } from './ticket';
+import { isAhead, type Position, positionOf } from './waitQueues';
 
 /** A spill lane that is lent to a group. */
 export interface OpenLane {
@@ -22,12 +22,14 @@ export interface Lanes {
   open(group: string): Promise<OpenLane | undefined>;
 }
 
+/** Where a delivery may be sent to make room: to a spill lane, or through the delay queues, where it loses its turn. */
+export type Exit = 'lane' | 'delay';
+
 /** The place of a delivery in the backlog. */
 export interface Place {
   /** Set when the delivery has to make room. Its waiter is woken then. */
   readonly eviction: Requeue | Spill | undefined;
-  /** Whether the delivery may lose its turn to make room, if no lane is free. */
-  mayBeDeferred: boolean;
+  exits: readonly Exit[];
   leave(): void;
 }
 
@@ -35,9 +37,10 @@ interface Entry extends Place {
   eviction: Requeue | Spill | undefined;
   readonly ticket: Ticket;
   readonly group: string;
+  readonly position: Position;
   /** False for the head of a lane, which has a place reserved for that lane and is never evicted. */
   readonly isCounted: boolean;
-  wake(): void;
+  readonly waiter: Alarm;
 }
 
 const PLACES_PER_SLOT = 4;
@@ -101,9 +104,9 @@ export class Backlog {
   }
 
   /** The lane that a new delivery belongs in, because earlier tasks of its group wait there. */
-  laneAhead({ task }: Ticket, group: string): OpenLane | undefined {
+  laneAhead(ticket: Ticket, group: string): OpenLane | undefined {
     const lane = this.lanes?.find(group);
-    return lane && !hasHadTurn(task, group, lane) ? lane : undefined;
+    return lane && !hasHadTurn(ticket, group, lane) ? lane : undefined;
   }
 
   /** Sends a new delivery after the earlier tasks of its group. */
@@ -114,20 +117,21 @@ export class Backlog {
   }
 
   /** Tells that a delivery of a group has come from the queue. */
-  arrived({ task, turn }: Ticket, group: string): void {
-    if (!turn && groupIn(task.delivery) === group) this.deferrals.returned(group);
+  arrived({ turn, waitedIn }: Ticket, group: string): void {
+    if (!turn && waitedIn === group) this.deferrals.returned(group);
   }
 
-  /** @param wake makes the delivery look at its place again */
-  add(ticket: Ticket, group: string, wake: () => void): Place {
+  /** @param waiter is woken when the delivery is evicted */
+  add(ticket: Ticket, group: string, waiter: Alarm): Place {
     const { task, turn } = ticket;
     const entry: Entry = {
       ticket,
       group,
-      wake,
-      isCounted: !turn || groupIn(task.delivery) !== group,
+      waiter,
+      position: positionOf(task.firstSeen, task),
+      isCounted: turn?.group !== group,
       eviction: undefined,
-      mayBeDeferred: true,
+      exits: ['lane', 'delay'],
       leave: () => {
         ticket.isWaiting = false;
         if (!entry.eviction) this.remove(entry);
@@ -136,7 +140,7 @@ export class Backlog {
     };
     const entries = this.groups.get(group) ?? [];
     this.groups.set(group, entries);
-    const before = entries.findLastIndex((one) => one.ticket.task.firstSeen <= task.firstSeen);
+    const before = entries.findLastIndex(({ position }) => isAhead(position, entry.position));
     entries.splice(before + 1, 0, entry);
     if (entry.isCounted) this.count += 1;
     ticket.group = group;
@@ -155,7 +159,7 @@ export class Backlog {
   /** Whether the next task of a lane would have to wait behind one of its group, or would find no place. */
   holdsUp(lane: string, group: string): boolean {
     if (this.groups.has(group) || this.renewing.has(group)) return true;
-    if (this.count < this.capacity) return false;
+    if (this.count <= this.capacity) return false;
     return [...this.groups.values()].flat().some(({ ticket }) => ticket.turn?.lane === lane);
   }
 
@@ -169,8 +173,8 @@ export class Backlog {
     // The caller of `add` has yet to complete its place.
     await Promise.resolve();
     while (this.count > this.capacity) {
-      // The first of a group stays. It may be asking for its permit or lease, and would then arrive after the others.
-      const group = this.longest((entry, at) => entry.isCounted && at > 0)?.[0]?.group;
+      // A single task needs no lane to keep its order.
+      const group = this.longest('lane')[1]?.group;
       const lane = group === undefined ? undefined : await this.lanes?.open(group);
       if (group !== undefined && lane) this.moveGroup(group, lane);
       else if (this.count <= this.capacity || !this.deferOne()) break;
@@ -179,26 +183,28 @@ export class Backlog {
   }
 
   private moveGroup(group: string, lane: OpenLane): void {
-    for (const entry of (this.groups.get(group) ?? []).slice(1)) {
-      if (entry.isCounted) this.evict(entry, this.spill(entry.ticket, group, lane));
+    const entries = this.groups.get(group) ?? [];
+    // The first stays if it is asking for its permit or lease: it would arrive in the lane after the others.
+    for (const entry of entries.slice(entries[0]?.waiter.isAsleep ? 0 : 1)) {
+      if (mayTake('lane', entry)) this.evict(entry, this.spill(entry.ticket, group, lane));
     }
     this.evicted = new Promise((resolve) => setImmediate(resolve));
   }
 
   /** @returns false when no task may be deferred */
   private deferOne(): boolean {
-    const last = this.longest(({ isCounted, mayBeDeferred }) => isCounted && mayBeDeferred)?.at(-1);
+    const last = this.longest('delay').at(-1);
     if (last) this.evict(last, { kind: 'requeue', delayMs: this.deferrals.defer(last.group) });
     return last !== undefined;
   }
 
-  /** The chosen entries of the group that has most of them. Of equal groups the oldest, so that a new one can grow. */
-  private longest(isChosen: (entry: Entry, at: number) => boolean): Entry[] | undefined {
-    let longest: Entry[] | undefined;
+  /** The entries that may take an exit, of the group with most of them. Of equal groups the oldest, so that a new one can grow. */
+  private longest(exit: Exit): Entry[] {
+    let longest: Entry[] = [];
     for (const entries of this.groups.values()) {
-      const length = longest?.length ?? 0;
-      const chosen = entries.length > length ? entries.filter(isChosen) : [];
-      if (chosen.length > length) longest = chosen;
+      if (entries.length <= longest.length) continue;
+      const chosen = entries.filter((entry) => mayTake(exit, entry));
+      if (chosen.length > longest.length) longest = chosen;
     }
     return longest;
   }
@@ -218,7 +224,7 @@ export class Backlog {
   private evict(entry: Entry, eviction: Requeue | Spill): void {
     entry.eviction = eviction;
     this.remove(entry);
-    entry.wake();
+    entry.waiter.wake();
   }
 
   private remove(entry: Entry): void {
@@ -229,8 +235,12 @@ export class Backlog {
   }
 }
 
+const mayTake = (exit: Exit, { isCounted, exits }: Entry): boolean =>
+  isCounted && exits.includes(exit);
+
 /** Whether a task was ahead of those in a lane: it has waited in their group, is a retry, or was unacknowledged before. */
-function hasHadTurn({ delivery, sentAt }: Task, group: string, { front }: OpenLane): boolean {
-  if (groupIn(delivery) === group || HEADER.attempt in delivery.headers) return true;
+function hasHadTurn({ task, waitedIn }: Ticket, group: string, { front }: OpenLane): boolean {
+  const { delivery, sentAt } = task;
+  if (waitedIn === group || HEADER.attempt in delivery.headers) return true;
   return delivery.redelivered && (sentAt ?? -Infinity) <= front;
 }

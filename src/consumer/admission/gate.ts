@@ -1,6 +1,5 @@
-import type { RunResult } from '../../domain/outcome';
 import type { DeadLetterCause } from '../../domain/task';
-import type { Ticket } from './ticket';
+import type { Permit, Ticket } from './ticket';
 
 /**
  * One condition for running a task. A gate may keep the delivery waiting, within its time in `holdTimes.ts`.
@@ -38,23 +37,6 @@ export type Reject =
   | { readonly kind: 'dead_lettered'; readonly cause: DeadLetterCause };
 
 export type Refusal = Requeue | Spill | Reject;
-
-/** Something that a gate has granted and must get back. */
-export interface Permit {
-  started?(run: StartedRun): void;
-  /** The run has a result, which is settled next. Not called for a run that is withdrawn. */
-  ran?(result: RunResult): void;
-  /** Called exactly once, also if the task never ran. The execution may still be going on. */
-  end(): void;
-}
-
-export interface StartedRun {
-  readonly result: Promise<RunResult>;
-  /** Resolves when the execution has ended or timed out. */
-  readonly over: Promise<void>;
-  /** Whether an execution was started; a run may wait for its batch first. */
-  readonly begun: boolean;
-}
 
 export const PASS: Pass = { kind: 'pass' };
 

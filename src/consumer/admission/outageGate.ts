@@ -7,9 +7,9 @@ import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
 import type { KnownOutage } from '../../queues/queues';
 import { CircuitBreaker } from './circuitBreaker';
-import type { Permit, Requeue, Verdict } from './gate';
+import type { Requeue, Verdict } from './gate';
 import { holdUntil, REQUEUE } from './holdTimes';
-import type { Ticket } from './ticket';
+import type { Permit, Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../domain/failures';
 
 /** The pauses between two tries grow from a second to a minute. Each costs only one execution. */

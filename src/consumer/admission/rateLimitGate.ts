@@ -9,16 +9,9 @@ import {
   type Waits,
 } from '../../rateLimiter/waitForCapacity';
 import { reservationIdOf } from '../../rateLimiter/reservation';
-import {
-  PASS,
-  type Permit,
-  type Reject,
-  type Requeue,
-  type StartedRun,
-  type Verdict,
-} from './gate';
+import { PASS, type Reject, type Requeue, type Verdict } from './gate';
 import { type HoldSettings, holdUntil, MAX_RATE_LIMIT_DELAY_MS, REQUEUE } from './holdTimes';
-import type { Ticket } from './ticket';
+import type { Permit, StartedRun, Ticket } from './ticket';
 
 /** How long the state of a rate limit is reused, ms: deliveries that come together read it once. */
 const STATE_AGE_MS = 200;

@@ -3,19 +3,8 @@ import type { Task } from '../../domain/task';
 import { isUrgent } from '../../messages/backlogGroup';
 import { type Gate, PASS, type Requeue } from './gate';
 import { type HoldSettings, holdUntil, REQUEUE } from './holdTimes';
-import { rankOf, Waiter, WaitQueues } from './waitQueues';
-
-/** The right of a delivery to run its task. */
-export interface Slot {
-  /**
-   * Does nothing if the delivery already holds the slot.
-   *
-   * @returns false when its hold time ended first
-   * @throws ClosedError when the signal aborts first
-   */
-  take(): Promise<boolean>;
-  free(): void;
-}
+import type { Slot } from './ticket';
+import { positionOf, Waiter, WaitQueues } from './waitQueues';
 
 /**
  * A semaphore for running tasks, with a limit that can change. Urgent tasks go first, and otherwise the order is that of
@@ -63,8 +52,8 @@ export class Slots {
 
   private async wait(task: Task, signal: AbortSignal): Promise<boolean> {
     const until = holdUntil('slot', task, this.settings);
-    const urgent = isUrgent(task);
-    const waiter = this.queues.join('', new Waiter(rankOf(task.arrivedAt, urgent), urgent));
+    const position = positionOf(task.arrivedAt, task, isUrgent(task) ? 'urgent' : 'normal');
+    const waiter = this.queues.join('', new Waiter(position));
     try {
       do {
         await waiter.woken();

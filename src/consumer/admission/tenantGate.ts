@@ -1,12 +1,13 @@
 import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../domain/settings';
-import { groupIn, isUrgent, keyGroupOf, tenantGroupOf } from '../../messages/backlogGroup';
+import type { Task } from '../../domain/task';
+import { isUrgent, keyGroupOf, tenantGroupOf } from '../../messages/backlogGroup';
 import type { Backlog, Place } from './backlog';
 import { PASS, type Requeue, type Spill, type Verdict } from './gate';
 import { type HoldSettings, holdUntil } from './holdTimes';
 import type { AcquirePermitResult, TenantPermits } from './tenantPermits';
 import type { Ticket } from './ticket';
-import { rankOf, Waiter, type WaitQueues } from './waitQueues';
+import { positionOf, type Precedence, Waiter, type WaitQueues } from './waitQueues';
 
 export interface TenantGateOptions {
   readonly settings: HoldSettings & Pick<ConsumerSettings, 'tenantAtOnce'>;
@@ -35,7 +36,7 @@ export class TenantGate {
     const { backlog, permits } = this.options;
     // A task that has waited for its key stays in that group. In its tenant's lane it would fall behind later updates.
     const keyGroup = keyGroupOf(task);
-    const group = groupIn(task.delivery) === keyGroup ? keyGroup : tenantGroupOf(task);
+    const group = ticket.waitedIn === keyGroup ? keyGroup : tenantGroupOf(task);
     ticket.group = group;
     backlog.arrived(ticket, group);
     const lane = backlog.laneAhead(ticket, group);
@@ -48,7 +49,7 @@ export class TenantGate {
     const { settings, permits, waitQueues, backlog } = this.options;
     const { task, signal } = ticket;
     const name = permits.nameOf(task);
-    const rank = rankOf(Math.round(task.firstSeen), isUrgent(task));
+    const position = positionOf(Math.round(task.firstSeen), task, precedenceOf(task));
     const until = holdUntil('tenant', task, settings);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
@@ -56,11 +57,11 @@ export class TenantGate {
     try {
       for (;;) {
         if (performance.now() >= notBefore) {
-          const isNext = () => !waitQueues.isBehind(name, rank, waiter);
+          const isNext = () => !waitQueues.isBehind(name, position, waiter);
           // Not awaited unless the task is next: new tasks must join the wait queue in the order of their delivery.
           const result =
             isNext() && this.hasLocalRoom(name)
-              ? await this.request(ticket, name, waiter?.rank ?? rank, isNext)
+              ? await this.request(ticket, name, (waiter?.position ?? position).rank, isNext)
               : REFUSED;
           if (result.kind === 'granted') return { kind: 'pass', permit: result.permit };
           notBefore = result.waitMs > 0 ? performance.now() + result.waitMs : 0;
@@ -68,9 +69,9 @@ export class TenantGate {
         if (!waiter) permits.recordWait(task);
         if (performance.now() >= until) return backlog.renew(ticket);
         if (!waiter) {
-          const joined = (waiter = waitQueues.join(name, new Waiter(rank, isUrgent(task))));
-          joined.until = until;
-          if (!ticket.isWaiting) place = backlog.add(ticket, group, () => joined.wake());
+          waiter = waitQueues.join(name, new Waiter(position));
+          waiter.until = until;
+          if (!ticket.isWaiting) place = backlog.add(ticket, group, waiter);
         }
         ticket.slot.free();
         await waiter.woken(notBefore);
@@ -117,4 +118,13 @@ export class TenantGate {
     if (count > 0) this.localPermits.set(name, count);
     else this.localPermits.delete(name);
   }
+}
+
+/**
+ * A redelivered task goes first. Its execution may go on in a worker after its trigger has died, and nothing else may take
+ * the permit that expires then.
+ */
+function precedenceOf(task: Task): Precedence {
+  if (task.delivery.redelivered) return 'redelivered';
+  return isUrgent(task) ? 'urgent' : 'normal';
 }

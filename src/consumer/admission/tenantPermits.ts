@@ -5,7 +5,7 @@ import { Batcher } from '../../redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { Renewer } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
-import type { Permit } from './gate';
+import type { Permit } from './ticket';
 
 export interface TenantPermitsOptions {
   readonly settings: Pick<ConsumerSettings, 'leaseMs' | 'tenantAtOnce' | 'tenantPerMinute'>;
@@ -33,7 +33,7 @@ interface Holding {
 }
 
 interface Operation {
-  readonly name: 'acquire' | 'renew' | 'release' | 'take_over' | 'wait';
+  readonly name: 'acquire' | 'renew' | 'release' | 'wait';
   readonly task: Task;
   readonly holder: string;
   readonly detail: string | number;
@@ -44,8 +44,8 @@ const MINUTE_MS = 60_000;
 const WAIT_RECORD_TTL_MS = DAY_MS;
 
 /**
- * The limits of tenants as semaphores in Redis, shared by all processes. Permits expire unless they are renewed. All
- * operations share one batch, so that Redis sees a release before the request of the task that waited for it.
+ * The limits of tenants as semaphores in Redis, shared by all processes. A permit belongs to one delivery, and expires
+ * unless it is renewed. All operations share one batch, so that Redis sees a release before the request of the task that waited for it.
  */
 export class TenantPermits {
   private readonly renewer: Renewer<Holding>;
@@ -112,7 +112,6 @@ export class TenantPermits {
         execution = over;
         void over.then(() => (execution = undefined));
         holding.start = 'now';
-        if (holding.task.seenBefore) this.send('take_over', holding, '');
         if (!this.options.settings.tenantPerMinute) return;
         // After a failure the next renewal records the start.
         this.renew(holding).then(on.counted, () => undefined);
@@ -148,14 +147,10 @@ export class TenantPermits {
       settings.leaseMs,
       owner,
       redis.keys.changedTasks(queueId),
-      ...all.flatMap(({ name, task, holder, detail }) => [name, holder, messageOf(task), detail]),
+      ...all.flatMap(({ name, holder, detail }) => [name, holder, detail]),
     ]);
     return (replies as string[]).map(Number);
   }
 }
-
-/** Equal for all deliveries of a message, and different for the next task or attempt with the same key. */
-const messageOf = ({ key, messageId, fingerprint }: Task): string =>
-  `${fingerprint.slice(0, 16)}#${messageId}#${key}`;
 
 export const tenantPermitsScript = luaScript(__dirname, 'tenantPermits');

@@ -1,10 +1,41 @@
+import type { RunResult } from '../../domain/outcome';
 import type { Task } from '../../domain/task';
-import type { Permit } from './gate';
-import type { Slot } from './slots';
+import { groupIn } from '../../messages/backlogGroup';
+
+/** The right of a delivery to run its task. */
+export interface Slot {
+  /**
+   * Does nothing if the delivery already holds the slot.
+   *
+   * @returns false when its hold time ended first
+   * @throws ClosedError when the signal aborts first
+   */
+  take(): Promise<boolean>;
+  free(): void;
+}
+
+/** Something that a gate has granted and must get back. */
+export interface Permit {
+  started?(run: StartedRun): void;
+  /** The run has a result, which is settled next. Not called for a run that is withdrawn. */
+  ran?(result: RunResult): void;
+  /** Called exactly once, also if the task never ran. The execution may still be going on. */
+  end(): void;
+}
+
+export interface StartedRun {
+  readonly result: Promise<RunResult>;
+  /** Resolves when the execution has ended or timed out. */
+  readonly over: Promise<void>;
+  /** Whether an execution was started; a run may wait for its batch first. */
+  readonly begun: boolean;
+}
 
 /** Links a delivery to the spill lane that it came from. */
 export interface LaneTurn {
   readonly lane: string;
+  /** The group that the message was moved with. Its header is gone if Redis has lost the signing key since. */
+  readonly group: string;
   /** The delivery runs or has a place in the backlog, so the lane's reader need not wait for it to be settled. */
   pass(): void;
 }
@@ -29,6 +60,11 @@ export class Ticket {
     readonly signal: AbortSignal,
     readonly turn?: LaneTurn,
   ) {}
+
+  /** The backlog group in which the message has waited before this delivery. */
+  get waitedIn(): string | undefined {
+    return this.turn?.group ?? groupIn(this.task.delivery);
+  }
 
   endPermits(): void {
     for (const permit of this.permits.splice(0)) permit.end();

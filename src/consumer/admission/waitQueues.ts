@@ -1,45 +1,46 @@
+import { Alarm } from '../../core/alarm';
 import { URGENT_IN_TURN } from '../../domain/message';
+import type { Task } from '../../domain/task';
 
-/** Ranks are times in ms. Subtracting this one puts an urgent waiter ahead of all others. */
-const URGENT_LEAD = 2 ** 43;
+/** Ranks are times in ms. Subtracting a multiple of this one puts a waiter ahead of all those with a smaller multiple. */
+const LEAD = 2 ** 43;
+const LEADS = { normal: 0, urgent: LEAD, redelivered: 2 * LEAD, promoted: 3 * LEAD };
+
+export type Precedence = keyof typeof LEADS;
+
+/** A position in a wait queue. The lowest rank goes first, and of equal ranks the delivery that arrived first. */
+export interface Position {
+  readonly rank: number;
+  /** ms of the monotonic clock. */
+  readonly arrivedAt: number;
+  readonly precedence: Precedence;
+}
 
 /** @param time ms of any clock that all waiters of a queue share */
-export const rankOf = (time: number, isUrgent: boolean): number =>
-  isUrgent ? time - URGENT_LEAD : time;
+export const positionOf = (
+  time: number,
+  { arrivedAt }: Task,
+  precedence: Precedence = 'normal',
+): Position => ({
+  rank: time - LEADS[precedence],
+  arrivedAt,
+  precedence,
+});
+
+export const isAhead = (one: Position, other: Position): boolean =>
+  one.rank === other.rank ? one.arrivedAt <= other.arrivedAt : one.rank < other.rank;
 
 /** An entry in a wait queue. */
-export class Waiter {
-  private isWoken = false;
-  private resolve = (): void => undefined;
+export class Waiter extends Alarm {
   /** When the waiter is woken even if it is not the head, ms of the monotonic clock. */
   until = Infinity;
 
-  /**
-   * @param rank the lowest goes first, and equal ranks are FIFO
-   * @param key the task key that the waiter needs, as passed to `isInUse`
-   */
+  /** @param key the task key that the waiter needs, as passed to `isInUse` */
   constructor(
-    public rank: number,
-    readonly isUrgent = false,
+    public position: Position,
     readonly key = '',
-  ) {}
-
-  /**
-   * Resolves when the waiter should check its condition and its deadline again.
-   *
-   * @param at when to resolve without a wake-up, ms of the monotonic clock; 0: never
-   */
-  async woken(at = 0): Promise<void> {
-    const timer =
-      at > 0 ? setTimeout(() => this.wake(), Math.max(0, at - performance.now())) : undefined;
-    if (!this.isWoken) await new Promise<void>((resolve) => (this.resolve = resolve));
-    clearTimeout(timer);
-    this.isWoken = false;
-  }
-
-  wake(): void {
-    this.isWoken = true;
-    this.resolve();
+  ) {
+    super();
   }
 }
 
@@ -63,7 +64,8 @@ export class WaitQueues {
   join(name: string, waiter: Waiter): Waiter {
     const queue = this.queues.get(name) ?? { waiters: [], urgentInTurn: 0 };
     this.queues.set(name, queue);
-    const at = queue.waiters.findLastIndex(({ rank }) => rank <= waiter.rank) + 1;
+    const at =
+      queue.waiters.findLastIndex(({ position }) => isAhead(position, waiter.position)) + 1;
     queue.waiters.splice(at, 0, waiter);
     if (at === 0) waiter.wake();
     return waiter;
@@ -80,9 +82,10 @@ export class WaitQueues {
   }
 
   /** Whether another waiter is ahead of a delivery, which may not have joined yet. Ranks of -Infinity do not count. */
-  isBehind(name: string, rank: number, waiter?: Waiter): boolean {
-    const first = this.queues.get(name)?.waiters.find((one) => one.rank > -Infinity);
-    return first !== undefined && first !== waiter && (waiter !== undefined || first.rank <= rank);
+  isBehind(name: string, position: Position, waiter?: Waiter): boolean {
+    const first = this.queues.get(name)?.waiters.find((one) => one.position.rank > -Infinity);
+    if (first === undefined || first === waiter) return false;
+    return waiter !== undefined || isAhead(first.position, position);
   }
 
   /** Wakes the head of a queue. */
@@ -111,11 +114,11 @@ export class WaitQueues {
 
 /** Moves the first normal waiter to the head when urgent ones have had their turns. */
 function countTurn(queue: WaitQueue, left: Waiter): void {
-  queue.urgentInTurn = left.isUrgent ? queue.urgentInTurn + 1 : 0;
+  queue.urgentInTurn = left.position.precedence === 'urgent' ? queue.urgentInTurn + 1 : 0;
   if (queue.urgentInTurn < URGENT_IN_TURN) return;
-  const normal = queue.waiters.find(({ isUrgent }) => !isUrgent);
+  const normal = queue.waiters.find(({ position }) => position.precedence === 'normal');
   if (!normal) return;
-  normal.rank = -2 * URGENT_LEAD;
+  normal.position = { ...normal.position, rank: -LEADS.promoted, precedence: 'promoted' };
   queue.waiters.splice(queue.waiters.indexOf(normal), 1);
   queue.waiters.unshift(normal);
 }

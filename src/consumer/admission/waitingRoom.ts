@@ -7,12 +7,12 @@ import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { TaskLeases } from '../../tasks/leases';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
-import type { Backlog, Place } from './backlog';
+import type { Backlog, Exit, Place } from './backlog';
 import { type Gate, passGates, type Requeue, type Spill } from './gate';
 import { holdUntil, REQUEUE, type Wait } from './holdTimes';
 import type { Slots } from './slots';
 import type { Ticket } from './ticket';
-import { Waiter, type WaitQueues } from './waitQueues';
+import { positionOf, Waiter, type WaitQueues } from './waitQueues';
 
 export interface WaitingRoomOptions {
   readonly settings: ConsumerSettings;
@@ -86,10 +86,11 @@ export class WaitingRoom {
     const { task, slot, signal } = ticket;
     const name = redis.keys.task(queueId, task.key);
     const group = keyGroupOf(task);
+    const position = positionOf(task.firstSeen, task);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
     const laneAhead = () => (waiter ? undefined : backlog.laneAhead(ticket, group));
-    const isBehind = () => waitQueues.isBehind(name, task.firstSeen, waiter) || !!laneAhead();
+    const isBehind = () => waitQueues.isBehind(name, position, waiter) || !!laneAhead();
     try {
       for (let hasPassed = false; ;) {
         const refusal = hasPassed ? undefined : await passGates(gates, ticket, undefined);
@@ -112,13 +113,13 @@ export class WaitingRoom {
         if (performance.now() >= until) return needsKey && waiter ? backlog.renew(ticket) : REQUEUE;
         if (hasPassed && !(await slot.take())) return REQUEUE;
         // If the lease holder dies, a redelivery of its task must go before other tasks with the same key.
-        const rank = needsKey ? task.firstSeen : -Infinity;
-        const joined = (waiter ??= waitQueues.join(name, new Waiter(rank, false, task.key)));
-        joined.until = until;
+        const first = needsKey ? position : positionOf(-Infinity, task);
+        waiter ??= waitQueues.join(name, new Waiter(first, task.key));
+        waiter.until = until;
         if (hasPassed) ticket.turn?.pass();
-        else place ??= backlog.add(ticket, group, () => joined.wake());
-        if (place) place.mayBeDeferred = !needsKey || found.askAgainMs > STALLED_MS;
-        await joined.woken();
+        else place ??= backlog.add(ticket, group, waiter);
+        if (place) place.exits = exitsFor(found);
+        await waiter.woken();
         if (signal.aborted) throw new ClosedError('closed');
         if (place?.eviction) return place.eviction;
       }
@@ -151,4 +152,10 @@ function waitFor(result: Waiting): Wait {
   if (result.kind === 'waiting_for_key') return 'key';
   // The end of an execution in another process should be settled at once.
   return result.running ? 'execution' : 'lease';
+}
+
+/** Updates of a key keep their order unless the key is stalled. In the key's lane its current task would block itself. */
+function exitsFor(result: Waiting): readonly Exit[] {
+  if (result.kind === 'lease_held') return ['delay'];
+  return result.askAgainMs > STALLED_MS ? ['lane', 'delay'] : ['lane'];
 }

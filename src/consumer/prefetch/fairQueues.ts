@@ -1,6 +1,6 @@
 import { type Delivery, URGENT_IN_TURN } from '../../domain/message';
 import { MAX_REFERENCE_BYTES } from '../../domain/names';
-import { sleep } from '../../core/retryWhileUnavailable';
+import { Alarm } from '../../core/alarm';
 import type { ConsumerSettings } from '../../domain/settings';
 import { isObject, sha256 } from '../../core/json';
 import { normalize } from '../../domain/reference';
@@ -186,7 +186,7 @@ export class LanePoller {
   /** When each lane is checked again, ms of the monotonic clock. */
   private readonly emptyUntil: number[];
   private taken = 0;
-  private wake: () => void = () => undefined;
+  private readonly alarm = new Alarm();
 
   constructor(private readonly options: LanePollerOptions) {
     const { router } = options;
@@ -197,20 +197,21 @@ export class LanePoller {
   /** A lane has a new task, or more slots are free. */
   filled(lane?: number): void {
     if (lane !== undefined) this.emptyUntil[lane] = 0;
-    this.wake();
+    this.alarm.wake();
   }
 
   /** Runs until the signal aborts. @throws what `pull` throws when its channel has ended */
   async work(signal: AbortSignal): Promise<void> {
+    signal.addEventListener('abort', () => this.alarm.wake(), { once: true });
     while (!signal.aborted) {
       if (this.taken >= this.options.slots()) {
-        await this.woken(signal);
+        await this.alarm.woken();
         continue;
       }
       const now = performance.now();
       const lane = this.scheduler.next((each) => now >= (this.emptyUntil[each] ?? 0));
       if (lane !== undefined) await this.takeFrom(lane);
-      else await this.woken(signal, Math.min(...this.emptyUntil) - now);
+      else await this.alarm.woken(Math.min(...this.emptyUntil));
     }
   }
 
@@ -226,15 +227,8 @@ export class LanePoller {
     this.taken += 1;
     void take(delivery).then(() => {
       this.taken -= 1;
-      this.wake();
+      this.alarm.wake();
     });
-  }
-
-  /** Waits for `filled` or a free slot. @param ms longest wait */
-  private async woken(signal: AbortSignal, ms = 24 * 3_600_000): Promise<void> {
-    const waiting = new AbortController();
-    this.wake = () => waiting.abort();
-    await sleep(ms, AbortSignal.any([signal, waiting.signal]));
   }
 }
 

@@ -5,11 +5,14 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
 import { withRedis } from '../../../src/redis/client';
 import { getTask } from '../../../src/tasks/getTask';
+import { report } from '../../support/groupWorld';
+import { RATE_LIMIT, rateLimitForEachTest } from '../../support/rateLimitForEachTest';
 import { until } from '../../support/until';
 import { type MoreStart, settingsOf, TestHost, worldForEachTest } from '../../support/world';
 import { startKillableProcess } from './crashes/killableProcess';
 
 const world = worldForEachTest();
+const limit = rateLimitForEachTest(world);
 
 const send = (id: string, tenant?: string, more: object = {}) =>
   world.plain.publish('work', { task_id: id, intent: 'x', tenant, ...more }, { messageId: id });
@@ -164,3 +167,81 @@ test('a lookup says that a task waits for the limit of its tenant, until it runs
   await host.started(2);
   expect((await lookUp()).state).toBe('running');
 });
+
+const sendUpdate = (key: string, tenant: string, version: number) =>
+  world.plain.publish(
+    'work',
+    { task_id: key, intent: 'x', tenant, data: { version } },
+    { messageId: `${tenant}-${key}-${version}` },
+  );
+const namesOf = ({ runs }: TestHost) =>
+  runs.map(({ items: [item] }) => `${item?.tenant}/${item?.task_id}`);
+
+test("a task that waits for another tenant's key leaves its permit to the next task", async () => {
+  const { host, event } = await start({ tenantAtOnce: 1 });
+  await sendUpdate('1', 'a', 0);
+  await host.started(1);
+  await sendUpdate('1', 'b', 0);
+  await event('waiting_for_lease');
+  await sendUpdate('2', 'b', 0);
+  await host.started(2);
+  expect(namesOf(host)).toEqual(['a/1', 'b/2']);
+  // Its key is free now, but its tenant is at the limit.
+  host.runs[0]?.end({ kind: 'succeeded' });
+  await sendUpdate('3', 'c', 0);
+  await host.started(3);
+  host.runs[1]?.end({ kind: 'succeeded' });
+  await host.started(4);
+  expect(namesOf(host)).toEqual(['a/1', 'b/2', 'c/3', 'b/1']);
+});
+
+test.each([
+  ['at once', { tenantAtOnce: 2 }],
+  ['per minute', { tenantPerMinute: 2 }],
+])('updates of one key that complete early each count %s', async (_name, limits) => {
+  // Two processes, so that only Redis can keep the limit.
+  const host = new TestHost(() => undefined);
+  await start({ ...limits, queueId: 'q' }, host);
+  await start({ ...limits, queueId: 'q' }, host);
+  for (const version of [0, 1]) {
+    await sendUpdate('k', 't', version);
+    await host.started(version + 1);
+    await report(world, host.runs[version]?.items[0] as DeliveryItem, { kind: 'complete' });
+  }
+  await sendUpdate('k', 't', 2);
+  const isWaiting = async () =>
+    (await world.keys.keys()).some((key) => key.endsWith(':tenant-wait:k'));
+  await until('the third waits', async () => host.runs.length > 2 || (await isWaiting()));
+  expect(host.runs).toHaveLength(2);
+});
+
+test('a task that waits for a rate limit counts in the minute in which it starts', async () => {
+  const windowMs = 500;
+  await limit.create({ minute: { requests: 1000 } });
+  // Longer than the window in which the first task gets its permit.
+  await limit.rateLimits.block(RATE_LIMIT, 4 * windowMs);
+  const began: number[] = [];
+  const host = new TestHost(() => (began.push(performance.now()), { kind: 'succeeded' }));
+  const options = {
+    tenantPerMinute: 1,
+    rateLimit: { name: RATE_LIMIT, use: 'wait_while_blocked' },
+  } as const;
+  const { event } = await world.consume(options, host, { tenantWindowMs: windowMs } as MoreStart);
+  await sendMany('t', 2);
+  await event('waiting_for_rate_limit');
+  await host.started(2);
+  expect(Math.ceil((began[1] ?? 0) - (began[0] ?? 0))).toBeGreaterThanOrEqual(windowMs);
+});
+
+test.each(['acme:waiting', 'acme:starts', 'acme%3Astarts'])(
+  'the tenant %s shares no limit with the tenant acme',
+  async (tenant) => {
+    const { host, happened } = await start({ tenantAtOnce: 1, tenantPerMinute: 1 });
+    for (const name of new Set([tenant, 'acme', 'acme:starts'])) {
+      const count = host.runs.length + 1;
+      await send(name, name);
+      await host.started(count);
+    }
+    expect(happened.filter(({ name }) => name === 'unavailable')).toEqual([]);
+  },
+);

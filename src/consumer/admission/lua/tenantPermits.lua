@@ -2,20 +2,18 @@
 -- together. Among processes with waiting tasks, the one with the lowest rank goes first.
 --
 -- KEYS: four for each operation, all with one hash tag:
---   the tenant's permits (sorted set: `<holder> <message>` by expiry, ms). Deliveries of the same message count once, so
---     that a task that is redelivered keeps its permit. Version 1.1 wrote the task's key;
+--   the tenant's permits (sorted set: holders by expiry, ms; version 1.1 wrote task keys);
 --   its starts (sorted set: holders by time, ms). A task that has its permit but has not started has a time in the future,
 --     because it may still wait for a rate limit, and must count in the window in which it really starts;
 --   the first waiter of each process (hash: `<rank> <until when that counts, ms>`);
 --   the record that the task waits for its tenant (string), for lookups.
 -- ARGV: most at once (0: any number); most in the window (0: any number); window ms; lease ms; process; channel on which
---   waiting processes are notified. Then four for each operation, which are applied in order: name, holder, message, detail.
+--   waiting processes are notified. Then three for each operation, which are applied in order: name, holder, detail.
 --
 -- | operation | detail |
 -- |---|---|
 -- | acquire | the task's rank |
 -- | renew, release | its start: `pending`, `now`, or `recorded` |
--- | take_over | none. A redelivered task starts, so earlier holders of its message are gone |
 -- | wait | how long the record is kept, ms |
 --
 -- Reply: for each operation 0; for a refused `acquire` the ms until it can succeed, or -1 if that is unknown.
@@ -25,23 +23,10 @@ local process, channel = ARGV[5], ARGV[6]
 -- How long after its time a process that does not ask again keeps its turn.
 local PATIENCE_MS = 3000
 
-local function message_of(member) return string.match(member, '^%S+ (.*)$') or member end
-
 local function is_full(op) return at_once > 0 and redis.call('ZCARD', op.permits) >= at_once end
 
-local function has_permit_for(op)
-  if not is_full(op) then return true end
-  local seen, count = {}, 0
-  for _, member in ipairs(redis.call('ZRANGE', op.permits, 0, -1)) do
-    local message = message_of(member)
-    if message == op.message then return true end
-    if not seen[message] then seen[message], count = true, count + 1 end
-  end
-  return count < at_once
-end
-
 local function wait_ms(op)
-  if not has_permit_for(op) then return -1 end
+  if is_full(op) then return -1 end
   if in_window == 0 then return 0 end
   redis.call('ZREMRANGEBYSCORE', op.starts, '-inf', int(now_ms - window_ms))
   local surplus = redis.call('ZCARD', op.starts) - in_window
@@ -71,7 +56,7 @@ local function record_start(op, start)
 end
 
 local function hold(op, start)
-  redis.call('ZADD', op.permits, int(now_ms + lease_ms), op.member)
+  redis.call('ZADD', op.permits, int(now_ms + lease_ms), op.holder)
   extend_ttl(op.permits, lease_ms)
   record_start(op, start)
 end
@@ -81,7 +66,7 @@ local operations = {}
 function operations.acquire(op)
   redis.call('ZREMRANGEBYSCORE', op.permits, '-inf', int(now_ms))
   -- The call is repeated, because its response was lost.
-  if redis.call('ZSCORE', op.permits, op.member) then return hold(op, 'pending') end
+  if redis.call('ZSCORE', op.permits, op.holder) then return hold(op, 'pending') end
   local ms, is_any, is_first = wait_ms(op), other_waiters(op)
   if ms == 0 and is_first then ms = -1 end
   if ms ~= 0 then
@@ -101,24 +86,17 @@ function operations.renew(op) hold(op, op.detail) end
 function operations.release(op)
   if op.detail == 'pending' then redis.call('ZREM', op.starts, op.holder) else record_start(op, op.detail) end
   local may_be_wanted = is_full(op) or redis.call('EXISTS', op.waiting) == 1
-  if redis.call('ZREM', op.permits, op.member) == 1 and may_be_wanted then redis.call('PUBLISH', channel, op.permits) end
-end
-
-function operations.take_over(op)
-  for _, member in ipairs(redis.call('ZRANGE', op.permits, 0, -1)) do
-    if member ~= op.member and message_of(member) == op.message then redis.call('ZREM', op.permits, member) end
-  end
+  if redis.call('ZREM', op.permits, op.holder) == 1 and may_be_wanted then redis.call('PUBLISH', channel, op.permits) end
 end
 
 function operations.wait(op) redis.call('SET', op.record, '1', 'PX', op.detail) end
 
 local replies = {}
 for i = 1, #KEYS / 4 do
-  local key, at = 4 * (i - 1), 6 + 4 * (i - 1)
-  local holder, message = ARGV[at + 2], ARGV[at + 3]
+  local key, at = 4 * (i - 1), 6 + 3 * (i - 1)
   replies[i] = int(operations[ARGV[at + 1]]({
     permits = KEYS[key + 1], starts = KEYS[key + 2], waiting = KEYS[key + 3], record = KEYS[key + 4],
-    holder = holder, message = message, member = holder .. ' ' .. message, detail = ARGV[at + 4],
+    holder = ARGV[at + 2], detail = ARGV[at + 3],
   }) or 0)
 end
 return replies

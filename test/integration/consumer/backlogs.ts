@@ -1,0 +1,124 @@
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { until } from '../../support/until';
+import { type RunningConsumer, TestHost, type World } from '../../support/world';
+
+/** The capacity of the backlog at a Prefetch of up to 8. */
+export const CAPACITY = 32;
+
+/** A host whose runs last until they are released. It names a task `<tenant or key>/<index>`. */
+export class GatedHost extends TestHost {
+  readonly order: string[] = [];
+  private isOpen: (name: string) => boolean = () => false;
+  private readonly running = new Map<string, number>();
+  /** By tenant or key. */
+  readonly mostAtOnce = new Map<string, number>();
+
+  constructor() {
+    super((items) => (this.isOpen(nameOf(items)) ? { kind: 'succeeded' } : undefined));
+  }
+
+  override async start(items: readonly DeliveryItem[]): Promise<RunEnd> {
+    const name = nameOf(items);
+    const [group = ''] = name.split('/');
+    const count = (change: number) => {
+      const now = (this.running.get(group) ?? 0) + change;
+      this.running.set(group, now);
+      this.mostAtOnce.set(group, Math.max(now, this.mostAtOnce.get(group) ?? 0));
+    };
+    this.order.push(name);
+    count(1);
+    try {
+      return await super.start(items);
+    } finally {
+      count(-1);
+    }
+  }
+
+  /** Ends the chosen runs, now and in the future. */
+  release(isChosen: (name: string) => boolean = () => true): this {
+    this.isOpen = isChosen;
+    for (const run of this.runs) if (isChosen(nameOf(run.items))) run.end({ kind: 'succeeded' });
+    return this;
+  }
+
+  of(group: string): string[] {
+    return this.order.filter((name) => name.startsWith(`${group}/`));
+  }
+
+  async ran(group: string, count: number): Promise<string[]> {
+    await until(`${count} runs of ${group}`, async () => this.of(group).length >= count, 50_000);
+    return this.of(group);
+  }
+}
+
+const nameOf = ([item]: readonly DeliveryItem[]) => (item?.data as { name: string }).name;
+
+export const named = (group: string, count: number, from = 0): string[] =>
+  Array.from({ length: count }, (_, n) => `${group}/${from + n}`);
+
+export interface Sending {
+  readonly priority?: number;
+  readonly from?: number;
+  readonly withoutId?: boolean;
+}
+
+export function backlogsOf(world: World) {
+  const publish = async (names: string[], task: (name: string) => object, sending: Sending) => {
+    const { priority, withoutId } = sending;
+    await Promise.all(
+      names.map((name) =>
+        world.plain.publish(
+          'work',
+          { intent: 'x', data: { name }, ...task(name) },
+          { messageId: withoutId ? undefined : name, priority },
+        ),
+      ),
+    );
+    return names;
+  };
+  const queues = async () => {
+    const names = ['work'];
+    while (await world.plain.exists(`work.lane.${names.length - 1}`)) {
+      names.push(`work.lane.${names.length - 1}`);
+    }
+    return names;
+  };
+  const sum = async (read: (queue: string) => Promise<number>) => {
+    let total = 0;
+    for (const queue of await queues()) total += await read(queue);
+    return total;
+  };
+  return {
+    /** Tasks of a tenant, in order. */
+    tasks: (tenant: string, count: number, sending: Sending = {}) =>
+      publish(named(tenant, count, sending.from), (name) => ({ task_id: name, tenant }), sending),
+    /** Updates of one key, in order. */
+    updates: (key: string, count: number, sending: Sending & { tenant?: string } = {}) =>
+      publish(
+        named(key, count, sending.from),
+        () => ({ task_id: key, tenant: sending.tenant }),
+        sending,
+      ),
+    lanes: async () => (await queues()).length - 1,
+    /** Waits until a lane exists and has so many ready messages. */
+    async inLane(lane: number, count: number) {
+      await until(`lane ${lane}`, () => world.plain.exists(`work.lane.${lane}`));
+      await world.plain.waitForDepth(`work.lane.${lane}`, count, 20_000);
+    },
+    unacked: () => sum((queue) => world.plain.unacked(queue)),
+    messages: () =>
+      sum(
+        async (queue) =>
+          (await world.plain.depth(queue)).ready + (await world.plain.unacked(queue)),
+      ),
+    /** Declares the queue, so that tasks can wait in it before a consumer starts. */
+    declare: async () => await (await world.consume({})).close(),
+  };
+}
+
+export const countOf = ({ happened }: RunningConsumer, name: string): number =>
+  happened.filter((one) => one.name === name).length;
+
+export const requeuesOf = ({ happened }: RunningConsumer): number =>
+  happened.filter((one) => one.name === 'settled' && one.event.result.kind === 'requeued').length;

@@ -1,0 +1,324 @@
+import { readSpillLanes } from '../../../src/queues/spillLanes';
+import { withRedis } from '../../../src/redis/client';
+import { getTask } from '../../../src/tasks/getTask';
+import { failure, SOON } from '../../support/failingRuns';
+import { until } from '../../support/until';
+import { settingsOf, type TriggerOptions, worldForEachTest } from '../../support/world';
+import { backlogsOf, CAPACITY, countOf, GatedHost, named, requeuesOf } from './backlogs';
+import { startKillableProcess } from './crashes/killableProcess';
+
+jest.setTimeout(60_000);
+const world = worldForEachTest();
+const { tasks, updates, lanes, inLane, unacked, messages, declare } = backlogsOf(world);
+
+const PREFETCH = 5;
+
+async function start(options: TriggerOptions = {}, host = new GatedHost()) {
+  const settings = { prefetch: PREFETCH, tenantAtOnce: 1, queueId: 'q', ...options };
+  return { ...(await world.consume(settings, host)), host };
+}
+
+const shortage = async () =>
+  (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).shortage;
+const drained = () => until('all queues are empty', async () => (await messages()) === 0);
+
+describe("a tenant's backlog", () => {
+  test.each([
+    ['the queue alone', {}, 0],
+    ['Fair Queues', { lanes: 2 }, 2],
+    ['conversations', { conversation: { from: 'data.chat' } }, 1],
+  ])('waits in a lane and runs in order, while others go on: %s', async (_name, options, lane) => {
+    const trigger = await start(options);
+    const { host } = trigger;
+    const sent = await tasks('large', 300);
+    // One runs, and the next waits in the trigger.
+    await inLane(lane, 298);
+    await until('the moves are acknowledged', async () => (await unacked()) === 2);
+    host.release((name) => name.startsWith('small'));
+    expect(await tasks('small', 5)).toEqual(await host.ran('small', 5));
+    host.release();
+    expect(await host.ran('large', 300)).toEqual(sent);
+    await drained();
+    expect(host.mostAtOnce.get('large')).toBe(1);
+    expect({ lanes: await lanes(), requeues: requeuesOf(trigger) }).toEqual({
+      lanes: lane + 1,
+      requeues: 0,
+    });
+  });
+
+  test('that fits into the trigger needs no lane', async () => {
+    const { host } = await start();
+    const sent = await tasks('t', CAPACITY + 1);
+    await world.plain.waitForUnacked('work', sent.length);
+    expect(await host.release().ran('t', sent.length)).toEqual(sent);
+    expect(await lanes()).toBe(0);
+  });
+
+  test('never has more unacknowledged messages or consumers than documented', async () => {
+    await declare();
+    await Promise.all(['a', 'b', 'c'].map((tenant) => tasks(tenant, 700)));
+    await start();
+    const most = { unacked: 0, consumers: 0 };
+    await until('it is sidelined', async () => {
+      const { ready, consumers } = await world.plain.depth('work');
+      most.unacked = Math.max(most.unacked, await unacked());
+      most.consumers = Math.max(most.consumers, consumers);
+      return ready === 0;
+    });
+    expect(most.unacked).toBeLessThanOrEqual(1.25 * (PREFETCH + CAPACITY) + 3);
+    expect(most.consumers).toBeLessThanOrEqual(4);
+  });
+
+  test('is overtaken by its urgent tasks, two for each normal one', async () => {
+    const { host } = await start({ priorities: true });
+    await tasks('t', 100);
+    await until('it is sidelined', async () => (await lanes()) > 0 && (await unacked()) === 2);
+    await tasks('t', 6, { from: 1000, priority: 9 });
+    await until('the urgent tasks wait in the trigger', async () => (await unacked()) === 8);
+    const ran = await host.release().ran('t', 106);
+    const urgent = named('t', 6, 1000);
+    expect(ran.slice(0, 4)).toEqual(['t/0', 't/1000', 't/1001', 't/1']);
+    expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
+    expect(ran.indexOf('t/1005')).toBeLessThanOrEqual(9);
+  });
+
+  test('of urgent tasks gets a lane of its own', async () => {
+    const { host, event } = await start();
+    const normal = await tasks('t', 100);
+    await event('backlog_spilled', ({ group }) => group === 'tenant:t');
+    const urgent = await tasks('t', 60, { from: 1000, priority: 9 });
+    await event('backlog_spilled', ({ group }) => group === 'urgent:t');
+    await world.plain.waitForDepth('work', 0);
+    const ran = await host.release().ran('t', 160);
+    expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
+    expect(ran.filter((name) => normal.includes(name))).toEqual(normal);
+    expect(ran.indexOf('t/1059')).toBeLessThan(ran.indexOf('t/80'));
+  });
+
+  test('is overtaken by the retry of an earlier task', async () => {
+    const { host } = await start({ retry: SOON, tenantAtOnce: 2 });
+    await tasks('t', 100);
+    await inLane(0, 97);
+    host.runs[0]?.end(failure());
+    await host.ran('t', 3);
+    // Two run. The head of the lane and the retry wait.
+    await until('the retry is back', async () => (await unacked()) === 4);
+    const ran = await host.release().ran('t', 101);
+    expect(ran.slice(0, 5)).toEqual(['t/0', 't/1', 't/2', 't/0', 't/3']);
+  });
+
+  test.each([
+    ['with IDs', false],
+    ['without IDs', true],
+  ])('keeps its order when waiting deliveries are renewed: %s', async (_name, withoutId) => {
+    const trigger = await start({ holdMs: 400 });
+    const sent = await tasks('t', 60, { withoutId });
+    await until('a renewal', async () => requeuesOf(trigger) >= 1);
+    // The permit becomes free while the next task is in the delay queue.
+    expect(await trigger.host.release().ran('t', 60)).toEqual(sent);
+  });
+
+  test('shows what a task in the lane waits for, until it runs', async () => {
+    const { host } = await start();
+    await tasks('t', 100);
+    await inLane(0, 98);
+    const lookUp = () =>
+      withRedis(world.redis, (redis) => getTask(redis, { queueId: 'q', key: 't/99' }));
+    expect(await lookUp()).toMatchObject({ state: 'queued', waits_for: 'tenant' });
+    await host.release().ran('t', 100);
+    await drained();
+    expect((await world.keys.keys()).filter((key) => key.includes(':tenant-wait:'))).toEqual([]);
+  });
+
+  test('gives its lane to the next backlog when it is done', async () => {
+    const { host } = await start({ spillLanes: 1 });
+    await tasks('a', 50);
+    await inLane(0, 48);
+    await host.release((name) => name.startsWith('a')).ran('a', 50);
+    const groups = async () =>
+      (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).groups;
+    await until('the lane is free', async () => (await groups()).get(0) === '');
+    const sent = await tasks('b', 50);
+    await inLane(0, 48);
+    expect(await host.release().ran('b', 50)).toEqual(sent);
+  });
+});
+
+describe('a sidelined backlog', () => {
+  test.each([
+    ['the trigger is published again', false],
+    ['Redis loses its data, too', true],
+  ])('stays ahead of new tasks when %s', async (_name, losesRedis) => {
+    const first = await start({ drainMs: 0 });
+    await tasks('t', 100);
+    await inLane(0, 98);
+    await first.host.release((name) => Number(name.slice(2)) < 10).ran('t', 11);
+    await first.close();
+    first.host.release();
+    await until('its last task is done', async () => {
+      const task = await withRedis(world.redis, (redis) =>
+        getTask(redis, { queueId: 'q', key: 't/10' }),
+      );
+      return task.state === 'done';
+    });
+    if (losesRedis) await world.keys.clear();
+    await tasks('t', 5, { from: 100 });
+    const { host } = await start({}, new GatedHost().release());
+    await until('the last task', async () => host.order.includes('t/104'));
+    await drained();
+    // Without its record, the task that was running runs again.
+    expect(host.order.filter((name) => name !== 't/10')).toEqual(named('t', 94, 11));
+  });
+
+  test('is run in order by the next trigger when its process is killed', async () => {
+    const killable = startKillableProcess();
+    const options = { tenantAtOnce: 1, leaseMs: 1000, prefetch: PREFETCH, queueId: 'q' };
+    const settings = settingsOf({ topology: { queue: 'work' }, ...options });
+    const { broker, redis } = world;
+    await killable.start({ id: 'killed', hangs: true, settings, broker, redis });
+    const sent = await tasks('t', 60);
+    await inLane(0, 58);
+    await world.plain.waitForUnacked('work', 1);
+    await killable.kill();
+    await inLane(0, 59);
+    const { host } = await start(options, new GatedHost().release());
+    expect(await host.ran('t', 60)).toEqual(sent);
+  });
+
+  test('is found by a trigger that started before its lane existed', async () => {
+    const survivor = await start({ prefetch: 1 });
+    // Its only slot is busy, so the other trigger gets the backlog and declares the lane.
+    await tasks('busy', 1);
+    await survivor.host.ran('busy', 1);
+    const other = await start({ drainMs: 0 });
+    await tasks('t', 60);
+    await other.event('backlog_spilled');
+    await world.plain.waitForDepth('work', 0);
+    await other.close();
+    other.host.release();
+    expect((await survivor.host.release().ran('t', 59)).sort()).toEqual(named('t', 59, 1).sort());
+  });
+
+  test('runs without limits when they are removed', async () => {
+    const first = await start({ drainMs: 0 });
+    await tasks('t', 100);
+    await inLane(0, 98);
+    await first.close();
+    first.host.release();
+    const { host } = await start({ tenantAtOnce: 0 });
+    await host.ran('t', PREFETCH);
+    expect(await host.release().ran('t', 99)).toEqual(named('t', 99, 1));
+    await drained();
+  });
+});
+
+describe('without a free lane', () => {
+  test('further backlogs are deferred and reported, and all tasks run once', async () => {
+    const trigger = await start({ spillLanes: 1 });
+    const { host } = trigger;
+    const inLane = await tasks('a', 80);
+    await trigger.event('backlog_spilled');
+    const deferred = await tasks('b', 80);
+    expect(await trigger.event('lanes_exhausted')).toEqual({ reason: 'all_in_use' });
+    expect(await shortage()).toBe('all_in_use');
+    host.release((name) => name.startsWith('small'));
+    await tasks('small', 3);
+    await host.ran('small', 3);
+    expect(await host.release().ran('a', 80)).toEqual(inLane);
+    expect((await host.ran('b', 80)).sort()).toEqual(deferred.sort());
+    expect(requeuesOf(trigger)).toBeGreaterThan(0);
+    expect([host.mostAtOnce.get('b'), await lanes()]).toEqual([1, 1]);
+  });
+
+  test('under Verify Only nothing is declared, and the tasks run', async () => {
+    await declare();
+    const trigger = await start({ topology: { queue: 'work', mode: 'verify' } });
+    const sent = await tasks('t', 60);
+    expect(await trigger.event('lanes_exhausted')).toEqual({ reason: 'not_declared' });
+    expect((await trigger.host.release().ran('t', 60)).sort()).toEqual(sent.sort());
+    expect([await lanes(), countOf(trigger, 'ready')]).toEqual([0, 1]);
+  });
+
+  test('the updates of a running key stay in the queue, and keep their order', async () => {
+    const trigger = await start({ spillLanes: 0, tenantAtOnce: 0 });
+    const sent = await updates('k', 100);
+    await trigger.event('lanes_exhausted');
+    await world.plain.waitForUnacked('work', PREFETCH + CAPACITY);
+    expect(await trigger.host.release().ran('k', 100)).toEqual(sent);
+    expect(requeuesOf(trigger)).toBe(0);
+  });
+
+  test('the updates of a key at a Wait node do not hold up the queue', async () => {
+    const { host, settled } = await start({ spillLanes: 0, tenantAtOnce: 0 });
+    await updates('k', 1);
+    await host.ran('k', 1);
+    host.runs[0]?.end({ kind: 'waiting' });
+    await settled(1);
+    await updates('k', 100, { from: 1 });
+    await tasks('other', 1);
+    await host.ran('other', 1);
+    expect(host.of('k')).toEqual(['k/0']);
+  });
+});
+
+describe("a key's backlog", () => {
+  test.each([
+    ['no tenant limit', { tenantAtOnce: 0 }],
+    ['a limit of 1 for its tenant', { tenantAtOnce: 1 }],
+    ['a limit of 2 for its tenant', { tenantAtOnce: 2 }],
+  ])('waits in a lane and runs in order, with %s', async (_name, options) => {
+    const { host, event } = await start(options);
+    const sent = await updates('k', 200, { tenant: 't' });
+    await event('backlog_spilled');
+    await world.plain.waitForDepth('work', 0);
+    host.release((name) => name.startsWith('other'));
+    await tasks('other', 3);
+    await host.ran('other', 3);
+    host.release();
+    sent.push(...(await updates('k', 50, { tenant: 't', from: 200 })));
+    expect(await host.ran('k', 250)).toEqual(sent);
+    await drained();
+  });
+
+  test('keeps its order when the trigger is published again while its task runs', async () => {
+    const first = await start({ tenantAtOnce: 0, drainMs: 0 });
+    await updates('k', 60);
+    await inLane(0, 58);
+    await first.close();
+    const { host, event } = await start({ tenantAtOnce: 0 }, new GatedHost().release());
+    await event('waiting_for_lease');
+    first.host.release();
+    expect(await host.ran('k', 59)).toEqual(named('k', 59, 1));
+  });
+
+  test('lets the retry of its running task pass', async () => {
+    const { host } = await start({ tenantAtOnce: 0, retry: SOON });
+    const sent = await updates('k', 100);
+    await inLane(0, 98);
+    host.runs[0]?.end(failure());
+    expect(await host.release().ran('k', 101)).toEqual(['k/0', ...sent]);
+  });
+
+  test("in its tenant's lane does not hold up the tenant's other tasks", async () => {
+    const { host } = await start({ tenantAtOnce: 2 });
+    await tasks('t', 50);
+    await inLane(0, 47);
+    const sent = await updates('k', 80, { tenant: 't' });
+    await tasks('t', 5, { from: 50 });
+    await host.release((name) => name.startsWith('t')).ran('t', 55);
+    expect(host.of('k')).toEqual(['k/0']);
+    expect(await host.release().ran('k', 80)).toEqual(sent);
+  });
+
+  test('keeps its order among more keys than lanes', async () => {
+    await declare();
+    const keys = named('key', 12).map((name) => name.replace('/', '-'));
+    for (let from = 0; from < 30; from += 1) {
+      await Promise.all(keys.map((key) => updates(key, 1, { from })));
+    }
+    const { host, event } = await start({ tenantAtOnce: 0, prefetch: 13, spillLanes: 2 });
+    await event('lanes_exhausted');
+    host.release();
+    for (const key of keys) expect(await host.ran(key, 30)).toEqual(named(key, 30));
+  });
+});
