@@ -1,5 +1,5 @@
-import { request as httpRequest } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import { Agent as HttpAgent, request as httpRequest } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 
 import type {
   INodeExecutionData,
@@ -68,10 +68,13 @@ export async function resumeExecution(
 }
 
 async function post(url: URL, isOwn: boolean): Promise<number> {
-  const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
+  const [request, Agent] =
+    url.protocol === 'https:' ? [httpsRequest, HttpsAgent] : [httpRequest, HttpAgent];
   return await new Promise((resolve, reject) => {
     request(url, {
       method: 'POST',
+      // n8n's global agents would send the request and its secret to HTTP_PROXY. `agent: false` uses their class, too.
+      ...(isOwn && { agent: new Agent() }),
       signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
       // The certificate of this process names its public host.
       rejectUnauthorized: !isOwn,
