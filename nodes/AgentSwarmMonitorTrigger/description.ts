@@ -1,6 +1,6 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
-import { ALERT_TYPES, monitorSchema } from '../../src';
+import { monitorSchema } from '../../src';
 import { requiredCredentials } from '../shared/credentials';
 import { field, propertiesOf, rare } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
@@ -19,6 +19,7 @@ const watchFor = field.choices(
         '80 % of what Rate-Limited Chat Models may spend in a day are spent',
       ],
       budget_used_up: ['Budget Used Up', 'Calls of models are refused until the day ends'],
+      callbacks_failed: ['Callbacks Failed', 'A callback was given up or dropped'],
       dead_letters: ['Dead Letters', 'There are new dead letters'],
       no_consumers: [
         'No Consumers',
@@ -43,7 +44,7 @@ const watchFor = field.choices(
       too_many_tasks: ['Too Many Tasks', 'Too many tasks wait in a queue'],
     },
     default: [...DEFAULTS.watch],
-    defaultOfVersion2: [...ALERT_TYPES],
+    defaultOfVersion2: [...DEFAULTS.watch, 'budget_almost_used', 'budget_used_up'],
   },
 );
 

@@ -10,6 +10,7 @@ import { type BudgetUse, splitAt } from '../costs/report';
 import { howToMove } from '../queues/queues';
 import {
   BUDGET_SHARE,
+  type Counts,
   modelOf,
   type QueueSnapshot,
   type RateLimitFigures,
@@ -172,6 +173,7 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
     outage: outageOf(queue, context),
     dead_letters: deadLetters(queue, context),
     stalled: stalled(queue, context),
+    callbacks_failed: failedCallbacks(queue, context),
   };
   return Object.entries(results).map(([key, result]): AlertCheck => {
     const alert = key as AlertType;
@@ -318,6 +320,26 @@ function deadLetters(
   };
 }
 
+const CALLBACKS_QUIET_MS = 600_000;
+
+/** The callback is lost for good, so the alert fires at once. */
+function failedCallbacks(
+  { queue, counts }: QueueSnapshot,
+  { snapshot, settings }: RuleContext,
+): RuleResult {
+  const count = (reason: string) => counts[`callbacks_failed:${reason}`] ?? 0;
+  const [expired, gone, dropped] = [count('expired'), count('gone'), count('dropped')];
+  const quietFor = snapshot.at.getTime() - (counts.callbacks_failed_at ?? -Infinity);
+  const condition = quietFor <= CALLBACKS_QUIET_MS + settings.everyMs ? 'problem' : 'ok';
+  return {
+    condition: snapshot.sources.redis.ok ? condition : 'unknown',
+    value: expired + gone + dropped,
+    beginMs: 0,
+    text: `Undelivered callbacks of queue "${queue}" so far: ${expired} expired, ${gone} rejected with status 410, ${dropped} dropped at a limit.`,
+    hint: "n8n's log names each URL and task under callback_failed. Repair the receiver, and have its owner fetch the missing results.",
+  };
+}
+
 /** Compares with the snapshot before. A rate limit that blocks tasks has an alert of its own. */
 function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleContext): RuleResult {
   const { queue, vhost, ready, consumers, counts } = seen;
@@ -334,7 +356,9 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleConte
     return { ...common, condition: 'unknown' };
   }
   // The counts change whenever a task is received or ends.
-  const hasProgress = JSON.stringify(counts) !== JSON.stringify(before.counts);
+  const ofTasks = (all: Counts) =>
+    JSON.stringify(Object.entries(all).filter(([name]) => !name.startsWith('callbacks_')));
+  const hasProgress = ofTasks(counts) !== ofTasks(before.counts);
   if (hasProgress) return { ...common, condition: 'ok' };
   return { ...common, condition: seen.isRateLimited ? 'unknown' : 'problem' };
 }

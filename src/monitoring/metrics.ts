@@ -93,6 +93,10 @@ function writeQueue(
   for (const [reason, dead] of withPrefix({ ...stopped, ...counts }, 'dead:')) {
     page.counter('tasks_dead_lettered_total', 'Dead letters', { ...labels, reason }, dead);
   }
+  for (const reason of isKnown ? ['expired', 'gone', 'dropped'] : []) {
+    const failed = counts[`callbacks_failed:${reason}`] ?? 0;
+    page.counter('callbacks_failed_total', 'Callbacks given up', { ...labels, reason }, failed);
+  }
   page.histogram('wait_seconds', 'From dispatch to the first execution', labels, counts, 'wait');
   page.histogram('run_seconds', 'From start of an execution to its outcome', labels, counts, 'run');
 }

@@ -21,6 +21,7 @@ import { integer } from '../core/validation';
  * | redis_unavailable, rabbitmq_unavailable | the server does not respond or rejects the login |
  * | budget_almost_used | 80 % of a daily or monthly budget are spent, and it is not used up |
  * | budget_used_up | a daily or monthly budget refuses requests |
+ * | callbacks_failed | a callback was given up or dropped within the last ten minutes |
  */
 export const ALERT_TYPES = [
   'too_many_tasks',
@@ -35,12 +36,13 @@ export const ALERT_TYPES = [
   'rabbitmq_unavailable',
   'budget_almost_used',
   'budget_used_up',
+  'callbacks_failed',
 ] as const;
 
 export type AlertType = (typeof ALERT_TYPES)[number];
 
-/** Monitors that were set up before there were budgets get no alerts about them. */
-const WATCHED = ALERT_TYPES.filter((alert) => !alert.startsWith('budget_'));
+/** The alerts of version 1.0. An existing monitor gets later ones only when they are selected. */
+const WATCHED = ALERT_TYPES.slice(0, ALERT_TYPES.indexOf('budget_almost_used'));
 
 /** While nobody has chosen another time, short blocks of a rate limit need longer. */
 export const DEFAULT_BEGIN_MS = 30_000;

@@ -99,6 +99,7 @@ const MISSING: Given = { queue: { consumers: undefined, ready: undefined, exists
 const HIDDEN: Given = { queue: { consumers: undefined, ready: undefined, exists: undefined } };
 const NAMED = { options: { queues: ['q'] } };
 const NAMED_LIMIT = { options: { rateLimits: ['nobody'] } };
+const CALLBACKS: Before = { options: { watch: ['callbacks_failed'] } };
 const STUCK: Given = { queue: { ready: 5, counts: { received: 7 } } };
 const LIMITED: Given = { queue: { ...STUCK.queue, isRateLimited: true } };
 
@@ -108,6 +109,21 @@ test.each<[alert: AlertType, given: Given, condition: string, before?: Before]>(
   ['too_many_tasks', { queue: { ready: 800 } }, 'ok'],
   ['too_many_tasks', { queue: { ready: undefined } }, 'unknown'],
   ['too_many_tasks', MISSING, 'ok'],
+  ['callbacks_failed', {}, 'ok', CALLBACKS],
+  ['callbacks_failed', { queue: { counts: { callbacks_failed_at: START } } }, 'problem', CALLBACKS],
+  [
+    'callbacks_failed',
+    { queue: { counts: { callbacks_failed_at: START } }, at: 700_000 },
+    'ok',
+    CALLBACKS,
+  ],
+  ['callbacks_failed', { away: ['redis'] }, 'unknown', CALLBACKS],
+  [
+    'stalled',
+    { queue: { ready: 5, counts: { received: 7, callbacks_failed_at: START } } },
+    'problem',
+    { before: STUCK },
+  ],
   ['tasks_too_old', { queue: { oldest: 3601 } }, 'problem'],
   ['tasks_too_old', { queue: { oldest: 3000 } }, 'between'],
   ['tasks_too_old', { queue: { oldest: undefined } }, 'unknown'],
