@@ -119,6 +119,7 @@ const WARNINGS: readonly EventName[] = [
   'consumer_canceled',
   'internal_error',
   'callback_failed',
+  'callbacks_lost',
   'end_unknown',
   'lease_lost',
   'lease_expired',

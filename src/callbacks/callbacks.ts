@@ -1,16 +1,18 @@
-import { mask, messageOf } from '../core/errors';
-import { ClosedError } from '../core/retryWhileUnavailable';
-import { DAY_MS, HOUR_MS, currentTime } from '../core/time';
-import type { DeadLetterCause, Task } from '../domain/task';
+import { mask } from '../core/errors';
+import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
-import type { Headers } from '../domain/message';
+import type { Delivery, Headers } from '../domain/message';
+import type { DeadLetterCause, Task, TaskName } from '../domain/task';
+import { callbacksIn } from '../messages/decode';
+import { signerIn } from '../messages/signature';
 import type { RedisClient } from '../redis/client';
-import { DueSet, scheduleCheckScript } from '../redis/dueSet';
+import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { hasAllowlist } from './allowlist';
 import { callbackRequest, type DueCallback } from './request';
-import { CALLED, type CallbackSettings, GIVEN_UP, readRecipient } from './urls';
-import { callbacksIn } from '../messages/decode';
+import { GIVE_UP_MS } from './retryPolicy';
+import { CallbackSender } from './sender';
+import { type CallbackSettings, readRecipient } from './urls';
 
 export interface CallbacksOptions extends CallbackSettings {
   readonly redis: RedisClient;
@@ -18,65 +20,75 @@ export interface CallbacksOptions extends CallbackSettings {
   readonly queue: string;
   /** Repeats a command until Redis accepts it. */
   waitForRedis<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T>;
+  /** Key of the successor of a task that version 1.1 has fanned out or handed off. */
+  successorOf(task: TaskName, delegatedTo: string, firstSeen: string): Promise<string>;
   readonly emit: EmitEvent;
   onUnavailable(error: unknown): void;
 }
 
-/** How long a call is reserved for the process that makes it, ms. */
-const LEASE_MS = 30_000;
-/** Longest wait for an answer, ms. */
-const RESPONSE_TIMEOUT_MS = 10_000;
-const TTL_MS = 90 * DAY_MS;
-/** A call that fails is repeated after half of the time that it is late: some 30 times within three days. */
-const MIN_BACKOFF_MS = 2000;
-const MAX_BACKOFF_MS = 6 * HOUR_MS;
-const GIVE_UP_MS = 3 * DAY_MS;
-const UNRESPONSIVE = 'the server did not answer before';
-/** By this status a receiver says that it wants no more calls. */
-const GONE = 'HTTP status 410';
+const TOO_MANY_SENDERS = 'dropped, because too many senders of the same task wait for a callback';
+const UNKNOWN_SIGNATURE =
+  'the signature of its message is invalid or Redis has lost the signing key, so the callback URL is ignored';
+/** Limits what a message with an invalid signature can write to the log. */
+const MAX_LOGGED = { recipients: 200, characters: 2500 };
 
 /**
- * Calls back those who sent tasks when these have ended. Redis keeps the calls until they are answered, and any trigger
- * of the queue makes them, so no task waits for a receiver.
+ * The callbacks of a queue. Redis keeps each callback until its receiver has accepted it, and any trigger of the queue
+ * sends it, so no task waits for a receiver.
  */
 export class Callbacks {
-  private readonly calls: DueSet | undefined;
-  /**
-   * Until when a server that did not answer is left alone, by its origin, in ms of the monotonic clock. The calls of
-   * others would wait for it.
-   */
-  private readonly unresponsive = new Map<string, number>();
+  /** Whether this trigger has an allowlist. */
+  readonly mayCall: boolean;
+  private sender: CallbackSender | undefined;
+  private isStopped = false;
 
   constructor(private readonly options: CallbacksOptions) {
-    const { redis, queueId } = options;
-    if (!hasAllowlist(options)) return;
-    this.calls = new DueSet({
-      ...options,
-      set: redis.keys.callbacks(queueId),
-      channel: redis.keys.callbacksDue(queueId),
-      ttlMs: TTL_MS,
-      leaseMs: LEASE_MS,
-      maxWaitMs: 1000,
-      handle: (call, signal) => this.call(JSON.parse(call) as DueCallback, signal),
-    });
-    this.calls.request();
+    this.mayCall = hasAllowlist(options);
+    if (this.mayCall) this.startSender();
   }
 
   stop(): void {
-    this.calls?.stop();
+    this.isStopped = true;
+    this.sender?.stop();
   }
 
-  /** Notes who waits for the end of a task, and calls if it has ended. Safe to repeat. */
+  /** Registers the recipients in a message for the end of its task. Safe to repeat. */
   async expect({ delivery, key, fingerprint }: Task, signal?: AbortSignal): Promise<void> {
-    const callbacks = callbacksIn(delivery.headers);
-    if (callbacks.length === 0) return;
-    const { redis, queueId, waitForRedis } = this.options;
-    const hash = redis.keys.task(queueId, key);
-    const args = [fingerprint, ...callbacks];
-    await waitForRedis(() => redis.run(expectCallbacksScript, [hash], args), signal);
+    const recipients = callbacksIn(delivery.headers);
+    if (recipients.length === 0) return;
+    await this.register({ queueId: this.options.queueId, key }, fingerprint, recipients, signal);
   }
 
-  /** Calls for a message that was dead-lettered without becoming a task. */
+  /**
+   * Registers recipients for the end of a task, and schedules their callbacks if it has ended. Safe to repeat.
+   *
+   * @returns false when the key belongs to other work by now
+   */
+  async register(
+    task: TaskName,
+    fingerprint: string,
+    recipients: readonly string[],
+    signal?: AbortSignal,
+  ): Promise<boolean> {
+    const { redis, waitForRedis, successorOf } = this.options;
+    this.startSender();
+    const keys = [redis.keys.task(task.queueId, task.key)];
+    const run = async (successor: string) =>
+      (await redis.run(expectCallbacksScript, keys, [fingerprint, successor, ...recipients])) as [
+        kind: 'other' | 'delegated' | 'registered',
+        ...string[],
+      ];
+    const [kind, ...rejected] = await waitForRedis(async () => {
+      const reply = await run('');
+      const [first, delegatedTo = '', since = ''] = reply;
+      return first === 'delegated' ? await run(await successorOf(task, delegatedTo, since)) : reply;
+    }, signal);
+    if (kind !== 'registered') return false;
+    for (const to of rejected) await this.giveUp(to, 'dropped', TOO_MANY_SENDERS, signal);
+    return true;
+  }
+
+  /** Schedules the callbacks of a message that was dead-lettered without becoming a task. */
   async refused(
     headers: Headers,
     dead: string,
@@ -85,64 +97,59 @@ export class Callbacks {
     const { redis, queueId, waitForRedis } = this.options;
     const ended = String(currentTime());
     for (const to of callbacksIn(headers)) {
-      const call: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error: message };
-      const args = [JSON.stringify(call), 0, 0, TTL_MS, redis.keys.callbacksDue(queueId)];
+      this.startSender();
+      const error = mask(message);
+      const callback: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error };
+      const args = [JSON.stringify(callback), 0, 0, GIVE_UP_MS, redis.keys.callbacksDue(queueId)];
       await waitForRedis(() =>
         redis.run(scheduleCheckScript, [redis.keys.callbacks(queueId)], args),
       );
     }
   }
 
-  /** @returns ms until the call is to be repeated; undefined when it was answered or is given up */
-  private async call(call: DueCallback, signal: AbortSignal): Promise<number | undefined> {
-    const problem = await this.post(call, signal);
-    // The next process repeats it under the same id.
-    if (signal.aborted) throw new ClosedError('closed');
-    const lateMs = currentTime() - Number(call.ended);
-    if (problem !== undefined && problem !== GONE && lateMs < GIVE_UP_MS) {
-      // The problem with which it began is noted, and thousands may wait for it.
-      if (problem !== UNRESPONSIVE) await this.recordResult(call, problem);
-      return Math.round(Math.min(Math.max(lateMs / 2, MIN_BACKOFF_MS), MAX_BACKOFF_MS));
-    }
-    await this.recordResult(call, problem === undefined ? CALLED : `${GIVEN_UP}${problem}`);
-    if (problem !== undefined) {
-      const [address, task] = readRecipient(call.to);
-      this.options.emit('callback_failed', { task, address, error: problem });
-    }
-    return undefined;
-  }
-
-  /** @returns what went wrong */
-  private async post(call: DueCallback, signal: AbortSignal): Promise<string | undefined> {
-    const request = callbackRequest(call, this.options);
-    if (request.kind === 'forbidden') return request.problem;
-    const { url, headers, body } = request;
-    const { origin } = new URL(url);
-    const startedAt = performance.now();
-    if (startedAt < (this.unresponsive.get(origin) ?? 0)) return UNRESPONSIVE;
-    try {
-      const response = await fetch(url, {
-        method: 'POST',
-        headers,
-        body,
-        redirect: 'manual',
-        signal: AbortSignal.any([signal, AbortSignal.timeout(RESPONSE_TIMEOUT_MS)]),
-      });
-      await response.body?.cancel();
-      return response.ok ? undefined : `HTTP status ${response.status}`;
-    } catch (error) {
-      const now = performance.now();
-      this.unresponsive.set(origin, now + Math.max(1000, 5 * (now - startedAt)));
-      return messageOf((error as Error).cause ?? error);
+  /**
+   * Logs the callbacks that a signed message lost because its signature could not be verified. They raise no alert,
+   * because any publisher could cause it.
+   */
+  reportUnverified(received: Delivery, verified: Delivery): void {
+    if (verified === received || signerIn(received) === undefined) return;
+    for (const to of callbacksIn(received.headers).slice(0, MAX_LOGGED.recipients)) {
+      // The fragment names a client, and may be malformed here.
+      const recipient = to.slice(0, MAX_LOGGED.characters).replace(/#\S*/, '');
+      this.logFailure(recipient, UNKNOWN_SIGNATURE);
     }
   }
 
-  private async recordResult({ task, to, ended }: DueCallback, result: string): Promise<void> {
-    const { redis } = this.options;
-    if (task) await redis.run(recordCallbackResultScript, [task], [to, ended, mask(result)]);
+  /** Counts and logs a callback that never became due. */
+  async giveUp(
+    recipient: string,
+    reason: 'dropped' | 'expired',
+    problem: string,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { redis, queueId, waitForRedis } = this.options;
+    const keys = [redis.keys.counts(queueId)];
+    await waitForRedis(() => redis.run(countFailedCallbackScript, keys, [reason]), signal);
+    this.logFailure(recipient, problem);
+  }
+
+  private logFailure(recipient: string, problem: string): void {
+    const [address, task] = readRecipient(recipient);
+    this.options.emit('callback_failed', { task, address, error: mask(problem) });
+  }
+
+  /** A trigger without an allowlist starts its sender at the first callback, to keep the pending ones within their limits. */
+  private startSender(): void {
+    if (this.sender || this.isStopped) return;
+    const { options, mayCall } = this;
+    this.sender = new CallbackSender({
+      ...options,
+      requestOf: mayCall ? (callback) => callbackRequest(callback, options) : undefined,
+      onGivenUp: (recipient, problem) => this.logFailure(recipient, problem),
+    });
   }
 }
 
 const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks');
 
-const recordCallbackResultScript = luaScript(__dirname, 'recordCallbackResult');
+const countFailedCallbackScript = luaScript(__dirname, 'countFailedCallback');

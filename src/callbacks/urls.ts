@@ -121,8 +121,8 @@ export function readRecipient(
 }
 
 /** What came of a call, in the hash of its task. Anything else is the last problem of one that is repeated. */
-export const CALLED = 'called';
-export const GIVEN_UP = 'given up: ';
+const CALLED = 'called';
+const GIVEN_UP = 'given up: ';
 /** Another task has taken the call over. */
 const PASSED_ON = 'passed on';
 

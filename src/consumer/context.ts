@@ -131,7 +131,9 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     verified: (delivery, signal) =>
       waitForRedis(async () => {
         const { vhost } = options.broker;
-        return await movedAsTask(await runs.signer.verified(delivery), redis, { queue, vhost });
+        const verified = await runs.signer.verified(delivery);
+        settling.callbacks.reportUnverified(delivery, verified);
+        return await movedAsTask(verified, redis, { queue, vhost });
       }, signal),
     ran(result, startedAt) {
       queueCounters.ran(result, performance.now() - startedAt);

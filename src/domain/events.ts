@@ -22,7 +22,8 @@ import type { SettleResult, WorkflowName } from './task';
  * | lease_lost | another process took over the lease of a run, or its key is gone |
  * | end_unknown | an execution resumed after a Wait node and n8n does not report its end: its workflow needs a Complete node |
  * | internal_error | a bug in this package: the delivery is dead-lettered with the reason `internal_error` |
- * | callback_failed | the sender of a task could not be called back for days |
+ * | callback_failed | a callback is given up, dropped, or lost with the signing key |
+ * | callbacks_lost | Redis lost its data while about `count` callbacks were pending |
  * | group_joined | the join task of a group is in the queue |
  * | queue_left | the trigger consumed another queue before: new tasks no longer go there, unless `isBound` |
  * | queue_shared | other workflows consume the same queue: each gets a part of the tasks |
@@ -52,6 +53,7 @@ export interface ConsumerEvents {
   /** The tasks of a waiting execution have ended, but it could not be continued. */
   not_resumed: { readonly execution: string; readonly error: string };
   callback_failed: { readonly task: string; readonly address: string; readonly error: string };
+  callbacks_lost: { readonly count: number };
   group_joined: { readonly group: string; readonly by: ClosedBy };
   queue_shared: { readonly workflows: readonly WorkflowName[] };
   consumer_canceled: { readonly queue: string };

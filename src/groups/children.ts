@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { messageOf, RejectedError, ValidationError } from '../core/errors';
-import { GROUP_TTL_MS, type GroupSettings, parseMembership } from '../domain/groups';
+import { GROUP_TTL_MS, type GroupSettings, joinKey, parseMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
 import type { DispatchSettings } from '../domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
@@ -53,6 +53,13 @@ export function readChild(
 const NONCE_DIGITS = 8;
 /** Children registered by one call of a script. */
 const CHUNK = 200;
+
+/** Key of the join task of a registered group. */
+export async function joinKeyOf(redis: RedisClient, group: string): Promise<string> {
+  const [base = ''] = redis.keys.group(group);
+  const writer = await redis.ask((client) => client.hget(base, 'writer'));
+  return joinKey({ group, nonce: (writer ?? '').slice(0, NONCE_DIGITS) });
+}
 
 /**
  * Registers a group with all of its children. If this fan-out has registered it before, the group stays as it is.

@@ -19,6 +19,7 @@ import type { WithRedis } from '../redis/client';
 import { passedOn, type PassOn } from '../messages/grants';
 import {
   type ChildRequest,
+  joinKeyOf,
   publishChildren,
   type PublishedChildren,
   readChild,
@@ -122,8 +123,9 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const group = groupIdOf(work, parentTask?.since, origin);
     const delegated = parentTask?.delegate;
     if (outer && delegated !== undefined && delegated !== group) throw alreadyFannedOut(delegated);
-    const isFirst = delegated === undefined || delegated === group;
-    const callbacks = continuation || !isFirst ? [] : (parentTask?.callbacks ?? []);
+    const isFirst = delegated === undefined ? !parentTask?.successor : delegated === group;
+    const isSuccessor = isFirst && !continuation;
+    const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
     const children = readChildren(group);
     const join: JoinSpec = {
@@ -165,7 +167,14 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         );
       },
     });
-    if (parent) await delegate(redis, parent, outer || callbacks.length > 0 ? group : '', group);
+    if (parent) {
+      // The join of a group that existed already names only the recipients of that time.
+      const passed = messages ? callbacks : [];
+      const successor = isSuccessor
+        ? { key: await joinKeyOf(redis, group), callbacks: passed }
+        : undefined;
+      await delegate(redis, parent, outer || callbacks.length > 0 ? group : '', group, successor);
+    }
     const { window } = dispatchSettings;
     const published = await publishChildren(redis, publisher, group, messages, window);
     return { group_id: group, ...published, known: !messages };

@@ -2,6 +2,7 @@ import { RejectedError, ValidationError } from '../core/errors';
 import { dispatchSchema } from '../domain/settings';
 import { readSettings } from '../core/validation';
 import type { Hop } from '../domain/reference';
+import type { TaskName } from '../domain/task';
 import { type JsonObject, sha256 } from '../core/json';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
@@ -42,7 +43,14 @@ const MAX_HOPS = 20;
 /** Longer notes are cut. */
 const MAX_NOTE = 200;
 /** Stored instead of a group's id when the next task replaces this one in its group. */
-const HANDED_OFF = 'handed off';
+export const HANDED_OFF = 'handed off';
+
+/**
+ * Key of the next task. `since` is part of it because the task may come back to a queue where it was before. The content
+ * is not: when a run is repeated, its message is a duplicate, even with other content.
+ */
+export const handedOffKey = ({ queueId, key }: TaskName, since: string): string =>
+  `handed-${sha256(JSON.stringify([queueId, key, since]))}`;
 
 /**
  * Hands a task off to another agent, with its earlier hops and their notes. The next task replaces it in its group. The
@@ -63,13 +71,14 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
   const hops = [...work.hops, { ...here, note, at: new Date().toISOString() }];
   if (hops.length > MAX_HOPS) throw tooManyHops(hops.length);
   return await withRedis(async (redis) => {
-    const { since, membership, delegate: delegated, callbacks } = await readParentTask(redis, task);
+    const parent = await readParentTask(redis, task);
+    const { since, membership, delegate: delegated } = parent;
     const isReplaced = delegated !== undefined && delegated !== HANDED_OFF;
     if (membership && isReplaced) throw fannedOut(delegated);
     if (read.exchange !== '') await publisher.checkExchange(read.exchange);
-    // `since` is part of the key because the task may come back to a queue where it was before. The content is not:
-    // when a run is repeated, its message is a duplicate, even with other content.
-    const key = `handed-${sha256(JSON.stringify([task.queueId, task.key, since]))}`;
+    const key = handedOffKey(task, since);
+    const isSuccessor = !isReplaced && (parent.successor ?? key) === key;
+    const callbacks = isSuccessor ? parent.callbacks : [];
     const { messageId } = await sendTask(
       prepared,
       {
@@ -77,7 +86,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
         fingerprint: sha256(key),
         hops,
         child: membership,
-        callbacks: isReplaced ? [] : callbacks,
+        callbacks,
         parent: work.parent,
         round: (task.round ?? 0) + 1,
         client: task.client,
@@ -86,8 +95,10 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
       await signerOf(redis).ready(),
     );
     // Not before the message is sent: until then this run ends the task in its group.
-    if (membership || (callbacks.length > 0 && !isReplaced))
-      await delegate(redis, task, HANDED_OFF);
+    const successor = isSuccessor ? { key, callbacks } : undefined;
+    if (membership || callbacks.length > 0) await delegate(redis, task, HANDED_OFF, '', successor);
+    // Only a sender who repeats the task needs this, so it must not fail a hand-off that has happened.
+    else if (successor) await delegate(redis, task, '', '', successor).catch(() => undefined);
     return { task_id: reference.task_id, key, message_id: messageId, hops: hops.length };
   });
 }

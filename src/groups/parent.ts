@@ -22,6 +22,15 @@ interface ParentTask {
   readonly delegate: string | undefined;
   /** Who is called back at its end. What replaces it takes them over. */
   readonly callbacks: readonly string[];
+  /** Key of the join or handed-off task whose end its callbacks report. */
+  readonly successor: string | undefined;
+}
+
+/** A task whose end is reported to the senders of the task that it replaces. */
+interface Successor {
+  readonly key: string;
+  /** The recipients that its message is known to name. */
+  readonly callbacks: readonly string[];
 }
 
 const readParentScript = luaScript(__dirname, 'readParent');
@@ -34,17 +43,15 @@ const LEASE_MS = 30_000;
 /** @throws ValidationError when the run no longer owns the task: another run may fan out instead */
 export async function readParentTask(redis: RedisClient, parent: Parent): Promise<ParentTask> {
   const key = redis.keys.task(parent.queueId, parent.key);
-  const [owns, state, since = '', membership, delegated, callbacks = '{}'] = (await redis.run(
-    readParentScript,
-    [key],
-    [String(parent.fence), LEASE_MS],
-  )) as string[];
+  const [owns, state, since = '', membership, delegated, callbacks = '{}', successor] =
+    (await redis.run(readParentScript, [key], [String(parent.fence), LEASE_MS])) as string[];
   if (owns !== '1') throw lostTask(parent, state);
   return {
     since,
     membership: parseMembership(membership),
     delegate: delegated || undefined,
     callbacks: Object.keys(JSON.parse(callbacks) as object),
+    successor: successor || undefined,
   };
 }
 
@@ -60,9 +67,12 @@ export async function delegate(
   parent: Parent,
   to: string,
   childGroup = '',
+  successor?: Successor,
 ): Promise<void> {
   const key = redis.keys.task(parent.queueId, parent.key);
-  const done = await redis.run(delegateTaskScript, [key], [String(parent.fence), to, childGroup]);
+  const passed = successor ? [successor.key, ...successor.callbacks] : [''];
+  const args = [String(parent.fence), to, childGroup, ...passed];
+  const done = await redis.run(delegateTaskScript, [key], args);
   if (done !== 1) throw lostTask(parent);
 }
 

@@ -1,4 +1,4 @@
-import { ClosedError, sleep } from '../core/retryWhileUnavailable';
+import { ClosedError } from '../core/retryWhileUnavailable';
 import { Sweeper } from '../core/sweeper';
 import type { RedisClient } from './client';
 import { luaScript } from './script';
@@ -16,8 +16,6 @@ export interface DueSetOptions {
    * within it.
    */
   readonly leaseMs: number;
-  /** After this time more is taken, although some of what was taken last is not done, ms. Default: none is. */
-  readonly maxWaitMs?: number;
   /**
    * Does what is due. The signal aborts when the lease expires: then it is taken again. Until then it must not block the
    * others.
@@ -67,11 +65,11 @@ export class DueSet extends Sweeper {
 
   /** @returns ms until the next member is due */
   private async handleDue(): Promise<number> {
-    const { redis, set, leaseMs, maxWaitMs } = this.options;
+    const { redis, set, leaseMs } = this.options;
     let nextMs = Infinity;
     for (;;) {
       const [next, found] = (await redis.run(takeDueScript, [set], [MAX, leaseMs])) as Due;
-      const handling = Promise.all(
+      const waits = await Promise.all(
         found.map((member) =>
           this.handleOne(member).catch((error: unknown) => {
             this.reportError(error);
@@ -79,10 +77,6 @@ export class DueSet extends Sweeper {
           }),
         ),
       );
-      // What takes longer schedules itself, and is found by the next regular look.
-      const waits = await (maxWaitMs === undefined
-        ? handling
-        : Promise.race([handling, sleep(maxWaitMs).then((): number[] => [])]));
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next) + 1, ...waits);
       if (found.length < MAX) return nextMs;
     }

@@ -97,10 +97,18 @@ export class Keys {
   readonly joins = (queueId: string) => `${this.ofQueue(queueId)}:joins`;
   /** Channel: groups whose join is due. */
   readonly joinsDue = (queueId: string) => `${this.ofQueue(queueId)}:joins-due`;
-  /** Sorted set: calls to senders whose tasks have ended, by the time at which they are due (ms since 1970). */
+  /** Sorted set: pending callbacks. `shared/callbackIndex.lua` describes the scores. */
   readonly callbacks = (queueId: string) => `${this.ofQueue(queueId)}:callbacks`;
-  /** Channel: such a call is due. `scheduleCallbacks.lua` derives both names itself. */
+  /** Channel: a callback is due. `scheduleCallbacks.lua` derives both names itself. */
   readonly callbacksDue = (queueId: string) => `${this.callbacks(queueId)}-due`;
+  /** Text: exists once callbacks were pending. Also the prefix of the keys of their index, which its scripts derive. */
+  readonly callbackIndex = (queueId: string) => `${this.ofQueue(queueId)}:callback-index`;
+  /** Sorted set: recipients that wait for the successor of a task, by their next check (ms since 1970). */
+  readonly callbackFollowers = (queueId: string) => `${this.ofQueue(queueId)}:callback-followers`;
+  /** Channel: there is a new follower. `scheduleCallbacks.lua` derives these two names as well. */
+  readonly callbackFollowersDue = (queueId: string) => `${this.callbackFollowers(queueId)}-due`;
+  /** Text: exists while a receiver of callbacks has asked to wait. */
+  readonly receiverPause = (origin: string) => `${this.base}:{receiver|${short(origin)}}:pause`;
   /** The index of a dead-letter queue. `DeadLetterIndex` describes it. */
   deadLetters(queueId: string) {
     const base = `${this.ofQueue(queueId)}:dead-letters`;

@@ -1,7 +1,7 @@
 import { readServerInfoOfEach, type ServerInfo } from './check';
 import type { RedisClient } from './client';
 
-/** Share of Redis's memory up to which payloads and LLM responses are stored. The rest is for tasks, leases and rate limits. */
+/** Share of Redis's memory up to which payloads, LLM responses and callbacks are stored. The rest is for tasks, leases and rate limits. */
 export const MAX_SHARE = 0.8;
 /** How long a memory reading is used, ms. */
 const READING_MS = 3000;
@@ -45,6 +45,10 @@ export async function reserveMemory(
   if (reading.stored > memory.limit * READING_SHARE) reading.expiresAt = 0;
   return { kind: 'reserved' };
 }
+
+/** The memory of the fullest server. The same object is returned for as long as a reading is used. */
+export const readFullest = (redis: RedisClient): Promise<Memory | undefined> =>
+  latestReading(redis).memory;
 
 function latestReading(redis: RedisClient): MemoryReading {
   const known = readings.get(redis);

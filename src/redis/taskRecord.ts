@@ -132,6 +132,8 @@ const FIELDS = {
   childGroups: text('child_groups'),
   /** The group or hand-off whose end replaces the end of this task. */
   delegatedTo: text('delegated_to'),
+  /** Key of the first join or handed-off task. Callbacks report the end of that task instead. */
+  successor: text('successor'),
 
   /** Callback recipients as JSON: see `scheduleCallbacks.lua`. */
   callbacks: text('callbacks'),

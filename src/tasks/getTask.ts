@@ -1,4 +1,5 @@
-import { type CallbackReport, reportCallbacks } from '../callbacks/urls';
+import { reportCallbacksOf } from '../callbacks/pending';
+import type { CallbackReport } from '../callbacks/urls';
 import {
   type ConversationRecord,
   findTarget,
@@ -243,7 +244,7 @@ async function reportRecord(
     ...(claims && { claims }),
     usage: found.usage,
     progress: progressIn(found),
-    ...(found.callbacks && { callbacks: reportCallbacks(found.callbacks) }),
+    ...(found.callbacks && { callbacks: await reportCallbacksOf(redis, queueId, found.callbacks) }),
     history: readHistory(found, await groupsOf(redis, found.childGroups)),
   };
 }

@@ -1,20 +1,30 @@
--- Notes who is called back when a task has ended, and makes the calls due if it has.
+-- Registers recipients for the end of a task, and schedules their callbacks if it has ended or has a successor.
 --
--- KEYS: the task hash. ARGV: its fingerprint; then each who is called, as `<address> <task_id>`. Several may have sent the
---   same task.
--- Reply: 1, or 0 when the key belongs to other work by now.
+-- KEYS: the task hash. ARGV: its fingerprint; its successor if version 1.1 has not recorded it (else ''); then each
+--   recipient, as `<URL> <task_id>`. Several senders may have sent the same task.
+-- Reply: `other` when the key belongs to other work by now. `delegated`, with the task's `delegated_to` and `first_seen`, when
+--   the successor is needed. `registered`, with the recipients for which the task has no room.
 -- include callbacks/scheduleCallbacks
 -- include redis/fingerprint
 local MAX = 16000
 local key = KEYS[1]
-local task = read_fields(key, 'state', 'fence', 'fingerprint', 'callbacks')
+local task = read_fields(key, 'state', 'fence', 'fingerprint', 'callbacks', 'successor', 'delegated_to', 'first_seen')
 -- An early Cancel may cover several contents.
 local is_own = is_early_cancel(task) or task.state and task.fingerprint and not is_other_content(task, ARGV[1])
-if not is_own then return 0 end
-local notified = cjson.decode(task.callbacks or '{}')
-for i = 2, #ARGV do notified[ARGV[i]] = notified[ARGV[i]] or '' end
+if not is_own then return {'other'} end
+local notified, added = cjson.decode(task.callbacks or '{}'), {}
+for i = 3, #ARGV do
+  if not notified[ARGV[i]] then notified[ARGV[i]], added[#added + 1] = '', ARGV[i] end
+end
+if #added > 0 and task.delegated_to and not task.successor then
+  if ARGV[2] == '' then return {'delegated', task.delegated_to, task.first_seen or ''} end
+  redis.call('HSET', key, 'successor', ARGV[2])
+  task.successor = ARGV[2]
+end
 local callbacks = cjson.encode(notified)
-if task.callbacks and #callbacks > MAX then callbacks = task.callbacks end
+local is_full = task.callbacks and #callbacks > MAX
+if is_full then callbacks = task.callbacks end
 redis.call('HSET', key, 'callbacks', callbacks)
-if task.state == 'done' or task.state == 'dead_lettered' or task.state == 'canceled' then schedule_callbacks(key, callbacks) end
-return 1
+local has_ended = task.state == 'done' or task.state == 'dead_lettered' or task.state == 'canceled'
+if has_ended or task.successor then schedule_callbacks(key, callbacks) end
+return {'registered', unpack(is_full and added or {})}

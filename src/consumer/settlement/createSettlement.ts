@@ -15,6 +15,7 @@ import { roundDelay } from '../../rabbitmq/delayQueues';
 import { type ConfirmingPublisher, withPublisher } from '../../rabbitmq/publisher';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { signerOf } from '../../redis/signingKeys';
+import { CallbackFollowers, successorOf } from '../../tasks/callbackFollowers';
 import { TaskStateStore } from '../../tasks/taskState';
 import { WaitingTasks } from '../../tasks/waitingTasks';
 import { decideNextState } from './retryPolicy';
@@ -65,7 +66,14 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     { refused: 'wait', onUnavailable },
     settings.deadLetterPayloadMs,
   );
-  const callbacks = new Callbacks({ ...options, ...(options.callbacks ?? NO_CALLBACKS) });
+  const callbacks = new Callbacks({
+    ...options,
+    ...(options.callbacks ?? NO_CALLBACKS),
+    successorOf: (...task) => successorOf(redis, ...task),
+  });
+  const followers = callbacks.mayCall
+    ? new CallbackFollowers({ ...options, callbacks })
+    : undefined;
   const waitLimitMs = roundDelay(settings.waitLimitMs);
   const waitingTasks = createWaitingTasks(options, waitLimitMs);
   const settlement = new Settlement({
@@ -100,6 +108,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     stop() {
       waitingTasks.stop();
       callbacks.stop();
+      followers?.stop();
     },
   };
 }

@@ -2,19 +2,20 @@
 -- and its own run does not.
 --
 -- KEYS: the task hash. ARGV: fence; the group whose join ends for the task ('' for none); the group that was started
---   ('' for none).
+--   ('' for none); key of the task whose end callbacks report from now on ('' for none); then the recipients that this
+--   successor's message is known to name. Other recipients follow it: see callbacks/scheduleCallbacks.
 -- Reply: 1, or 0 when the run no longer owns the task.
+-- include callbacks/scheduleCallbacks
 -- include redis/fields
-local key, delegated_to, group = KEYS[1], ARGV[2], ARGV[3]
+local key, delegated_to, group, successor = KEYS[1], ARGV[2], ARGV[3], ARGV[4]
 local task = read_fields(key, 'state', 'fence', 'child_groups', 'callbacks')
 if (task.state ~= 'running' and task.state ~= 'waiting') or task.fence ~= ARGV[1] then return 0 end
-if delegated_to ~= '' then
-  redis.call('HSET', key, 'delegated_to', delegated_to)
-  if task.callbacks then
-    local notified = cjson.decode(task.callbacks)
-    for to in pairs(notified) do notified[to] = 'passed on' end
-    redis.call('HSET', key, 'callbacks', cjson.encode(notified))
-  end
+if delegated_to ~= '' then redis.call('HSET', key, 'delegated_to', delegated_to) end
+if successor ~= '' then redis.call('HSETNX', key, 'successor', successor) end
+if successor ~= '' and task.callbacks then
+  local notified = cjson.decode(task.callbacks)
+  for at = 5, #ARGV do notified[ARGV[at]] = 'passed on' end
+  schedule_callbacks(key, cjson.encode(notified))
 end
 local groups = task.child_groups or ''
 if group ~= '' and #groups < 4000 and not string.find(',' .. groups .. ',', ',' .. group .. ',', 1, true) then

@@ -3,21 +3,28 @@
 -- result of the callback; or `passed on`, when another task sends the callback instead.
 --
 -- `schedule_callbacks(key, callbacks)` makes each callback due once for the current end of a task. The entry is a snapshot
--- of that end, because the task may run again or expire before the receiver responds.
+-- of that end, because the task may run again or expire before the receiver responds. A task that has fanned out or handed
+-- off has no result of its own: its remaining recipients follow its successor instead (see `CallbackFollowers`).
 -- include redis/clock
 -- include redis/fields
 -- include redis/usage
-local CALLBACK_TTL_MS = 90 * 86400000
+local CALLBACK_TTL_MS = 3 * 86400000
 local function schedule_callbacks(key, callbacks)
-  local call = read_fields(key, 'state', 'ended', 'reason', 'error', 'result', unpack(USAGE_FIELDS))
-  local due, notified = string.match(key, '^.*}') .. ':callbacks', cjson.decode(callbacks)
+  local call = read_fields(key, 'successor', 'state', 'ended', 'reason', 'error', 'result', unpack(USAGE_FIELDS))
+  local queue, notified = string.match(key, '^.*}'), cjson.decode(callbacks)
+  local function add(set, entry)
+    redis.call('ZADD', queue .. set, int(now_ms), cjson.encode(entry))
+    extend_ttl(queue .. set, CALLBACK_TTL_MS)
+    redis.call('PUBLISH', queue .. set .. '-due', '')
+  end
   for to, known in pairs(notified) do
-    if known ~= 'passed on' and string.match(known, '^%d*') ~= call.ended then
+    if call.successor and known == '' then
+      notified[to] = 'passed on'
+      add(':callback-followers', {to = to, successor = call.successor, since = int(now_ms)})
+    elseif not call.successor and known ~= 'passed on' and string.match(known, '^%d*') ~= call.ended then
       notified[to] = call.ended
       call.task, call.to = key, to
-      redis.call('ZADD', due, int(now_ms), cjson.encode(call))
-      extend_ttl(due, CALLBACK_TTL_MS)
-      redis.call('PUBLISH', due .. '-due', '')
+      add(':callbacks', call)
     end
   end
   redis.call('HSET', key, 'callbacks', cjson.encode(notified))

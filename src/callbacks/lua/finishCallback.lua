@@ -1,0 +1,75 @@
+-- Records the result of an attempt, returns its permit, and slows down the URLs that fail. Safe to repeat.
+--
+-- KEYS: see shared/callbackIndex.
+-- ARGV: permit; entry; what follows (delivered | retry | gone | expired); the problem ('' for none); ms until the retry; the
+--   health of the receiver (see `ReceiverHealth`); ms that Retry-After asks for (0 for none); a jitter factor.
+-- Reply: 1, or 0 when another process has decided about the callback.
+-- include callbacks/callbackIndex
+-- include callbacks/callbackResult
+local permit, entry, next_step, problem, health = cjson.decode(ARGV[1]), ARGV[2], ARGV[3], ARGV[4], ARGV[6]
+local retry_after_ms, jitter, path = tonumber(ARGV[7]), tonumber(ARGV[8]), permit.path
+local FIRST_HOLD_MS, MAX_HOLD_MS, FORGET_MS = 1000, 30000, 600000
+-- A node above a URL is held when so many of its children have failed without a success in between.
+local FAILING_CHILDREN = 10
+
+local function hold(node, ms)
+  local key = health_of(node)
+  if now_ms + ms <= (tonumber(redis.call('HGET', key, 'held_until')) or 0) then return end
+  redis.call('HSET', key, 'held_until', int(now_ms + ms), 'reason', problem)
+  extend_ttl(key, ms + FORGET_MS)
+end
+
+-- Counts a failure, and from `threshold` on holds the node with exponential backoff. Requests that fail during a hold were
+-- sent before it, and do not count. Returns whether this is the node's first failure.
+local function count_failure(node, threshold, is_new_child)
+  local key = health_of(node)
+  local held_until = tonumber(redis.call('HGET', key, 'held_until'))
+  if held_until and held_until > now_ms or not held_until and not is_new_child then return false end
+  local failures = redis.call('HINCRBY', key, 'failures', 1)
+  extend_ttl(key, FORGET_MS)
+  if failures >= threshold then hold(node, math.min(FIRST_HOLD_MS * 2 ^ (failures - threshold), MAX_HOLD_MS) * jitter) end
+  return failures == 1
+end
+
+-- A hold runs its course: a response that arrives during the hold belongs to an earlier request.
+local function recover(node)
+  local key = health_of(node)
+  if (tonumber(redis.call('HGET', key, 'held_until')) or 0) <= now_ms then redis.call('DEL', key) end
+end
+
+local function update_health()
+  if health == 'unknown' then return end
+  local receiver = path[RECEIVER_LEVEL]
+  if health == 'throttling' then
+    if retry_after_ms > 0 then hold(receiver, retry_after_ms) else count_failure(receiver, 1, true) end
+    return
+  end
+  recover(receiver)
+  local is_new_child = true
+  for level = URL_LEVEL, RECEIVER_LEVEL + 1, -1 do
+    if health == 'responding' then
+      recover(path[level])
+    elseif level == URL_LEVEL then
+      is_new_child = count_failure(path[level], 1, true)
+    elseif health == 'unavailable' then
+      -- Not for a timeout: the single request after a hold could hang, and block the healthy URLs below the node.
+      is_new_child = count_failure(path[level], FAILING_CHILDREN, is_new_child)
+    end
+  end
+end
+
+if redis.call('ZREM', in_flight, ARGV[1]) == 1 then update_health() end
+local callback = decode_callback(entry)
+if next_step == 'delivered' then
+  record_result(callback, 'called')
+  return redis.call('ZREM', pending, entry)
+end
+if tonumber(redis.call('ZSCORE', pending, entry)) ~= tonumber(permit.lease_until) then return 0 end
+if next_step == 'retry' then
+  if problem ~= '' then record_result(callback, problem) end
+  add_to_index(entry, path, tonumber(callback.ended) or now_ms, now_us + 1000 * ARGV[5])
+else
+  redis.call('ZREM', pending, entry)
+  give_up(counts, callback, next_step, problem)
+end
+return 1

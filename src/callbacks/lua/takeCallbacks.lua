@@ -1,0 +1,89 @@
+-- Indexes new callbacks, and leases those whose turn it is. At each level of the index the children take turns.
+--
+-- KEYS: see shared/callbackIndex. ARGV: how many to lease at most; lease ms; how long a callback is kept (ms).
+-- Reply: ms until the next turn (-1 for none, 0 when work is left); indexed bytes; pending callbacks; 1 if Redis still has
+--   the data of earlier sweeps (else 0); a list with the permit and the entry of each leased callback.
+-- include callbacks/callbackIndex
+local wanted, lease_until, keep_ms = tonumber(ARGV[1]), int(now_ms + ARGV[2]), tonumber(ARGV[3])
+local BATCH = 100
+-- Requests in flight, by level. A node admits any child until it has `SHARED`, and keeps the rest of `LIMIT` for children
+-- without a request. Otherwise a URL that hangs would take every permit of its receiver.
+local LIMIT = {512, 16, 14, 12, 10, 8}
+local SHARED = {128, 14, 12, 10, 8}
+
+-- The first write frees memory, so that a full Redis still runs the script.
+redis.call('ZREMRANGEBYSCORE', in_flight, '-inf', int(now_ms))
+local arrived = redis.call('ZRANGEBYSCORE', pending, 0, int(now_ms), 'LIMIT', 0, BATCH)
+for _, entry in ipairs(arrived) do
+  local callback = decode_callback(entry)
+  -- A callback that is overdue on arrival still gets an attempt.
+  local ended_ms = math.max(tonumber(callback.ended) or now_ms, now_ms - keep_ms)
+  add_to_index(entry, path_of(callback.to), ended_ms, now_us)
+end
+
+local requests = setmetatable({}, {__index = function() return 0 end})
+local function count_request(path)
+  for _, node in ipairs(path) do requests[node] = requests[node] + 1 end
+end
+for _, permit in ipairs(read_permits()) do count_request(permit.path) end
+
+-- `turn` advances with each step, so that a child that was served comes after its siblings.
+local turn, next_turn, is_blocked = now_us, math.huge, {}
+
+-- Returns the path to the next ticket that may be sent, and the ticket; or the path to an empty node, and that node.
+local function find(path, is_probing)
+  local level, node = #path, path[#path]
+  local skipped = 0
+  while requests[node] < (is_probing and 1 or LIMIT[level]) do
+    local child = redis.call('ZRANGEBYSCORE', key_of(node), 0, int(turn), 'LIMIT', skipped, 1)[1]
+    if not child then break end
+    if level == URL_LEVEL then return path, child end
+    local child_turn = turn
+    if not is_blocked[child] and (requests[child] == 0 or requests[node] < SHARED[level]) then
+      local first = first_turn(child, 0)
+      if not first then return path, child end
+      local held_until = tonumber(redis.call('HGET', health_of(child), 'held_until'))
+      child_turn = math.max(first, 1000 * (held_until or 0))
+      if child_turn <= turn then
+        local child_path = {unpack(path)}
+        child_path[level + 1] = child
+        -- After a hold, one request at a time tests whether the receiver has recovered.
+        local found, ticket = find(child_path, held_until ~= nil)
+        if found then return found, ticket end
+        is_blocked[child] = true
+      end
+    end
+    if child_turn > turn then redis.call('ZADD', key_of(node), int(child_turn), child) else skipped = skipped + 1 end
+  end
+  next_turn = math.min(next_turn, first_turn(node, '(' .. int(turn)) or math.huge)
+end
+
+local leased, steps = {}, 0
+while #leased < wanted and steps < BATCH do
+  local path, ticket = find({ROOT})
+  if not path then break end
+  turn, steps = turn + 1, steps + 1
+  remove_from_index(path, ticket, turn)
+  local entry = #path == URL_LEVEL and entry_of(ticket)
+  if entry then
+    local permit = cjson.encode({path = path, to = decode_callback(entry).to, ticket = ticket, lease_until = lease_until})
+    redis.call('ZADD', pending, lease_until, entry)
+    redis.call('ZADD', in_flight, lease_until, permit)
+    redis.call('PEXPIRE', in_flight, ARGV[2])
+    count_request(path)
+    leased[#leased + 1] = {permit, entry}
+  end
+end
+
+local count, is_intact = redis.call('ZCARD', pending), redis.call('EXISTS', index)
+if count > 0 then
+  -- The set must not expire under a running trigger, which reports each callback that it gives up. Version 1.1 set 90 days.
+  local ttl = redis.call('PTTL', pending)
+  redis.call('PEXPIRE', pending, int(ttl < 0 and keep_ms or math.min(math.max(ttl, 3600000), keep_ms)))
+  redis.call('SET', index, 1, 'PX', int(keep_ms))
+end
+local unindexed = redis.call('ZRANGEBYSCORE', pending, 0, '+inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+if unindexed then next_turn = math.min(next_turn, 1000 * unindexed) end
+if steps == BATCH or steps > 0 and #leased == wanted then next_turn = now_us end
+local next_ms = next_turn == math.huge and -1 or math.max(0, math.ceil((next_turn - now_us) / 1000))
+return {next_ms, indexed_bytes(), count, is_intact, leased}

@@ -1,0 +1,39 @@
+-- Gives up indexed callbacks that have expired without a last attempt, and drops callbacks while they need too much memory.
+-- A dropped callback is the largest one of the largest node at each level, so a receiver that is down loses its own
+-- callbacks before others lose any.
+--
+-- KEYS: see shared/callbackIndex. ARGV: age at which a callback expires (ms); the problem to report for it; bytes that
+--   the callbacks may use; the problem to report for a dropped one.
+-- Reply: 1 when work is left (else 0); a list with the recipient and the problem of each callback.
+-- include callbacks/callbackIndex
+-- include callbacks/callbackResult
+local BATCH = 100
+local failed = {}
+
+local function remove(entry, callback, reason, problem)
+  redis.call('ZREM', pending, entry)
+  give_up(counts, callback, reason, problem)
+  failed[#failed + 1] = {callback.to, problem}
+end
+
+local expired = redis.call('ZRANGEBYSCORE', pending, int(-1000 * (now_ms - ARGV[1])), '(0', 'WITHSCORES', 'LIMIT', 0, BATCH)
+for at = 1, #expired, 2 do
+  local callback = decode_callback(expired[at])
+  remove(expired[at], callback, 'expired', ARGV[2])
+  remove_from_index(path_of(callback.to), int(expired[at + 1]))
+end
+
+local excess = indexed_bytes() - ARGV[3]
+for _ = 1, BATCH do
+  if excess <= 0 then break end
+  local path, child = {}, ROOT
+  while #path < URL_LEVEL do
+    local largest = redis.call('ZRANGEBYSCORE', key_of(child), '-inf', '(0', 'LIMIT', 0, 1)[1]
+    if not largest then break end
+    path[#path + 1], child = child, string.sub(largest, 2)
+  end
+  local entry = #path == URL_LEVEL and entry_of(child)
+  if entry then remove(entry, decode_callback(entry), 'dropped', ARGV[4]) end
+  excess = excess - remove_from_index(path, child)
+end
+return {(#expired == 2 * BATCH or excess > 0) and 1 or 0, failed}

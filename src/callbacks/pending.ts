@@ -1,0 +1,117 @@
+import { mask } from '../core/errors';
+import type { RedisClient } from '../redis/client';
+import { MAX_SHARE, type Memory, readFullest } from '../redis/memory';
+import { luaScript } from '../redis/script';
+import { GIVE_UP_MS, jitter, type Verdict } from './retryPolicy';
+import { type CallbackReport, reportCallbacks } from './urls';
+
+/** How long a callback is reserved for the process that sends it, ms. Longer than the response timeout. */
+const LEASE_MS = 30_000;
+/** Time for the last attempt, after which a callback is given up without one, ms. */
+const LAST_ATTEMPT_MS = 600_000;
+const MIB = 1024 * 1024;
+/** The callbacks of a queue may always use `MIN_BYTES`, so that working receivers lose none when Redis is nearly full. */
+const MIN_BYTES = MIB;
+const MAX_BYTES = 256 * MIB;
+const MAX_SHARE_OF_QUEUE = 0.25;
+
+const EXPIRED = 'it could not be sent for three days';
+const DROPPED = 'dropped, because the pending callbacks of the queue exceeded their memory limit';
+
+/** A callback that this process may send. `entry` is a `DueCallback` as JSON. */
+export type Leased = readonly [permit: string, entry: string];
+
+interface Taken {
+  readonly leased: readonly Leased[];
+  /** Until the next callback may be due. 0: more work is left. */
+  readonly nextMs: number;
+  readonly bytes: number;
+  readonly count: number;
+  /** False when Redis does not remember that callbacks were pending. */
+  readonly isIntact: boolean;
+}
+
+type Failed = readonly [recipient: string, problem: string];
+
+const keysOf = ({ keys }: RedisClient, queueId: string): string[] => [
+  keys.callbacks(queueId),
+  keys.callbackIndex(queueId),
+  keys.counts(queueId),
+];
+
+/** The pending callbacks of a queue in Redis. `lua/shared/callbackIndex.lua` describes how they are stored. */
+export class PendingCallbacks {
+  private readonly keys: readonly string[];
+  private limit: { readonly memory: Memory | undefined; readonly bytes: number } | undefined;
+
+  constructor(
+    private readonly redis: RedisClient,
+    queueId: string,
+  ) {
+    this.keys = keysOf(redis, queueId);
+  }
+
+  /** Indexes new callbacks, and leases up to `max`. */
+  async take(max: number): Promise<Taken> {
+    const reply = await this.redis.run(takeScript, this.keys, [max, LEASE_MS, GIVE_UP_MS]);
+    const [nextMs, bytes, count, isIntact, leased] = reply as [
+      ...[number, number, number, number],
+      Leased[],
+    ];
+    return { leased, nextMs: nextMs < 0 ? Infinity : nextMs, bytes, count, isIntact: !!isIntact };
+  }
+
+  /** @returns false when another process has decided about the callback */
+  async finish(leased: Leased, verdict: Verdict): Promise<boolean> {
+    const { next, problem, retryInMs, health, pauseMs } = verdict;
+    const args = [next, mask(problem), retryInMs, health, pauseMs, jitter(Math.random())];
+    return (await this.redis.run(finishScript, this.keys, [...leased, ...args])) === 1;
+  }
+
+  /**
+   * Gives up callbacks that have expired or exceed the memory limit.
+   *
+   * @param bytes what the callbacks use now
+   */
+  async trim(bytes: number): Promise<{ readonly failed: Failed[]; readonly hasMore: boolean }> {
+    const args = [GIVE_UP_MS + LAST_ATTEMPT_MS, EXPIRED, await this.maxBytes(bytes), DROPPED];
+    const [more, failed] = (await this.redis.run(trimScript, this.keys, args)) as [0 | 1, Failed[]];
+    return { failed, hasMore: more === 1 };
+  }
+
+  /** Computed once for each memory reading: the same reading does not show what has been dropped since. */
+  private async maxBytes(bytes: number): Promise<number> {
+    if (bytes <= MIN_BYTES) return MAX_BYTES;
+    const memory = await readFullest(this.redis);
+    if (!memory) return MAX_BYTES;
+    if (this.limit?.memory !== memory) {
+      const free = memory.limit * MAX_SHARE - memory.used;
+      const allowed = Math.min(MAX_BYTES, memory.limit * MAX_SHARE_OF_QUEUE, bytes + free);
+      this.limit = { memory, bytes: Math.round(Math.max(MIN_BYTES, allowed)) };
+    }
+    return this.limit.bytes;
+  }
+}
+
+/**
+ * Reports the callbacks of a task. A callback that is due and has had no attempt gets the reason why it is held back.
+ *
+ * @param stored the field `callbacks` of the task
+ */
+export async function reportCallbacksOf(
+  redis: RedisClient,
+  queueId: string,
+  stored: string,
+): Promise<CallbackReport[]> {
+  const notified = JSON.parse(stored) as Record<string, string>;
+  const due = Object.keys(notified).filter((to) => /^\d+$/.test(notified[to] ?? ''));
+  if (due.length === 0) return reportCallbacks(stored);
+  const reasons = (await redis.run(explainScript, keysOf(redis, queueId), due)) as string[];
+  for (const [at, to] of due.entries()) notified[to] = `${notified[to]} ${reasons[at]}`;
+  return reportCallbacks(JSON.stringify(notified));
+}
+
+const takeScript = luaScript(__dirname, 'takeCallbacks');
+const finishScript = luaScript(__dirname, 'finishCallback');
+const trimScript = luaScript(__dirname, 'trimCallbacks');
+const explainScript = luaScript(__dirname, 'explainWait');

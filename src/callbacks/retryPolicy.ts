@@ -1,0 +1,107 @@
+import type { IncomingHttpHeaders } from 'node:http';
+
+import { DAY_MS, HOUR_MS } from '../core/time';
+import { type PostResult, RESPONSE_TIMEOUT_MS } from './post';
+
+/** How long after the end of its task a callback is retried. */
+export const GIVE_UP_MS = 3 * DAY_MS;
+const MIN_BACKOFF_MS = 2000;
+const MAX_BACKOFF_MS = 6 * HOUR_MS;
+/** A longer Retry-After counts as this, because it stops every callback to the receiver. */
+const MAX_RETRY_AFTER_MS = HOUR_MS;
+
+/**
+ * What an attempt says about the receiver. `finishCallback.lua` acts on it.
+ *
+ * | health | after | effect |
+ * |---|---|---|
+ * | responding | any other response | ends the slowdown |
+ * | throttling | 429; 503 with Retry-After | holds the whole receiver |
+ * | unavailable | 502, 503, 504, a connection error | holds the URL, and similar URLs if many fail |
+ * | hanging | a timeout | holds the URL |
+ * | unknown | no request | none |
+ */
+type ReceiverHealth = 'responding' | 'throttling' | 'unavailable' | 'hanging' | 'unknown';
+
+/** The result of an attempt, or the reason why no request was sent. */
+export type Attempt =
+  | PostResult
+  | { readonly kind: 'forbidden'; readonly problem: string }
+  | { readonly kind: 'paused'; readonly problem: string; readonly ms: number };
+
+export interface Verdict {
+  /** `gone` and `expired` give the callback up. */
+  readonly next: 'delivered' | 'retry' | 'gone' | 'expired';
+  /** Empty when nothing failed. */
+  readonly problem: string;
+  readonly health: ReceiverHealth;
+  /** How long the whole receiver is paused, ms. */
+  readonly pauseMs: number;
+  readonly retryInMs: number;
+}
+
+/**
+ * Decides what follows an attempt. A retry waits for half of the callback's age on average, which makes about 40 attempts
+ * in three days.
+ *
+ * @param ageMs since the end of the task
+ * @param random from 0 to 1, for the jitter
+ */
+export function judge(attempt: Attempt, ageMs: number, random: number): Verdict {
+  const noDelay = { problem: '', pauseMs: 0, retryInMs: 0 };
+  const failed = (problem: string, health: ReceiverHealth, retryAfterMs = 0): Verdict => {
+    const backoffMs = Math.min(Math.max(ageMs / 2, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
+    const leftMs = GIVE_UP_MS - ageMs;
+    return {
+      next: leftMs > 0 ? 'retry' : 'expired',
+      problem,
+      health,
+      pauseMs: health === 'throttling' ? retryAfterMs : 0,
+      retryInMs: Math.ceil(Math.max(Math.min(backoffMs * jitter(random), leftMs), retryAfterMs)),
+    };
+  };
+  switch (attempt.kind) {
+    case 'aborted':
+      return { ...noDelay, next: 'retry', health: 'unknown' };
+    case 'forbidden':
+      return failed(attempt.problem, 'unknown');
+    case 'paused':
+      return failed(attempt.problem, 'throttling', attempt.ms);
+    case 'timeout':
+      return failed(`no response within ${RESPONSE_TIMEOUT_MS / 1000} s`, 'hanging');
+    case 'error':
+      return failed(attempt.message || 'the connection failed', 'unavailable');
+    case 'response': {
+      const { status, headers } = attempt;
+      const problem = `HTTP status ${status}`;
+      const responded = { ...noDelay, health: 'responding' } as const;
+      if (status >= 200 && status < 300) return { ...responded, next: 'delivered' };
+      if (status === 410) return { ...responded, next: 'gone', problem };
+      const retryAfterMs = readRetryAfter(headers);
+      return failed(problem, healthOf(status, retryAfterMs), retryAfterMs);
+    }
+  }
+}
+
+/** A factor from 0.5 to 1.5, so that callbacks that failed together are not retried together. */
+export const jitter = (random: number): number => 0.5 + random;
+
+function healthOf(status: number, retryAfterMs: number): ReceiverHealth {
+  if (status === 429 || (status === 503 && retryAfterMs > 0)) return 'throttling';
+  return [502, 503, 504].includes(status) ? 'unavailable' : 'responding';
+}
+
+/** @returns ms; 0 when the header is missing, invalid or in the past */
+function readRetryAfter({ 'retry-after': text = '', date = '' }: IncomingHttpHeaders): number {
+  // A date is compared with the receiver's own clock, which may be wrong.
+  const ms = /^\d+(\.\d+)?$/.test(text)
+    ? Number(text) * 1000
+    : readHttpDate(text) - (readHttpDate(date) || Date.now());
+  return ms > 0 ? Math.ceil(Math.min(ms, MAX_RETRY_AFTER_MS)) : 0;
+}
+
+/** NaN for anything without a time of day. The obsolete asctime format is in GMT without saying so. */
+function readHttpDate(text: string): number {
+  if (!/\d\d:\d\d/.test(text)) return NaN;
+  return Date.parse(/:\d\d \d{4}$/.test(text) ? `${text} GMT` : text);
+}

@@ -1,0 +1,97 @@
+import type { Callbacks } from '../callbacks/callbacks';
+import { GIVE_UP_MS } from '../callbacks/retryPolicy';
+import { findMessage } from '../conversations/lookup';
+import { currentTime } from '../core/time';
+import { readJoinKey } from '../domain/groups';
+import type { TaskName } from '../domain/task';
+import { joinKeyOf } from '../groups/children';
+import { HANDED_OFF, handedOffKey } from '../groups/handOff';
+import { tasksNamed } from '../queues/queues';
+import type { RedisClient } from '../redis/client';
+import { DueSet } from '../redis/dueSet';
+import { readTask } from '../redis/taskRecord';
+
+export interface CallbackFollowersOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly callbacks: Callbacks;
+  onUnavailable(error: unknown): void;
+}
+
+/** Written by `scheduleCallbacks.lua`. */
+interface Follower {
+  /** The recipient. */
+  readonly to: string;
+  /** Key of the join, or of the task that was handed off. */
+  readonly successor: string;
+  /** ms since 1970. */
+  readonly since: string;
+}
+
+const LEASE_MS = 30_000;
+/** A follower is checked again after a tenth of its age, within these bounds, ms. */
+const MIN_POLL_MS = 250;
+const MAX_POLL_MS = 30_000;
+const NO_SUCCESSOR = 'Redis had no record of the join or the handed-off task for three days';
+
+/**
+ * Serves senders who repeat a task after it has fanned out or handed off. The successor's message has left without their
+ * callback URLs, and its queue may be unknown, so they poll for its end and then register with it.
+ */
+export class CallbackFollowers extends DueSet {
+  constructor({ redis, queueId, callbacks, onUnavailable }: CallbackFollowersOptions) {
+    super({
+      redis,
+      onUnavailable,
+      set: redis.keys.callbackFollowers(queueId),
+      channel: redis.keys.callbackFollowersDue(queueId),
+      ttlMs: GIVE_UP_MS,
+      leaseMs: LEASE_MS,
+      async handle(entry, signal) {
+        const { to, successor, since } = JSON.parse(entry) as Follower;
+        const task = await findSuccessor(redis, successor);
+        if (task?.hasEnded && (await callbacks.register(task, task.fingerprint, [to], signal))) {
+          return undefined;
+        }
+        const ageMs = currentTime() - Number(since);
+        if (ageMs < GIVE_UP_MS || task || (await hasGroup(redis, successor))) {
+          return Math.round(Math.min(Math.max(ageMs / 10, MIN_POLL_MS), MAX_POLL_MS));
+        }
+        await callbacks.giveUp(to, 'expired', NO_SUCCESSOR, signal);
+        return undefined;
+      },
+    });
+    this.request();
+  }
+}
+
+/** Derives the key of a successor from what version 1.1 recorded about a fan-out or hand-off. */
+export async function successorOf(
+  redis: RedisClient,
+  task: TaskName,
+  delegatedTo: string,
+  firstSeen: string,
+): Promise<string> {
+  if (delegatedTo === HANDED_OFF) return handedOffKey(task, firstSeen);
+  return await joinKeyOf(redis, delegatedTo);
+}
+
+/** The task with this key in any queue. For a message of a conversation it is the run that answers it. */
+async function findSuccessor(
+  redis: RedisClient,
+  key: string,
+): Promise<(TaskName & { readonly fingerprint: string; readonly hasEnded: boolean }) | undefined> {
+  const [queue] = await tasksNamed(redis, key);
+  if (!queue) return undefined;
+  const { queueId } = queue;
+  const task = { queueId, key: (await findMessage(redis, { queueId, key }))?.run ?? key };
+  const record = await readTask(redis, task, 'endedAt', 'fingerprint', 'isWithdrawn');
+  const { endedAt, fingerprint = '', isWithdrawn } = record;
+  return { ...task, fingerprint, hasEnded: endedAt !== undefined && !isWithdrawn };
+}
+
+/** A join has no record until its children have ended. */
+async function hasGroup(redis: RedisClient, key: string): Promise<boolean> {
+  const name = readJoinKey(key);
+  return name !== undefined && (await joinKeyOf(redis, name.group)) === key;
+}

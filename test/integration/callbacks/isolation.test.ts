@@ -1,0 +1,64 @@
+import { until } from '../../support/until';
+import { worldForEachTest } from '../../support/world';
+import { sendersIn } from './senders';
+
+const world = worldForEachTest();
+const senders = sendersIn(world);
+
+/** A quarter of the response timeout: a callback that waited for a hanging one would take longer. */
+const PROMPT_MS = 5000;
+const called = (task: string) =>
+  until(
+    `the callback of ${task}`,
+    async () => (await senders.statusOf(task))?.state === 'called',
+    PROMPT_MS,
+  );
+
+const inLetters = (index: number) =>
+  `${index}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit] ?? '');
+
+/** `N` is the number of the task, and `L` the same in letters. */
+test.each([
+  ['/hangs', '/works'],
+  ['/hangs?task=N', '/works?task=1'],
+  ['/hooks/hangs/N', '/hooks/works/1'],
+  ['/hangs/L', '/works/a'],
+  ['/tasks/N/hangs', '/tasks/1/works'],
+  ['/hook?to=hangs&task=N', '/hook?to=works&task=1'],
+  ['/hook?customer=1', '/hook?customer=2'],
+  ['/v1/webhook/7f3a/N', '/v1/webhook/9c1e/1'],
+  ['/catch/12/34', '/catch/12/35'],
+])('300 callbacks to %s that hang do not hold back %s', async (hangs, works) => {
+  const receiver = await senders.receiver((path) => (path === works ? 200 : undefined));
+  await world.consume({}, undefined, senders.allowing(receiver));
+  const pathOf = (index: number) => hangs.replace('N', `${index}`).replace('L', inLetters(index));
+  await senders.makeDue(300, (index) => receiver.url + pathOf(index));
+  await receiver.until(() => receiver.open.size >= 8);
+  for (const task of ['a', 'b']) {
+    await senders.dispatch(task, receiver.url + works);
+    await called(task);
+  }
+  expect(receiver.open.size).toBeLessThanOrEqual(16);
+});
+
+test('URLs that answer 502 do not slow down another customer on the same route', async () => {
+  const receiver = await senders.receiver((path) => (path.startsWith('/hook/c1/') ? 502 : 200));
+  await world.consume({}, undefined, senders.allowing(receiver));
+  await senders.makeDue(300, (index) => `${receiver.url}/hook/c1/${index}`);
+  await receiver.until(() => receiver.requests.length >= 10);
+  await senders.makeDue(50, (index) => `${receiver.url}/hook/c2/${index}`);
+  const countOf = (customer: string) =>
+    receiver.requests.filter(({ path }) => path.includes(customer)).length;
+  await receiver.until(() => countOf('c2') === 50);
+  expect(countOf('c1')).toBeLessThan(30);
+});
+
+test('5,000 callbacks for a silent receiver do not hold back another receiver', async () => {
+  const silent = await senders.receiver(() => undefined);
+  const healthy = await senders.receiver(() => 200);
+  await world.consume({}, undefined, senders.allowing(silent, healthy));
+  await senders.makeDue(5000, (index) => `${silent.url}/tasks/${index}`);
+  await senders.dispatch('a', healthy.url);
+  await called('a');
+  expect(silent.requests.length).toBeLessThanOrEqual(16);
+});

@@ -1,0 +1,185 @@
+import { Callbacks } from '../../../src/callbacks/callbacks';
+import { NO_CALLBACKS } from '../../../src/callbacks/urls';
+import { DAY_MS } from '../../../src/core/time';
+import { metricsText } from '../../../src/monitoring/metrics';
+import { collectSnapshot } from '../../../src/monitoring/snapshot';
+import { closeIdleRedisClients, withRedis } from '../../../src/redis/client';
+import { hostOf, report, SUCCEEDED } from '../../support/groupWorld';
+import { type RedisServer, startRedis } from '../../support/redis';
+import { until } from '../../support/until';
+import { newWorld, TestHost, type World } from '../../support/world';
+import { sendersIn } from './senders';
+
+const MAX_MEMORY = 16 * 1024 * 1024;
+const TEXT = 'word '.repeat(3000);
+const LARGE = { result: JSON.stringify(TEXT) };
+
+let server: RedisServer;
+const world = {} as World;
+beforeAll(async () => {
+  server = await startRedis({ args: ['--maxmemory', String(MAX_MEMORY)] });
+});
+afterAll(() => server.stop());
+beforeEach(async () => {
+  const { host, port } = server;
+  Object.assign(world, await newWorld({ kind: 'standalone', host, port }));
+});
+afterEach(() => world.end());
+const senders = sendersIn(world);
+
+const memoryUsed = async () =>
+  Number(/used_memory:(\d+)/.exec(await world.keys.client.info('memory'))?.[1]);
+const pendingUrls = async () => {
+  const entries = await world.keys.client.zrange(await senders.pendingKey(), 0, -1);
+  return entries.map((entry) => (JSON.parse(entry) as { to: string }).to);
+};
+const publishWithCallback = (task: string, url: string) =>
+  world.publishSigned(
+    'work',
+    { task_id: task, intent: 'x' },
+    { 'x-swarm-callbacks': [`${url} ${task}`] },
+  );
+
+test('callbacks beyond a quarter of the memory are dropped from the largest backlog only, and reported everywhere', async () => {
+  const dead = await senders.receiver(() => [503, { 'retry-after': '600' }]);
+  const other = await senders.receiver(() => [503, { 'retry-after': '600' }]);
+  const host = hostOf(async (item) => {
+    await report(world, item, { kind: 'complete', result: `${TEXT} and more`.padEnd(16_000) });
+    return SUCCEEDED;
+  });
+  const { event } = await world.consume({}, host, senders.allowing(dead, other));
+  await senders.makeDue(20, () => other.url, LARGE);
+  await senders.makeDue(20, () => `${dead.url}/small`, LARGE);
+  await senders.dispatch('largest', `${dead.url}/large`);
+  await until('its reason', async () => (await senders.statusOf('largest'))?.error);
+  expect(await senders.alerts()).toEqual([]);
+  await senders.makeDue(400, () => `${dead.url}/large`, LARGE);
+
+  const error = expect.stringContaining('memory limit');
+  const failure = await event('callback_failed', ({ task }) => task === 'largest');
+  expect(failure).toMatchObject({ address: `${dead.url}/large`, error });
+  expect(await senders.statusOf('largest')).toMatchObject({ state: 'failed', error });
+  const fitting = MAX_MEMORY / 4 / TEXT.length;
+  await until('the limit', async () => (await senders.pending()) < fitting);
+  const urls = await pendingUrls();
+  expect(urls.length).toBeGreaterThan(0.8 * fitting);
+  expect(urls.filter((to) => !to.includes('/large'))).toHaveLength(40);
+  expect(await senders.alerts()).toMatchObject([{ alert: 'callbacks_failed', name: 'work' }]);
+  expect(metricsText(await collectSnapshot(world.redis, world.broker))).toMatch(
+    /callbacks_failed_total\{queue="work",.*reason="dropped"\} 1\d\d\n/,
+  );
+});
+
+test('callbacks do not keep Redis above 80 % of its memory, and a working receiver still gets its own', async () => {
+  const dead = await senders.receiver(() => 502);
+  const healthy = await senders.receiver(() => 200);
+  await world.consume({}, undefined, senders.allowing(dead, healthy));
+  for (let at = 0; (await memoryUsed()) < 0.68 * MAX_MEMORY; at += 1) {
+    await world.keys.client.set(`${world.keys.prefix}:other:${at}`, 'x'.repeat(100_000));
+  }
+  for (const batch of [1, 2, 3, 4]) {
+    await senders.makeDue(50, (index) => `${dead.url}/${batch}-${index}`, LARGE);
+  }
+  await until('80 %', async () => (await memoryUsed()) < 0.81 * MAX_MEMORY, 10_000);
+  await senders.dispatch('a', healthy.url);
+  await healthy.until(() => healthy.requests.length === 1);
+});
+
+test('without an allowlist pending callbacks stay within their memory limit, and expire after three days', async () => {
+  const { settled, event } = await world.consume({});
+  await publishWithCallback('a', 'https://shop.invalid/');
+  await settled(1);
+  const ttl = async () => await world.keys.client.pttl(await senders.pendingKey());
+  expect(await ttl()).toBeLessThanOrEqual(3 * DAY_MS);
+  await senders.makeDue(400, () => 'https://desk.invalid/', LARGE);
+  await event('callback_failed');
+  expect(await ttl()).toBeLessThanOrEqual(3 * DAY_MS);
+
+  // The score of an indexed callback is its end, in negative microseconds.
+  const key = await senders.pendingKey();
+  const old = (await world.keys.client.zrange(key, 0, -1)).find((one) => one.includes('shop'));
+  await world.keys.client.zincrby(key, 1000 * 3.1 * DAY_MS, old ?? '');
+  await publishWithCallback('b', 'https://shop.invalid/');
+  await event('callback_failed', ({ task }) => task === 'a');
+  const error = 'it could not be sent for three days';
+  expect(await senders.statusOf('a')).toMatchObject({ state: 'failed', error });
+});
+
+test('a callback that is overdue gets a last attempt, and raises the alert if that fails', async () => {
+  const receiver = await senders.receiver((path) => (path === '/0' ? 200 : 500));
+  const { event } = await world.consume({}, undefined, senders.allowing(receiver));
+  const ended = String(Date.now() - 10 * DAY_MS);
+  await senders.makeDue(2, (index) => `${receiver.url}/${index}`, { ended });
+  expect(await event('callback_failed')).toMatchObject({ task: 't1', error: 'HTTP status 500' });
+  await until('no pending callback', async () => (await senders.pending()) === 0);
+  expect(receiver.requests).toHaveLength(2);
+  expect(await senders.alerts()).toMatchObject([{ text: expect.stringContaining('1 expired') }]);
+});
+
+test('a sender for whom its task has no room is reported', async () => {
+  const receiver = await senders.receiver(() => 200);
+  const host = new TestHost(() => undefined);
+  const { event } = await world.consume({}, host, senders.allowing(receiver));
+  for (let at = 0; at < 9; at += 1) {
+    await senders.dispatch(`t${at}`, `${receiver.url}/?${'x'.repeat(1900)}`, { key: 'same' });
+  }
+  expect((await event('callback_failed')).error).toContain('too many senders');
+  expect(await senders.alerts()).toHaveLength(1);
+});
+
+test('callbacks that Redis loses while they are pending are logged', async () => {
+  const receiver = await senders.receiver(() => [429, { 'retry-after': '600' }]);
+  const { event } = await world.consume({}, undefined, senders.allowing(receiver));
+  await senders.dispatch('a', receiver.url);
+  await until('the failure', async () => (await senders.statusOf('a'))?.error);
+  const key = await senders.pendingKey();
+  await world.keys.client.flushall();
+  await world.keys.client.publish(`${key}-due`, '');
+  expect(await event('callbacks_lost')).toEqual({ count: 1 });
+});
+
+test('a queued task whose signing key Redis has lost runs, and its callback is logged as lost', async () => {
+  const receiver = await senders.receiver(() => 200);
+  await (await world.consume({}, undefined, senders.allowing(receiver))).close();
+  await senders.dispatch('a', `${receiver.url}/done?token=secret`);
+  await closeIdleRedisClients();
+  await world.keys.clear();
+  const { settled, event } = await world.consume({}, undefined, senders.allowing(receiver));
+  await settled(1);
+  expect(await event('callback_failed')).toEqual({
+    task: 'a',
+    address: `${receiver.url}/done`,
+    error: expect.stringContaining('signing key'),
+  });
+}, 60_000);
+
+test('a task with an invalid signature and a malformed callback header runs, and raises no alert', async () => {
+  const { settled, event } = await world.consume({});
+  const signature = `${(await world.signer()).signText('').split('.')[1]}.invalid`;
+  const headers = { 'x-swarm-signature': signature, 'x-swarm-callbacks': ['nowhere#<%> a', 7] };
+  await world.plain.publish('work', { task_id: 'a', intent: 'x' }, { headers });
+  expect(await settled(1)).toMatchObject([{ result: { kind: 'done' } }]);
+  expect(await event('callback_failed')).toMatchObject({ task: 'a', address: 'nowhere' });
+  expect(await senders.alerts()).toEqual([]);
+});
+
+test('the callback of a message that never became a task has its error masked', async () => {
+  const receiver = await senders.receiver(() => 200);
+  await world.consume({}, undefined, senders.allowing(receiver));
+  await withRedis(world.redis, async (redis) => {
+    const callbacks = new Callbacks({
+      ...NO_CALLBACKS,
+      ...{ redis, queue: 'work', queueId: await senders.queueId() },
+      ...{ emit: jest.fn(), onUnavailable: jest.fn(), successorOf: jest.fn() },
+      waitForRedis: (operation) => operation(),
+    });
+    const cause = {
+      reason: 'internal_error',
+      message: 'amqp://ann:hunter2@broker failed',
+    } as const;
+    await callbacks.refused({ 'x-swarm-callbacks': [`${receiver.url}/ a`] }, 'dead-1', cause);
+    callbacks.stop();
+  });
+  await receiver.until(() => receiver.requests.length === 1);
+  expect(receiver.requests[0]?.json.message).toMatch(/^amqp:.*\*\*\*@broker failed$/);
+});

@@ -1,0 +1,102 @@
+import type { ServerResponse } from 'node:http';
+
+import { readCallbackSettings } from '../../../src/callbacks/urls';
+import { checkAlertsNow } from '../../../src/monitoring/monitor';
+import { monitorSchema } from '../../../src/monitoring/settings';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { withRedis, withRedisOf } from '../../../src/redis/client';
+import { Keys } from '../../../src/redis/keys';
+import { getTask } from '../../../src/tasks/getTask';
+import { dispatchAll } from '../../support/dispatchAll';
+import { listenOnLoopback, type Loopback, readBody } from '../../support/loopback';
+import { Watchers } from '../../support/watchers';
+import type { World } from '../../support/world';
+
+/** A response. Undefined leaves the request open. */
+type Reply = number | readonly [status: number, headers: Record<string, string>] | undefined;
+
+export interface ScriptedReceiver {
+  readonly url: string;
+  /** `at` is ms of the monotonic clock. */
+  readonly requests: { path: string; at: number; json: Record<string, unknown> }[];
+  /** Requests without a response so far. */
+  readonly open: Set<ServerResponse>;
+  until(condition: () => boolean): Promise<void>;
+}
+
+/** Receivers, and the senders of tasks with callbacks. The receivers stop after each test. */
+export function sendersIn(world: World) {
+  const servers: Loopback[] = [];
+  afterEach(() => Promise.all(servers.splice(0).map((server) => server.stop())));
+  const queueId = (queue = 'work') =>
+    withRedis(world.redis, (redis) => queueIdOfQueue(redis, queue));
+  const pendingKey = async () => new Keys(world.redis.prefix).callbacks(await queueId());
+  return {
+    queueId,
+    pendingKey,
+    pending: async () => await world.keys.client.zcard(await pendingKey()),
+
+    async receiver(reply: (path: string, count: number) => Reply): Promise<ScriptedReceiver> {
+      const requests: ScriptedReceiver['requests'] = [];
+      const open = new Set<ServerResponse>();
+      const watchers = new Watchers(() => `${requests.length} requests, ${open.size} open`);
+      const server = await listenOnLoopback(async (request, response) => {
+        const path = request.url ?? '';
+        const json = JSON.parse(await readBody(request)) as Record<string, unknown>;
+        requests.push({ path, json, at: performance.now() });
+        const given = reply(path, requests.length);
+        if (given === undefined) open.add(response.on('close', () => open.delete(response)));
+        else if (typeof given === 'number') response.writeHead(given).end();
+        else response.writeHead(...given).end();
+        watchers.changed();
+      });
+      servers.push(server);
+      return { url: server.url, requests, open, until: (condition) => watchers.until(condition) };
+    },
+
+    allowing: (...receivers: { readonly url: string }[]) => ({
+      callbacks: readCallbackSettings({
+        AGENT_SWARM_CALLBACK_URLS: receivers.map(({ url }) => url).join(),
+      }),
+    }),
+
+    /** Tasks with the same `key` are duplicates. */
+    async dispatch(taskId: string, callbackUrl?: string, { queue = 'work', key = taskId } = {}) {
+      const to = { kind: 'queue', queue } as const;
+      const task = { to, intent: 'x', taskId, deduplicateBy: 'custom', customKey: key } as const;
+      const results = await dispatchAll(
+        world.broker,
+        [{ ...task, callbackUrl }],
+        withRedisOf(world.redis),
+      );
+      expect(results).toMatchObject([{ ok: true }]);
+    },
+
+    /** Makes callbacks due as a worker of version 1.1 does. */
+    async makeDue(count: number, urlOf: (index: number) => string, fields: object = {}) {
+      const [key, now] = [await pendingKey(), Date.now()];
+      const entries = Array.from({ length: count }, (_, index) => [
+        now,
+        JSON.stringify({
+          to: `${urlOf(index)} t${index}`,
+          state: 'done',
+          ended: `${now}`,
+          ...fields,
+        }),
+      ]);
+      await world.keys.client.zadd(key, ...entries.flat());
+      await world.keys.client.pexpire(key, 90 * 86_400_000);
+      await world.keys.client.publish(`${key}-due`, '');
+    },
+
+    async statusOf(key: string, queue = 'work') {
+      const name = { queueId: await queueId(queue), key };
+      return (await withRedis(world.redis, (redis) => getTask(redis, name))).callbacks?.[0];
+    },
+
+    async alerts() {
+      const settings = monitorSchema.parse({ watch: ['callbacks_failed'] });
+      return (await checkAlertsNow(settings, world)).alerts;
+    },
+  };
+}
