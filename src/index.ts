@@ -67,7 +67,6 @@ export {
   consumerSchema,
   type ConsumerSettings,
   conversationSchema,
-  DEFAULT_SPILL_LANES,
   dispatchSchema,
   type DispatchSettings,
   EXCHANGE_TYPES,

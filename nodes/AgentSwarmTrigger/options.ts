@@ -1,10 +1,10 @@
-import { consumerSchema, conversationSchema, DEFAULT_SPILL_LANES, MAX_BODY_BYTES } from '../../src';
+import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src';
 import { dataSchemaFields, type Field, field, propertiesOf, type Property } from '../shared/fields';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
 import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';
 
 /** The engine's own defaults. The form shows them, and n8n stores only the options that a person added. */
-export const DEFAULTS = consumerSchema.parse({ topology: { queue: 'any' } });
+export const DEFAULTS = triggerSchema.parse({ topology: { queue: 'any' } });
 
 const retries = field.collection('Retries', {
   maxAttempts: field.number(
@@ -203,7 +203,7 @@ const prioritiesAndTenants = field.collection('Priorities and Tenants', {
   spillLanes: field.number(
     'Spill Lanes',
     'How many extra RabbitMQ queues may be created for large backlogs. The backlog of one tenant or key waits in each, in order, while other tasks go on.',
-    { max: 64, default: DEFAULT_SPILL_LANES },
+    { max: 64, default: DEFAULTS.spillLanes },
   ),
   fairQueues: field.number(
     'Fair Queues',
