@@ -15,6 +15,9 @@ export const tenantGroupOf = (task: Task): string =>
 
 export const keyGroupOf = ({ key }: Task): string => `key:${key}`;
 
+/** What a message notes instead of its group when it has lost its turn there. */
+export const deferredFrom = (group: string): string => `deferred:${group}`;
+
 /** The group in which a message has waited before; undefined if it has not. */
 export function groupIn({ headers }: Delivery): string | undefined {
   const header = headers[HEADER.backlog];

@@ -1,10 +1,12 @@
 import type { Alarm } from '../../core/alarm';
 import { HEADER } from '../../domain/names';
+import type { Task } from '../../domain/task';
+import { deferredFrom } from '../../messages/backlogGroup';
 import type { Deferrals } from './deferrals';
 import type { Requeue, Spill } from './gate';
 import { RENEWAL } from './holdTimes';
 import type { Ticket } from './ticket';
-import { isAhead, type Position, positionOf } from './waitQueues';
+import { goesBefore, type Position, positionOf } from './waitQueues';
 
 /** A spill lane that is lent to a group. */
 export interface OpenLane {
@@ -41,6 +43,8 @@ interface Entry extends Place {
   /** False for the head of a lane, which has a place reserved for that lane and is never evicted. */
   readonly isCounted: boolean;
   readonly waiter: Alarm;
+  /** It goes before the tasks in its group's lane, so it must not move there. */
+  isAhead: boolean;
 }
 
 const PLACES_PER_SLOT = 4;
@@ -116,20 +120,17 @@ export class Backlog {
     return spill;
   }
 
-  /** Tells that a delivery of a group has come from the queue. */
-  arrived({ turn, waitedIn }: Ticket, group: string): void {
-    if (!turn && waitedIn === group) this.deferrals.returned(group);
-  }
-
   /** @param waiter is woken when the delivery is evicted */
   add(ticket: Ticket, group: string, waiter: Alarm): Place {
     const { task, turn } = ticket;
+    if (ticket.waitedIn === deferredFrom(group)) this.deferrals.returned(group);
     const entry: Entry = {
       ticket,
       group,
       waiter,
       position: positionOf(task.firstSeen, task),
       isCounted: turn?.group !== group,
+      isAhead: this.lanes?.find(group) !== undefined && !isRetry(task),
       eviction: undefined,
       exits: ['lane', 'delay'],
       leave: () => {
@@ -140,7 +141,7 @@ export class Backlog {
     };
     const entries = this.groups.get(group) ?? [];
     this.groups.set(group, entries);
-    const before = entries.findLastIndex(({ position }) => isAhead(position, entry.position));
+    const before = entries.findLastIndex(({ position }) => goesBefore(position, entry.position));
     entries.splice(before + 1, 0, entry);
     if (entry.isCounted) this.count += 1;
     ticket.group = group;
@@ -173,8 +174,7 @@ export class Backlog {
     // The caller of `add` has yet to complete its place.
     await Promise.resolve();
     while (this.count > this.capacity) {
-      // A single task needs no lane to keep its order.
-      const group = this.longest('lane')[1]?.group;
+      const group = this.longest('lane')[0]?.group;
       const lane = group === undefined ? undefined : await this.lanes?.open(group);
       if (group !== undefined && lane) this.moveGroup(group, lane);
       else if (this.count <= this.capacity || !this.deferOne()) break;
@@ -183,9 +183,11 @@ export class Backlog {
   }
 
   private moveGroup(group: string, lane: OpenLane): void {
-    const entries = this.groups.get(group) ?? [];
-    // The first stays if it is asking for its permit or lease: it would arrive in the lane after the others.
-    for (const entry of entries.slice(entries[0]?.waiter.isAsleep ? 0 : 1)) {
+    const entries = [...(this.groups.get(group) ?? [])];
+    const [first] = entries;
+    // It is asking for its permit or lease, and would arrive in the lane after the others.
+    if (first && !first.waiter.isAsleep) first.isAhead = true;
+    for (const entry of entries) {
       if (mayTake('lane', entry)) this.evict(entry, this.spill(entry.ticket, group, lane));
     }
     this.evicted = new Promise((resolve) => setImmediate(resolve));
@@ -194,8 +196,10 @@ export class Backlog {
   /** @returns false when no task may be deferred */
   private deferOne(): boolean {
     const last = this.longest('delay').at(-1);
-    if (last) this.evict(last, { kind: 'requeue', delayMs: this.deferrals.defer(last.group) });
-    return last !== undefined;
+    if (!last) return false;
+    last.ticket.group = deferredFrom(last.group);
+    this.evict(last, { kind: 'requeue', delayMs: this.deferrals.defer(last.group) });
+    return true;
   }
 
   /** The entries that may take an exit, of the group with most of them. Of equal groups the oldest, so that a new one can grow. */
@@ -235,12 +239,14 @@ export class Backlog {
   }
 }
 
-const mayTake = (exit: Exit, { isCounted, exits }: Entry): boolean =>
-  isCounted && exits.includes(exit);
+const mayTake = (exit: Exit, { isCounted, isAhead, exits }: Entry): boolean =>
+  isCounted && exits.includes(exit) && !(isAhead && exit === 'lane');
+
+const isRetry = ({ delivery }: Task): boolean => HEADER.attempt in delivery.headers;
 
 /** Whether a task was ahead of those in a lane: it has waited in their group, is a retry, or was unacknowledged before. */
 function hasHadTurn({ task, waitedIn }: Ticket, group: string, { front }: OpenLane): boolean {
   const { delivery, sentAt } = task;
-  if (waitedIn === group || HEADER.attempt in delivery.headers) return true;
+  if (waitedIn === group || isRetry(task)) return true;
   return delivery.redelivered && (sentAt ?? -Infinity) <= front;
 }

@@ -38,7 +38,6 @@ export class TenantGate {
     const keyGroup = keyGroupOf(task);
     const group = ticket.waitedIn === keyGroup ? keyGroup : tenantGroupOf(task);
     ticket.group = group;
-    backlog.arrived(ticket, group);
     const lane = backlog.laneAhead(ticket, group);
     if (!lane) return await this.waitForPermit(ticket, group);
     permits.recordWait(task);

@@ -27,7 +27,7 @@ export const positionOf = (
   precedence,
 });
 
-export const isAhead = (one: Position, other: Position): boolean =>
+export const goesBefore = (one: Position, other: Position): boolean =>
   one.rank === other.rank ? one.arrivedAt <= other.arrivedAt : one.rank < other.rank;
 
 /** An entry in a wait queue. */
@@ -65,7 +65,7 @@ export class WaitQueues {
     const queue = this.queues.get(name) ?? { waiters: [], urgentInTurn: 0 };
     this.queues.set(name, queue);
     const at =
-      queue.waiters.findLastIndex(({ position }) => isAhead(position, waiter.position)) + 1;
+      queue.waiters.findLastIndex(({ position }) => goesBefore(position, waiter.position)) + 1;
     queue.waiters.splice(at, 0, waiter);
     if (at === 0) waiter.wake();
     return waiter;
@@ -85,7 +85,7 @@ export class WaitQueues {
   isBehind(name: string, position: Position, waiter?: Waiter): boolean {
     const first = this.queues.get(name)?.waiters.find((one) => one.position.rank > -Infinity);
     if (first === undefined || first === waiter) return false;
-    return waiter !== undefined || isAhead(first.position, position);
+    return waiter !== undefined || goesBefore(first.position, position);
   }
 
   /** Wakes the head of a queue. */
