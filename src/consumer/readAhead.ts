@@ -2,11 +2,11 @@ import type { ConsumerSettings } from '../domain/settings';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { Backlog } from './admission/backlog';
 
-/** Each change registers or cancels a consumer, so the read-ahead grows to this multiple of what waits. */
-const GROWTH = 2;
+/** Each change registers or cancels a consumer, so the read-ahead grows to this multiple of what waits: five steps at most. */
+const GROWTH = 4;
 /** It grows when this part of it is used, so that reading does not stop meanwhile, and shrinks below the second. */
 const GROW_AT = 0.75;
-const SHRINK_AT = 0.25;
+const SHRINK_AT = 0.125;
 /** How often it may shrink, ms. */
 const REVIEW_EVERY_MS = 2000;
 /** The deliveries of a canceled consumer stay unacknowledged. Together with them the largest prefetch is exceeded by this. */

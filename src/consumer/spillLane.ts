@@ -36,6 +36,8 @@ export class SpillLane implements OpenLane {
   private expected = 0;
   private arrivals = 0;
   private head: Delivery | undefined;
+  /** The reader waits for the backlog, not for a message. */
+  private isHeldUp = false;
 
   /** @param changed called when the reader opens or closes the lane */
   constructor(
@@ -60,23 +62,15 @@ export class SpillLane implements OpenLane {
 
   /** Runs until the signal aborts. @throws what `pull` throws */
   async read(signal: AbortSignal): Promise<void> {
-    const { backlog } = this.options;
-    const isHeldUp = (group?: string) => group !== undefined && backlog.holdsUp(this.queue, group);
-    let pollMs = FIRST_POLL_MS;
-    /** The group whose waiting tasks the reader waits for. */
-    let waitsFor: string | undefined;
-    backlog.onChange(() => waitsFor !== undefined && this.reader.wake(), signal);
+    this.options.backlog.onChange(() => this.isHeldUp && this.reader.wake(), signal);
     signal.addEventListener('abort', () => this.reader.wake(), { once: true });
+    let pollMs = FIRST_POLL_MS;
     for (let last: Delivery | undefined; !signal.aborted;) {
-      // What was unacknowledged before is read at once. RabbitMQ may return it out of order, and a task must not wait
-      // for an earlier one that is behind it in the lane.
-      waitsFor =
-        this.head || last?.redelivered ? undefined : ((last && groupIn(last)) ?? this.group);
-      if (isHeldUp(waitsFor)) {
+      this.isHeldUp = this.mustWaitAfter(last);
+      if (this.isHeldUp) {
         await this.reader.woken();
         continue;
       }
-      waitsFor = undefined;
       last = this.head ?? (await this.pull());
       this.head = undefined;
       if (last) {
@@ -87,6 +81,14 @@ export class SpillLane implements OpenLane {
         pollMs = Math.min(2 * pollMs, MAX_POLL_MS);
       }
     }
+  }
+
+  private mustWaitAfter(last: Delivery | undefined): boolean {
+    // What was unacknowledged before is read at once. RabbitMQ may return it out of order, and a task must not wait for an
+    // earlier one that is behind it in the lane.
+    if (this.head || last?.redelivered || !this.options.mayRun) return false;
+    const group = (last && groupIn(last)) ?? this.group;
+    return group !== undefined && this.options.backlog.holdsUp(this.queue, group);
   }
 
   private async pull(): Promise<Delivery | undefined> {

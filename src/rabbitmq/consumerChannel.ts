@@ -118,7 +118,7 @@ export interface ConsumerChannelOptions {
 
 const TIMEOUT = 'x-consumer-timeout';
 /** Hosted brokers limit the consumers of a channel, and close the whole connection when there are more. */
-const MAX_CONSUMERS = 4;
+const MAX_CONSUMERS = 6;
 /** Messages that are requeued together. */
 const MAX_REQUEUED = 30;
 /** Longest wait until requeued messages are back in the queue, ms. */

@@ -57,8 +57,9 @@ export class Keys {
   readonly changedTasks = (queueId: string) => `${this.ofQueue(queueId)}:changed-tasks`;
   /** What `tenantPermits.lua` knows about a tenant: its permits, its starts, and who waits. */
   tenant(queueId: string, tenant: string): readonly [string, string, string] {
-    // Other colons stay, so that the permits are shared with processes of version 1.1.
-    const name = short(tenant).replace(/:(?=(starts|waiting)$)/, '%3A');
+    // Only what could collide is escaped, so that the permits are shared with processes of version 1.1.
+    const escaped = short(tenant).replace(/:(?=(starts|waiting)$)/, '%3A');
+    const name = tenant === escaped && HASHED.test(tenant) ? `%${tenant}` : escaped;
     const base = `${this.ofQueue(queueId)}:tenant:${name}`;
     return [base, `${base}:starts`, `${base}:waiting`];
   }
@@ -269,6 +270,7 @@ export class Keys {
 
 /** Longest part of a key that comes from outside, in characters. Longer ones are replaced by their hash. */
 const MAX_PART = 200;
+const HASHED = /^sha256-[0-9a-f]{64}$/;
 
 /** Encodes braces, because a closing one would end the hash tag early. */
 function short(part: string): string {

@@ -25,13 +25,14 @@ export interface Lanes {
 }
 
 /** Where a delivery may be sent to make room: to a spill lane, or through the delay queues, where it loses its turn. */
-export type Exit = 'lane' | 'delay';
+type Exit = 'lane' | 'delay';
 
 /** The place of a delivery in the backlog. */
 export interface Place {
   /** Set when the delivery has to make room. Its waiter is woken then. */
   readonly eviction: Requeue | Spill | undefined;
-  exits: readonly Exit[];
+  /** `lease`: it is a second delivery of the key's current task. `stalled_key`: that task is not running here. */
+  waitsFor: 'tenant' | 'key' | 'stalled_key' | 'lease';
   leave(): void;
 }
 
@@ -62,8 +63,8 @@ export const backlogCapacityFor = (prefetch: number): number =>
  *
  * 1. The longest group moves to a spill lane, in order. Its later tasks follow it there until the lane is empty.
  * 2. Without a free lane, the latest task of the longest group is deferred through the delay queues and loses its turn.
- * 3. Updates of a key that is making progress are never deferred, because their order matters more than an idle slot. They
- *    hold up the queue instead.
+ * 3. Updates of a key hold up the queue instead, because their order matters more than an idle slot. They are deferred only
+ *    while the key is stalled: the retry or redelivery that it needs may be behind them in the queue.
  */
 export class Backlog {
   /** Each in the order of sending. */
@@ -132,7 +133,7 @@ export class Backlog {
       isCounted: turn?.group !== group,
       isAhead: this.lanes?.find(group) !== undefined && !isRetry(task),
       eviction: undefined,
-      exits: ['lane', 'delay'],
+      waitsFor: 'tenant',
       leave: () => {
         ticket.isWaiting = false;
         if (!entry.eviction) this.remove(entry);
@@ -187,9 +188,8 @@ export class Backlog {
     const [first] = entries;
     // It is asking for its permit or lease, and would arrive in the lane after the others.
     if (first && !first.waiter.isAsleep) first.isAhead = true;
-    for (const entry of entries) {
-      if (mayTake('lane', entry)) this.evict(entry, this.spill(entry.ticket, group, lane));
-    }
+    for (const entry of leavingBy('lane', entries))
+      this.evict(entry, this.spill(entry.ticket, group, lane));
     this.evicted = new Promise((resolve) => setImmediate(resolve));
   }
 
@@ -207,7 +207,7 @@ export class Backlog {
     let longest: Entry[] = [];
     for (const entries of this.groups.values()) {
       if (entries.length <= longest.length) continue;
-      const chosen = entries.filter((entry) => mayTake(exit, entry));
+      const chosen = leavingBy(exit, entries);
       if (chosen.length > longest.length) longest = chosen;
     }
     return longest;
@@ -239,8 +239,14 @@ export class Backlog {
   }
 }
 
-const mayTake = (exit: Exit, { isCounted, isAhead, exits }: Entry): boolean =>
-  isCounted && exits.includes(exit) && !(isAhead && exit === 'lane');
+/** The entries of a group that may take an exit. */
+function leavingBy(exit: Exit, entries: readonly Entry[]): Entry[] {
+  const counted = entries.filter(({ isCounted }) => isCounted);
+  // In the lane of its key, the key's current task would wait behind the updates that wait for it.
+  if (exit === 'lane') return counted.filter((one) => !one.isAhead && one.waitsFor !== 'lease');
+  const isStalled = entries.some(({ waitsFor }) => waitsFor === 'stalled_key');
+  return counted.filter(({ waitsFor }) => isStalled || waitsFor !== 'key');
+}
 
 const isRetry = ({ delivery }: Task): boolean => HEADER.attempt in delivery.headers;
 

@@ -7,7 +7,7 @@ import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { TaskLeases } from '../../tasks/leases';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
-import type { Backlog, Exit, Place } from './backlog';
+import type { Backlog, Place } from './backlog';
 import { type Gate, passGates, type Requeue, type Spill } from './gate';
 import { holdUntil, REQUEUE, type Wait } from './holdTimes';
 import type { Slots } from './slots';
@@ -42,8 +42,8 @@ export type Entered =
  * send none.
  */
 const POLL_INTERVAL_MS = 2000;
-/** A key is stalled if its task is not due for so long, ms, as at a Wait node. */
-const STALLED_MS = 4 * 60_000;
+/** A key is stalled when its next update has waited so long for a task that is not running in this process, ms. */
+const STALLED_MS = 1000;
 
 /** Where the deliveries of a consumer wait for the leases of their tasks. */
 export class WaitingRoom {
@@ -89,6 +89,7 @@ export class WaitingRoom {
     const position = positionOf(task.firstSeen, task);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
+    let stallsAt = Infinity;
     const laneAhead = () => (waiter ? undefined : backlog.laneAhead(ticket, group));
     const isBehind = () => waitQueues.isBehind(name, position, waiter) || !!laneAhead();
     try {
@@ -118,7 +119,10 @@ export class WaitingRoom {
         waiter.until = until;
         if (hasPassed) ticket.turn?.pass();
         else place ??= backlog.add(ticket, group, waiter);
-        if (place) place.exits = exitsFor(found);
+        const isIdle = needsKey && !isBehind() && !taskLeases.find(task.key);
+        stallsAt = isIdle ? Math.min(stallsAt, performance.now() + STALLED_MS) : Infinity;
+        const key = performance.now() >= stallsAt ? 'stalled_key' : 'key';
+        if (place) place.waitsFor = needsKey ? key : 'lease';
         await waiter.woken();
         if (signal.aborted) throw new ClosedError('closed');
         if (place?.eviction) return place.eviction;
@@ -152,10 +156,4 @@ function waitFor(result: Waiting): Wait {
   if (result.kind === 'waiting_for_key') return 'key';
   // The end of an execution in another process should be settled at once.
   return result.running ? 'execution' : 'lease';
-}
-
-/** Updates of a key keep their order unless the key is stalled. In the key's lane its current task would block itself. */
-function exitsFor(result: Waiting): readonly Exit[] {
-  if (result.kind === 'lease_held') return ['delay'];
-  return result.askAgainMs > STALLED_MS ? ['lane', 'delay'] : ['lane'];
 }

@@ -2,8 +2,16 @@ import { readSpillLanes } from '../../../src/queues/spillLanes';
 import { withRedis } from '../../../src/redis/client';
 import { getTask } from '../../../src/tasks/getTask';
 import { failure, SOON } from '../../support/failingRuns';
+import { integrationServers } from '../../support/integrationServers';
+import { startNewerRabbitMq } from '../../support/newerRabbitMq';
+import { evaluate } from '../../support/rabbitMqConsole';
 import { until } from '../../support/until';
-import { settingsOf, type TriggerOptions, worldForEachTest } from '../../support/world';
+import {
+  type MoreStart,
+  settingsOf,
+  type TriggerOptions,
+  worldForEachTest,
+} from '../../support/world';
 import { backlogsOf, CAPACITY, countOf, GatedHost, named, requeuesOf } from './backlogs';
 import { startKillableProcess } from './crashes/killableProcess';
 
@@ -67,6 +75,71 @@ describe("a tenant's backlog", () => {
     });
     expect(most.unacked).toBeLessThanOrEqual(1.25 * (PREFETCH + CAPACITY) + 3);
     expect(most.consumers).toBeLessThanOrEqual(4);
+  });
+
+  test('closes nothing on a broker that allows ten consumers per channel', async () => {
+    const setLimit = (limit: string) =>
+      evaluate(
+        integrationServers().broker.consolePort,
+        `application:set_env(rabbit, consumer_max_per_channel, ${limit})`,
+      );
+    await setLimit('10');
+    try {
+      const idle = await world.consume({ queue: 'idle' });
+      const trigger = await start({ prefetch: 100 });
+      // One by one, so that the read-ahead grows in as many steps as it can.
+      for (let from = 0; from < 120; from += 1) await tasks('t', 1, { from });
+      await tasks('t', 880, { from: 120 });
+      await inLane(0, 998);
+      expect([idle, trigger].map((one) => countOf(one, 'ready'))).toEqual([1, 1]);
+      expect([idle, trigger].map((one) => countOf(one, 'unavailable'))).toEqual([0, 0]);
+    } finally {
+      await setLimit('infinity');
+    }
+  });
+
+  test('is sidelined on a queue with a single active consumer', async () => {
+    await world.plain.declare('work', {
+      'x-queue-type': 'quorum',
+      'x-single-active-consumer': true,
+    });
+    const { host } = await start({ topology: { queue: 'work', mode: 'use_existing' } });
+    const sent = await tasks('t', 200);
+    await inLane(0, 198);
+    await tasks('other', 1);
+    await host.ran('other', 1);
+    expect(await host.release().ran('t', 200)).toEqual(sent);
+  });
+
+  test('is drained by a limit per minute, in order', async () => {
+    const host = new GatedHost().release();
+    const more = { tenantWindowMs: 200 } as MoreStart;
+    const { event } = await world.consume({ prefetch: PREFETCH, tenantPerMinute: 10 }, host, more);
+    const sent = await tasks('t', 100);
+    await event('backlog_spilled');
+    expect(await host.ran('t', 100)).toEqual(sent);
+  });
+
+  test('fills batches from its lane', async () => {
+    const { host } = await start({ tenantAtOnce: 4, batchSize: 4, batchWaitMs: 60_000 });
+    await tasks('t', 80);
+    await inLane(0, 75);
+    await host.release().ran('t', 20);
+    const names = host.runs.flatMap(({ items }) => items.map(({ task_id: id }) => id));
+    expect(names).toEqual(named('t', 80));
+  });
+
+  test('takes turns with the queue when backlogs could use every slot', async () => {
+    const { host } = await start({ tenantAtOnce: 2 });
+    await tasks('a', 100);
+    await inLane(0, 97);
+    await tasks('b', 100);
+    await inLane(1, 97);
+    await tasks('busy', 1);
+    await tasks('small', 1);
+    await until('it waits for a slot', async () => (await unacked()) === PREFETCH + 3);
+    await host.release((name) => !name.startsWith('busy')).ran('small', 1);
+    expect(host.order.indexOf('small/0')).toBeLessThan(10);
   });
 
   test('is overtaken by its urgent tasks, two for each normal one', async () => {
@@ -213,6 +286,26 @@ describe('a sidelined backlog', () => {
 });
 
 describe('without a free lane', () => {
+  test('because Task Timeout exceeds the broker timeout, tasks in lanes return to the queue', async () => {
+    const first = await start({ drainMs: 0 });
+    await tasks('t', 60);
+    await inLane(0, 58);
+    await first.close();
+    first.host.release();
+    // From RabbitMQ 4.3 on a consumer can ask for a longer timeout, but basic.get cannot.
+    const newer = await startNewerRabbitMq(world.broker.hosts[0]?.port ?? 0, () => undefined);
+    const broker = { ...world.broker, hosts: [{ host: '127.0.0.1', port: newer.port }] };
+    const host = new GatedHost();
+    const options = { tenantAtOnce: 1, prefetch: PREFETCH, queueId: 'q', taskTimeoutMs: 3_600_000 };
+    const trigger = await world.consume(options, host, { broker });
+    expect(await trigger.event('lanes_exhausted')).toEqual({ reason: 'consumer_timeout' });
+    await inLane(0, 0);
+    await world.plain.waitForUnacked('work.lane.0', 0);
+    expect((await host.release().ran('t', 59)).sort()).toEqual(named('t', 59, 1).sort());
+    await trigger.close();
+    newer.stop();
+  });
+
   test('further backlogs are deferred and reported, and all tasks run once', async () => {
     const trigger = await start({ spillLanes: 1 });
     const { host } = trigger;
@@ -246,6 +339,16 @@ describe('without a free lane', () => {
     await world.plain.waitForUnacked('work', PREFETCH + CAPACITY);
     expect(await trigger.host.release().ran('k', 100)).toEqual(sent);
     expect(requeuesOf(trigger)).toBe(0);
+  });
+
+  test('the updates of a key do not keep its retry from being delivered', async () => {
+    const { host, event } = await start({ spillLanes: 0, tenantAtOnce: 0, retry: SOON });
+    const sent = await updates('k', 60);
+    await event('lanes_exhausted');
+    host.runs[0]?.end(failure());
+    const ran = await host.release().ran('k', 61);
+    expect(ran.slice(0, 2)).toEqual(['k/0', 'k/0']);
+    expect(ran.slice(1).sort()).toEqual(sent.sort());
   });
 
   test('the updates of a key at a Wait node do not hold up the queue', async () => {

@@ -99,3 +99,18 @@ test('the prefetch can be changed while messages are unacked', async () => {
   await world.plain.waitForConsumers('work', 0);
   expect((await world.plain.depth('work')).ready).toBe(18);
 });
+
+test('a prefetch that grows in many steps uses six consumers, and keeps the limit on unacked messages', async () => {
+  connection = await BrokerConnection.open(world.broker, 'consume', 'fail_fast');
+  const { consumerChannel, until } = await take(2);
+  await Promise.all(Array.from({ length: 300 }, (_, n) => world.plain.publish('work', { n })));
+  for (let prefetch = 3; prefetch <= 100; prefetch = Math.ceil(prefetch * 1.2)) {
+    await consumerChannel.resize(prefetch, 110);
+    await until(consumerChannel.capacity);
+    expect(consumerChannel.capacity).toBeGreaterThanOrEqual(prefetch);
+  }
+  expect(await world.plain.unacked('work')).toBe(110);
+  // The queue lists a canceled consumer until its deliveries are settled.
+  for (const { tag } of await until(110)) consumerChannel.ack(tag);
+  await world.plain.waitForConsumers('work', 6);
+});

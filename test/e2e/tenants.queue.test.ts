@@ -1,0 +1,72 @@
+import type { N8nHost } from '../support/n8n';
+import { startN8nWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { draft, inTurn, nodesOf, publish } from '../support/workflowNodes';
+
+jest.setTimeout(400_000);
+
+const QUEUE = 'orders';
+const BACKLOG = 45;
+
+let world: SwarmWorld & { readonly n8n: N8nHost };
+/** The executions of the tenant `large` do not end before it is called. */
+let release: () => void;
+const released = new Promise<void>((resolve) => (release = resolve));
+const started: number[] = [];
+
+beforeAll(async () => {
+  const answer = async (key: string) => {
+    if (!key.startsWith('large-')) return 200;
+    started.push(Number(key.slice('large-'.length)));
+    await released;
+    return 200;
+  };
+  // Its own n8n, because the test kills the main process.
+  world = await startN8nWorld({ mode: 'queue', witness: { answer } });
+  const node = nodesOf(world.credentials, world.witness.url);
+  const nodes = [
+    node.trigger(QUEUE, {
+      options: { tenantAtOnce: 1 },
+      leasesAndTimeouts: { leaseDurationSeconds: 6 },
+    }),
+    node.effect('{{ $json.task_id }}'),
+  ];
+  await publish(world.n8n, draft(QUEUE, nodes, inTurn(...nodes.map(({ name }) => name))));
+});
+afterAll(async () => {
+  release();
+  await world?.stop();
+});
+
+const send = (tenant: string, index: number) =>
+  world.plain.publish(
+    QUEUE,
+    { task_id: `${tenant}-${index}`, intent: 'order', tenant },
+    { messageId: `${tenant}-${index}` },
+  );
+
+async function runOthers(tenant: string): Promise<void> {
+  await Promise.all([0, 1, 2].map((index) => send(tenant, index)));
+  await world.witness.waitFor(({ counts }) => counts().has(`${tenant}-2`), 90_000);
+}
+
+test("the main process is killed while a tenant's backlog waits in a lane: other tenants go on, the limit holds, and each task runs once and in order", async () => {
+  const { n8n, plain, witness } = world;
+  const all = Array.from({ length: BACKLOG }, (_, index) => index);
+  await Promise.all(all.map((index) => send('large', index)));
+  await until('the lane is declared', () => plain.exists(`${QUEUE}.lane.0`), 60_000);
+  await plain.waitForDepth(`${QUEUE}.lane.0`, BACKLOG - 2, 30_000);
+  await runOthers('before');
+
+  // The worker goes on with the first task, and nobody renews its permit.
+  await n8n.kill('main');
+  await send('large', BACKLOG);
+  await n8n.restart('main');
+  await runOthers('after');
+  expect(started).toEqual([0]);
+
+  release();
+  await witness.waitFor(({ counts }) => counts().has(`large-${BACKLOG}`), 180_000);
+  expect(started).toEqual([...all, BACKLOG]);
+});
