@@ -9,7 +9,17 @@ import { endWith } from './setup/tool.mjs';
  * The benchmarks of docs/benchmarks.md. They run one after the other, for about an hour. The
  * machine should do nothing else.
  */
-const BENCHES = ['host', 'agents', 'engine', 'webhook', 'intake', 'cost', 'workers', 'chats'];
+const BENCHES = [
+  'host',
+  'agents',
+  'engine',
+  'webhook',
+  'intake',
+  'cost',
+  'workers',
+  'chats',
+  'tenants',
+];
 const FOLDER = join(repository, 'docs', 'figures');
 
 /** With --json a benchmark prints only JSON. Its last line is the result, and a line before it can have details. */

@@ -16,6 +16,21 @@ interface Measured<Result> {
 
 type OfWorkers = Record<'1' | '2' | '4', { tasks_per_second: number; workers_cpu_ms: number }>;
 
+type OneBacklog = Record<
+  'tasks' | 'max_unacked' | 'other_vs_alone' | 'sidelined_seconds' | 'peak_heap_mb',
+  number
+>;
+type ManyBacklogs = Record<
+  | 'tenants'
+  | 'tasks'
+  | 'seconds'
+  | 'least_seconds'
+  | 'max_unacked'
+  | 'tenants_in_order'
+  | 'deferred',
+  number
+>;
+
 interface Results {
   host: { rates: Figures };
   agents: { rates: Figures };
@@ -39,6 +54,10 @@ interface Results {
     settings: Record<'chats' | 'triggers' | 'debounce' | 'run', number>;
     late_ms: Record<'p50' | 'p99' | 'latest', number>;
   };
+  tenants: Record<'backlog' | 'backlog_tenth', OneBacklog> &
+    Record<'small_tenants' | 'many_backlogs', ManyBacklogs> & {
+      settings: { prefetch: number; rabbitmq: string };
+    };
 }
 
 export type AllMeasured = { readonly [Bench in keyof Results]: Measured<Results[Bench]> };
@@ -53,7 +72,17 @@ interface Section {
 const FOLDER = join(__dirname, '../../docs/figures');
 
 export function readMeasured(): AllMeasured {
-  const benches = ['host', 'agents', 'engine', 'webhook', 'intake', 'cost', 'workers', 'chats'];
+  const benches = [
+    'host',
+    'agents',
+    'engine',
+    'webhook',
+    'intake',
+    'cost',
+    'workers',
+    'chats',
+    'tenants',
+  ];
   const read = (bench: string): unknown =>
     JSON.parse(readFileSync(join(FOLDER, `${bench}.json`), 'utf8'));
   return Object.fromEntries(benches.map((bench) => [bench, read(bench)])) as AllMeasured;
@@ -90,6 +119,52 @@ function chatsText({ settings, late_ms: late, ...chats }: Results['chats']): str
     `A run is due when the debounce interval of ${settings.debounce} s is over and the chat's previous run has ended.`,
     `Half of the runs started within ${Math.ceil(late.p50)} ms of that time, 99 % within ${Math.ceil(late.p99)} ms, and all within ${Math.ceil(late.latest)} ms.`,
   ].join(' ');
+}
+
+function tenantsText({ settings, ...tenants }: Results['tenants']): string {
+  const row = (...cells: (number | string)[]) =>
+    `| ${cells.map((cell) => cell.toLocaleString('en')).join(' | ')} |`;
+  const one = (of: OneBacklog) =>
+    row(
+      of.tasks,
+      of.max_unacked,
+      `${of.sidelined_seconds} s`,
+      of.other_vs_alone,
+      `${of.peak_heap_mb} MB`,
+    );
+  const many = (of: ManyBacklogs) =>
+    row(
+      of.tenants,
+      of.tasks,
+      of.max_unacked,
+      `${of.seconds} s`,
+      `${of.least_seconds} s`,
+      of.tenants_in_order,
+      of.deferred,
+    );
+  return [
+    `Without n8n, on RabbitMQ ${settings.rabbitmq}, with Prefetch ${settings.prefetch} and two tasks per tenant at once. One tenant's backlog is in the queue when the trigger starts. Another tenant sends ten tasks once it has moved to its lane.`,
+    '',
+    row('backlog', 'most unacknowledged', 'moved in', "other tenant's time / alone", 'peak heap'),
+    row(...Array<string>(5).fill('---')),
+    one(tenants.backlog_tenth),
+    one(tenants.backlog),
+    '',
+    'Many tenants, one after the other in the queue, with eight spill lanes:',
+    '',
+    row(
+      'tenants',
+      'tasks',
+      'most unacknowledged',
+      'all done in',
+      'runs alone',
+      'tenants in order',
+      'deferrals',
+    ),
+    row(...Array<string>(7).fill('---')),
+    many(tenants.small_tenants),
+    many(tenants.many_backlogs),
+  ].join('\n');
 }
 
 function sections(all: AllMeasured): Section[] {
@@ -171,6 +246,7 @@ function sections(all: AllMeasured): Section[] {
       bench: 'chats',
       text: chatsText(all.chats.result),
     },
+    { title: 'Tenant backlogs', bench: 'tenants', text: tenantsText(all.tenants.result) },
   ];
 }
 
