@@ -71,7 +71,7 @@ export async function waitForBudgets(
   const { budgets, cost, timeZone } = request;
   const startedAt = performance.now();
   const left = () => Math.max(0, startedAt + maxMs - performance.now());
-  const names = new Set(budgets.map(({ name }) => name));
+  const names = new Set(budgets.map(reservedName));
   const id = [cost, randomUUID(), ...names, ''].join('\0');
   for (let hasWaited = false; ; hasWaited = true) {
     // A request that waits past midnight belongs to the new day.
@@ -141,11 +141,22 @@ async function reserve(
   }
 }
 
+/**
+ * The name of a budget in reservations. Senders choose the tenant in it, so two things are escaped: zero bytes, which
+ * separate the names, and the form of a task's budget. Either would charge the reservation to another budget.
+ */
+function reservedName({ name, task }: Budget): string {
+  const escaped = name.replaceAll('\x01', '\x011').replaceAll('\0', '\x010');
+  return !task && /^task\n.*\n/s.test(name) ? `\x012${escaped}` : escaped;
+}
+
 /** The budgets as the script takes them. */
 async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise<string[]> {
-  const all = budgets.map(async ({ name, limit, isMonthly, task }) => {
+  const all = budgets.map(async (budget) => {
+    const { name, limit, isMonthly, task } = budget;
     const period = isMonthly ? 'month' : 'day';
-    return [name, limit, task ? (await readTask(redis, task, 'cost')).cost : period].map(String);
+    const scope = task ? (await readTask(redis, task, 'cost')).cost : period;
+    return [name, limit, scope, reservedName(budget)].map(String);
   });
   return (await Promise.all(all)).flat();
 }

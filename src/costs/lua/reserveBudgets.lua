@@ -7,8 +7,8 @@
 -- KEYS: budgets, limits, running, refused, sums, shares and ends of the day (`Keys.costs`); the same of the month; the IDs
 --   of requests in flight; for monthly budgets, the budgets of each day of the month.
 -- ARGV: the reservation; cost; required; how long the reservation lasts, and how long the periods are kept (ms); when the
---   day and the month end (ms since 1970); then for each budget its name, its limit, and `day`, `month`, or what its task
---   has spent.
+--   day and the month end (ms since 1970); then for each budget its name, its limit, `day`, `month` or what its task
+--   has spent, and its name in reservations.
 -- Reply: reserved | wait | abandoned (their estimates must be booked first) | used_up, index of the budget, spent.
 -- include costs/runningCosts
 local function period_at(at, ends_at)
@@ -55,7 +55,7 @@ if redis.call('ZCOUNT', IN_FLIGHT, '-inf', int(now_ms)) > 0 then return {'abando
 for _, period in pairs(periods) do refresh_running(period.running, period.sums) end
 
 local must_wait = false
-for k = FIRST_BUDGET, #ARGV, 3 do
+for k = FIRST_BUDGET, #ARGV, 4 do
   local name, limit, period = ARGV[k], tonumber(ARGV[k + 1]), periods[ARGV[k + 2]]
   local spent = period and spent_in(period, name) or tonumber(ARGV[k + 2])
   if period then publish_limit(period, name, limit, spent) end
@@ -64,11 +64,11 @@ for k = FIRST_BUDGET, #ARGV, 3 do
       redis.call('HSET', period.refused, name, int(limit))
       extend_ttl(period.refused, keep_ms)
     end
-    return {'used_up', int((k - FIRST_BUDGET) / 3), int(spent)}
+    return {'used_up', int((k - FIRST_BUDGET) / 4), int(spent)}
   end
   -- Earlier releases reserve only in the day.
-  local reserved = reserved_in(periods.day, name)
-  if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, name)) end
+  local reserved = reserved_in(periods.day, ARGV[k + 3])
+  if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, ARGV[k + 3])) end
   if reserved > 0 and spent + reserved + cost > limit then must_wait = true end
 end
 return must_wait and {'wait'} or reserve()

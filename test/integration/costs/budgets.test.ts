@@ -209,3 +209,21 @@ test('reservations and limits that version 1.0 wrote count, and so does their en
   const found = await withRedis(world.redis, (redis) => readBudgets(redis, 0.8));
   expect(found).toMatchObject([{ tenant: 'acme', share: 0.9, isUsedUp: false }]);
 });
+
+describe('a tenant whose name imitates another budget', () => {
+  test.each(['acme\0', 'x\0w\nacme', 'acme\x010'])(
+    'as %j reserves in its own budget only',
+    async (tenant) => {
+      const own = [budget(`w\n${tenant}`, 1)];
+      await reserved(own, 0.6);
+      expect(await reserve(own, 0.6)).toEqual({ kind: 'timed_out' });
+      await reserved([budget('w\nacme', 1)], 0.6);
+    },
+  );
+
+  test('of a task does not hold up that task', async () => {
+    const ofTenant = budget('task\nqueue\nkey', 1);
+    await reserved([ofTenant], 0.6);
+    await reserved([{ ...ofTenant, task: { queueId: 'queue', key: 'key' } }], 0.6);
+  });
+});

@@ -18,6 +18,8 @@ local function write_counts()
   end
 end
 local function tenant_name(tenant)
+  -- A tenant must not share the name under which the overflow is counted.
+  if string.find(tenant, '^%(+others%)+$') then tenant = '(' .. tenant .. ')' end
   local field = 'tenant:' .. tenant .. ':calls'
   if counted[field] or type(redis.pcall('HGET', COUNTS, field)) == 'string' then return tenant end
   local tenants = redis.pcall('HGET', COUNTS, 'tenants')
