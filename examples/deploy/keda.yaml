@@ -4,7 +4,7 @@
 #   n8n, n8n-worker        namespace and Deployment of the workers, everywhere below
 #   maxReplicaCount        as many workers as your rate limit can serve: docs/scaling.md
 #   '10'                   everywhere: executions of one worker at once (--concurrency; n8n's default is 10)
-#   vhostName, queueName   virtual host and queue of the tasks; the expression includes the lanes of the queue
+#   vhostName, queueName   virtual host and queue of the tasks; replace only "documents" in the expression
 #   bull                   n8n's QUEUE_BULL_PREFIX; databaseIndex is QUEUE_BULL_REDIS_DB, enableTLS is QUEUE_BULL_REDIS_TLS
 #
 # The Secret "n8n-worker-scaling" holds the addresses:
@@ -57,8 +57,9 @@ spec:
   cooldownPeriod: 300
   advanced:
     scalingModifiers:
-      # Running executions count too: a worker that still has one is needed.
-      formula: max(tasks, running + waiting)
+      # Triggers hand n8n every task that may run, up to their Prefetch, so n8n's own queue is the demand. A backlog
+      # behind a tenant limit or a rate limit needs no more workers, but keeps one alive.
+      formula: 'max(running + waiting, tasks > 0 ? 1.0 : 0.0)'
       target: '10'
       activationTarget: '0'
     horizontalPodAutoscalerConfig:
@@ -66,7 +67,8 @@ spec:
         scaleDown:
           stabilizationWindowSeconds: 300
   triggers:
-    # Tasks in RabbitMQ, unacknowledged ones included. Over HTTP, because AMQP does not report those.
+    # Tasks in the queue, in its lanes, and in the delay queues of up to 14 minutes, which all queues share: deferred
+    # tasks, retries, and messages of conversations. Over HTTP, because AMQP does not report unacknowledged tasks.
     - type: rabbitmq
       name: tasks
       metadata:
@@ -74,7 +76,7 @@ spec:
         vhostName: /
         useRegex: 'true'
         operation: sum
-        queueName: ^documents(\.lane\.\d+)?$
+        queueName: ^(documents(\.lane\.\d+)?|swarm\.wait\.(urgent\.)?(0\d|1[0-3]))$
         mode: QueueLength
         value: '10'
         activationValue: '0'
