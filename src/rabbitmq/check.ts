@@ -32,6 +32,8 @@ async function checkHost(settings: BrokerSettings): Promise<BrokerIdentity> {
     const channel = await connection.live?.createChannel();
     await channel?.close();
     return connection.identity;
+  } catch (error) {
+    throw connection.causeOf(error);
   } finally {
     await connection.close();
   }

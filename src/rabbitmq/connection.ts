@@ -13,6 +13,7 @@ import { ClosedError, closeWithTimeout, withTimeout } from '../core/retryWhileUn
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { tolerateDeepHeaders } from './consumerChannel';
 import { brokerCause, lossCause } from './errors';
+import { keepHandshakeReplies } from './handshake';
 
 /**
  * Longest pause between two attempts, ms. With amqplib's own 30 s a broker that is back would stay idle for too long.
@@ -122,7 +123,8 @@ export class BrokerConnection extends EventEmitter<ConnectionEvents> {
     const up = new Promise<ChannelModel>((resolve) => this.once('up', resolve));
     return await withTimeout(UP_WAIT_MS, up, () => {
       const where = this.settings.hosts.map(({ host, port }) => `${host}:${port}`).join(', ');
-      const problem = `No RabbitMQ answered at ${where} for ${UP_WAIT_MS / 1000} s.`;
+      const why = this.loss ? ` Last error: ${this.loss.message}` : '';
+      const problem = `No RabbitMQ answered at ${where} for ${UP_WAIT_MS / 1000} s.${why}`;
       const hint = 'Nothing was sent. Try again when the server is back.';
       return this.refusal ?? new UnavailableError('unreachable', problem, hint);
     });
@@ -181,6 +183,7 @@ export class BrokerConnection extends EventEmitter<ConnectionEvents> {
    */
   private async dial(retries: number): Promise<RecoveringChannelModel> {
     const { tls, connectTimeoutMs, connectionName } = this.settings;
+    keepHandshakeReplies();
     const recovering = await connect(this.address(), {
       ...(tls && tlsOptions(tls)),
       noDelay: true,

@@ -70,13 +70,52 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
         : 'Check Username and Password.',
   },
   {
-    // RabbitMQ sends the reason (530), but amqplib keeps only the name of the frame.
-    seen: /Expected ConnectionOpenOk|^[^"]*\b530 \(/,
+    seen: closedWith('530', '.*consumers per channel.*'),
+    code: 'disconnected',
+    problem: ({ where }, reason) =>
+      `RabbitMQ at ${where} closed the connection at its limit of consumers per channel: ${reason}`,
+    hint: 'Raise consumer_max_per_channel in rabbitmq.conf, or in the configuration of your hosted broker.',
+  },
+  {
+    seen: closedWith('530', 'number of channels.*'),
+    code: 'disconnected',
+    problem: ({ where }, reason) =>
+      `RabbitMQ at ${where} closed the connection at a channel limit: ${reason}`,
+    hint: 'Raise max-channels of the user (rabbitmqctl set_user_limits), or channel_max or channel_max_per_node in rabbitmq.conf.',
+  },
+  {
+    seen: /^No channels left to allocate/,
+    code: 'disconnected',
+    problem: ({ where }) => `The connection to RabbitMQ at ${where} has reached its channel limit.`,
+    hint: 'Raise channel_max in rabbitmq.conf.',
+  },
+  {
+    // Temporary: it ends when another client disconnects.
+    seen: closedWith('530', '.*connection limit.*'),
+    code: 'unreachable',
+    problem: ({ where }, reason) => `RabbitMQ at ${where} accepts no more connections: ${reason}`,
+    hint: 'Close other connections, or raise the limit: max-connections of the virtual host or user (rabbitmqctl set_vhost_limits, set_user_limits), or connection_max in rabbitmq.conf.',
+  },
+  {
+    seen: closedWith('530', 'vhost .* not found'),
+    code: 'vhost_not_found',
+    problem: ({ where, vhost }) =>
+      `Virtual host "${vhost}" does not exist on RabbitMQ at ${where}.`,
+    hint: ({ vhost }) => `Correct Virtual Host, or create it: rabbitmqctl add_vhost "${vhost}".`,
+  },
+  {
+    seen: closedWith('530', "access to vhost '.*' refused for user '.*'"),
     code: 'vhost_not_found',
     problem: ({ where, username, vhost }) =>
-      `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}": it does not exist, the user has no permissions in it, or its limit of connections is reached.`,
+      `RabbitMQ at ${where} accepts user "${username}", but the user has no permissions in virtual host "${vhost}".`,
     hint: ({ username, vhost }) =>
-      `Correct Virtual Host, create it (rabbitmqctl add_vhost "${vhost}"), or grant the permissions (rabbitmqctl set_permissions -p "${vhost}" "${username}" ".*" ".*" ".*").`,
+      `Correct Virtual Host, or grant the permissions: rabbitmqctl set_permissions -p "${vhost}" "${username}" ".*" ".*" ".*".`,
+  },
+  {
+    seen: closedWith('530'),
+    code: 'disconnected',
+    problem: ({ where }, reason) => `RabbitMQ at ${where} does not allow this: ${reason}`,
+    hint: `Look for this reason in RabbitMQ's log and limits. ${RETRIED}`,
   },
   {
     seen: closedWith('403', '.*internal exchange.*'),
@@ -111,6 +150,12 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     code: 'not_found',
     problem: (_, reason) => reason,
     hint: 'Create it, or correct the name.',
+  },
+  {
+    seen: closedWith('406', '.*queue limit.*'),
+    code: 'conflict',
+    problem: (_, reason) => reason,
+    hint: 'Delete unused queues, or raise max-queues of the virtual host (rabbitmqctl set_vhost_limits).',
   },
   {
     seen: closedWith('406'),
@@ -153,6 +198,19 @@ export function unroutable(message: Outgoing, reply: string): RejectedError {
     'Bind a queue to the exchange with a matching key, or correct the routing key.',
   );
 }
+
+/** A queue that the message would have to pass does not exist. Nothing was sent. */
+export function missingOnPath(queue: string): RejectedError {
+  return new RejectedError(
+    'not_found',
+    `There is no queue "${queue}", which the message needs.`,
+    'A trigger declares it again if its Topology and permissions allow that. Otherwise import the output of agent-swarm topology export.',
+  );
+}
+
+/** Whether a publish failed because a queue, exchange or binding does not exist. The message is in no queue. */
+export const isMissing = (error: unknown): boolean =>
+  error instanceof RejectedError && (error.code === 'unroutable' || error.code === 'not_found');
 
 /** RabbitMQ closed the channel because of the exchange or the message, which is in no queue. */
 export function notAccepted(message: Outgoing, { code, message: why, hint, cause }: RejectedError) {

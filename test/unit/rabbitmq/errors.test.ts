@@ -29,3 +29,23 @@ test('the end of a connection is temporary, also when amqplib could not read an 
     code: 'disconnected',
   });
 });
+
+test.each([
+  ['reached maximum (10) of consumers per channel', /Raise consumer_max_per_channel/],
+  [
+    "number of channels opened on node 'rabbit@a' has reached the maximum allowed limit of (5)",
+    /channel_max_per_node/,
+  ],
+  [
+    "access to vhost '/' refused for user 'guest': connection limit (20) is reached",
+    /max-connections/,
+  ],
+  ["attempt to reuse consumer tag 'a'", /RabbitMQ's log/],
+])('error 530 "%s" is temporary, and explained by its own reason', (reason, hint) => {
+  const closed = `Connection closed: 530 (NOT-ALLOWED) with message "NOT_ALLOWED - ${reason}"`;
+  expect(lossCause(new Error(closed), settings)).toMatchObject({
+    name: 'UnavailableError',
+    message: expect.stringContaining(reason),
+    hint: expect.stringMatching(hint),
+  });
+});

@@ -1,0 +1,51 @@
+import { once } from 'node:events';
+
+import { formatError } from '../../../src/core/errors';
+import type { BrokerSettings } from '../../../src/domain/settings';
+import { checkBroker } from '../../../src/rabbitmq/check';
+import { BrokerConnection, openChannel } from '../../../src/rabbitmq/connection';
+import { integrationCtl } from '../../support/integrationServers';
+import { worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+let broker: BrokerSettings;
+beforeEach(async () => {
+  broker = { ...world.broker, username: `limited-${world.broker.vhost}`, password: 'pw' };
+  await integrationCtl('add_user', broker.username, 'pw');
+});
+afterEach(() => integrationCtl('delete_user', broker.username));
+
+async function limit(limits: object): Promise<void> {
+  await integrationCtl('set_permissions', '-p', broker.vhost, broker.username, '.*', '.*', '.*');
+  const json = JSON.stringify(JSON.stringify(limits));
+  const set = `set_user_limits(<<"${broker.username}">>, ${json}, <<"test">>)`;
+  await integrationCtl('eval', `ok = rabbit_auth_backend_internal:${set}.`);
+}
+
+const refusalOf = (settings: BrokerSettings) => checkBroker(settings).catch(formatError);
+
+test('a missing virtual host and missing permissions in it are told apart', async () => {
+  expect(await refusalOf({ ...broker, vhost: 'nowhere' })).toMatch(
+    /^Virtual host "nowhere" does not exist(?!.*permission)/,
+  );
+  expect(await refusalOf(broker)).toMatch(/^(?!.*exist).*has no permissions in virtual host/);
+});
+
+test('a connection limit is named, and counts as temporary', async () => {
+  await limit({ 'max-connections': 0 });
+  await expect(checkBroker(broker)).rejects.toMatchObject({
+    name: 'UnavailableError',
+    message: expect.stringMatching(/accepts no more connections: .*connection limit \(0\)/),
+  });
+});
+
+test('a channel limit is named as the reason why the connection was closed', async () => {
+  await limit({ 'max-channels': 0 });
+  const connection = await BrokerConnection.open(broker, 'consume', 'fail_fast');
+  const down = once(connection, 'down');
+  openChannel(await connection.whenUp()).catch(() => undefined);
+  const [cause] = (await down) as [Error];
+  await connection.close();
+  expect(formatError(cause)).toMatch(/at a channel limit.*max-channels/);
+  expect(await refusalOf(broker)).toMatch(/at a channel limit/);
+});
