@@ -158,6 +158,13 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
     path_unmatched: throttledUnmatched((text) =>
       logger.warn(`Agent Swarm: queue "${queue}": ${text}`),
     ),
+    topology_restored: ({ names }) =>
+      logger.warn(
+        `Agent Swarm: queue "${queue}": declared again after expiry or deletion: ${names.join(', ')}. Messages in a deleted queue are lost: agent-swarm doctor lists the retries among them.`,
+      ),
+    topology_missing: ({ names, reason }) => warn(`RabbitMQ lacks ${names.join(', ')}. ${reason}`),
+    messages_reclaimed: ({ messages }) =>
+      logger.info(`Agent Swarm: queue "${queue}": moved ${messages} undeliverable messages back`),
     queue_shared: ({ workflows }) =>
       logger.warn(`Agent Swarm: ${describeSharing(queue, workflows)}`),
   };

@@ -30,6 +30,7 @@ import { removeOldBindings } from './setup/oldBindings';
 import { consumerTimeout, toRegisteredSettings } from './setup/registeredSettings';
 import { type ConsumerSession, openSession } from './session';
 import { shareBroker, shareRedis } from './setup/sharedConnections';
+import { TopologyGuard } from './setup/topologyGuard';
 
 /** Longest pause between two sessions, ms. */
 const MAX_BACKOFF_MS = 2000;
@@ -54,6 +55,9 @@ export class Consumer {
    */
   private cluster: string | undefined;
   private delays: Delays = 'ordinary';
+  /** Lanes that its sessions cannot do without. */
+  private lanes = 0;
+  private guard: TopologyGuard | undefined;
   private sharing: QueueSharing | undefined;
   /** The last session did not begin: maybe the queue cannot be consumed at the moment. */
   private lastStartFailed = false;
@@ -140,6 +144,7 @@ export class Consumer {
   }
 
   private async disconnect(): Promise<void> {
+    this.guard?.stop();
     this.connection.off('down', this.onDown);
     await this.sharedBroker.release();
   }
@@ -200,6 +205,13 @@ export class Consumer {
     const router = tenantRouterFor(settings, version);
     const { queue } = settings.topology;
     const queueId = settings.queueId || queueIdOf(cluster, broker.vhost, queue);
+    if (signal.aborted) throw new ClosedError('closed');
+    this.lanes = router.lanes;
+    // Before the declaration: under Verify Only the guard reports what keeps a session from beginning.
+    this.guard ??= new TopologyGuard({
+      ...{ connection, redis: this.redis, settings, queueId, emit },
+      inUse: () => ({ delays: this.delays, lanes: this.lanes }),
+    });
     const { delays, spillLanes, hasTaskLane } = await connection.aside(async (model) => {
       const to = { model, connection, broker, redis: this.redis, settings, cluster, queueId };
       const declared = await declareQueues(to, router.lanes, !!this.options.conversation);
@@ -211,6 +223,7 @@ export class Consumer {
     // What begins from here on would not be stopped.
     if (signal.aborted) throw new ClosedError('closed');
     this.delays = delays;
+    if (hasTaskLane) this.lanes = 1;
     const ctx = (this.ctx ??= this.createContext(cluster, queueId));
     // Until it consumes.
     this.lastStartFailed = true;
@@ -305,10 +318,15 @@ export class Consumer {
         );
       },
       delayRoute: (delayMs, priority) => {
-        if (this.delays === 'former') return formerDelayRoute(delayMs);
         const canBeUrgent = settings.topology.mode !== 'verify' || this.delays === 'all';
-        return delayRoute(delayMs, queue, canBeUrgent ? priority : undefined);
+        const route =
+          this.delays === 'former'
+            ? formerDelayRoute(delayMs)
+            : delayRoute(delayMs, queue, canBeUrgent ? priority : undefined);
+        this.guard?.uses(route.exchange);
+        return route;
       },
+      onMissing: () => this.guard?.request(),
     });
   }
 }

@@ -25,6 +25,9 @@ import type { SettleResult, WorkflowName } from './task';
  * | callback_failed | a callback is given up, dropped, or lost with the signing key |
  * | callbacks_lost | Redis lost its data while about `count` callbacks were pending |
  * | group_joined | the join task of a group is in the queue |
+ * | topology_restored | queues or exchanges had expired or were deleted, and are declared again |
+ * | topology_missing | queues or exchanges are missing, and the trigger may not declare them |
+ * | messages_reclaimed | messages of the queue were moved from `swarm.undeliverable` to their destination |
  * | queue_left | the trigger consumed another queue before: new tasks no longer go there, unless `isBound` |
  * | queue_shared | other workflows consume the same queue: each gets a part of the tasks |
  * | consumer_canceled | RabbitMQ canceled the consumer (queue deleted, node lost) |
@@ -57,6 +60,9 @@ export interface ConsumerEvents {
   group_joined: { readonly group: string; readonly by: ClosedBy };
   queue_shared: { readonly workflows: readonly WorkflowName[] };
   consumer_canceled: { readonly queue: string };
+  topology_restored: { readonly names: readonly string[] };
+  topology_missing: { readonly names: readonly string[]; readonly reason: string };
+  messages_reclaimed: { readonly messages: number };
   queue_left: LeftQueue;
 }
 

@@ -9,6 +9,10 @@ export interface CheckingPublisher extends Publisher {
    * @throws RejectedError `not_found`
    */
   depth(queue: string): Promise<number>;
+  /** The same for a caller that knows the number of lanes, so that a missing lane does not hide those behind it. */
+  depthWithLanes?(queue: string, lanes: number): Promise<number>;
+  /** Tells queues with the same name apart in Redis. */
+  readonly vhost?: string;
   /**
    * Declares what returns delayed messages to a queue. The delay queues themselves follow with the first message.
    *
@@ -71,9 +75,9 @@ export class KnownExchanges {
 export class QueueLengthLimit {
   private readonly capacities = new Map<string, Promise<{ left: number }>>();
 
-  /** @param max tasks that may wait in a queue, lanes included; undefined: no limit */
+  /** @param max tasks that may wait in a queue; undefined: no limit */
   constructor(
-    private readonly publisher: CheckingPublisher,
+    private readonly lengths: Pick<CheckingPublisher, 'depth'>,
     private readonly max: number | undefined,
   ) {}
 
@@ -86,7 +90,7 @@ export class QueueLengthLimit {
    * @throws ValidationError when there is a limit and no queue
    */
   async check(queue: string | undefined): Promise<void> {
-    const { max, publisher, capacities } = this;
+    const { max, lengths, capacities } = this;
     if (max === undefined) return;
     if (queue === undefined) {
       throw new ValidationError(
@@ -97,7 +101,7 @@ export class QueueLengthLimit {
     }
     let reading = capacities.get(queue);
     if (!reading) {
-      reading = publisher.depth(queue).then((depth) => ({ left: max - depth }));
+      reading = lengths.depth(queue).then((depth) => ({ left: max - depth }));
       capacities.set(queue, reading);
     }
     const capacity = await reading;

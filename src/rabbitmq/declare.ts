@@ -103,7 +103,11 @@ async function assertDeclaration(channel: Channel, one: Declaration): Promise<vo
   }
 }
 
-async function check(channel: Channel, declaration: Declaration): Promise<void> {
+/** Rejects when a queue or exchange does not exist, which closes the channel. */
+export async function check(
+  channel: Channel,
+  declaration: { readonly kind: 'queue' | 'exchange'; readonly name: string } | { kind: 'binding' },
+): Promise<void> {
   if (declaration.kind === 'exchange') await channel.checkExchange(declaration.name);
   if (declaration.kind === 'queue') await channel.checkQueue(declaration.name);
 }

@@ -48,7 +48,7 @@ const SAFELY = {
 /** Delay of the lowest level, ms. */
 const UNIT_MS = 100;
 /** Digits in a routing key, so that it does not depend on the queues that exist: 2^23 x 100 ms are 9.7 days. */
-const LEVELS = 23;
+export const LEVELS = 23;
 const MAX_UNITS = 2 ** LEVELS - 1;
 
 /** The level at which a delay enters; -1 for no delay. */
@@ -84,8 +84,16 @@ function routeDown(delayMs: number, kind: DelayKind, last: string): Route {
   };
 }
 
+/** The delay queues that a message with this routing key passes. */
+export function delayQueuesOf(routingKey: string, kind: DelayKind): string[] {
+  const digits = routingKey.split('.', LEVELS);
+  return digits.flatMap((digit, at) =>
+    digit === '1' ? delayQueueName(LEVELS - 1 - at, kind) : [],
+  );
+}
+
 /** Stands for a queue in routing keys, where its name could be several words. */
-const wordOf = (queue: string): string => sha256(queue).slice(0, 16);
+export const wordOf = (queue: string): string => sha256(queue).slice(0, 16);
 
 /** The levels from 0 to `maxLevel`, and the exchange below them. */
 export function delayQueueTopology(

@@ -8,21 +8,19 @@ import {
 
 import { type AgentSwarmError, messageOf, RejectedError, UnavailableError } from '../core/errors';
 import type { Outgoing, Publisher } from '../domain/message';
-import { delayQueueName, HEADER, laneOf, readDelayQueue, RETURN_EXCHANGE } from '../domain/names';
+import { laneOf } from '../domain/names';
 import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings } from '../domain/settings';
 import { SharedPool } from '../core/sharedPool';
 import { sha256 } from '../core/json';
-import { Semaphore } from '../core/semaphore';
 import { inProducerSpan } from '../telemetry/producerSpan';
 import { BrokerConnection, openChannel } from './connection';
 import type { CheckingPublisher } from './bulkPublishing';
-import { type Declaration, declare } from './declare';
-import { delayQueueTopology } from './delayQueues';
 import {
   blocked,
-  brokerCause,
+  isMissing,
   lossCause,
+  missingOnPath,
   nacked,
   notAccepted,
   notEncodable,
@@ -30,7 +28,8 @@ import {
   unconfirmed,
   unroutable,
 } from './errors';
-import { returnPlan } from './topology';
+import { findMissing } from './presence';
+import { queuesOnPath, ReturnPaths } from './returnPaths';
 
 /** Longest wait for a confirm, ms. Under a memory or disk alarm RabbitMQ confirms nothing. */
 const CONFIRM_WAIT_MS = 30_000;
@@ -38,7 +37,7 @@ const CONFIRM_WAIT_MS = 30_000;
 const MAX_CHANNELS = 64;
 /** How long a queue is trusted to exist after that was checked, ms: people may delete it. */
 const DECLARED_MS = 10_000;
-/** The same after a message found no way, ms: many may find none at the same time. */
+/** The same for the queues that a message passes, and after one was found missing, ms: many messages share a check. */
 const AGAIN_MS = 100;
 
 export interface PublishOptions {
@@ -47,6 +46,10 @@ export interface PublishOptions {
    * publish fails after 30 s with `blocked` or `unconfirmed`. For callers that no person waits for.
    */
   onBlocked?(error: AgentSwarmError): void;
+  /** The delay queues and the return queue of a delayed message are only checked, never declared. */
+  readonly verifyOnly?: boolean;
+  /** A queue that the message is meant for. An alternate exchange would accept the message without it. */
+  readonly destination?: string | undefined;
 }
 
 /**
@@ -60,10 +63,7 @@ export class ConfirmingPublisher implements Publisher {
   private block: { readonly cause: UnavailableError; readonly over: Promise<void> } | undefined;
   /** When the last block ended, ms of the monotonic clock. */
   private freeSince = 0;
-  /** What delayed messages need, by the name of their queue or of the lowest delay queue. */
-  private readonly declared = new Map<string, Declared>();
-  /** RabbitMQ creates a few quorum queues at a time. */
-  private readonly declaring = new Semaphore(4);
+  private readonly returnPaths: ReturnPaths;
   private readonly sweeper: NodeJS.Timeout;
 
   /** @param waitMs longest wait for a confirm, ms */
@@ -71,6 +71,7 @@ export class ConfirmingPublisher implements Publisher {
     readonly connection: BrokerConnection,
     private readonly waitMs = CONFIRM_WAIT_MS,
   ) {
+    this.returnPaths = new ReturnPaths(connection, (declaring) => this.inTime(declaring));
     connection.on('down', (cause) => this.endChannels(new Error(cause.message)));
     connection.on('blocked', (reason) => this.onBlocked(reason));
     this.sweeper = setInterval(() => {
@@ -81,16 +82,31 @@ export class ConfirmingPublisher implements Publisher {
   /** @throws UnavailableError `blocked`, too: see {@link PublishOptions} */
   publish(message: Outgoing, options: PublishOptions = {}): Promise<void> {
     return inProducerSpan(message, async (traced) => {
-      await this.prepareReturn(traced);
+      const declarePath = async (maxAgeMs: number) =>
+        !options.verifyOnly && (await this.returnPaths.declareFor(traced, maxAgeMs));
+      const send = async () => {
+        await this.checkPath(traced, options);
+        await this.send(traced, options);
+      };
+      await declarePath(Infinity);
       try {
-        await this.send(traced, options);
+        await send();
       } catch (error) {
-        const isMissing = isRefused(error, 'unroutable') || isRefused(error, 'not_found');
-        if (!isMissing || !(await this.prepareReturn(traced, AGAIN_MS))) throw error;
-        // Somebody had deleted what returns it. It is in no queue.
-        await this.send(traced, options);
+        if (!isMissing(error) || !(await declarePath(AGAIN_MS))) throw error;
+        // A part of its path had expired or was deleted. The message is in no queue.
+        await send();
       }
     });
+  }
+
+  /** @throws RejectedError `not_found` when RabbitMQ would confirm the message, and find no queue for it later */
+  private async checkPath(message: Outgoing, { destination }: PublishOptions): Promise<void> {
+    const names = destination === undefined ? queuesOnPath(message) : [destination];
+    // A blocked connection answers nothing.
+    if (names.length === 0 || this.block) return;
+    const queues = names.map((name) => ({ kind: 'queue', name }) as const);
+    const [missing] = await this.inTime(findMissing(this.connection, queues, AGAIN_MS));
+    if (missing) throw missingOnPath(missing.name);
   }
 
   private async send(message: Outgoing, options: PublishOptions): Promise<void> {
@@ -128,19 +144,29 @@ export class ConfirmingPublisher implements Publisher {
    * queue does not exist.
    */
   async depth(queue: string): Promise<number> {
-    return await this.onOwnChannel(async (channel) => {
-      const ready = async (name: string) => (await channel.checkQueue(name)).messageCount;
-      let total = await ready(queue);
-      try {
-        for (let lane = 0; ; lane += 1) total += await ready(laneOf(queue, lane));
-      } catch (error) {
-        // A publisher does not know the number of lanes: the first one that does not exist ends them. From 4.2.6 on
-        // RabbitMQ does not tell a user without permission for it that it does not exist.
-        const cause = brokerCause(error, this.connection.settings);
-        if (['not_found', 'permission_denied'].includes(cause.code)) return total;
-        throw cause;
-      }
-    });
+    return await this.depthWithLanes(queue, 0);
+  }
+
+  /** @param lanes known to have existed. Beyond them, the first lane that does not exist ends the search */
+  async depthWithLanes(queue: string, lanes: number): Promise<number> {
+    let total = 0;
+    // Lane -1 is the queue itself. A missing lane closes the channel, so the search continues on another.
+    for (let lane = -1; lane <= lanes; lane += 1) {
+      await this.onOwnChannel(async (channel) => {
+        for (; ; lane += 1) {
+          total += (await channel.checkQueue(lane < 0 ? queue : laneOf(queue, lane))).messageCount;
+        }
+      }).catch((error: unknown) => {
+        // From 4.2.6 on RabbitMQ does not tell a user without permission for a lane that it does not exist.
+        const isForbidden = error instanceof RejectedError && error.code === 'permission_denied';
+        if (lane < 0 || !(isMissing(error) || isForbidden)) throw error;
+      });
+    }
+    return total;
+  }
+
+  get vhost(): string {
+    return this.connection.settings.vhost;
   }
 
   /**
@@ -148,55 +174,7 @@ export class ConfirmingPublisher implements Publisher {
    * the first message. Fails with `not_found` when the queue does not exist.
    */
   async ensureDelayQueues(queue: string, _delayMs: number): Promise<void> {
-    await this.ensure(queue, 0, () => returnPlan(queue), DECLARED_MS);
-  }
-
-  /**
-   * Declares the way that a delayed message takes back to its queue, unless that was done on this connection.
-   *
-   * @param maxAgeMs declares again what was declared earlier
-   * @returns false for a message that is not delayed
-   */
-  private async prepareReturn(message: Outgoing, maxAgeMs = Infinity): Promise<boolean> {
-    const { exchange, headers } = message;
-    const delay = readDelayQueue(exchange);
-    const queue = headers[HEADER.queue];
-    if ((!delay && exchange !== RETURN_EXCHANGE) || typeof queue !== 'string') return false;
-    try {
-      if (delay?.kind !== 'former') await this.ensure(queue, 0, () => returnPlan(queue), maxAgeMs);
-      if (delay) {
-        const { kind, level } = delay;
-        const name = delayQueueName(0, kind);
-        await this.ensure(name, level, (top) => delayQueueTopology(top, kind), maxAgeMs);
-      }
-    } catch (error) {
-      // Where a user may declare nothing, somebody else has done it.
-      if (!isRefused(error, 'permission_denied')) throw error;
-    }
-    return true;
-  }
-
-  /** @param level the delay queues of a kind are declared up to the highest one that was asked for */
-  private async ensure(
-    name: string,
-    level: number,
-    planFor: (level: number) => Declaration[],
-    maxAgeMs: number,
-  ): Promise<void> {
-    const { connection, declared } = this;
-    const known = declared.get(name);
-    const isKnown = known && known.level >= level && performance.now() - known.at <= maxAgeMs;
-    if (isKnown) return await known.done;
-    const top = Math.max(level, known?.level ?? 0);
-    await connection.whenUp();
-    const apply = (model: ChannelModel) =>
-      declare(model, planFor(top), 'declare', connection.settings);
-    const done = this.declaring.run(() => this.inTime(connection.aside(apply)));
-    declared.set(name, { level: top, at: performance.now(), done });
-    await done.catch((error: unknown) => {
-      declared.delete(name);
-      throw error;
-    });
+    await this.returnPaths.declareReturn(queue, DECLARED_MS);
   }
 
   async close(): Promise<void> {
@@ -216,7 +194,7 @@ export class ConfirmingPublisher implements Publisher {
       if (open) await closeWithTimeout(channel.close());
       return found;
     } catch (error) {
-      throw brokerCause(error, this.connection.settings);
+      throw this.connection.causeOf(error);
     }
   }
 
@@ -274,17 +252,6 @@ export class ConfirmingPublisher implements Publisher {
   }
 }
 
-interface Declared {
-  /** The highest level of delay queues. */
-  readonly level: number;
-  /** ms of the monotonic clock. */
-  readonly at: number;
-  readonly done: Promise<void>;
-}
-
-const isRefused = (error: unknown, code: string): boolean =>
-  error instanceof RejectedError && error.code === code;
-
 interface Pending {
   readonly message: Outgoing;
   readonly options: PublishOptions;
@@ -321,7 +288,7 @@ class ExchangeChannel {
     onEnd: (ended: ExchangeChannel) => void,
   ): Promise<ExchangeChannel> {
     const channel = await model.createConfirmChannel().catch((error: unknown) => {
-      throw brokerCause(error, connection.settings);
+      throw connection.causeOf(error);
     });
     const opened = new ExchangeChannel(channel, connection, waitMs, onEnd);
     let cause = new Error('the channel was closed');
@@ -487,6 +454,9 @@ export function publisherOf(settings: BrokerSettings): CheckingPublisher {
     publish: (message) => withPublisher(settings, (one) => one.publish(message)),
     checkExchange: (name) => withPublisher(settings, (one) => one.checkExchange(name)),
     depth: (queue) => withPublisher(settings, (one) => one.depth(queue)),
+    depthWithLanes: (queue, lanes) =>
+      withPublisher(settings, (one) => one.depthWithLanes(queue, lanes)),
+    vhost: settings.vhost,
     ensureDelayQueues: (queue, delayMs) =>
       withPublisher(settings, (one) => one.ensureDelayQueues(queue, delayMs)),
   };

@@ -49,6 +49,8 @@ export class Keys {
   readonly workflows = (queueId: string) => `${this.ofQueue(queueId)}:workflows`;
   /** Text: the outage that slows the consumer of a queue down, as JSON. */
   readonly outage = (queueId: string) => `${this.ofQueue(queueId)}:outage`;
+  /** Text: the queues and exchanges that a trigger of the queue needs and cannot declare, as JSON. */
+  readonly missingTopology = (queueId: string) => `${this.ofQueue(queueId)}:missing-topology`;
   /** Channel: outcomes of the tasks of a queue. Each consumer has one more, with `:<consumer>` at its end. */
   readonly outcomes = (queueId: string) => `${this.ofQueue(queueId)}:outcomes`;
   /** Channel: keys of tasks that a person stopped. */

@@ -12,7 +12,9 @@ import { GroupProgress } from '../../groups/progress';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
 import type { QueueCounters } from '../../queues/counters';
 import { roundDelay } from '../../rabbitmq/delayQueues';
+import { isMissing } from '../../rabbitmq/errors';
 import { type ConfirmingPublisher, withPublisher } from '../../rabbitmq/publisher';
+import { deadQueue } from '../../rabbitmq/topology';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { signerOf } from '../../redis/signingKeys';
 import { CallbackFollowers, successorOf } from '../../tasks/callbackFollowers';
@@ -41,6 +43,8 @@ export interface SettlementPartOptions {
   readonly emit: EmitEvent;
   /** Called when Redis is unavailable. */
   onUnavailable(error: unknown): void;
+  /** Called when a queue, exchange or binding turns out to be missing. */
+  onMissing?(): void;
   /** Whether a dead letter is in the dead-letter queue. */
   hasDeadLetter(id: string): Promise<boolean>;
   isOutage(): boolean;
@@ -58,8 +62,10 @@ export interface SettlementPart {
 
 export function createSettlement(options: SettlementPartOptions): SettlementPart {
   const { settings, redis, emit, waitForRedis, onUnavailable } = options;
-  const onBrokerUnavailable = (error: AgentSwarmError) =>
+  const onBrokerUnavailable = (error: AgentSwarmError) => {
     emit('unavailable', { server: 'rabbitmq', error: error.message });
+    if (isMissing(error)) options.onMissing?.();
+  };
   const publisher = createPublisher(options, onBrokerUnavailable);
   const groupProgress = new GroupProgress(
     redis,
@@ -123,14 +129,19 @@ function createPublisher(
   // The pool shares the connection with every node of this process that has the same credential.
   const usePublisher = <T>(use: (publisher: ConfirmingPublisher) => Promise<T>) =>
     withPublisher(broker, use, options.reloadCredentials?.broker);
+  const { topology } = settings;
+  const common = { onBlocked: onUnavailable, verifyOnly: topology.mode === 'verify' };
+  const forDeadLetter = { ...common, destination: deadQueue(topology) };
   return new SettlementPublisher({
     publisher: {
-      publish: (message) =>
-        usePublisher((one) => one.publish(signer.sign(message), { onBlocked: onUnavailable })),
+      publish(message) {
+        const how = message.exchange === topology.deadExchange ? forDeadLetter : common;
+        return usePublisher((one) => one.publish(signer.sign(message), how));
+      },
       checkExchange: (name) => usePublisher((one) => one.checkExchange(name)),
     },
     queue,
-    deadExchange: settings.topology.deadExchange,
+    deadExchange: topology.deadExchange,
     delayRoute,
     payloads,
     onUnavailable,

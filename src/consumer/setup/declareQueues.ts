@@ -78,8 +78,10 @@ async function declareTaskLane({ model, broker, settings }: QueueToConsume): Pro
   }
 }
 
-/** By connection: up to which level the ordinary delay queues were declared since it is up. */
-const delayLevels = new WeakMap<Model, number>();
+/** By connection: up to which level the ordinary delay queues were declared last, and when (ms of the monotonic clock). */
+const delayLevels = new WeakMap<Model, { readonly level: number; readonly at: number }>();
+/** For how long triggers that start together rely on that, ms. Later the queues may have expired. */
+const DECLARED_MS = 10_000;
 
 /**
  * Declares the queue with its delay queues. Where somebody else declares them, maybe for version 1.0 of this package,
@@ -91,14 +93,17 @@ async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
   const level = maxDelayLevel(settings);
   // Declared once for all triggers on a connection.
   const { live = model } = connection;
-  const isDeclared = topology.mode !== 'verify' && (delayLevels.get(live) ?? -1) >= level;
+  const last = delayLevels.get(live) ?? { level: -1, at: 0 };
+  const isRecent = performance.now() - last.at < DECLARED_MS;
+  const isDeclared = topology.mode !== 'verify' && last.level >= level && isRecent;
   let refusal: unknown;
   for (const delays of ['all', 'ordinary', 'former'] as const) {
     if (delays === 'all' && topology.mode !== 'verify') continue;
     try {
       const wanted = plan(topology, isDeclared ? -1 : level, delays);
       await declare(model, wanted, topology.mode, broker);
-      if (!isDeclared && delays === 'ordinary') delayLevels.set(live, level);
+      if (!isDeclared && delays === 'ordinary')
+        delayLevels.set(live, { level, at: performance.now() });
       return delays;
     } catch (error) {
       refusal ??= error;

@@ -1,0 +1,213 @@
+import { formatError, RejectedError } from '../../core/errors';
+import { sleep } from '../../core/retryWhileUnavailable';
+import { Semaphore } from '../../core/semaphore';
+import { Sweeper } from '../../core/sweeper';
+import { HOUR_MS } from '../../core/time';
+import type { EmitEvent } from '../../domain/events';
+import {
+  type DelayKind,
+  delayQueueName,
+  type Delays,
+  readDelayQueue,
+  UNDELIVERABLE,
+} from '../../domain/names';
+import type { ConsumerSettings } from '../../domain/settings';
+import { type MissingTopology, reportMissingTopology } from '../../queues/missingTopology';
+import { readQueues } from '../../rabbitmq/brokerState';
+import type { BrokerConnection, Model } from '../../rabbitmq/connection';
+import { type Declaration, declare } from '../../rabbitmq/declare';
+import { delayQueueTopology, LEVELS } from '../../rabbitmq/delayQueues';
+import { findMissing, labelOf, type Resource } from '../../rabbitmq/presence';
+import { lanePlan, plan } from '../../rabbitmq/topology';
+import { reclaimUndeliverable } from '../../rabbitmq/undeliverable';
+import type { RedisClient } from '../../redis/client';
+import { maxDelayLevel } from './registeredSettings';
+
+export interface TopologyGuardOptions {
+  readonly connection: BrokerConnection;
+  readonly redis: RedisClient;
+  readonly settings: ConsumerSettings;
+  readonly queueId: string;
+  readonly emit: EmitEvent;
+  /** The delay queues and the number of lanes that the consumer uses now. */
+  inUse(): { readonly delays: Delays; readonly lanes: number };
+  /** Time between two checks, ms. */
+  readonly everyMs?: number;
+}
+
+const CHECK_EVERY_MS = 10_000;
+/** Bindings cannot be checked, so they are declared again with every so many checks. */
+const CHECKS_PER_REBIND = 30;
+/** Shortest pause after a requested check, ms: every refused publish requests another. */
+const REQUEST_PAUSE_MS = 1000;
+/** Longest repair, ms. A quorum queue without a leader never answers. */
+const REPAIR_LIMIT_MS = 60_000;
+
+/** RabbitMQ creates a few quorum queues a second, and a policy expires those of all triggers at once. */
+const repairs = new Semaphore(4);
+/** A search hides the messages that it skips from other searches. */
+const searches = new Semaphore(1);
+const guards = new Set<TopologyGuard>();
+
+/**
+ * Keeps the topology of a consumer complete while it runs. Most of its queues have no consumer, so an expiry policy
+ * deletes them, and RabbitMQ tells nobody. The guard looks for missing queues and exchanges, declares them again, and
+ * reclaims the messages that became undeliverable meanwhile. What it may not declare is reported for the alert
+ * `topology_missing`.
+ */
+export class TopologyGuard {
+  private readonly sweeper: Sweeper;
+  private readonly stopped = new AbortController();
+  /** The highest delay level of each kind that messages may have entered. They pass the levels below it later. */
+  private readonly levels = new Map<DelayKind, number>();
+  private levelsFoundAt = -Infinity;
+  private checks = 0;
+  private isRequested = false;
+  /** Messages in `swarm.undeliverable` after the last search; undefined when the next check must search. */
+  private undeliverable: number | undefined;
+  private reported: MissingTopology | undefined;
+
+  constructor(private readonly options: TopologyGuardOptions) {
+    const { everyMs = CHECK_EVERY_MS } = options;
+    // The consumer reports an unavailable server, and the next check tries again.
+    const ignore = () => undefined;
+    this.sweeper = new Sweeper(everyMs, () => this.check(), ignore);
+    guards.add(this);
+  }
+
+  /** The consumer publishes to this exchange, which may be a delay level. */
+  uses(exchange: string): void {
+    const delay = readDelayQueue(exchange);
+    if (delay && delay.level > (this.levels.get(delay.kind) ?? -1)) {
+      this.levels.set(delay.kind, delay.level);
+    }
+  }
+
+  /** A queue, exchange or binding was found missing: checks at once. */
+  request(): void {
+    this.isRequested = true;
+    this.sweeper.request();
+  }
+
+  stop(): void {
+    guards.delete(this);
+    this.stopped.abort();
+    this.sweeper.stop();
+  }
+
+  private async check(): Promise<void> {
+    const { connection, everyMs = CHECK_EVERY_MS } = this.options;
+    const { isRequested, stopped } = this;
+    if (stopped.signal.aborted || !connection.live) return;
+    this.isRequested = false;
+    this.checks += 1;
+    try {
+      await this.findLevels();
+      // The triggers of a process share the checks of the delay queues.
+      const missing = await this.findMissing(isRequested ? 0 : everyMs / 2);
+      const rebinds = this.checks % CHECKS_PER_REBIND === 0;
+      const needsRepair = missing.length > 0 || isRequested || rebinds;
+      const left = needsRepair ? await this.repair(missing) : undefined;
+      if (needsRepair) this.undeliverable = undefined;
+      await this.report(left).catch(() => undefined);
+      if (!left) await this.reclaim();
+    } finally {
+      if (isRequested) await sleep(REQUEST_PAUSE_MS, stopped.signal);
+    }
+  }
+
+  private plan(): Declaration[] {
+    const { settings, inUse } = this.options;
+    const { delays, lanes } = inUse();
+    const { topology } = settings;
+    return [
+      ...plan(topology, maxDelayLevel(settings), delays),
+      ...lanePlan(topology, lanes),
+      ...[...this.levels].flatMap(([kind, level]) => delayQueueTopology(level, kind)),
+    ];
+  }
+
+  private async findMissing(maxAgeMs: number): Promise<Resource[]> {
+    const resources = this.plan().filter((one) => one.kind !== 'binding');
+    const distinct = new Map(resources.map((one) => [labelOf(one), one]));
+    return await findMissing(this.options.connection, [...distinct.values()], maxAgeMs);
+  }
+
+  /**
+   * Finds the levels that other processes have declared for long delays, by their exchanges, which do not expire. Rarely,
+   * because RabbitMQ logs an error for the first level that does not exist.
+   */
+  private async findLevels(): Promise<void> {
+    const { connection, settings, inUse } = this.options;
+    if (performance.now() - this.levelsFoundAt < HOUR_MS) return;
+    // Nothing is repaired then, and delay queues that this trigger never uses must raise no alert.
+    if (settings.topology.mode === 'verify' || inUse().delays === 'former') return;
+    for (const kind of ['ordinary', 'urgent'] as const) {
+      for (let level = (this.levels.get(kind) ?? -1) + 1; level < LEVELS; level += 1) {
+        const exchange = { kind: 'exchange', name: delayQueueName(level, kind) } as const;
+        if ((await findMissing(connection, [exchange], CHECK_EVERY_MS)).length > 0) break;
+        this.uses(exchange.name);
+      }
+    }
+    this.levelsFoundAt = performance.now();
+  }
+
+  /** @returns what is still missing */
+  private async repair(missing: readonly Resource[]): Promise<MissingTopology | undefined> {
+    const { connection, settings, emit } = this.options;
+    const withReason = (left: readonly Resource[], reason: string) =>
+      left.length > 0 ? { names: left.map(labelOf), reason } : undefined;
+    if (settings.topology.mode === 'verify')
+      return withReason(missing, 'Its Topology is Verify Only.');
+    try {
+      await repairs.run(() => this.aside((model) => this.declare(model)));
+    } catch (error) {
+      if (!(error instanceof RejectedError)) throw error;
+      return withReason(await this.findMissing(0), formatError(error));
+    }
+    if (missing.length > 0) emit('topology_restored', { names: missing.map(labelOf) });
+    if (missing.some(({ kind }) => kind === 'exchange')) {
+      // Other triggers have lost their bindings to the exchange, and may never see it missing.
+      for (const guard of guards) {
+        if (guard !== this && guard.options.connection === connection) guard.request();
+      }
+    }
+    return undefined;
+  }
+
+  private async declare(model: Model): Promise<void> {
+    const { connection, settings } = this.options;
+    if (settings.topology.mode === 'verify') return;
+    await declare(model, this.plan(), settings.topology.mode, connection.settings);
+  }
+
+  private async report(missing: MissingTopology | undefined): Promise<void> {
+    const { redis, queueId, emit } = this.options;
+    if (!missing && !this.reported) return;
+    if (missing && String(missing.names) !== String(this.reported?.names)) {
+      emit('topology_missing', missing);
+    }
+    this.reported = missing;
+    await reportMissingTopology(redis, queueId, missing);
+  }
+
+  private async reclaim(): Promise<void> {
+    const { connection, settings, emit } = this.options;
+    const { queues } = await readQueues(connection, [UNDELIVERABLE]);
+    const depth = queues.get(UNDELIVERABLE)?.ready ?? 0;
+    const before = this.undeliverable;
+    // Also if the search fails: a user without read permission would otherwise be refused at every check.
+    this.undeliverable = depth;
+    if (depth === 0 || depth === before) return;
+    const search = (model: Model) =>
+      reclaimUndeliverable(model, settings.topology, () => this.declare(model));
+    const messages = await searches.run(() => this.aside(search));
+    this.undeliverable = depth - messages;
+    if (messages > 0) emit('messages_reclaimed', { messages });
+  }
+
+  private async aside<T>(use: (model: Model) => Promise<T>): Promise<T> {
+    const signal = AbortSignal.any([this.stopped.signal, AbortSignal.timeout(REPAIR_LIMIT_MS)]);
+    return await this.options.connection.aside(use, signal);
+  }
+}

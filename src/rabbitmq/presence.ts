@@ -1,0 +1,90 @@
+import type { Channel } from 'amqplib';
+
+import { closeWithTimeout, withTimeout } from '../core/retryWhileUnavailable';
+import { type BrokerConnection, type Model, openChannel } from './connection';
+import { check, type Declaration } from './declare';
+
+/** A queue or an exchange. AMQP cannot check bindings. */
+export type Resource = Pick<Exclude<Declaration, { kind: 'binding' }>, 'kind' | 'name'>;
+
+interface Probe {
+  readonly exists: Promise<boolean>;
+  /** Both in ms of the monotonic clock; undefined until RabbitMQ has answered. */
+  answered?: { readonly at: number; readonly tookMs: number };
+}
+
+/** By connection and resource. Only resources that exist stay in it. */
+const probes = new WeakMap<Model, Map<string, Probe>>();
+
+/** An answer is reused for at least this many round trips, so that checks cost a distant broker little throughput. */
+const ROUND_TRIPS = 50;
+const MAX_REUSE_MS = 5000;
+const ANSWER_LIMIT_MS = 30_000;
+const NOT_FOUND = 404;
+/** No permission, and a queue of another connection. */
+const HIDDEN = [403, 405];
+
+/**
+ * Finds the queues and exchanges that do not exist, with passive declarations. Callers on one connection share their
+ * checks. A resource that the user may not see counts as present.
+ *
+ * @param maxAgeMs for how long a resource that was found is not checked again
+ * @throws AgentSwarmError when RabbitMQ is unavailable
+ */
+export async function findMissing<R extends Resource>(
+  connection: BrokerConnection,
+  resources: readonly R[],
+  maxAgeMs: number,
+): Promise<R[]> {
+  const model = await connection.whenUp();
+  const known = probes.get(model) ?? new Map<string, Probe>();
+  probes.set(model, known);
+  let channel: Channel | undefined;
+  const ask = async (resource: Resource, probe: () => Probe) => {
+    channel ??= await openChannel(model);
+    const startedAt = performance.now();
+    const code = await check(channel, resource).catch((error: unknown) => {
+      // The error has closed the channel.
+      channel = undefined;
+      const { code = 0 } = error as { code?: number };
+      if (code !== NOT_FOUND && !HIDDEN.includes(code)) throw error;
+      return code;
+    });
+    const at = performance.now();
+    if (code !== NOT_FOUND) probe().answered = { at, tookMs: at - startedAt };
+    return code !== NOT_FOUND;
+  };
+  const start = (id: string, resource: Resource): Probe => {
+    const late = () => new Error(`no answer about ${id}`);
+    const asking = ask(resource, () => probe);
+    const exists = withTimeout(ANSWER_LIMIT_MS, asking, late).finally(() => {
+      if (!probe.answered) known.delete(id);
+    });
+    const probe: Probe = { exists };
+    known.set(id, probe);
+    return probe;
+  };
+  const missing: R[] = [];
+  try {
+    for (const resource of resources) {
+      const id = labelOf(resource);
+      const last = known.get(id);
+      const probe = last && isCurrent(last, maxAgeMs) ? last : start(id, resource);
+      if (!(await probe.exists)) missing.push(resource);
+    }
+    return missing;
+  } catch (error) {
+    throw connection.causeOf(error);
+  } finally {
+    if (channel) void closeWithTimeout(channel.close());
+  }
+}
+
+function isCurrent({ answered }: Probe, maxAgeMs: number): boolean {
+  if (!answered) return true;
+  const reuseMs = Math.min(ROUND_TRIPS * answered.tookMs, MAX_REUSE_MS);
+  return performance.now() - answered.at <= Math.max(maxAgeMs, reuseMs);
+}
+
+/** For people: `queue "orders.dead"`. */
+export const labelOf = ({ kind, name }: Resource): string => `${kind} "${name}"`;
