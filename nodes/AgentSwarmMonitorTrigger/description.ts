@@ -42,6 +42,10 @@ const watchFor = field.choices(
       stalled: ['Stalled', 'Tasks wait and the queue has consumers, but nothing happens'],
       tasks_too_old: ['Tasks Too Old', 'Tasks have waited for too long'],
       too_many_tasks: ['Too Many Tasks', 'Too many tasks wait in a queue'],
+      topology_missing: [
+        'Topology Missing',
+        'A trigger needs a queue or exchange that is missing, and may not declare it',
+      ],
     },
     default: [...DEFAULTS.watch],
     defaultOfVersion2: [...DEFAULTS.watch, 'budget_almost_used', 'budget_used_up'],
@@ -58,7 +62,7 @@ const pageUrl = field.text(
 const options = field.options({
   maxWaitingTasks: field.number(
     'Max Waiting Tasks',
-    'How many tasks may wait in one queue, including its fair queues',
+    'How many tasks may wait in one queue, including its lanes and tasks that triggers hold back',
     { min: 1, max: 100_000_000, default: DEFAULTS.depth },
   ),
   maxTaskAgeMinutes: field.number(

@@ -7,7 +7,9 @@ import {
   type QueueSnapshot,
   type RateLimitSnapshot,
   type Snapshot,
+  waitingIn,
 } from '../monitoring/snapshot';
+import { listNames } from '../queues/missingTopology';
 import {
   type Cell,
   formatJson,
@@ -72,6 +74,9 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
     ...queues.flatMap(({ queue, outage }) =>
       outage ? [`OUTAGE of "${queue}" since ${outage.since}: ${outage.error}`] : [],
     ),
+    ...queues.flatMap(({ queue, missing }) =>
+      missing ? [`MISSING for "${queue}": ${listNames(missing.names)}. ${missing.reason}`] : [],
+    ),
     '',
     ...(queues.length === 0
       ? ['No trigger has consumed a queue of this virtual host with this Redis and --prefix.']
@@ -86,6 +91,7 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
             'RETRIED/s',
             'DEAD',
             'OLDEST',
+            'WAITING',
           ],
           queues.map((queue) => {
             const earlier = before?.queues.find(
@@ -121,7 +127,7 @@ function queueRow(now: QueueSnapshot, before: QueueSnapshot | undefined, seconds
   const { queue, ready, inFlight, consumers, deadLetters, oldest } = now;
   const rates = ['received', 'done', 'retried'].map(rate);
   const age = oldest === undefined ? undefined : `${Math.round(oldest)}s`;
-  return [queue, ready, inFlight, consumers, ...rates, deadLetters, age];
+  return [queue, ready, inFlight, consumers, ...rates, deadLetters, age, waitingIn(now)];
 }
 
 function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {

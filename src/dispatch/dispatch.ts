@@ -18,6 +18,7 @@ import {
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import type { PassOn } from '../messages/grants';
+import { countWaitingTasks } from './queueLength';
 import {
   checkRound,
   type DispatchRequest,
@@ -139,7 +140,10 @@ class Dispatch {
     const { publisher, withRedis, passOn } = work;
     this.settings = readSettings(dispatchSchema, work.settings ?? {});
     this.exchanges = new KnownExchanges(publisher);
-    this.queueLengths = new QueueLengthLimit(publisher, this.settings.maxQueueLength);
+    // A Redis that has just failed to give the signing keys is not waited for again.
+    const depth = (queue: string) =>
+      countWaitingTasks(publisher, this.signer instanceof Error ? undefined : withRedis, queue);
+    this.queueLengths = new QueueLengthLimit({ depth }, this.settings.maxQueueLength);
     const redis = new BrokerAvailability();
     this.context = {
       settings: this.settings,

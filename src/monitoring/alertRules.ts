@@ -7,6 +7,7 @@ import {
 import { formatDollars } from '../costs/format';
 import { UTC } from '../costs/periods';
 import { type BudgetUse, splitAt } from '../costs/report';
+import { listNames } from '../queues/missingTopology';
 import { howToMove } from '../queues/queues';
 import {
   BUDGET_SHARE,
@@ -17,6 +18,7 @@ import {
   type RateLimitSnapshot,
   type Snapshot,
   usedLimits,
+  waitingIn,
 } from './snapshot';
 
 /**
@@ -170,6 +172,7 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
     too_many_tasks: depth(queue, context),
     tasks_too_old: age(queue, context),
     no_consumers: noConsumers(queue, context),
+    topology_missing: missingTopology(queue, context),
     outage: outageOf(queue, context),
     dead_letters: deadLetters(queue, context),
     stalled: stalled(queue, context),
@@ -177,7 +180,7 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
   };
   return Object.entries(results).map(([key, result]): AlertCheck => {
     const alert = key as AlertType;
-    const isDeleted = exists === false && alert !== 'no_consumers';
+    const isDeleted = exists === false && alert !== 'no_consumers' && alert !== 'topology_missing';
     return {
       ...subjectOf(alert, name),
       vhost: vhost || null,
@@ -189,14 +192,15 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
 
 const MORE_CAPACITY = 'Add workers, raise Prefetch or the rate limit, or send fewer tasks.';
 
-function depth({ queue, ready }: QueueSnapshot, { settings }: RuleContext): RuleResult {
+function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
   const { depth: limit, endBelow } = settings;
+  const waiting = waitingIn(seen);
   return {
-    condition: compare(ready, limit, endBelow),
-    value: ready,
+    condition: compare(waiting, limit, endBelow),
+    value: waiting,
     limit,
     hint: MORE_CAPACITY,
-    text: `Tasks waiting in queue "${queue}": ${ready ?? 0}. The limit is ${limit}.`,
+    text: `Tasks waiting in queue "${seen.queue}": ${waiting ?? 0}. The limit is ${limit}.`,
   };
 }
 
@@ -222,10 +226,9 @@ function compare(value: number | undefined, limit: number, endBelow: number): Co
  * A queue named in the settings must have a consumer. Other queues may be out of use, so only waiting tasks make it a
  * problem.
  */
-function noConsumers(
-  { queue, ready = 0, consumers, exists, replacedBy }: QueueSnapshot,
-  { settings: { queues } }: RuleContext,
-): RuleResult {
+function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext): RuleResult {
+  const { queue, consumers, exists, replacedBy } = seen;
+  const waiting = waitingIn(seen) ?? 0;
   const isNamed = queues.includes(queue);
   const common = {
     value: consumers,
@@ -242,8 +245,22 @@ function noConsumers(
   }
   return {
     ...common,
-    condition: consumers === 0 && (isNamed || ready > 0) ? 'problem' : 'ok',
-    text: `Consumers of queue "${queue}": ${consumers}. Tasks waiting: ${ready}.`,
+    condition: consumers === 0 && (isNamed || waiting > 0) ? 'problem' : 'ok',
+    text: `Consumers of queue "${queue}": ${consumers}. Tasks waiting: ${waiting}.`,
+  };
+}
+
+/** The trigger has tried to declare it already, so the alert fires at once. */
+function missingTopology({ queue, missing }: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
+  return {
+    condition: !snapshot.sources.redis.ok ? 'unknown' : missing ? 'problem' : 'ok',
+    value: missing?.names.length ?? 0,
+    limit: 0,
+    beginMs: 0,
+    text: missing
+      ? `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`
+      : `No trigger of queue "${queue}" reports a missing queue or exchange.`,
+    hint: 'Create it: import the output of npx n8n-nodes-agent-swarm topology export, and exempt these queues from expiry policies. Tasks that need it wait until then.',
   };
 }
 

@@ -9,6 +9,7 @@ import {
   type RateLimitSnapshot,
   type Snapshot,
   usedLimits,
+  waitingIn,
 } from './snapshot';
 
 /** Price of a million tokens, in any currency. */
@@ -65,7 +66,9 @@ function writeQueue(
   const labels = { queue, vhost };
   const gauge = (name: string, help: string, value: number | undefined) =>
     page.gauge(name, help, labels, value);
-  gauge('queue_ready', 'Waiting tasks, including those in fair queues', seen.ready);
+  const waitingHelp = 'Waiting tasks: ready, held by a trigger, deferred, or in a mailbox';
+  gauge('queue_waiting', waitingHelp, waitingIn(seen));
+  gauge('queue_ready', 'Ready messages of the queue and its lanes', seen.ready);
   gauge('queue_in_flight', 'Tasks delivered to consumers and not acked', seen.inFlight);
   gauge('queue_consumers', 'Consumers', seen.consumers);
   gauge('queue_dead_letters', 'Tasks in the dead-letter queue', seen.deadLetters);
@@ -73,6 +76,12 @@ function writeQueue(
   gauge('queue_outage', outageHelp, isKnown ? +(seen.outage !== undefined) : undefined);
   const limitHelp = 'Whether a rate limit that its tasks use is blocked or paused: 1 or 0';
   gauge('queue_rate_limited', limitHelp, isKnown ? +(seen.isRateLimited === true) : undefined);
+  const missingHelp = 'Queues and exchanges that the trigger needs and may not declare';
+  gauge(
+    'queue_topology_missing',
+    missingHelp,
+    isKnown ? (seen.missing?.names.length ?? 0) : undefined,
+  );
   const ageHelp = 'Age of the task delivered last; waiting tasks are newer. Needs a consumer';
   gauge('queue_oldest_seconds', ageHelp, seen.oldest);
 
@@ -163,7 +172,7 @@ function writeCosts(page: MetricsPage, labels: Labels, counts: Counts, price?: P
   const help = 'Cost of the tokens, at the given prices';
   page.counter('rate_limit_cost_total', help, labels, cost(counts['used:i'], counts['used:o']));
   for (const [name, calls] of withPrefix(counts, 'tenant:')) {
-    const [, tenant] = /^(.*):calls$/.exec(name) ?? [];
+    const [, tenant] = /^(.*):calls$/s.exec(name) ?? [];
     if (tenant === undefined) continue;
     const own = { ...labels, tenant };
     page.counter('tenant_calls_total', 'Calls of a tenant', own, calls);

@@ -22,6 +22,7 @@ import { integer } from '../core/validation';
  * | budget_almost_used | 80 % of a daily or monthly budget are spent, and it is not used up |
  * | budget_used_up | a daily or monthly budget refuses requests |
  * | callbacks_failed | a callback was given up or dropped within the last ten minutes |
+ * | topology_missing | a trigger needs a queue or exchange that is missing, and may not declare it |
  */
 export const ALERT_TYPES = [
   'too_many_tasks',
@@ -37,6 +38,7 @@ export const ALERT_TYPES = [
   'budget_almost_used',
   'budget_used_up',
   'callbacks_failed',
+  'topology_missing',
 ] as const;
 
 export type AlertType = (typeof ALERT_TYPES)[number];

@@ -11,6 +11,7 @@ import { ManagementApi } from '../rabbitmq/managementApi';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type KnownClusters, knownClusters } from '../queues/clusters';
+import { type MissingTopology, readMissingTopology } from '../queues/missingTopology';
 import {
   currentQueues,
   type KnownOutage,
@@ -36,7 +37,7 @@ export interface QueueSnapshot extends Pick<
   RegisteredQueue,
   'queueId' | 'queue' | 'vhost' | 'replacedBy'
 > {
-  /** Waiting tasks, including those in fair queues. */
+  /** Ready messages of the queue and its lanes. `waitingIn` has all waiting tasks. */
   readonly ready?: number | undefined;
   readonly consumers?: number | undefined;
   /** Where its other tasks are, and whether its last executions failed. */
@@ -50,6 +51,8 @@ export interface QueueSnapshot extends Pick<
   /** False when RabbitMQ has no such queue. */
   readonly exists?: boolean | undefined;
   readonly outage?: KnownOutage | undefined;
+  /** What its trigger needs and may not declare. */
+  readonly missing?: MissingTopology | undefined;
   /** The rate limit in the settings of its trigger. */
   readonly rateLimit?: string | undefined;
   /** That one, or one that models use in its executions, is blocked or paused. */
@@ -58,6 +61,13 @@ export interface QueueSnapshot extends Pick<
   readonly oldest?: number | undefined;
   readonly counts: Counts;
 }
+
+/** All tasks that wait for their first or next turn, except retries. Undefined while RabbitMQ is unavailable. */
+export const waitingIn = ({
+  ready,
+  now,
+}: Pick<QueueSnapshot, 'ready' | 'now'>): number | undefined =>
+  ready === undefined ? undefined : ready + (now?.heldBack ?? 0);
 
 export type RateLimitFigures = RateLimitState<RateLimitLimits>;
 
@@ -176,6 +186,7 @@ export async function collectSnapshot(
         replacedBy,
         workflows,
         outage,
+        missing: one.missing,
         counts,
         ready,
         consumers: own?.consumers,
@@ -242,7 +253,7 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
 
 interface RedisFigures {
   readonly queues: readonly (RegisteredQueue &
-    Pick<QueueSnapshot, 'counts' | 'workflows' | 'outage' | 'now'>)[];
+    Pick<QueueSnapshot, 'counts' | 'workflows' | 'outage' | 'now' | 'missing'>)[];
   readonly clusters: KnownClusters;
   readonly rateLimits: readonly RateLimitSnapshot[];
   /** By the id of the queue and the model. */
@@ -270,13 +281,14 @@ async function readRedis(redis: RedisClient): Promise<RedisFigures> {
   return {
     queues: await Promise.all(
       queues.map(async (one) => {
-        const [counts, workflows, outage, now] = await Promise.all([
+        const [counts, workflows, outage, now, missing] = await Promise.all([
           readCounts(redis, keys.counts(one.queueId)),
           workflowsOf(redis, one.queueId),
           readOutage(redis, one.queueId),
           readQueueState(redis, one.queueId),
+          readMissingTopology(redis, one.queueId),
         ]);
-        return { ...one, counts, workflows, outage, now };
+        return { ...one, counts, workflows, outage, now, missing };
       }),
     ),
     clusters: await knownClusters(redis),

@@ -20,6 +20,7 @@ import { millisecondsIn } from '../core/time';
 import { decodeToken, encodeToken } from '../messages/signature';
 import { isObject, type Json, type JsonObject } from '../core/json';
 import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../domain/reference';
+import { countWaitingTasks } from '../dispatch/queueLength';
 import { readDelay, type ReadRequest } from '../dispatch/request';
 import {
   allowlistsOf,
@@ -259,7 +260,8 @@ export class Intake {
     let length = this.lengths.get(queue);
     if (!length || now - length.at > LENGTH_MS) {
       const before = length && now - length.at < 2 * LENGTH_MS ? length.known : undefined;
-      const next: QueueLength = { at: now, known: before, read: this.publisher.depth(queue) };
+      const read = countWaitingTasks(this.publisher, (operation) => operation(this.redis), queue);
+      const next: QueueLength = { at: now, known: before, read };
       next.read.then(
         (waiting) => (next.known = waiting),
         () => this.lengths.delete(queue),

@@ -2,7 +2,7 @@ import type { FC } from 'hono/jsx';
 
 import { formatUsage } from '../../costs/format';
 import type { CauseCount } from '../../deadLetters/browse';
-import type { QueueSnapshot, RateLimitSnapshot } from '../../monitoring/snapshot';
+import { type QueueSnapshot, type RateLimitSnapshot, waitingIn } from '../../monitoring/snapshot';
 import { PriceListWarning } from './costs';
 import { selectionLink } from './deadLetters';
 import { Chart, counted, figure, Live, Table, Time } from './layout';
@@ -12,8 +12,8 @@ export const Overview: FC<Status> = (props) => {
   const { snapshot, problems, queueHours, deadLetters, rateLimitHours } = props;
   const troubled = new Set(problems.map(({ of, name }) => `${of} ${name}`));
   const mark = (of: string, name: string) => (troubled.has(`${of} ${name}`) ? '✖' : '✓');
-  const rank = ({ queue, deadLetters: failed = 0, ready = 0 }: QueueSnapshot) =>
-    (troubled.has(`queue ${queue}`) ? 1e12 : 0) + failed * 1000 + ready;
+  const rank = ({ queue, deadLetters: failed = 0, ...seen }: QueueSnapshot) =>
+    (troubled.has(`queue ${queue}`) ? 1e12 : 0) + failed * 1000 + (waitingIn(seen) ?? 0);
   const queues = [...snapshot.queues].sort((one, other) => rank(other) - rank(one));
   return (
     <Live id="overview">
@@ -30,11 +30,7 @@ export const Overview: FC<Status> = (props) => {
           rows={queues}
           columns={[
             { title: 'Queue', cell: ({ queue }) => `${mark('queue', queue)} ${queue}` },
-            {
-              title: 'Waiting',
-              cell: ({ ready, now }) =>
-                figure(ready === undefined ? ready : ready + (now?.heldBack ?? 0)),
-            },
+            { title: 'Waiting', cell: (queue) => figure(waitingIn(queue)) },
             { title: 'Running', cell: ({ now }) => figure(now?.running) },
             { title: 'Retrying', cell: ({ now }) => figure(now?.retrying) },
             {

@@ -56,6 +56,7 @@ const URGENCY = [
   ...[
     '_unavailable',
     'missing_internal',
+    'topology_missing',
     'no_consumers',
     'outage',
     'budget_used_up',

@@ -1,0 +1,218 @@
+import { TopologyGuard } from '../../../../src/consumer/setup/topologyGuard';
+import type { ConsumerOptions } from '../../../../src/domain/settings';
+import { checkAlertsNow } from '../../../../src/monitoring/monitor';
+import { monitorSchema } from '../../../../src/monitoring/settings';
+import { readMissingTopology } from '../../../../src/queues/missingTopology';
+import { BrokerConnection } from '../../../../src/rabbitmq/connection';
+import { delayRoute } from '../../../../src/rabbitmq/delayQueues';
+import { RedisClient } from '../../../../src/redis/client';
+import { dispatchAll } from '../../../support/dispatchAll';
+import { failingRuns, failure } from '../../../support/failingRuns';
+import { integrationCtl } from '../../../support/integrationServers';
+import { until } from '../../../support/until';
+import {
+  type Happened,
+  NO_RETRY,
+  settingsOf,
+  TestHost,
+  worldForEachTest,
+} from '../../../support/world';
+
+const world = worldForEachTest();
+
+/** Half of it, 700 ms, passes the delay queues 02, 01 and 00. */
+const RETRY = { retry: { baseMs: 1400, factor: 1 } };
+const VERIFY = { topology: { queue: 'work', mode: 'verify' } } as const;
+
+const send = (id: string) =>
+  world.plain.publish('work', { task_id: id, intent: 'x' }, { messageId: id });
+const remove = async (...queues: string[]) => {
+  for (const queue of queues) await world.plain.channel.deleteQueue(queue);
+};
+const declared = async (options: Partial<ConsumerOptions> = {}) =>
+  (await world.consume(options)).close();
+
+describe('a running trigger', () => {
+  test.each(['swarm.wait.00', 'swarm.return.work'])(
+    'retries a task in time although %s was deleted after an earlier retry',
+    async (queue) => {
+      const host = new TestHost(([item]) =>
+        item?.swarm.attempt === 1 ? failure() : { kind: 'succeeded' },
+      );
+      const { settled } = await world.consume(RETRY, host);
+      await send('a');
+      await settled(2);
+      await remove(queue);
+      await send('b');
+      expect((await settled(4)).at(-1)).toMatchObject({
+        messageId: expect.any(String),
+        result: { kind: 'done' },
+      });
+      expect((await world.plain.depth('swarm.undeliverable')).ready).toBe(0);
+    },
+  );
+
+  test.each([[['work.dead']], [['work.dead', 'swarm.undeliverable']]])(
+    'writes a dead letter to its queue although %j was deleted',
+    async (queues) => {
+      const { settled, event } = await world.consume(NO_RETRY, failingRuns(1));
+      await remove(...queues);
+      await send('a');
+      await settled(1);
+      expect((await world.plain.depth('work.dead')).ready).toBe(1);
+      expect((await event('topology_restored')).names).toContain('queue "work.dead"');
+    },
+  );
+
+  test('writes a dead letter although the dead-letter exchange was deleted', async () => {
+    const { settled } = await world.consume(NO_RETRY, failingRuns(1));
+    await world.plain.channel.deleteExchange('swarm.dead');
+    await send('a');
+    await settled(1);
+    await world.plain.waitForDepth('work.dead', 1);
+  });
+
+  test('with Verify Only declares nothing, alerts with the name, and retries once the queue exists', async () => {
+    await declared();
+    const { settled, event } = await world.consume({ ...RETRY, ...VERIFY }, failingRuns(1));
+    await remove('swarm.return.work');
+    await send('a');
+    await event('topology_missing');
+    const settings = monitorSchema.parse({ watch: ['topology_missing'] });
+    const alert = await until(
+      'The alert',
+      async () => (await checkAlertsNow(settings, world)).alerts[0],
+    );
+    expect(alert).toMatchObject({ name: 'work', value: 1 });
+    expect(alert.text).toMatch(/queue "swarm\.return\.work".*Verify Only/);
+    expect(await world.plain.exists('swarm.return.work')).toBe(false);
+    await declared();
+    expect((await settled(2)).map(({ result }) => result.kind)).toEqual(['retried', 'done']);
+  });
+});
+
+test('Dispatch declares a lower delay queue again that was deleted after an earlier task', async () => {
+  await world.plain.declare('work');
+  const task = { to: { kind: 'queue', queue: 'work' }, intent: 'x', delayMs: 700 } as const;
+  await dispatchAll(world.broker, [{ ...task, taskId: 'a' }]);
+  await world.plain.take('work', 1);
+  await remove('swarm.wait.01');
+  expect(await dispatchAll(world.broker, [{ ...task, taskId: 'b' }])).toMatchObject([{ ok: true }]);
+  await world.plain.take('work', 1);
+});
+
+describe('without any task', () => {
+  let connection: BrokerConnection;
+  let redis: RedisClient;
+  let guards: TopologyGuard[];
+  let happened: Happened[];
+  beforeEach(async () => {
+    connection = await BrokerConnection.open(world.broker, 'consume', 'fail_fast');
+    redis = await RedisClient.open(world.redis, 'fail_fast');
+    [guards, happened] = [[], []];
+  });
+  afterEach(async () => {
+    for (const guard of guards) guard.stop();
+    await connection.close();
+    redis.close();
+  });
+
+  function guard(options: Partial<ConsumerOptions> = {}, on = connection): void {
+    const settings = settingsOf({ topology: { queue: 'work' }, ...options });
+    guards.push(
+      new TopologyGuard({
+        ...{ connection: on, redis, settings, queueId: 'id', everyMs: 300 },
+        inUse: () => ({ delays: 'ordinary', lanes: settings.lanes }),
+        emit: (name, event) => happened.push({ name, event } as Happened),
+      }),
+    );
+  }
+  const event = (name: string) =>
+    until(name, async () => happened.find((one) => one.name === name)?.event);
+
+  test('deleted queues are declared again, also a delay level that only a sender had declared', async () => {
+    await declared({ lanes: 2 });
+    const task = { to: { kind: 'queue', queue: 'work' }, intent: 'x', priority: 9 } as const;
+    await dispatchAll(world.broker, [{ ...task, delayMs: 100 }]);
+    await world.plain.take('work', 1);
+    const queues = ['work.lane.1', 'swarm.wait.03', 'swarm.wait.urgent.00', 'swarm.undeliverable'];
+    await remove(...queues);
+    guard({ lanes: 2 });
+    await event('topology_restored');
+    for (const queue of queues) expect(await world.plain.exists(queue)).toBe(true);
+  });
+
+  test('undeliverable messages of the queue are moved to their destination, and those of others stay', async () => {
+    await declared();
+    await remove('swarm.return.work');
+    await world.plain.channel.unbindQueue('work.dead', 'swarm.dead', 'work');
+    for (const queue of ['other', 'work']) {
+      const { exchange, routingKey } = delayRoute(100, queue);
+      await world.plain.publishTo(exchange, routingKey, `retry of ${queue}`, { priority: 3 });
+      await world.plain.publishTo('swarm.dead', queue, `dead letter of ${queue}`);
+    }
+    await world.plain.waitForDepth('swarm.undeliverable', 4);
+    guard();
+    expect(await event('messages_reclaimed')).toEqual({ messages: 2 });
+    expect(await world.plain.take('work', 1)).toMatchObject([
+      { text: 'retry of work', properties: { priority: 3 } },
+    ]);
+    expect(await world.plain.take('work.dead', 1)).toMatchObject([{ text: 'dead letter of work' }]);
+    await world.plain.waitForDepth('swarm.undeliverable', 2);
+  });
+
+  test('a deleted exchange gets the bindings of all triggers that share it', async () => {
+    const bound = (queue: string) => ({
+      topology: {
+        queue,
+        exchange: { name: 'events', type: 'topic' as const, bindings: [{ routingKey: '#' }] },
+      },
+    });
+    for (const queue of ['work', 'second']) await declared(bound(queue));
+    await world.plain.channel.deleteExchange('events');
+    guard(bound('work'));
+    const settings = settingsOf(bound('second'));
+    const inUse = () => ({ delays: 'ordinary', lanes: 0 }) as const;
+    const idle = { connection, redis, settings, queueId: 'other', everyMs: 600_000, inUse };
+    guards.push(new TopologyGuard({ ...idle, emit: () => undefined }));
+    await event('topology_restored');
+    await until('The second binding', async () => {
+      await world.plain.publishTo('events', 'any', 'event');
+      return (await world.plain.depth('second')).ready > 0;
+    });
+  });
+
+  test('a queue that belongs to others is reported and not declared, until it exists', async () => {
+    await declared();
+    await remove('work');
+    guard({ topology: { queue: 'work', mode: 'use_existing' } });
+    expect(await event('topology_missing')).toMatchObject({ names: ['queue "work"'] });
+    await until('The report', () => readMissingTopology(redis, 'id'));
+    expect(await world.plain.exists('work')).toBe(false);
+    await world.plain.declare('work');
+    await until('Its end', async () => !(await readMissingTopology(redis, 'id')));
+  });
+
+  test('a user who has lost the permission to declare is told so', async () => {
+    await declared();
+    await remove('work.dead');
+    const username = `reader-${world.broker.vhost}`;
+    await integrationCtl('add_user', username, 'pw');
+    await integrationCtl('set_permissions', '-p', world.broker.vhost, username, '^$', '.*', '.*');
+    const reader = await BrokerConnection.open(
+      { ...world.broker, username, password: 'pw' },
+      'consume',
+      'fail_fast',
+    );
+    try {
+      guard({}, reader);
+      expect(await event('topology_missing')).toEqual({
+        names: ['queue "work.dead"'],
+        reason: expect.stringContaining('lacks a permission'),
+      });
+    } finally {
+      await reader.close();
+      await integrationCtl('delete_user', username);
+    }
+  });
+});

@@ -1,0 +1,71 @@
+import { dispatch } from '../../../src/dispatch/dispatch';
+import { countWaitingTasks } from '../../../src/dispatch/queueLength';
+import { UnavailableError } from '../../../src/core/errors';
+import { publisherOf } from '../../../src/rabbitmq/publisher';
+import { type WithRedis, withRedisOf } from '../../../src/redis/client';
+import { startServer } from '../../../src/server/server';
+import { dispatchAll } from '../../support/dispatchAll';
+import { until } from '../../support/until';
+import { TestHost, type TriggerOptions, worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+const task = { to: { kind: 'queue', queue: 'work' }, intent: 'x', tenant: 'big' } as const;
+const waiting = (withRedis: WithRedis = withRedisOf(world.redis)) =>
+  countWaitingTasks(publisherOf(world.broker), withRedis, 'work');
+
+/** Sends tasks to a trigger whose executions do not end, and waits until the given number counts as waiting. */
+async function fill(options: TriggerOptions, sent: number, expected: number): Promise<void> {
+  await world.consume(options, new TestHost(() => undefined));
+  const requests = Array.from({ length: sent }, (_, n) => ({ ...task, data: { n, chat: 'c' } }));
+  await dispatchAll(world.broker, requests, withRedisOf(world.redis));
+  await world.plain.waitForDepth('work', 0);
+  await until(`${expected} waiting tasks`, async () => (await waiting()) === expected, 10_000);
+}
+
+async function dispatchWithLimit(maxQueueLength: number) {
+  const [publisher, withRedis] = [publisherOf(world.broker), withRedisOf(world.redis)];
+  const work = { count: 1, request: () => task, publisher, withRedis };
+  return (await dispatch({ ...work, settings: { maxQueueLength } }))[0];
+}
+
+test.each<[string, TriggerOptions, number, number]>([
+  ['a trigger holds', { tenantAtOnce: 2 }, 12, 10],
+  ['are behind a tenant limit', { tenantAtOnce: 2, prefetch: 5 }, 200, 198],
+  ['are in a mailbox', { conversation: { from: 'data.chat', quietMs: 60_000 } }, 8, 8],
+])(
+  'Reject When Queue Is Longer Than counts each task once that %s',
+  async (_where, options, sent, expected) => {
+    await fill(options, sent, expected);
+    expect(await dispatchWithLimit(expected)).toMatchObject({ error: { code: 'queue_full' } });
+    expect(await dispatchWithLimit(expected + 1)).toMatchObject({ ok: true });
+  },
+);
+
+test('the HTTP intake refuses tasks while max_length tasks wait for their tenant', async () => {
+  await fill({ tenantAtOnce: 2 }, 22, 20);
+  const key = 'a-key-of-sixteen-characters';
+  const server = await startServer({
+    ...{ broker: world.broker, redis: world.redis, env: { K: key }, log: () => undefined },
+    intake: { queues: { work: { max_length: 20 } }, clients: { shop: { key_env: 'K' } } },
+    listen: { host: '127.0.0.1', port: 0 },
+  });
+  const request = {
+    method: 'POST',
+    headers: { authorization: `Bearer ${key}` },
+    body: '{"intent":"x"}',
+  };
+  const response = await fetch(`${server.url}/tasks/work`, request);
+  const text = await response.text();
+  await server.close();
+  expect([response.status, text]).toEqual([503, expect.stringContaining('queue_full')]);
+});
+
+test('a missing lane does not hide the lanes behind it, and without Redis RabbitMQ is still asked', async () => {
+  await (await world.consume({ lanes: 3 })).close();
+  for (const queue of ['work', 'work.lane.2']) await world.plain.publish(queue, {});
+  expect(await waiting(() => Promise.reject(new UnavailableError('unreachable', 'down', '')))).toBe(
+    2,
+  );
+  await world.plain.channel.deleteQueue('work.lane.1');
+  expect(await waiting()).toBe(2);
+});
