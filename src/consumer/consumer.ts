@@ -21,7 +21,7 @@ import type { RedisClient } from '../redis/client';
 import { queueIdOf } from '../redis/keys';
 import { rememberCluster } from '../queues/clusters';
 import { QueueSharing } from '../queues/queueWorkflows';
-import { QueueReporter } from '../queues/queues';
+import { type LaneRange, QueueReporter } from '../queues/queues';
 import { type ConsumerContext, type ConsumerStart, createConsumerContext } from './context';
 import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './setup/declareQueues';
 import { tenantRouterFor } from './prefetch/fairQueues';
@@ -55,7 +55,7 @@ export class Consumer {
    */
   private cluster: string | undefined;
   private delays: Delays = 'ordinary';
-  /** Lanes that its sessions cannot do without. */
+  /** How many lanes the session relies on. */
   private lanes = 0;
   private guard: TopologyGuard | undefined;
   private sharing: QueueSharing | undefined;
@@ -224,7 +224,9 @@ export class Consumer {
     if (signal.aborted) throw new ClosedError('closed');
     this.delays = delays;
     if (hasTaskLane) this.lanes = 1;
-    const ctx = (this.ctx ??= this.createContext(cluster, queueId));
+    const lendable = { first: this.lanes, count: this.options.spillLanes ?? DEFAULT_SPILL_LANES };
+    const onCreated = (lanes: number) => (this.lanes = lanes);
+    const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
     // Until it consumes.
     this.lastStartFailed = true;
     this.session = await openSession(
@@ -235,8 +237,8 @@ export class Consumer {
         router,
         spillLanes: {
           existing: spillLanes,
-          count: this.options.spillLanes ?? DEFAULT_SPILL_LANES,
-          access: laneAccess(connection, settings.topology, this.closing.signal),
+          count: lendable.count,
+          access: laneAccess(connection, settings.topology, this.closing.signal, onCreated),
         },
         hasTaskLane,
         onCanceled: (queue) => emit('consumer_canceled', { queue }),
@@ -285,13 +287,14 @@ export class Consumer {
     for (const queue of left) emit('queue_left', queue);
   }
 
-  private createContext(cluster: string, queueId: string): ConsumerContext {
+  private createContext(cluster: string, queueId: string, spillLanes: LaneRange): ConsumerContext {
     const { settings, broker, workflow, callbacks } = this.options;
     const { queue } = settings.topology;
     const { redis } = this;
     const consumer = {
       ...toRegisteredSettings(settings, new Date()),
       delays: this.delays,
+      spillLanes,
       callbackUrls: callbacks?.addresses,
       // Without their secrets, which must not reach Redis.
       callbackClients: callbacks?.clients?.map(({ name, urls }) => ({ name, urls })),

@@ -16,7 +16,7 @@ const RELEASE_MS = 1000;
 /** After no lane was free, none is requested for so long, ms. */
 const SHORTAGE_PAUSE_MS = 500;
 /** How long a lane that is missing or forbidden is not tried again, ms. */
-const MISSING_PAUSE_MS = 60_000;
+const MISSING_PAUSE_MS = 10_000;
 /** Time for the queue to redeliver what was ahead of the lanes in an earlier session, ms. */
 const HEAD_START_MS = 100;
 

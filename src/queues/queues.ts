@@ -32,10 +32,18 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly callbackClients?: readonly { name: string; urls: readonly string[] }[] | undefined;
   /** It debounces conversations; absent if it is of an older version. */
   readonly hasConversations?: boolean | undefined;
+  /** The lanes that it may use as spill lanes; absent if it is of an older version. */
+  readonly spillLanes?: LaneRange | undefined;
+  readonly hasTenantLimits?: boolean | undefined;
   /** Longest time from the first run of a task to its end, without waits at Wait nodes, ms. */
   readonly maxLifeMs: number;
   /** ISO time. */
   readonly startedAt: string;
+}
+
+export interface LaneRange {
+  readonly first: number;
+  readonly count: number;
 }
 
 /** A queue that is or was consumed with this Redis. */
@@ -286,6 +294,12 @@ export function queuesOf(known: RegisteredQueue): {
   const { queue, lanes } = known;
   const lanesOfQueue = Array.from({ length: lanes }, (_, lane) => laneOf(queue, lane));
   return { dead: deadQueueBehind(known), work: [queue, ...lanesOfQueue] };
+}
+
+/** The spill lanes that may have tasks. */
+export function spillLanesOf(known: RegisteredQueue): readonly string[] {
+  const [, ...lanes] = queuesOf(known).work;
+  return lanes.slice(known.consumer?.spillLanes?.first ?? lanes.length);
 }
 
 /** How often a consumer reports that it consumes its queue, ms. */

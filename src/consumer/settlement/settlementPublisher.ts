@@ -10,6 +10,7 @@ import type { Delivery, Outgoing, Publisher } from '../../domain/message';
 import { retryWhileUnavailable } from '../../core/retryWhileUnavailable';
 import type { DeadLetterRecord, RetryMessage, Task } from '../../domain/task';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
+import { isMissing } from '../../rabbitmq/errors';
 
 export interface SettlementPublisherOptions {
   readonly publisher: Publisher;
@@ -25,6 +26,17 @@ export interface SettlementPublisherOptions {
   indexDeadLetter(message: Outgoing): Promise<void>;
   readonly payloads: TaskPayloads;
 }
+
+interface Attempts {
+  /** Called before each attempt; `again` after a failure, when an exchange or a queue may be missing. */
+  prepare?(again: boolean): Promise<void>;
+  /** Whether an error is thrown instead of retried. */
+  givesUp?(error: AgentSwarmError): boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** The delay of a single delay queue, ms. */
+const MISSING_LANE_DELAY_MS = 1600;
 
 /**
  * Publishes the next message of a delivery: its retry, itself again, or its dead letter. Keeps trying while RabbitMQ is
@@ -45,16 +57,25 @@ export class SettlementPublisher {
     await this.publishDelayed((keep) => requeuedMessage(task, queue, keep), delayMs);
   }
 
-  /** The same message to another queue. */
+  /**
+   * The same message to another queue. If that is a lane which no longer exists, the message returns to the queue after a
+   * delay instead: under Verify Only the lane may never come back.
+   */
   async move(task: Task, to: string): Promise<void> {
     const { queue } = this.options;
     const route = { exchange: '', routingKey: to };
-    await this.publish((keep) => ({ ...requeuedMessage(task, queue, keep), ...route }));
+    const make = (keep: Keep) => ({ ...requeuedMessage(task, queue, keep), ...route });
+    try {
+      await this.publish(make, { givesUp: (error) => to !== queue && error.code === 'unroutable' });
+    } catch (error) {
+      if (!isMissing(error)) throw error;
+      await this.publishRequeued(task, MISSING_LANE_DELAY_MS);
+    }
   }
 
   /** A new task, such as a join. @throws ClosedError when the signal aborts first */
   async newTask(message: Outgoing, signal: AbortSignal): Promise<void> {
-    await this.publish(() => message, undefined, signal);
+    await this.publish(() => message, { signal });
   }
 
   async deadLetter(delivery: Delivery, deadLetterRecord: DeadLetterRecord): Promise<void> {
@@ -63,8 +84,10 @@ export class SettlementPublisher {
     await this.options.payloads.deadLettered(delivery);
     const message = await this.publish(
       (keep) => deadLetterMessage(delivery, deadLetterRecord, to, keep),
-      async (again) => {
-        if (again) await publisher.checkExchange(deadExchange);
+      {
+        async prepare(again) {
+          if (again) await publisher.checkExchange(deadExchange);
+        },
       },
     );
     await this.options.indexDeadLetter(message);
@@ -78,14 +101,12 @@ export class SettlementPublisher {
   }
 
   /**
-   * @param prepare called before each try; `again` after a failure, when an exchange or a queue may be missing
    * @returns what was published
    * @throws RejectedError `too_large` when the message cannot be encoded even with few headers: waiting would not help
    */
   private async publish(
     make: (keep: Keep) => Outgoing,
-    prepare?: (again: boolean) => Promise<void>,
-    signal?: AbortSignal,
+    { prepare, signal, givesUp }: Attempts = {},
   ): Promise<Outgoing> {
     let message = make('all headers');
     let isShort = false;
@@ -99,7 +120,11 @@ export class SettlementPublisher {
       signal,
       onUnavailable: (error) => {
         failed = true;
-        if (error.code !== 'too_large') return this.options.onUnavailable(error);
+        if (error.code !== 'too_large') {
+          this.options.onUnavailable(error);
+          if (givesUp?.(error)) throw error;
+          return;
+        }
         if (isShort) throw error;
         isShort = true;
         message = make('own headers');

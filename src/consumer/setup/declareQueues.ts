@@ -1,14 +1,15 @@
 import { RejectedError } from '../../core/errors';
 import { type Delays, laneOf } from '../../domain/names';
 import type { BrokerSettings, ConsumerSettings } from '../../domain/settings';
-import { readQueues } from '../../rabbitmq/brokerState';
 import type { BrokerConnection, Model } from '../../rabbitmq/connection';
 import { ConsumerChannel } from '../../rabbitmq/consumerChannel';
 import { declare } from '../../rabbitmq/declare';
+import { canRead } from '../../rabbitmq/permissions';
 import { clusterMark, lanePlan, plan } from '../../rabbitmq/topology';
 import type { RedisClient } from '../../redis/client';
 import { isNodeName } from '../../queues/clusters';
 import { rememberLanes } from '../../queues/queues';
+import { isReadableLane } from './laneAccess';
 import { maxDelayLevel } from './registeredSettings';
 
 /** A queue that a consumer is about to consume, and its servers. */
@@ -27,7 +28,7 @@ export interface QueueToConsume {
 export interface DeclaredQueues {
   /** The delay queues through which its messages can return. */
   readonly delays: Delays;
-  /** Numbers of the further lanes that exist. They may also hold tasks from before a number of lanes was lowered. */
+  /** Numbers of the further lanes that exist and may be read. They may also hold tasks from before a number of lanes was lowered. */
   readonly spillLanes: readonly number[];
   /** A queue with conversations has one lane for its tasks, although it has no lanes for tenants or priorities. */
   readonly hasTaskLane: boolean;
@@ -61,8 +62,7 @@ async function existingLanes(
 ): Promise<number[]> {
   const existing: number[] = [];
   for (let lane = first; ; lane += 1) {
-    const { queues } = await readQueues(connection, [laneOf(settings.topology.queue, lane)]);
-    if (queues.size > 0) existing.push(lane);
+    if (await isReadableLane(connection, settings.topology.queue, lane)) existing.push(lane);
     else if (lane >= known - 1) return existing;
   }
 }
@@ -71,7 +71,7 @@ async function existingLanes(
 async function declareTaskLane({ model, broker, settings }: QueueToConsume): Promise<boolean> {
   try {
     await declare(model, lanePlan(settings.topology, 1), settings.topology.mode, broker);
-    return true;
+    return await canRead(model, laneOf(settings.topology.queue, 0));
   } catch (error) {
     if (error instanceof RejectedError) return false;
     throw error;

@@ -28,6 +28,7 @@ export function toRegisteredSettings(
     taskTimeoutMs,
     brokerTimeoutMs,
     lanes,
+    ...((settings.tenantAtOnce || settings.tenantPerMinute) && { hasTenantLimits: true }),
     deduplicationMs,
     deadLetterPayloadMs,
     maxLifeMs: maxLife(settings),
