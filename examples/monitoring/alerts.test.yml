@@ -60,7 +60,7 @@ tests:
     input_series:
       - series: 'agent_swarm_queue_consumers{queue="q", vhost="/"}'
         values: '1x4 0x10 1x10'
-      - series: 'agent_swarm_queue_ready{queue="q", vhost="/"}'
+      - series: 'agent_swarm_queue_waiting{queue="q", vhost="/"}'
         values: '5x40'
     alert_rule_test:
       - eval_time: 6m
@@ -84,6 +84,15 @@ tests:
         values: '1x120'
       - series: 'agent_swarm_tasks_received_total{queue="q", vhost="/"}'
         values: '0+1x10 10x60 11+1x40'
+      # A backlog waits behind a task at a Wait node.
+      - series: 'agent_swarm_queue_ready{queue="approval", vhost="/"}'
+        values: '50x120'
+      - series: 'agent_swarm_queue_spilled{queue="approval", vhost="/"}'
+        values: '50x120'
+      - series: 'agent_swarm_queue_suspended{queue="approval", vhost="/"}'
+        values: '1x120'
+      - series: 'agent_swarm_queue_consumers{queue="approval", vhost="/"}'
+        values: '1x120'
       # Another queue waits for its rate limit.
       - series: 'agent_swarm_queue_ready{queue="limited", vhost="/"}'
         values: '5x120'
@@ -110,7 +119,7 @@ tests:
         exp_alerts: []
   - interval: 1m
     input_series:
-      - series: 'agent_swarm_queue_ready{queue="q", vhost="/"}'
+      - series: 'agent_swarm_queue_waiting{queue="q", vhost="/"}'
         values: '0+100x40 4000-100x40'
     alert_rule_test:
       - eval_time: 20m
@@ -222,4 +231,34 @@ tests:
               summary: 'requests_minute of gpt is used up, and calls wait'
       - eval_time: 50m
         alertname: AgentSwarmRateLimitUsedUp
+        exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_queue_topology_missing{queue="q", vhost="/"}'
+        values: '0x4 1x10 0x10'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: AgentSwarmTopologyMissing
+        exp_alerts:
+          - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
+            exp_annotations:
+              summary: 'The trigger of q lacks a queue or exchange'
+              action: 'See which one: agent-swarm top'
+      - eval_time: 20m
+        alertname: AgentSwarmTopologyMissing
+        exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_queue_lanes_exhausted{queue="q", vhost="/"}'
+        values: '0x4 1x10 0x10'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: AgentSwarmLanesExhausted
+        exp_alerts:
+          - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
+            exp_annotations:
+              summary: 'A backlog of q finds no spill lane'
+              action: 'See why: agent-swarm top'
+      - eval_time: 20m
+        alertname: AgentSwarmLanesExhausted
         exp_alerts: []

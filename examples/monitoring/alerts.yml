@@ -15,12 +15,25 @@ groups:
         annotations:
           summary: '{{ $labels.source }} does not answer: tasks wait, and nothing is lost'
       - alert: AgentSwarmNoConsumers
-        expr: agent_swarm_queue_consumers == 0 and agent_swarm_queue_ready > 0
+        expr: agent_swarm_queue_consumers == 0 and agent_swarm_queue_waiting > 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.queue }} has no consumer'
           action: 'See that its workflow is published and n8n runs: agent-swarm doctor'
+      - alert: AgentSwarmTopologyMissing
+        expr: agent_swarm_queue_topology_missing > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'The trigger of {{ $labels.queue }} lacks a queue or exchange'
+          action: 'See which one: agent-swarm top'
+      - alert: AgentSwarmLanesExhausted
+        expr: agent_swarm_queue_lanes_exhausted == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A backlog of {{ $labels.queue }} finds no spill lane'
+          action: 'See why: agent-swarm top'
       - alert: AgentSwarmOutage
         expr: agent_swarm_queue_outage == 1
         labels: { severity: critical }
@@ -32,12 +45,13 @@ groups:
           agent_swarm_queue_ready > 0 and agent_swarm_queue_consumers > 0
           unless rate(agent_swarm_tasks_received_total[15m]) > 0
           unless agent_swarm_queue_rate_limited == 1
+          unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_suspended > 0)
         for: 15m
         labels: { severity: critical }
         annotations:
           summary: 'Tasks wait in {{ $labels.queue }}, and its consumers take none'
       - alert: AgentSwarmQueueGrows
-        expr: agent_swarm_queue_ready > 1000 and deriv(agent_swarm_queue_ready[15m]) > 0
+        expr: agent_swarm_queue_waiting > 1000 and deriv(agent_swarm_queue_waiting[15m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -21,6 +21,10 @@ const watchFor = field.choices(
       budget_used_up: ['Budget Used Up', 'Calls of models are refused until the day ends'],
       callbacks_failed: ['Callbacks Failed', 'A callback was given up or dropped'],
       dead_letters: ['Dead Letters', 'There are new dead letters'],
+      lanes_exhausted: [
+        'Lanes Exhausted',
+        'The backlog of a tenant or key finds no spill lane, because all are in use or none can be declared',
+      ],
       no_consumers: [
         'No Consumers',
         'Tasks wait and the queue has no consumer. Queues named in Queues must always have one.',

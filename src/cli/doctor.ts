@@ -12,6 +12,7 @@ import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
 import { claimFindings, findForeignQueues, redisFindings } from './doctor/redis';
 import { internalsFindings } from './doctor/internals';
+import { lackingQueueFindings } from './doctor/lackingQueues';
 import { lostTaskFindings } from './doctor/lostTasks';
 import { sharedQueueFindings } from './doctor/sharedQueues';
 import {
@@ -93,6 +94,9 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   if (own.length > 0) {
     await run('lost_tasks', 'RabbitMQ', () =>
       withRedis(settings, (redis) => lostTaskFindings(broker, redis, own)),
+    );
+    await run('spill_lanes', 'RabbitMQ', () =>
+      withRedis(settings, (redis) => lackingQueueFindings(broker, redis, currentQueues(own))),
     );
     await run('shared_queue', 'RabbitMQ', () =>
       withRedis(settings, (redis) => sharedQueueFindings(broker, redis, own)),

@@ -10,6 +10,7 @@ import {
   waitingIn,
 } from '../monitoring/snapshot';
 import { listNames } from '../queues/missingTopology';
+import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
 import {
   type Cell,
   formatJson,
@@ -76,6 +77,9 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
     ),
     ...queues.flatMap(({ queue, missing }) =>
       missing ? [`MISSING for "${queue}": ${listNames(missing.names)}. ${missing.reason}`] : [],
+    ),
+    ...queues.flatMap(({ queue, laneShortage }) =>
+      laneShortage ? [`NO SPILL LANE for "${queue}". ${SHORTAGE_REMEDIES[laneShortage]}`] : [],
     ),
     '',
     ...(queues.length === 0

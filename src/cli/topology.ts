@@ -1,9 +1,14 @@
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { canonicalize } from 'json-canonicalize';
 
 import { ValidationError } from '../core/errors';
 import type { Delays } from '../domain/names';
-import { consumerSchema, type TopologySettings } from '../domain/settings';
+import {
+  consumerSchema,
+  DEFAULT_SPILL_LANES,
+  MAX_SPILL_LANES,
+  type TopologySettings,
+} from '../domain/settings';
 import { readSettings } from '../core/validation';
 import { sha256 } from '../core/json';
 import { lanePlan, plan } from '../rabbitmq/topology';
@@ -12,6 +17,7 @@ import { currentQueues, registeredQueues } from '../queues/queues';
 import {
   formatJson,
   parseCount,
+  parseNumber,
   redisSettings,
   type ServerFlags,
   type Terminal,
@@ -22,6 +28,7 @@ interface Flags extends ServerFlags {
   readonly format: 'definitions' | 'terraform';
   readonly vhost: string;
   readonly fairQueues?: number;
+  readonly spillLanes?: number;
 }
 
 /** `agent-swarm topology` */
@@ -38,24 +45,48 @@ export function addTopologyCommand(program: Command, terminal: Terminal): void {
       new Option('--format <format>').choices(['definitions', 'terraform']).default('definitions'),
     )
     .option('--vhost <vhost>', 'virtual host of the queues', '/')
-    .option('--fair-queues <count>', 'number of fair queues of the named queues', parseCount);
+    .option('--fair-queues <count>', 'number of fair queues of the named queues', parseCount)
+    .option(
+      '--spill-lanes <count>',
+      `number of spill lanes, 0 to ${MAX_SPILL_LANES}; by default that of the trigger`,
+      parseSpillLanes,
+    );
   withRedisFlags(command).action(async (queues: readonly string[], flags: Flags) => {
-    const { format, vhost, fairQueues: lanes } = flags;
+    const { format, vhost } = flags;
     const triggers =
       queues.length > 0
-        ? queues.map((queue) => readSettings(consumerSchema, { topology: { queue }, lanes }))
+        ? queues.map((queue) => namedTrigger(queue, flags))
         : await registeredTriggers(flags, terminal);
     const definitions = toDefinitions(triggers, vhost);
     terminal.out(formatJson(format === 'terraform' ? toTerraform(definitions) : definitions, 2));
   });
 }
 
-/** With all delay queues: a trigger adds the higher ones only when it needs a long delay. */
+function parseSpillLanes(text: string): number {
+  const count = parseNumber(text);
+  if (Number.isInteger(count) && count >= 0 && count <= MAX_SPILL_LANES) return count;
+  throw new InvalidArgumentError(`Use a whole number from 0 to ${MAX_SPILL_LANES}.`);
+}
+
+function namedTrigger(queue: string, flags: Flags): DeclaringTrigger {
+  const { fairQueues, spillLanes = DEFAULT_SPILL_LANES } = flags;
+  const { topology, lanes } = readSettings(consumerSchema, {
+    topology: { queue },
+    lanes: fairQueues,
+  });
+  return { topology, lanes: lanes + spillLanes };
+}
+
+/** With all delay queues: a trigger adds the higher ones only when it needs a long delay. The same holds for spill lanes. */
 async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<DeclaringTrigger[]> {
   const queues = await withRedis(redisSettings(flags, env), registeredQueues);
-  const triggers = currentQueues(queues).flatMap(({ vhost, consumer, lanes }) =>
-    consumer && vhost === flags.vhost ? [{ topology: consumer.topology, lanes }] : [],
-  );
+  const triggers = currentQueues(queues).flatMap(({ vhost, consumer, lanes }) => {
+    if (!consumer || vhost !== flags.vhost) return [];
+    // A trigger of an older version gets the lanes that it needs after the update.
+    const { first = lanes, count = DEFAULT_SPILL_LANES } = consumer.spillLanes ?? {};
+    const wanted = first + (flags.spillLanes ?? count);
+    return [{ topology: consumer.topology, lanes: Math.max(lanes, wanted) }];
+  });
   if (triggers.length > 0) return triggers;
   throw new ValidationError(
     '--vhost',
@@ -66,7 +97,7 @@ async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<Decl
 
 interface DeclaringTrigger {
   readonly topology: TopologySettings;
-  /** Number of its fair queues. */
+  /** Number of its lanes. */
   readonly lanes: number;
   /** Highest level of the delay queues that it declares. Default: all levels. */
   readonly maxDelayLevel?: number | undefined;

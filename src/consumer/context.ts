@@ -89,6 +89,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
   const queueCounters: QueueCounters = new QueueCounters(redis, queueId, () => ({
     running,
     all: deliveries.inFlight.size,
+    oldestSentAt: admission.backlog.oldestSentAt,
   }));
   const settled: DeliveriesContext['settled'] = (messageId, result) => {
     queueCounters.settled(messageId, result);

@@ -44,6 +44,7 @@ export const TIMEOUT_MARGIN_MS = 5 * 60_000;
 
 /** Queues in which the backlogs of tenants and keys wait, one in each. */
 export const DEFAULT_SPILL_LANES = 8;
+export const MAX_SPILL_LANES = 64;
 
 /** AMQP short string: names of queues, exchanges and routing keys, up to 255 bytes. */
 export const shortString = z
@@ -192,7 +193,7 @@ export type ReadingSettings = z.infer<typeof readingSchema>;
 
 /** Everything that a trigger is set to. */
 export const triggerSchema = readingSchema
-  .and(z.object({ spillLanes: integer(0, 64).default(DEFAULT_SPILL_LANES) }))
+  .and(z.object({ spillLanes: integer(0, MAX_SPILL_LANES).default(DEFAULT_SPILL_LANES) }))
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:

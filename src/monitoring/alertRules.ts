@@ -9,6 +9,7 @@ import { UTC } from '../costs/periods';
 import { type BudgetUse, splitAt } from '../costs/report';
 import { listNames } from '../queues/missingTopology';
 import { howToMove } from '../queues/queues';
+import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
 import {
   BUDGET_SHARE,
   type Counts,
@@ -173,6 +174,7 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
     tasks_too_old: age(queue, context),
     no_consumers: noConsumers(queue, context),
     topology_missing: missingTopology(queue, context),
+    lanes_exhausted: exhaustedLanes(queue, context),
     outage: outageOf(queue, context),
     dead_letters: deadLetters(queue, context),
     stalled: stalled(queue, context),
@@ -191,6 +193,13 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
 }
 
 const MORE_CAPACITY = 'Add workers, raise Prefetch or the rate limit, or send fewer tasks.';
+const BACKLOG =
+  'Tasks wait for their tenant or key, which more workers do not change: raise the tenant limits, or look for a task that keeps its key.';
+
+const capacityHint = ({ spilled, now }: QueueSnapshot): string =>
+  spilled || now?.backlogSince !== undefined
+    ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
+    : MORE_CAPACITY;
 
 function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
   const { depth: limit, endBelow } = settings;
@@ -199,18 +208,19 @@ function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
     condition: compare(waiting, limit, endBelow),
     value: waiting,
     limit,
-    hint: MORE_CAPACITY,
+    hint: capacityHint(seen),
     text: `Tasks waiting in queue "${seen.queue}": ${waiting ?? 0}. The limit is ${limit}.`,
   };
 }
 
-function age({ queue, oldest }: QueueSnapshot, { settings }: RuleContext): RuleResult {
+function age(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
+  const { queue, oldest } = seen;
   const limit = settings.ageMs / 1000;
   return {
     condition: compare(oldest, limit, settings.endBelow),
     value: oldest,
     limit,
-    hint: MORE_CAPACITY,
+    hint: capacityHint(seen),
     text: `Tasks in queue "${queue}" have waited up to ${Math.round(oldest ?? 0)} s. The limit is ${limit} s.`,
   };
 }
@@ -261,6 +271,18 @@ function missingTopology({ queue, missing }: QueueSnapshot, { snapshot }: RuleCo
       ? `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`
       : `No trigger of queue "${queue}" reports a missing queue or exchange.`,
     hint: 'Create it: import the output of npx n8n-nodes-agent-swarm topology export, and exempt these queues from expiry policies. Tasks that need it wait until then.',
+  };
+}
+
+function exhaustedLanes(seen: QueueSnapshot, { snapshot }: RuleContext): RuleResult {
+  const { queue, laneShortage, missingLane } = seen;
+  const missing = missingLane === undefined ? '' : ` Queue "${missingLane}" is missing.`;
+  return {
+    condition: !snapshot.sources.redis.ok ? 'unknown' : laneShortage ? 'problem' : 'ok',
+    text: laneShortage
+      ? `A backlog of queue "${queue}" finds no spill lane: tasks of a tenant lose their order, and updates of a key hold up the queue.${missing}`
+      : `Queue "${queue}" has enough spill lanes.`,
+    hint: laneShortage ? SHORTAGE_REMEDIES[laneShortage] : '',
   };
 }
 
@@ -357,15 +379,27 @@ function failedCallbacks(
   };
 }
 
+/**
+ * The waiting tasks that should be moving. A backlog or a mailbox rightly stands still behind a task that is at a Wait node
+ * or awaits its retry, but not behind executions that never end.
+ */
+function dueTasks({ ready, spilled = 0, now }: QueueSnapshot): number | undefined {
+  if (ready === undefined || !now) return ready;
+  const { running, suspended = 0, retrying, heldBack } = now;
+  if (running > suspended) return ready + heldBack;
+  return suspended + retrying > 0 ? ready - spilled : ready;
+}
+
 /** Compares with the snapshot before. A rate limit that blocks tasks has an alert of its own. */
 function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleContext): RuleResult {
-  const { queue, vhost, ready, consumers, counts } = seen;
+  const { queue, vhost, consumers, counts } = seen;
+  const ready = dueTasks(seen);
   const common = {
     value: ready,
     limit: 0,
     beginMs: settings.stalledMs,
     text: `Tasks waiting in queue "${queue}": ${ready ?? 0}. Consumers: ${consumers ?? 0}.`,
-    hint: 'The consumers take no tasks. Either running executions fill every slot (see Executions in n8n), or the process hangs. npx n8n-nodes-agent-swarm doctor compares Prefetch with the slots of the workers.',
+    hint: "The consumers take no tasks. Either running executions fill every slot or their tenant's limit (see Executions in n8n), or the process hangs. npx n8n-nodes-agent-swarm doctor compares Prefetch with the slots of the workers.",
   };
   if (ready === 0 || consumers === 0) return { ...common, condition: 'ok' };
   const before = earlier.snapshot?.queues.find((one) => one.queue === queue && one.vhost === vhost);

@@ -69,6 +69,22 @@ function writeQueue(
   const waitingHelp = 'Waiting tasks: ready, held by a trigger, deferred, or in a mailbox';
   gauge('queue_waiting', waitingHelp, waitingIn(seen));
   gauge('queue_ready', 'Ready messages of the queue and its lanes', seen.ready);
+  gauge(
+    'queue_spilled',
+    'Ready messages in spill lanes, which wait for a tenant or key',
+    seen.spilled,
+  );
+  gauge(
+    'queue_suspended',
+    'Tasks at a Wait node or awaiting a retry',
+    seen.now && (seen.now.suspended ?? 0) + seen.now.retrying,
+  );
+  const lanesHelp = 'Whether a backlog found no spill lane in the last two minutes: 1 or 0';
+  gauge(
+    'queue_lanes_exhausted',
+    lanesHelp,
+    isKnown ? +(seen.laneShortage !== undefined) : undefined,
+  );
   gauge('queue_in_flight', 'Tasks delivered to consumers and not acked', seen.inFlight);
   gauge('queue_consumers', 'Consumers', seen.consumers);
   gauge('queue_dead_letters', 'Tasks in the dead-letter queue', seen.deadLetters);
@@ -82,7 +98,7 @@ function writeQueue(
     missingHelp,
     isKnown ? (seen.missing?.names.length ?? 0) : undefined,
   );
-  const ageHelp = 'Age of the task delivered last; waiting tasks are newer. Needs a consumer';
+  const ageHelp = 'Age of the task started last, or of the oldest in a backlog. Needs a consumer';
   gauge('queue_oldest_seconds', ageHelp, seen.oldest);
 
   // From 0 on, because Prometheus sees an increase only from an earlier value: else the first crash raises no alert.

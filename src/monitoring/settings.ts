@@ -23,6 +23,7 @@ import { integer } from '../core/validation';
  * | budget_used_up | a daily or monthly budget refuses requests |
  * | callbacks_failed | a callback was given up or dropped within the last ten minutes |
  * | topology_missing | a trigger needs a queue or exchange that is missing, and may not declare it |
+ * | lanes_exhausted | a backlog has found no spill lane within the last two minutes |
  */
 export const ALERT_TYPES = [
   'too_many_tasks',
@@ -39,6 +40,7 @@ export const ALERT_TYPES = [
   'budget_used_up',
   'callbacks_failed',
   'topology_missing',
+  'lanes_exhausted',
 ] as const;
 
 export type AlertType = (typeof ALERT_TYPES)[number];

@@ -1,4 +1,6 @@
 import { isAgentSwarmError, UnavailableError, formatError } from '../core/errors';
+import type { LaneShortage } from '../domain/events';
+import { laneOf } from '../domain/names';
 import type { RateLimitLimits, RateLimitState } from '../domain/rateLimits';
 import { withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
@@ -20,8 +22,10 @@ import {
   registeredQueues,
   type RegisteredQueue,
   readOutage,
+  spillLanesOf,
 } from '../queues/queues';
 import { type QueueState, readQueueState } from '../queues/queueState';
+import { readSpillLanes } from '../queues/spillLanes';
 import { workflowsOf } from '../queues/queueWorkflows';
 
 /** Counters of a queue or rate limit since its first use, by the names that the Lua scripts use. */
@@ -39,6 +43,12 @@ export interface QueueSnapshot extends Pick<
 > {
   /** Ready messages of the queue and its lanes. `waitingIn` has all waiting tasks. */
   readonly ready?: number | undefined;
+  /** The part of `ready` that waits in spill lanes, for a tenant or key. */
+  readonly spilled?: number | undefined;
+  /** Why a backlog has found no spill lane within the last two minutes. */
+  readonly laneShortage?: LaneShortage | undefined;
+  /** The first spill lane that RabbitMQ lacks, if that is the reason. */
+  readonly missingLane?: string | undefined;
   readonly consumers?: number | undefined;
   /** Where its other tasks are, and whether its last executions failed. */
   readonly now?: QueueState | undefined;
@@ -57,7 +67,7 @@ export interface QueueSnapshot extends Pick<
   readonly rateLimit?: string | undefined;
   /** That one, or one that models use in its executions, is blocked or paused. */
   readonly isRateLimited?: boolean | undefined;
-  /** Age of the task that was delivered last, s. Waiting tasks are not older. 0 when none waits. */
+  /** Age of the task that started last, or of the oldest in a backlog, s. Waiting tasks are not older. 0 when none waits. */
   readonly oldest?: number | undefined;
   readonly counts: Counts;
 }
@@ -151,7 +161,10 @@ export async function collectSnapshot(
   const redis = await sourceResultOf(withDeadline(withRedis(redisSettings, readRedis), 'Redis'));
   const { queues, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const registered = queues.filter(({ vhost }) => vhost === broker.vhost);
-  const names = registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]);
+  const names = [
+    ...registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]),
+    ...registered.flatMap(wantedLanesOf),
+  ];
   const [rabbitmq, management] = await Promise.all([
     sourceResultOf(withDeadline(readQueueSnapshots(broker, names), 'RabbitMQ')),
     broker.managementUrl === '' ? undefined : sourceResultOf(readInFlight(broker)),
@@ -178,6 +191,7 @@ export async function collectSnapshot(
       const { dead, work } = queuesOf(one);
       const own = known?.queues.get(queue);
       const ready = own && sum(work.map((name) => known?.queues.get(name)?.ready));
+      const spill = spillLanesOf(one);
       // Without the settings of its trigger: `top --json` prints all of a snapshot.
       return {
         queueId,
@@ -189,6 +203,11 @@ export async function collectSnapshot(
         missing: one.missing,
         counts,
         ready,
+        spilled: own && sum(spill.map((name) => known?.queues.get(name)?.ready)),
+        laneShortage: one.laneShortage,
+        missingLane: wantedLanesOf(one).find(
+          (name) => known && !known.queues.has(name) && !known.hidden.has(name),
+        ),
         consumers: own?.consumers,
         inFlight: management?.ok ? sum(work.map((name) => management.value.get(name))) : undefined,
         now: one.now,
@@ -199,7 +218,7 @@ export async function collectSnapshot(
         isRateLimited: [one.consumer?.rateLimit, ...(one.now?.rateLimits ?? [])].some((name) =>
           closed.has(name),
         ),
-        oldest: ageOfOldest(ready, own?.consumers, counts, at),
+        oldest: ageOfOldest({ ready, consumers: own?.consumers, counts, now: one.now }, at),
       };
     }),
     ...others,
@@ -216,16 +235,21 @@ const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: t
 const sum = (all: readonly (number | undefined)[]): number =>
   all.reduce<number>((total, one) => total + (one ?? 0), 0);
 
-/** Unknown without a consumer, because nothing is delivered. */
+/** All spill lanes of a trigger that has found one missing or forbidden. */
+function wantedLanesOf({ queue, consumer, laneShortage }: KnownQueue): string[] {
+  const { first = 0, count = 0 } = (laneShortage === 'not_declared' && consumer?.spillLanes) || {};
+  return Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
+}
+
+/** Unknown without a consumer, because nothing is delivered. Tasks that pass a backlog say nothing about its age. */
 function ageOfOldest(
-  ready: number | undefined,
-  consumers: number | undefined,
-  { last_sent: sent }: Counts,
-  now: Date,
+  { ready, consumers, counts, now }: Pick<QueueSnapshot, 'ready' | 'consumers' | 'counts' | 'now'>,
+  at: Date,
 ): number | undefined {
-  if (ready === 0) return 0;
-  if (ready === undefined || !consumers || sent === undefined) return undefined;
-  return Math.max(0, (now.getTime() - sent) / 1000);
+  const times = [now?.backlogSince ?? [], (ready && counts.last_sent) || []].flat();
+  if (ready === 0 && times.length === 0) return 0;
+  if (!consumers || times.length === 0) return undefined;
+  return Math.max(0, (at.getTime() - Math.min(...times)) / 1000);
 }
 
 /** @throws what is not an error of a server */
@@ -251,9 +275,11 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
   return await withTimeout(DEADLINE_MS, reading, timeout);
 }
 
+type KnownQueue = RegisteredQueue &
+  Pick<QueueSnapshot, 'counts' | 'workflows' | 'outage' | 'now' | 'missing' | 'laneShortage'>;
+
 interface RedisFigures {
-  readonly queues: readonly (RegisteredQueue &
-    Pick<QueueSnapshot, 'counts' | 'workflows' | 'outage' | 'now' | 'missing'>)[];
+  readonly queues: readonly KnownQueue[];
   readonly clusters: KnownClusters;
   readonly rateLimits: readonly RateLimitSnapshot[];
   /** By the id of the queue and the model. */
@@ -281,14 +307,15 @@ async function readRedis(redis: RedisClient): Promise<RedisFigures> {
   return {
     queues: await Promise.all(
       queues.map(async (one) => {
-        const [counts, workflows, outage, now, missing] = await Promise.all([
+        const [counts, workflows, outage, now, missing, lanes] = await Promise.all([
           readCounts(redis, keys.counts(one.queueId)),
           workflowsOf(redis, one.queueId),
           readOutage(redis, one.queueId),
           readQueueState(redis, one.queueId),
           readMissingTopology(redis, one.queueId),
+          readSpillLanes(redis, one.queueId),
         ]);
-        return { ...one, counts, workflows, outage, now, missing };
+        return { ...one, counts, workflows, outage, now, missing, laneShortage: lanes.shortage };
       }),
     ),
     clusters: await knownClusters(redis),

@@ -25,6 +25,8 @@ const MAX_ERROR = 300;
 interface InFlightCounts {
   readonly running: number;
   readonly all: number;
+  /** When the task was sent that has waited longest for its tenant or key, ms since 1970. */
+  readonly oldestSentAt?: number | undefined;
 }
 
 /** How executions ended since the last write. */
@@ -154,7 +156,7 @@ export class QueueCounters {
   /** What could not be written is added to the next counts. Does not reject. */
   private async write(): Promise<void> {
     const { redis, queueId, counts, lastSent = '', ends, returning } = this;
-    const { running, all } = this.inFlight();
+    const { running, all, oldestSentAt } = this.inFlight();
     const now = performance.now();
     this.timer = undefined;
     this.counts = new Map();
@@ -175,6 +177,7 @@ export class QueueCounters {
         [
           ...[lastSent, this.id, running, all - running, 3 * REPORT_EVERY_MS],
           ...[+ends.hasSuccess, ends.failures, ends.error],
+          oldestSentAt === undefined ? '' : Math.round(oldestSentAt),
           ...[counts.size, ...[...counts].flat(), ...later],
         ],
       );

@@ -5,6 +5,10 @@ import { luaScript } from '../redis/script';
 export interface QueueState {
   /** Tasks that an execution works on, also while it stands at a Wait node. */
   readonly running: number;
+  /** Those of them at a Wait node. Absent when there are none. */
+  readonly suspended?: number | undefined;
+  /** When the task was sent that has waited longest for its tenant or key, ms since 1970. */
+  readonly backlogSince?: number | undefined;
   /** Tasks that have not begun: consumers hold them, or they return later. */
   readonly heldBack: number;
   /** Tasks whose next attempt is due later. */
@@ -27,10 +31,12 @@ export async function readQueueState(redis: RedisClient, queueId: string): Promi
   const all = [...keys.now(queueId), keys.waits(queueId), keys.queueRateLimits(queueId)];
   const reply = await redis.run(readQueueScript, all, []);
   const [rateLimits, ...state] = reply as [string[], ...string[]];
-  const [running, heldBack, retrying, failures, since, error = ''] = state;
+  const [running, heldBack, retrying, suspended, oldest, failures, since, error = ''] = state;
   const count = Number(failures);
   return {
     running: Number(running),
+    ...(suspended !== '0' && { suspended: Number(suspended) }),
+    ...(oldest !== '' && { backlogSince: Number(oldest) }),
     heldBack: Number(heldBack),
     retrying: Number(retrying),
     failing: count > 0 ? { count, since: new Date(Number(since)), error } : undefined,

@@ -8,7 +8,13 @@ import { type BrokerSnapshot, readQueueSnapshots } from '../../rabbitmq/brokerSt
 import { checkManagement } from '../../rabbitmq/check';
 import { ManagementApi, type QueueSettings, type Topology } from '../../rabbitmq/managementApi';
 import type { KnownClusters } from '../../queues/clusters';
-import { howToMove, queuesOf, queuesOfCluster, type RegisteredQueue } from '../../queues/queues';
+import {
+  howToMove,
+  queuesOf,
+  queuesOfCluster,
+  type RegisteredQueue,
+  spillLanesOf,
+} from '../../queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
 import { type Finding, Findings, type Level } from './findings';
@@ -33,9 +39,9 @@ export async function brokerFindings(
   for (const queue of queues) checkQueue(queue, snapshot, found);
   const lost = snapshot.queues.get(UNDELIVERABLE)?.ready ?? 0;
   if (lost > 0) {
-    const text = `${lost} messages in ${UNDELIVERABLE}: their queue was deleted while they waited for a retry.`;
+    const text = `${lost} messages in ${UNDELIVERABLE}: their queue was missing when they were due.`;
     found.add('warning', 'undeliverable', text, {
-      hint: 'Create the queue again and move them there, or purge them.',
+      hint: 'Publish the workflow of their queue: its trigger moves them back if it may read this queue. Or purge them.',
     });
   }
   for (const queue of queues) {
@@ -276,7 +282,10 @@ function checkTopology(
     return [{ delays: 'former', ...consumer, lanes: Math.max(lanes, consumer.lanes) } as const];
   });
   const wanted = toDefinitions(triggers, vhost);
-  compare('Queue', wanted.queues, actual.queues, found);
+  // A trigger declares a spill lane again when it needs it.
+  const optional = new Set(registered.flatMap(spillLanesOf));
+  const needed = wanted.queues.filter(({ name }) => existing.has(name) || !optional.has(name));
+  compare('Queue', needed, actual.queues, found);
   compare('Exchange', wanted.exchanges, actual.exchanges, found);
   const bindings = new Set(actual.bindings.map(bindingId));
   for (const one of wanted.bindings.filter((each) => !bindings.has(bindingId(each)))) {

@@ -86,6 +86,16 @@ export class Backlog {
     private readonly deferrals: Deferrals,
   ) {}
 
+  /** When the longest-waiting task was sent, ms since 1970. Retries and replays were sent long before they began to wait. */
+  get oldestSentAt(): number | undefined {
+    const times = [...this.groups.values()].flat().flatMap(({ ticket: { task } }) => {
+      const isFirstAttempt =
+        task.replays === undefined && !(HEADER.attempt in task.delivery.headers);
+      return isFirstAttempt ? task.firstSeen : [];
+    });
+    return times.length > 0 ? Math.min(...times) : undefined;
+  }
+
   /** Uses the lanes of a session until the signal aborts. */
   attach(lanes: Lanes, signal: AbortSignal): void {
     if (signal.aborted) return;

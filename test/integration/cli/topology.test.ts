@@ -141,6 +141,18 @@ it('the export has all that a trigger would declare for a new queue', async () =
   expect(await differences()).toEqual(NONE);
 });
 
+it('the export has the spill lanes after the fair queues, as many as the trigger or the flag says', async () => {
+  const lanesIn = async (...args: string[]) => {
+    const exported = await program('topology', 'export', '--vhost', VHOST, ...args);
+    return exported.match(/"documents\.lane\.\d+"/g)?.length;
+  };
+  await declare();
+  expect(await lanesIn(...redisOf(world))).toBe(2 + 8);
+  expect(await lanesIn('documents')).toBe(8);
+  expect(await lanesIn('documents', '--fair-queues', '2', '--spill-lanes', '0')).toBe(2);
+  expect(await program('topology', 'export', 'a', '--spill-lanes', '65')).toContain('0 to 64');
+});
+
 it('the doctor finds missing and different parts of the topology, and a policy that breaks delays', async () => {
   await declare();
   const { channel } = plain;

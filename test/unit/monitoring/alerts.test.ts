@@ -101,6 +101,20 @@ const NAMED = { options: { queues: ['q'] } };
 const NAMED_LIMIT = { options: { rateLimits: ['nobody'] } };
 const CALLBACKS: Before = { options: { watch: ['callbacks_failed'] } };
 const STUCK: Given = { queue: { ready: 5, counts: { received: 7 } } };
+const IDLE = { running: 0, heldBack: 0, retrying: 0, failing: undefined, rateLimits: [] };
+const backlog = (
+  spilled: number,
+  now: Partial<NonNullable<QueueSnapshot['now']>>,
+  more = {},
+): Given => ({
+  queue: { ready: spilled, spilled, now: { ...IDLE, ...now }, ...more },
+});
+const unchanged = (given: Given, condition: string): [AlertType, Given, string, Before] => [
+  'stalled',
+  given,
+  condition,
+  { before: given },
+];
 const LIMITED: Given = { queue: { ...STUCK.queue, isRateLimited: true } };
 
 test.each<[alert: AlertType, given: Given, condition: string, before?: Before]>([
@@ -124,6 +138,15 @@ test.each<[alert: AlertType, given: Given, condition: string, before?: Before]>(
     'problem',
     { before: STUCK },
   ],
+  ['too_many_tasks', backlog(600, { heldBack: 401 }), 'problem'],
+  ['no_consumers', backlog(0, { heldBack: 1 }, { consumers: 0 }), 'problem'],
+  ['no_consumers', backlog(9, {}), 'ok'],
+  unchanged(backlog(9, {}), 'problem'),
+  unchanged(backlog(0, { running: 2, heldBack: 5 }), 'problem'),
+  unchanged(backlog(0, { heldBack: 5 }), 'ok'),
+  unchanged(backlog(9, { running: 1, suspended: 1, heldBack: 1 }), 'ok'),
+  unchanged(backlog(9, { retrying: 1 }), 'ok'),
+  unchanged(backlog(9, { retrying: 1 }, { ready: 10 }), 'problem'),
   ['tasks_too_old', { queue: { oldest: 3601 } }, 'problem'],
   ['tasks_too_old', { queue: { oldest: 3000 } }, 'between'],
   ['tasks_too_old', { queue: { oldest: undefined } }, 'unknown'],

@@ -1,0 +1,50 @@
+import { laneOf } from '../../domain/names';
+import type { BrokerSettings } from '../../domain/settings';
+import { listNames, readMissingTopology } from '../../queues/missingTopology';
+import type { RegisteredQueue } from '../../queues/queues';
+import { readSpillLanes, SHORTAGE_REMEDIES } from '../../queues/spillLanes';
+import { readQueueSnapshots } from '../../rabbitmq/brokerState';
+import type { RedisClient } from '../../redis/client';
+import { type Finding, Findings } from './findings';
+
+const IMPORT = 'Import the output of agent-swarm topology export.';
+
+/** What running triggers lack: queues that they may not declare, and spill lanes. It needs no management API. */
+export async function lackingQueueFindings(
+  broker: BrokerSettings,
+  redis: RedisClient,
+  queues: readonly RegisteredQueue[],
+): Promise<Finding[]> {
+  const found = new Findings('Redis: reports of the triggers; RabbitMQ: AMQP');
+  for (const registered of queues.filter(({ replacedBy }) => replacedBy === undefined)) {
+    const { queueId, queue } = registered;
+    const missing = await readMissingTopology(redis, queueId);
+    if (missing) {
+      const text = `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`;
+      found.add('problem', 'topology_missing', text, { hint: IMPORT });
+    }
+    const { shortage } = await readSpillLanes(redis, queueId);
+    if (shortage) {
+      const text = `A backlog of queue "${queue}" has found no spill lane.`;
+      found.add('warning', 'spill_lanes', text, { hint: SHORTAGE_REMEDIES[shortage] });
+    }
+    const lanes = await missingSpillLanes(broker, registered);
+    if (lanes.length > 0) {
+      const text = `Queue "${queue}" has tenant limits and Verify Only, and lacks the spill lanes ${listNames(lanes)}. A backlog without a lane loses its order.`;
+      found.add('warning', 'spill_lanes', text, { hint: IMPORT });
+    }
+  }
+  return found.all;
+}
+
+/** Other triggers declare a spill lane when they need it, or rarely need one. */
+async function missingSpillLanes(
+  broker: BrokerSettings,
+  { queue, consumer }: RegisteredQueue,
+): Promise<string[]> {
+  if (consumer?.topology.mode !== 'verify' || !consumer.hasTenantLimits) return [];
+  const { first = 0, count = 0 } = consumer.spillLanes ?? {};
+  const lanes = Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
+  const { queues, hidden } = await readQueueSnapshots(broker, lanes);
+  return lanes.filter((lane) => !queues.has(lane) && !hidden.has(lane));
+}

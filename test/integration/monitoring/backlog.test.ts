@@ -1,0 +1,67 @@
+import { metricsText } from '../../../src/monitoring/metrics';
+import { checkAlertsNow } from '../../../src/monitoring/monitor';
+import { monitorSchema } from '../../../src/monitoring/settings';
+import { collectSnapshot, waitingIn } from '../../../src/monitoring/snapshot';
+import { until } from '../../support/until';
+import { TestHost, worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+
+async function send(tenant: string, count: number, agoSeconds = 0): Promise<void> {
+  const timestamp = Math.floor(Date.now() / 1000) - agoSeconds;
+  for (let at = 0; at < count; at += 1) {
+    const id = `${tenant}-${at}`;
+    await world.plain.publish(
+      'work',
+      { task_id: id, intent: 'x', tenant },
+      { messageId: id, timestamp },
+    );
+  }
+}
+
+const start = (spillLanes: number) => {
+  const host = new TestHost(([item]) =>
+    item?.tenant === 'small' ? { kind: 'succeeded' } : undefined,
+  );
+  return world.consume({ tenantAtOnce: 1, prefetch: 4 }, host, { spillLanes, backlogCapacity: 4 });
+};
+
+const snapshotWith = (waiting: number) =>
+  until(`${waiting} waiting tasks`, async () => {
+    const snapshot = await collectSnapshot(world.redis, world.broker);
+    return (
+      snapshot.queues.some((queue) => waitingIn(queue) === waiting && queue.counts.done) && snapshot
+    );
+  });
+
+const alertsFor = async (watch: string[]) =>
+  (await checkAlertsNow(monitorSchema.parse({ watch, depth: 15 }), world)).alerts;
+
+test('a backlog in a spill lane counts with its length and age, although newer tasks pass it', async () => {
+  await start(1);
+  await send('big', 20, 7200);
+  await send('small', 1);
+  const metrics = metricsText(await snapshotWith(19));
+  expect(metrics).toMatch(/queue_waiting\{.*\} 19\n/);
+  expect(metrics).toMatch(/queue_spilled\{.*\} 1[78]\n/);
+  expect(metrics).toMatch(/queue_lanes_exhausted\{.*\} 0\n/);
+  const [length, age, ...others] = await alertsFor([
+    'too_many_tasks',
+    'tasks_too_old',
+    'no_consumers',
+    'lanes_exhausted',
+  ]);
+  expect(length).toMatchObject({ value: 19, hint: expect.stringContaining('tenant limits') });
+  expect(age?.value).toBeGreaterThanOrEqual(7200);
+  expect(others).toEqual([]);
+});
+
+test('deferred tasks count as waiting, and an alert says that the spill lanes do not suffice', async () => {
+  await start(0);
+  await send('big', 20);
+  await send('small', 1);
+  expect(metricsText(await snapshotWith(19))).toMatch(/queue_lanes_exhausted\{.*\} 1\n/);
+  expect(await alertsFor(['lanes_exhausted'])).toMatchObject([
+    { name: 'work', hint: expect.stringContaining('raise Spill Lanes') },
+  ]);
+});
