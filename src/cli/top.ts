@@ -87,7 +87,7 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
       : formatTable(
           [
             'QUEUE',
-            'READY',
+            'WAITING',
             'IN FLIGHT',
             'CONSUMERS',
             'IN/s',
@@ -95,7 +95,6 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
             'RETRIED/s',
             'DEAD',
             'OLDEST',
-            'WAITING',
           ],
           queues.map((queue) => {
             const earlier = before?.queues.find(
@@ -128,10 +127,10 @@ function queueRow(now: QueueSnapshot, before: QueueSnapshot | undefined, seconds
     const passed = (now.counts[name] ?? 0) - (before.counts[name] ?? 0);
     return (Math.max(0, passed) / seconds).toFixed(1);
   };
-  const { queue, ready, inFlight, consumers, deadLetters, oldest } = now;
+  const { queue, inFlight, consumers, deadLetters, oldest } = now;
   const rates = ['received', 'done', 'retried'].map(rate);
   const age = oldest === undefined ? undefined : `${Math.round(oldest)}s`;
-  return [queue, ready, inFlight, consumers, ...rates, deadLetters, age, waitingIn(now)];
+  return [queue, waitingIn(now), inFlight, consumers, ...rates, deadLetters, age];
 }
 
 function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {

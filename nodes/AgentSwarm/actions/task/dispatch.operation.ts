@@ -45,7 +45,7 @@ const nodeOptions = rare({
   ...dataSchemaFields('An item that does not fit fails, and nothing of it is sent'),
   maxQueueLength: field.number(
     'Reject When Queue Is Longer Than',
-    'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. Checked once for each execution.',
+    'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. With a Redis credential, tasks that triggers hold back count too. Checked once for each execution.',
     { min: 1, default: 10000 },
   ),
   maxRounds: maxRoundsOption,
