@@ -68,6 +68,8 @@ export class TestHost implements RunHost {
 }
 
 export interface MoreStart extends Partial<ConsumerStart> {
+  /** How many deliveries may wait for a tenant or key, so that a few tasks make a backlog. */
+  readonly backlogCapacity?: number;
   /** That of a release instead of today's. */
   readonly engine?: Pick<Engine, 'Consumer' | 'consumerSchema'>;
 }

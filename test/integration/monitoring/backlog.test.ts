@@ -2,6 +2,7 @@ import { metricsText } from '../../../src/monitoring/metrics';
 import { checkAlertsNow } from '../../../src/monitoring/monitor';
 import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot, waitingIn } from '../../../src/monitoring/snapshot';
+import { redisOf, runCli } from '../../support/cli';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest } from '../../support/world';
 
@@ -61,6 +62,8 @@ test('deferred tasks count as waiting, and an alert says that the spill lanes do
   await send('big', 20);
   await send('small', 1);
   expect(metricsText(await snapshotWith(19))).toMatch(/queue_lanes_exhausted\{.*\} 1\n/);
+  const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
+  expect(out).toMatch(/NO SPILL LANE for "work".*^work +(1[5-9]|2[0-3]) /ms);
   expect(await alertsFor(['lanes_exhausted'])).toMatchObject([
     { name: 'work', hint: expect.stringContaining('raise Spill Lanes') },
   ]);
