@@ -329,7 +329,7 @@ export class Consumer {
         this.guard?.uses(route.exchange);
         return route;
       },
-      onMissing: () => this.guard?.request(),
+      guard: this.guard,
     });
   }
 }

@@ -69,7 +69,7 @@ export interface ConsumerContext extends DeliveriesContext, SessionContext {
 export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
   Pick<
     SettlementPartOptions,
-    'redis' | 'queueId' | 'deadQueueId' | 'delayRoute' | 'hasDeadLetter' | 'onMissing'
+    'redis' | 'queueId' | 'deadQueueId' | 'delayRoute' | 'hasDeadLetter' | 'guard'
   > &
   Pick<AdmissionOptions, 'backlogCapacity' | 'tenantWindowMs'>;
 

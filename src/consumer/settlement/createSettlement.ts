@@ -43,8 +43,9 @@ export interface SettlementPartOptions {
   readonly emit: EmitEvent;
   /** Called when Redis is unavailable. */
   onUnavailable(error: unknown): void;
-  /** Called when a queue, exchange or binding turns out to be missing. */
-  onMissing?(): void;
+  /** Restores missing queues, exchanges and bindings. */
+  readonly guard?:
+    { request(): void; readonly restoring: Promise<unknown> | undefined } | undefined;
   /** Whether a dead letter is in the dead-letter queue. */
   hasDeadLetter(id: string): Promise<boolean>;
   isOutage(): boolean;
@@ -64,7 +65,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
   const { settings, redis, emit, waitForRedis, onUnavailable } = options;
   const onBrokerUnavailable = (error: AgentSwarmError) => {
     emit('unavailable', { server: 'rabbitmq', error: error.message });
-    if (isMissing(error)) options.onMissing?.();
+    if (isMissing(error)) options.guard?.request();
   };
   const publisher = createPublisher(options, onBrokerUnavailable);
   const groupProgress = new GroupProgress(
@@ -134,9 +135,10 @@ function createPublisher(
   const forDeadLetter = { ...common, destination: deadQueue(topology) };
   return new SettlementPublisher({
     publisher: {
-      publish(message) {
+      async publish(message) {
+        if (options.guard?.restoring) await options.guard.restoring;
         const how = message.exchange === topology.deadExchange ? forDeadLetter : common;
-        return usePublisher((one) => one.publish(signer.sign(message), how));
+        await usePublisher((one) => one.publish(signer.sign(message), how));
       },
       checkExchange: (name) => usePublisher((one) => one.checkExchange(name)),
     },

@@ -56,6 +56,8 @@ const guards = new Set<TopologyGuard>();
  * `topology_missing`.
  */
 export class TopologyGuard {
+  /** Pending while missing queues are declared: until they are bound, they exist and receive nothing. Never rejects. */
+  restoring: Promise<unknown> | undefined;
   private readonly sweeper: Sweeper;
   private readonly stopped = new AbortController();
   /** The highest delay level of each kind that messages may have entered. They pass the levels below it later. */
@@ -159,8 +161,11 @@ export class TopologyGuard {
       left.length > 0 ? { names: left.map(labelOf), reason } : undefined;
     if (settings.topology.mode === 'verify')
       return withReason(missing, 'Its Topology is Verify Only.');
+    const declaring = repairs.run(() => this.aside((model) => this.declare(model)));
+    const restored = () => (this.restoring = undefined);
+    if (missing.length > 0) this.restoring = declaring.then(restored, restored);
     try {
-      await repairs.run(() => this.aside((model) => this.declare(model)));
+      await declaring;
     } catch (error) {
       if (!(error instanceof RejectedError)) throw error;
       return withReason(await this.findMissing(0), formatError(error));
