@@ -60,11 +60,18 @@ export async function openSession(
   const stopped = new AbortController();
   let end: (reason: string) => void = () => undefined;
   const ended = new Promise<string>((resolve) => (end = resolve));
-  const signal = AbortSignal.any([closing, stopped.signal]);
+  // Not `AbortSignal.any`: each delivery asks several times whether it has aborted, which is slow for such a signal.
+  const { signal } = stopped;
   // Each waiting delivery adds a listener.
   setMaxListeners(0, signal);
   // One listener for all that wait there.
   signal.addEventListener('abort', () => waitingRoom.wakeAll());
+  const closed = () => {
+    stopped.abort();
+    end('');
+  };
+  closing.addEventListener('abort', closed, { signal });
+  if (closing.aborted) closed();
   // Aborts later than `signal`: a message that a closing trigger left unacked would return to the queue only after the
   // drain time, when another trigger has answered the later messages of its conversation.
   const collecting = new AbortController();
@@ -128,11 +135,6 @@ export async function openSession(
     await close();
     throw error;
   }
-  const closed = () => {
-    stopped.abort();
-    end('');
-  };
-  closing.addEventListener('abort', closed, { signal: stopped.signal });
   if (closing.aborted) {
     await close();
     throw new ClosedError('closed');

@@ -188,7 +188,8 @@ function fingerprintIn({ [HEADER.fingerprint]: header }: Headers): string | unde
  * circle, whatever queues and exchanges are in it. Retries and replays of a task stay in its round.
  */
 function roundOf(headers: Headers): number {
-  const [round]: unknown[] = [headers[HEADER.round]].flat();
+  const header = headers[HEADER.round];
+  const round: unknown = Array.isArray(header) ? header[0] : header;
   return Number.isSafeInteger(round) && Number(round) > 0 ? Number(round) : 0;
 }
 

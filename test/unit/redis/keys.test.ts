@@ -7,3 +7,13 @@ test('one node of a Cluster has all costs of a day, because one script changes t
   );
   expect(new Set(tags)).toEqual(new Set(['costs']));
 });
+
+test('no two tenants share a key, whatever their names are', () => {
+  const keys = new Keys('swarm');
+  const long = 'x'.repeat(300);
+  const hashed = keys.tenant('q', long)[0].split(':').at(-1) ?? '';
+  const names = ['a', 'a:starts', 'a:waiting', 'a%3Astarts', 'a:starts:waiting', '{a}', long];
+  const tenants = [...names, hashed, `${hashed}:starts`, `%${hashed}`];
+  const all = tenants.flatMap((tenant) => keys.tenant('q', tenant));
+  expect(new Set(all).size).toBe(3 * tenants.length);
+});
