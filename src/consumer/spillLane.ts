@@ -46,7 +46,8 @@ export class SpillLane implements OpenLane {
     private readonly changed: (group: string) => void,
   ) {}
 
-  expect(): () => void {
+  expect(sentAt: number): () => void {
+    if (this.front === Infinity) this.front = sentAt;
     this.expected += 1;
     return () => {
       this.expected -= 1;
@@ -88,7 +89,7 @@ export class SpillLane implements OpenLane {
     // earlier one that is behind it in the lane.
     if (this.head || last?.redelivered || !this.options.mayRun) return false;
     const group = (last && groupIn(last)) ?? this.group;
-    return group !== undefined && this.options.backlog.holdsUp(this.queue, group);
+    return group !== undefined && this.options.backlog.holdsUp(this, group);
   }
 
   private async pull(): Promise<Delivery | undefined> {

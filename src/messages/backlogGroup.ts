@@ -15,6 +15,13 @@ export const tenantGroupOf = (task: Task): string =>
 
 export const keyGroupOf = ({ key }: Task): string => `key:${key}`;
 
+/**
+ * Orders the tasks of a group, ms since 1970. A redelivered message without a time has never been moved or requeued, which
+ * would have given it one, so it is older than those that have.
+ */
+export const waitingSince = ({ delivery, sentAt, firstSeen }: Task): number =>
+  Math.round(delivery.redelivered ? (sentAt ?? 0) : firstSeen);
+
 /** What a message notes instead of its group when it has lost its turn there. */
 export const deferredFrom = (group: string): string => `deferred:${group}`;
 

@@ -1,7 +1,7 @@
 import type { Alarm } from '../../core/alarm';
 import { HEADER } from '../../domain/names';
 import type { Task } from '../../domain/task';
-import { deferredFrom } from '../../messages/backlogGroup';
+import { deferredFrom, waitingSince } from '../../messages/backlogGroup';
 import type { Deferrals } from './deferrals';
 import type { Requeue, Spill } from './gate';
 import { RENEWAL } from './holdTimes';
@@ -11,10 +11,10 @@ import { goesBefore, type Position, positionOf } from './waitQueues';
 /** A spill lane that is lent to a group. */
 export interface OpenLane {
   readonly queue: string;
-  /** When the task was sent that was last taken from the lane, ms since 1970. */
+  /** When the task was sent that was last taken from the lane, or else the first one in it, ms since 1970. */
   readonly front: number;
   /** A task is on its way into the lane. @returns to be called when it has arrived, or returned to the queue */
-  expect(): () => void;
+  expect(sentAt: number): () => void;
 }
 
 /** What the backlog needs of a session's spill lanes. */
@@ -139,7 +139,7 @@ export class Backlog {
       ticket,
       group,
       waiter,
-      position: positionOf(task.firstSeen, task),
+      position: positionOf(waitingSince(task), task),
       isCounted: turn?.group !== group,
       isAhead: this.lanes?.find(group) !== undefined && !isRetry(task),
       eviction: undefined,
@@ -168,11 +168,12 @@ export class Backlog {
     return RENEWAL;
   }
 
-  /** Whether the next task of a lane would have to wait behind one of its group, or would find no place. */
-  holdsUp(lane: string, group: string): boolean {
-    if (this.groups.has(group) || this.renewing.has(group)) return true;
-    if (this.count <= this.capacity) return false;
-    return [...this.groups.values()].flat().some(({ ticket }) => ticket.turn?.lane === lane);
+  /** Whether the next task of a lane would have to wait behind an earlier one of its group, or would find no place. */
+  holdsUp({ queue, front }: OpenLane, group: string): boolean {
+    const isOwn = ({ ticket }: Entry) => ticket.turn?.lane === queue;
+    const isEarlier = (entry: Entry) => isOwn(entry) || entry.position.rank <= front;
+    if (this.renewing.has(group) || this.groups.get(group)?.some(isEarlier)) return true;
+    return this.count > this.capacity && [...this.groups.values()].some((all) => all.some(isOwn));
   }
 
   private changed(): void {
@@ -196,8 +197,9 @@ export class Backlog {
   private moveGroup(group: string, lane: OpenLane): void {
     const entries = [...(this.groups.get(group) ?? [])];
     const [first] = entries;
-    // It is asking for its permit or lease, and would arrive in the lane after the others.
-    if (first && !first.waiter.isAsleep) first.isAhead = true;
+    // The first stays while it is asking for a permit: it would arrive in the lane after the others. The first update of a
+    // key always stays: Redis keeps its turn, so an update that came out of the lane before it would wait forever.
+    if (first && !(first.waitsFor === 'tenant' && first.waiter.isAsleep)) first.isAhead = true;
     for (const entry of leavingBy('lane', entries))
       this.evict(entry, this.spill(entry.ticket, group, lane));
     this.evicted = new Promise((resolve) => setImmediate(resolve));
@@ -224,7 +226,7 @@ export class Backlog {
   }
 
   private spill(ticket: Ticket, group: string, lane: OpenLane): Spill {
-    const arrived = lane.expect();
+    const arrived = lane.expect(waitingSince(ticket.task));
     this.moving += 1;
     ticket.group = group;
     ticket.onClosed = () => {
@@ -262,7 +264,6 @@ const isRetry = ({ delivery }: Task): boolean => HEADER.attempt in delivery.head
 
 /** Whether a task was ahead of those in a lane: it has waited in their group, is a retry, or was unacknowledged before. */
 function hasHadTurn({ task, waitedIn }: Ticket, group: string, { front }: OpenLane): boolean {
-  const { delivery, sentAt } = task;
   if (waitedIn === group || isRetry(task)) return true;
-  return delivery.redelivered && (sentAt ?? -Infinity) <= front;
+  return task.delivery.redelivered && waitingSince(task) <= front;
 }

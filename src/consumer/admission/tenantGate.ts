@@ -1,13 +1,13 @@
 import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { Task } from '../../domain/task';
-import { isUrgent, keyGroupOf, tenantGroupOf } from '../../messages/backlogGroup';
+import { isUrgent, keyGroupOf, tenantGroupOf, waitingSince } from '../../messages/backlogGroup';
 import type { Backlog, Place } from './backlog';
 import { PASS, type Requeue, type Spill, type Verdict } from './gate';
 import { type HoldSettings, holdUntil } from './holdTimes';
 import type { AcquirePermitResult, TenantPermits } from './tenantPermits';
 import type { Ticket } from './ticket';
-import { positionOf, type Position, Waiter, type WaitQueues } from './waitQueues';
+import { positionOf, type Precedence, Waiter, type WaitQueues } from './waitQueues';
 
 export interface TenantGateOptions {
   readonly settings: HoldSettings & Pick<ConsumerSettings, 'tenantAtOnce'>;
@@ -48,7 +48,7 @@ export class TenantGate {
     const { settings, permits, waitQueues, backlog } = this.options;
     const { task, signal } = ticket;
     const name = permits.nameOf(task);
-    const position = tenantPositionOf(task);
+    const position = positionOf(waitingSince(task), task, precedenceOf(task));
     const until = holdUntil('tenant', task, settings);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
@@ -121,10 +121,9 @@ export class TenantGate {
 
 /**
  * A redelivered task goes first. Its execution may go on in a worker after its trigger has died, and nothing else may take
- * the permit that expires then. If its message has no time, it has never been moved or requeued, so it is older than the tasks that have.
+ * the permit that expires then.
  */
-function tenantPositionOf(task: Task): Position {
-  if (task.delivery.redelivered)
-    return positionOf(Math.round(task.sentAt ?? 0), task, 'redelivered');
-  return positionOf(Math.round(task.firstSeen), task, isUrgent(task) ? 'urgent' : 'normal');
+function precedenceOf(task: Task): Precedence {
+  if (task.delivery.redelivered) return 'redelivered';
+  return isUrgent(task) ? 'urgent' : 'normal';
 }

@@ -2,7 +2,7 @@ import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { EmitEvent } from '../../domain/events';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { AcquireLeaseResult, Task, WithoutRun } from '../../domain/task';
-import { keyGroupOf } from '../../messages/backlogGroup';
+import { keyGroupOf, waitingSince } from '../../messages/backlogGroup';
 import type { QueueCounters } from '../../queues/counters';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import type { TaskLeases } from '../../tasks/leases';
@@ -86,7 +86,7 @@ export class WaitingRoom {
     const { task, slot, signal } = ticket;
     const name = redis.keys.task(queueId, task.key);
     const group = keyGroupOf(task);
-    const position = positionOf(task.firstSeen, task);
+    const position = positionOf(waitingSince(task), task);
     let waiter: Waiter | undefined;
     let place: Place | undefined;
     let stallsAt = Infinity;
