@@ -3,7 +3,8 @@
  * everything is looked up: what was lost, what happened twice, and whether a fault explains it.
  *
  * Arguments: --tasks 400 --fault NAME (one alone; may be given more than once) --trigger own|builtin --short (faults
- * that last are as long as they must be, no longer) --json (the last line alone)
+ * that last are as long as they must be, no longer) --backlogs 10 (tenants with a backlog; a trigger has eight spill
+ * lanes) --json (the last line alone)
  */
 import { parseArgs } from 'node:util';
 
@@ -16,6 +17,7 @@ const { values } = parseArgs({
     tasks: { type: 'string', default: '400' },
     fault: { type: 'string', multiple: true, default: [...FAULT_NAMES] },
     trigger: { type: 'string', default: 'own' },
+    backlogs: { type: 'string', default: '10' },
     short: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
   },
@@ -36,11 +38,14 @@ async function main(): Promise<void> {
   if (!Number.isInteger(count) || count < 10 * faults.length) {
     refuse(`--tasks: at least ten for each fault, ${10 * faults.length}`);
   }
+  const backlogs = Number(values.backlogs);
+  if (!Number.isInteger(backlogs) || backlogs < 0) refuse('--backlogs: a whole number, 0 or more');
   const result = await runChaos({
     tasks: count,
     faults,
     spans: short ? SHORT : LONG,
     trigger,
+    backlogs,
     say: (text) => json || console.log(text),
   });
   console.log(JSON.stringify(result));

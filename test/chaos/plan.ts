@@ -7,13 +7,20 @@ export const RUN_LIMIT_SECONDS = 30;
 export const LEASE_SECONDS = 10;
 /** RabbitMQ closes a connection that was silent for two to three of them. */
 export const HEARTBEAT_SECONDS = 5;
+/** Limits of each tenant in the workflow `tenants`. */
+export const TENANT_LIMITS = { atOnce: 2, perMinute: 30 } as const;
+export const TENANT_PREFETCH = 8;
+/** Unfinished tasks of a large tenant: more than a trigger holds, which is four times its prefetch. */
+export const BACKLOG = 5 * TENANT_PREFETCH;
 
 /**
  * Workflows, each with a queue of its name: batch 1 that leaves the end to n8n, batch 1 with a Complete, batch 25 with a
  * Complete for each item.
  */
 export const WORKFLOWS = ['end', 'complete', 'batch'] as const;
-export type WorkflowName = (typeof WORKFLOWS)[number];
+/** Workflows whose tasks are dispatched with a callback URL: one with tenant limits, and one with conversations. */
+export const CALLBACK_WORKFLOWS = ['tenants', 'chats'] as const;
+export type WorkflowName = (typeof WORKFLOWS)[number] | (typeof CALLBACK_WORKFLOWS)[number];
 
 /** Which trigger the workflows have: this pack's, or n8n's own in place of it. */
 export type TriggerKind = 'own' | 'builtin';

@@ -9,13 +9,20 @@ import type { PlannedTask } from './plan';
 export interface Seen {
   /** A call of the LLM, a side effect, or the node after Complete. */
   readonly what: 'llm' | 'effect' | 'completed';
+  /** A run of a conversation is seen once for each of its messages. */
   readonly task: string;
+  /** Identifies the run. Tasks that were leased together have the same fence. */
+  readonly run: string;
+  /** Number of the request. The workflow gets it in the response, and reports that of its side effect as its result. */
+  readonly receipt: number;
   /** Of the lease under which it happened; 0 where there is none (the built-in trigger). */
   readonly fence: number;
   /** Number of the try, 1 for the first. */
   readonly attempt: number;
   /** ms since 1970 */
   readonly at: number;
+  /** When the response is due, ms since 1970. */
+  readonly until: number;
   /** Of an LLM call: its task needs no other one. */
   readonly final: boolean;
 }
@@ -31,6 +38,8 @@ export interface Recorder {
   first(fits: (one: Seen) => boolean, timeoutMs: number): Promise<Seen>;
   stop(): Promise<void>;
 }
+
+const WELL = { status: 200, end: 'well', final: true };
 
 export async function startRecorder(): Promise<Recorder> {
   const plan = new Map<string, PlannedTask>();
@@ -48,7 +57,7 @@ export async function startRecorder(): Promise<Recorder> {
     if (kind === 'fails_for_good') return { status: 422, end: 'refused', final: true };
     if (nth <= failures) return { status: 503, end: 'failed', final: false };
     if (kind === 'silent' && nth === 1) return { status: 200, end: 'silent', final: false };
-    return { status: 200, end: 'well', final: true };
+    return WELL;
   };
 
   const server = await listenOnLoopback(async (request, response) => {
@@ -60,13 +69,19 @@ export async function startRecorder(): Promise<Recorder> {
     }
     const delivery = url.searchParams.get('delivery') ?? '';
     const attempt = Number(url.searchParams.get('attempt') ?? '0');
-    const { status, end, final } =
-      what === 'llm' ? answer(task) : { status: 200, end: 'well', final: true };
-    seen.push({ what, task, fence: fenceOf(delivery), attempt, at: Date.now(), final });
-    if (what === 'effect') effects.add(task);
+    const tasks = task.split(',');
+    const answers = what === 'llm' ? tasks.map(answer) : [];
+    const { status, end, final } = answers.find((one) => one.end !== 'well') ?? WELL;
+    const waitMs = what === 'llm' ? (plan.get(tasks[0] ?? '')?.answersAfterMs ?? 0) : 0;
+    const [receipt, fence, at] = [seen.length, fenceOf(delivery), Date.now()];
+    const run = `${fence} ${task}`;
+    for (const one of tasks) {
+      seen.push({ what, task: one, run, receipt, fence, attempt, at, until: at + waitMs, final });
+      if (what === 'effect') effects.add(one);
+    }
     watchers.changed();
-    if (what === 'llm') await delay(plan.get(task)?.answersAfterMs ?? 0);
-    sendJson(response, status, { task_id: task, delivery, attempt, end });
+    if (what === 'llm') await delay(waitMs);
+    sendJson(response, status, { task_id: task, delivery, attempt, end, receipt });
   });
 
   return {

@@ -51,16 +51,22 @@ export async function findRemaining(
   };
 }
 
+/** The queues of work and delays that have messages. */
+export async function filledQueues(broker: ChaosWorld['broker']) {
+  const columns = ['name', 'messages', 'messages_unacknowledged'];
+  const rows = await broker.ctl('list_queues', ...columns, '--no-table-headers');
+  return rows
+    .split('\n')
+    .map((row) => row.split('\t'))
+    .filter(([name = '', all]) => name !== '' && !name.endsWith('.dead') && all !== '0')
+    .map(([name = '', all, unacked]) => ({ name, all: Number(all), unacked: Number(unacked) }));
+}
+
 /** Messages in the queues of work and delays once there are none, or once nothing moves any more. */
 async function emptied({ broker, recorder }: ChaosWorld): Promise<string[]> {
   let [before, since] = ['', Date.now()];
   for (let empty = 0; ;) {
-    const rows = await broker.ctl('list_queues', 'name', 'messages', '--no-table-headers');
-    const waiting = rows
-      .split('\n')
-      .map((row) => row.split('\t'))
-      .filter(([name = '', count]) => name !== '' && !name.endsWith('.dead') && count !== '0')
-      .map(([name, count]) => `${count} in ${name}`);
+    const waiting = (await filledQueues(broker)).map(({ name, all }) => `${all} in ${name}`);
     // Twice: a queue updates its figures a little late, and a message may be on its way between two.
     empty = waiting.length === 0 ? empty + 1 : 0;
     if (empty === 2) return [];

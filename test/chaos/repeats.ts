@@ -31,9 +31,9 @@ export interface Repeat {
   readonly because: FaultTime | undefined;
 }
 
-const RUN_LIMIT_MS = RUN_LIMIT_SECONDS * 1000;
+export const RUN_LIMIT_MS = RUN_LIMIT_SECONDS * 1000;
 /** Runs that may still have been alive when a fault began had begun no longer before it than this, ms. */
-const REACH_MS = 60_000;
+export const REACH_MS = 60_000;
 /** A connection that went silent is noticed by calls within ten seconds, and by who only listens within twenty. */
 const NOTICED_MS = 20_000;
 /** Between writing the time of a fault down and the fault. */
@@ -41,6 +41,10 @@ const SLACK_MS = 1000;
 
 /** Of a fence, which is the time of its lease in microseconds (or one more than the last one): ms since 1970. */
 export const leasedAt = (fence: number): number => fence / 1000;
+
+/** Whether a fault had an effect at some time between two others, ms since 1970. */
+export const touches = ({ from, until }: FaultTime, first: number, last: number): boolean =>
+  from - SLACK_MS <= last && first <= until + NOTICED_MS;
 
 /** Everything that happened a second time, each with the fault that explains it by time and fence. */
 export function findRepeats(seen: readonly Seen[], faults: readonly FaultTime[]): Repeat[] {

@@ -1,5 +1,6 @@
 import { machine, rounded } from '../bench/shared/benchmark';
 import { n8nVersion } from '../support/programs';
+import type { Finding, Findings } from './evidence';
 import type { FaultName, Spans } from './faults';
 import {
   BATCH,
@@ -15,6 +16,8 @@ import type { Seen } from './recorder';
 import type { Remaining } from './remaining';
 import { leasedAt, type Repeat } from './repeats';
 
+type Feature = 'tenants' | 'conversations' | 'callbacks';
+
 interface Facts {
   readonly options: {
     readonly faults: readonly FaultName[];
@@ -28,14 +31,24 @@ interface Facts {
   readonly repeats: readonly Repeat[];
   readonly remaining: Remaining;
   readonly resumeS: Readonly<Record<string, number | null>>;
+  readonly features: Readonly<Record<Feature, Findings>> | undefined;
 }
 
 const EXAMPLES = 20;
 
+/** `lost`, `unsettled` and `unexplained` cover everything. The other counts at the top level are of `tasks` alone. */
 export function report(facts: Facts) {
-  const { options, versions, seconds, planned, seen, repeats, remaining, resumeS } = facts;
+  const { options, versions, seconds, planned, remaining, resumeS, features } = facts;
+  const ids = new Set(planned.map(({ id }) => id));
+  const seen = facts.seen.filter(({ task }) => ids.has(task));
+  const repeats = facts.repeats.filter(({ task }) => ids.has(task));
+  const findings = Object.values(features ?? {});
   const { lost, unsettled, dead, deadUnplanned } = remaining;
-  const unexplained = repeats.filter(({ because }) => because === undefined);
+  const unexplained: Finding[] = [
+    ...repeats.filter(({ because }) => because === undefined),
+    ...findings.flatMap((one) => one.unexplained),
+  ];
+  const notCalled = findings.flatMap((one) => one.lost ?? []);
   const twice = (all: readonly Repeat[]) => ({
     effects_twice: all.filter(({ what }) => what === 'effect').length,
     llm_calls_twice: all.filter(({ what }) => what === 'llm').length,
@@ -65,25 +78,30 @@ export function report(facts: Facts) {
       ...machine(),
     },
     tasks: planned.length,
-    lost: lost.length,
+    lost: lost.length + notCalled.length,
     unsettled: unsettled.length,
     ...twice(repeats),
-    /** Second effects and calls that no fault explains, and dead letters that were not planned. */
+    /** Second effects and calls, exceeded limits and wrong callbacks that no fault explains, and dead letters that were not planned. */
     unexplained: unexplained.length + deadUnplanned.length,
     retried: new Set(retries.map(({ task, attempt }) => `${task} ${attempt}`)).size,
-    dead: dead.size,
+    dead: [...dead.keys()].filter((task) => ids.has(task)).length,
     /** Tasks that ran again because Redis had forgotten that they were finished or at work. */
     forgotten: new Set(forgotten.map(({ task }) => task)).size,
     seconds,
     /** From the end of a fault to the first run that began after it; null: not within the limit. */
     resume_s: resumeS,
     faults: Object.fromEntries(byFault),
+    tenants: features?.tenants.figures,
+    conversations: features?.conversations.figures,
+    callbacks: features?.callbacks.figures,
     /** The first of what should not be there. */
     examples: [
       ...lost.map((task) => ({ lost: task })),
       ...unsettled.map((what) => ({ unsettled: what })),
       ...deadUnplanned.map((task) => ({ dead: task, reason: dead.get(task) })),
-      ...unexplained.map((one) => ({ ...one, history: historyOf(one.task, seen) })),
+      ...[...notCalled, ...unexplained]
+        .slice(0, EXAMPLES)
+        .map((one) => ({ ...one, history: historyOf(one.task, facts.seen) })),
     ].slice(0, EXAMPLES) as readonly unknown[],
   };
 }

@@ -1,10 +1,21 @@
 import { rounded } from '../bench/shared/benchmark';
+import { checkCallbacks } from './callbacks';
+import { checkConversations } from './conversations';
 import { faultOf, partsOf, type FaultName, type Spans } from './faults';
-import { messageOf, planTask, type PlannedTask, type TriggerKind, type WorkflowName } from './plan';
+import {
+  messageOf,
+  planTask,
+  WORKFLOWS,
+  type PlannedTask,
+  type TriggerKind,
+  type WorkflowName,
+} from './plan';
 import type { Seen } from './recorder';
 import { findRemaining } from './remaining';
 import { findRepeats, leasedAt, type FaultTime } from './repeats';
 import { report } from './report';
+import { Senders } from './senders';
+import { checkTenants } from './tenants';
 import { startWorkflows, type Workflows } from './workflows';
 import { startChaosWorld, type ChaosWorld } from './world';
 
@@ -13,6 +24,8 @@ interface ChaosOptions {
   readonly faults: readonly FaultName[];
   readonly spans: Spans;
   readonly trigger: TriggerKind;
+  /** How many tenants have a backlog, 1 by default. Their tasks and the messages of chats come on top of `tasks`. */
+  readonly backlogs?: number;
   /** What happens, as it happens. */
   say(text: string): void;
 }
@@ -45,12 +58,18 @@ class Chaos {
   private readonly began = Date.now();
   /** Those of which the second message is still to be sent. */
   private unsent: PlannedTask[] = [];
+  /** Undefined with n8n's own trigger, which has no tenants, conversations or callbacks. */
+  private readonly senders: Senders | undefined;
 
   constructor(
     private readonly options: ChaosOptions,
     private readonly world: ChaosWorld,
     private readonly workflows: Workflows,
-  ) {}
+  ) {
+    const { trigger, tasks, faults, backlogs = 1 } = options;
+    const chats = Math.max(4, Math.round(tasks / faults.length / 20));
+    if (trigger === 'own') this.senders = new Senders(world, { backlogs, chats });
+  }
 
   /** Two thirds of the tasks before the fault, the rest after it, so that they flow on both sides. */
   async pass(fault: FaultName, index: number): Promise<void> {
@@ -59,8 +78,12 @@ class Chaos {
     const count = upTo(index + 1) - upTo(index);
     const before = Math.ceil((count * 2) / 3);
     const since = Date.now();
+    await this.senders?.refillBacklogs();
+    await this.senders?.sendRound();
     await this.publish(before);
     await this.flowing(({ at }) => at >= since);
+    // These messages are in their mailboxes when the fault begins.
+    await this.senders?.sendRound();
     this.say(`${fault} begins`);
     await Promise.all(
       partsOf(fault).map(async (part) => {
@@ -73,26 +96,35 @@ class Chaos {
     );
     const ended = Date.now();
     await this.publish(count - before);
-    const flows = await this.flowing(
-      ({ fence, at }) => (fence === 0 ? at : leasedAt(fence)) > ended,
-    );
+    const sending = this.senders?.sendRound();
+    const resuming = this.flowing(({ fence, at }) => (fence === 0 ? at : leasedAt(fence)) > ended);
+    const [flows] = await Promise.all([resuming, sending]);
     const seconds = flows ? rounded((Date.now() - ended) / 1000) : null;
     this.resumeS[fault] = seconds;
     const again = flows ? `working again ${seconds} s after its end` : 'not working again';
     this.say(`${fault}: ${again}; ${this.world.recorder.effects.size} effects so far`);
+    await this.senders?.measureQueues();
   }
 
   async end(): Promise<ReturnType<typeof report>> {
-    const { options, planned, resumeS, world } = this;
+    const { options, planned, resumeS, world, senders, faults } = this;
     await this.send(this.unsent.splice(0), 'second');
     this.say('waiting for the rest');
-    const remaining = await findRemaining(world, this.workflows, planned, options.trigger);
+    const all = [...planned, ...(senders?.tasks ?? [])];
+    const remaining = await findRemaining(world, this.workflows, all, options.trigger);
     const { broker, redisServer, recorder } = world;
     const versions = { rabbitmq: broker.version, redis: await redisServer.version() };
-    const repeats = findRepeats(recorder.seen, this.faults);
-    const seconds = Math.round((Date.now() - this.began) / 1000);
     const { seen } = recorder;
-    return report({ options, versions, seconds, planned, seen, repeats, remaining, resumeS });
+    const repeats = findRepeats(seen, faults);
+    const evidence = { tasks: senders?.tasks ?? [], seen, faults, repeats, dead: remaining.dead };
+    const features = senders && {
+      tenants: checkTenants(evidence, senders.queues),
+      conversations: checkConversations(evidence),
+      callbacks: await checkCallbacks(evidence, world.receiver),
+    };
+    const seconds = Math.round((Date.now() - this.began) / 1000);
+    const facts = { options, versions, seconds, planned, seen, repeats, remaining, resumeS };
+    return report({ ...facts, features });
   }
 
   /** Whether every workflow has a run that fits, within the limit. */
@@ -120,7 +152,7 @@ class Chaos {
   }
 
   private plan(count: number): PlannedTask[] {
-    const { names } = this.workflows;
+    const names = WORKFLOWS.filter((name) => this.workflows.names.includes(name));
     const one = Math.floor(count * (this.options.tasks > FEW ? (1 - BATCH_SHARE) / 2 : 1 / 3));
     const fresh = names.flatMap((name, index) => {
       const length = index === names.length - 1 ? count - one * index : one;

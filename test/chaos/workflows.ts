@@ -4,9 +4,12 @@ import { draft, inTurn, nodesOf, publish, type NodeDraft } from '../support/work
 import {
   BATCH,
   BATCHES,
+  CALLBACK_WORKFLOWS,
   LEASE_SECONDS,
   PREFETCH,
   RUN_LIMIT_SECONDS,
+  TENANT_LIMITS,
+  TENANT_PREFETCH,
   WORKFLOWS,
   type TriggerKind,
   type WorkflowName,
@@ -23,7 +26,7 @@ export interface Workflows {
 }
 
 export async function startWorkflows(world: ChaosWorld, trigger: TriggerKind): Promise<Workflows> {
-  const names = trigger === 'own' ? WORKFLOWS : (['end'] as const);
+  const names = trigger === 'own' ? [...WORKFLOWS, ...CALLBACK_WORKFLOWS] : (['end'] as const);
   const { api } = world.n8n;
   const running = new Map<WorkflowName, { workflow: SavedWorkflow; made: WorkflowDraft }>();
   for (const name of names) {
@@ -56,6 +59,18 @@ function changed({ prefetch, options, ...more }: NodeDraft['parameters']): typeo
   return { ...more, options: { ...(options as object), parallelMessages: PREFETCH + 1 } };
 }
 
+const PARAMETERS: Partial<Record<WorkflowName, object>> = {
+  batch: { prefetch: BATCHES * BATCH, batching: { batchSize: BATCH } },
+  tenants: {
+    prefetch: TENANT_PREFETCH,
+    prioritiesAndTenants: {
+      tenantAtOnce: TENANT_LIMITS.atOnce,
+      tenantPerMinute: TENANT_LIMITS.perMinute,
+    },
+  },
+  chats: { conversations: { conversationFrom: 'data.chat_id', silenceSeconds: 1 } },
+};
+
 function triggerOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName): NodeDraft {
   if (trigger === 'builtin') {
     return builtInTrigger(world.builtIn, name, {
@@ -65,15 +80,16 @@ function triggerOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName):
       parallelMessages: PREFETCH,
     });
   }
-  const isBatch = name === 'batch';
   const leaseDurationSeconds = LEASE_SECONDS;
   return nodesOf(world.credentials, '').trigger(name, {
-    prefetch: isBatch ? BATCHES * BATCH : PREFETCH,
+    prefetch: PREFETCH,
     leasesAndTimeouts: { leaseDurationSeconds, taskTimeoutMinutes: RUN_LIMIT_SECONDS / 60 },
     retries: { maxBackoffMinutes: 0.2 },
-    ...(isBatch && { batching: { batchSize: BATCH } }),
+    ...PARAMETERS[name],
   });
 }
+
+const RECEIPT = '={{ { receipt: $json.receipt } }}';
 
 function workflowOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName): WorkflowDraft {
   const node = nodesOf(world.credentials, '');
@@ -83,7 +99,8 @@ function workflowOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName)
     return node.http(title, `=${world.recorder.url}/${what}/{{ ${task} }}?${query}`);
   };
   const first = triggerOf(world, trigger, name);
-  const llm = request('LLM', 'llm', '$json.swarm?');
+  const messages = "$json.data.messages.map((message) => message.task_id).join(',')";
+  const llm = request('LLM', 'llm', '$json.swarm?', name === 'chats' ? messages : undefined);
   const effect = request('Effect', 'effect', '$json');
   const answer = "$('LLM').item.json";
   const completed = request('Completed', 'completed', answer, `${answer}.task_id`);
@@ -96,9 +113,10 @@ function workflowOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName)
     { from: 'Answered?', to: 'Effect', output: 1 },
   ];
   if (name === 'end') return draft(name, [first, llm, answered, effect, silent], links);
-  const complete = [effect, node.task('Complete', 'complete'), completed];
+  const result = name === 'tenants' || name === 'chats' ? { result: RECEIPT } : {};
+  const complete = [effect, node.task('Complete', 'complete', result), completed];
   links.push(...inTurn('Effect', 'Complete', 'Completed'));
-  if (name === 'complete') return draft(name, [first, llm, answered, ...complete, silent], links);
+  if (name !== 'batch') return draft(name, [first, llm, answered, ...complete, silent], links);
   // Of a batch each item has its own end, so what failed leaves by a way of its own; first, because Break ends the
   // whole run. n8n takes branches in the order of their places.
   const each = { ...llm, onError: 'continueErrorOutput' as const };

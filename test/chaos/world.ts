@@ -11,6 +11,7 @@ import {
   REPOSITORY,
   type Credentials,
 } from '../support/swarmWorld';
+import { startCallbackReceiver } from './callbacks';
 import { HEARTBEAT_SECONDS } from './plan';
 import { startRecorder } from './recorder';
 
@@ -19,14 +20,20 @@ export type ChaosWorld = Awaited<ReturnType<typeof startChaosWorld>>;
 
 export function startChaosWorld() {
   return startOwning(async ({ own, stop }) => {
-    const [broker, redisServer, recorder] = await Promise.all([
+    const [broker, redisServer, recorder, receiver] = await Promise.all([
       own(startRabbitMq()),
       own(startRedis({ appendOnly: true })),
       own(startRecorder()),
+      own(startCallbackReceiver()),
     ]);
     const toBroker = await own(startFaultProxy({ port: broker.port }));
     const toRedis = await own(startFaultProxy({ port: redisServer.port }));
-    const env = { EXECUTIONS_DATA_SAVE_ON_SUCCESS: 'none', EXECUTIONS_DATA_SAVE_ON_ERROR: 'none' };
+    const env = {
+      EXECUTIONS_DATA_SAVE_ON_SUCCESS: 'none',
+      EXECUTIONS_DATA_SAVE_ON_ERROR: 'none',
+      AGENT_SWARM_CALLBACK_URLS: `${receiver.url}/`,
+      AGENT_SWARM_CALLBACK_SECRET: receiver.secret,
+    };
     const n8n = await own(startN8n({ mode: 'queue', workers: 2, packDist: REPOSITORY, env }));
     const rabbitmq = brokerCredential(toBroker.port, { heartbeatSeconds: HEARTBEAT_SECONDS });
     const credentials: Credentials = {
@@ -40,6 +47,7 @@ export function startChaosWorld() {
       toBroker,
       toRedis,
       recorder,
+      receiver,
       credentials,
       /** For n8n's own RabbitMQ nodes. */
       builtIn: await createBuiltInCredential(n8n.api, toBroker.port),

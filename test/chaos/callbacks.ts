@@ -1,0 +1,154 @@
+import { randomBytes } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+
+import { type ReceivedCall, signatureOf, startReceiver } from '../support/receiver';
+import {
+  type Evidence,
+  type Finding,
+  type Findings,
+  groupBy,
+  type SentTask,
+  unexplainedOf,
+} from './evidence';
+import type { Seen } from './recorder';
+import { leasedAt, REACH_MS, type FaultTime } from './repeats';
+
+interface Callback extends ReceivedCall {
+  /** ms since 1970 */
+  readonly at: number;
+  readonly isAccepted: boolean;
+}
+
+export type CallbackReceiver = Awaited<ReturnType<typeof startCallbackReceiver>>;
+
+/** The receiver refuses the first attempt of so many callbacks in a hundred. */
+const REFUSED_PERCENT = 10;
+/** Missing callbacks count as lost when none has arrived for so long: longer than their reservation and backoff. */
+const QUIET_MS = 90_000;
+
+const NO_RESULT = 'without the result';
+
+/** Each sender of each task has a path of its own. */
+export const callbackPath = (task: string, sender: 'first' | 'second') => `/${sender}/${task}`;
+
+const pathsOf = ({ id, isSentTwice }: SentTask) =>
+  isSentTwice
+    ? [callbackPath(id, 'first'), callbackPath(id, 'second')]
+    : [callbackPath(id, 'first')];
+
+export async function startCallbackReceiver() {
+  const callbacks: Callback[] = [];
+  const known = new Set<string>();
+  const receiver = await startReceiver((call) => {
+    const isAccepted = known.has(call.path) || (known.size * 37) % 100 >= REFUSED_PERCENT;
+    known.add(call.path);
+    callbacks.push({ ...call, at: Date.now(), isAccepted });
+    return isAccepted ? 200 : 503;
+  });
+  return {
+    url: receiver.url,
+    secret: randomBytes(32).toString('base64'),
+    callbacks: callbacks as readonly Callback[],
+    stop: () => receiver.stop(),
+  };
+}
+
+/**
+ * Waits for the last callbacks. Then checks that each sender was told the true end of its task, not before that end and
+ * under one `webhook-id`. Only Redis that lost its data explains a missing callback, a missing result or a second ID.
+ */
+export async function checkCallbacks(
+  evidence: Evidence,
+  { callbacks, secret }: CallbackReceiver,
+): Promise<Findings> {
+  const { tasks, faults, dead } = evidence;
+  const seenOf = groupBy(evidence.seen, ({ task }) => task);
+  const recipients = tasks.flatMap((task) =>
+    pathsOf(task).map((path) => ({ task, path, seen: seenOf.get(task.id) ?? [] })),
+  );
+  const findMissing = (): Finding[] => {
+    const told = new Set(callbacks.filter((one) => one.isAccepted).map(({ path }) => path));
+    return recipients
+      .filter(({ path }) => !told.has(path))
+      .map(({ task, path, seen }) => {
+        // A duplicate is dropped when Redis has noted its sender, which may be long before its task runs.
+        const since = path === callbackPath(task.id, 'second') ? task.sentAt : undefined;
+        const because = faults.find((fault) => forgetsTask(fault, seen, since));
+        return { task: task.id, what: `no callback to ${path}`, because };
+      });
+  };
+  const since = Date.now();
+  const isQuiet = () => Date.now() - Math.max(since, callbacks.at(-1)?.at ?? 0) > QUIET_MS;
+  while (unexplainedOf(findMissing()).length > 0 && !isQuiet()) await delay(500);
+
+  const byPath = groupBy(callbacks, ({ path }) => path);
+  const wrong: Finding[] = [];
+  const secondEnds: Finding[] = [];
+  for (const { task, path, seen } of recipients) {
+    const own = byPath.get(path) ?? [];
+    for (const callback of own) {
+      const problem = problemOf(callback, secret, task, seen, dead.has(task.id));
+      if (!problem) continue;
+      const before = seen.filter(({ at }) => at <= callback.at);
+      const because =
+        problem === NO_RESULT ? faults.find((fault) => forgetsTask(fault, before)) : undefined;
+      wrong.push({ task: task.id, what: `${problem}: ${callback.text}`, because });
+    }
+    if (new Set(own.map(({ headers }) => headers['webhook-id'])).size < 2) continue;
+    const because = faults.find(
+      ({ mayRepeat, from, until }) =>
+        mayRepeat === 'forgotten' && task.sentAt <= until && from <= (own.at(-1)?.at ?? 0),
+    );
+    secondEnds.push({ task: task.id, what: `two ends were announced to ${path}`, because });
+  }
+  const missing = findMissing();
+  const lost = unexplainedOf(missing);
+  const accepted = callbacks.filter(({ isAccepted }) => isAccepted);
+  return {
+    figures: {
+      recipients: recipients.length,
+      refused: callbacks.length - accepted.length,
+      repeated: accepted.length - (recipients.length - missing.length),
+      lost_with_redis: missing.length - lost.length,
+      result_lost_with_redis: wrong.length - unexplainedOf(wrong).length,
+      wrong: unexplainedOf(wrong).length,
+    },
+    lost,
+    unexplained: unexplainedOf(wrong, secondEnds),
+  };
+}
+
+/** Only Redis has the result and the recipients of a task, from its lease until each callback is accepted. */
+function forgetsTask(
+  { mayRepeat, from, until }: FaultTime,
+  seen: readonly Seen[],
+  since?: number,
+): boolean {
+  const last = seen.at(-1);
+  if (mayRepeat !== 'forgotten' || !last) return false;
+  return (since ?? leasedAt(last.fence)) <= until && last.at >= from - REACH_MS;
+}
+
+function problemOf(
+  callback: Callback,
+  secret: string,
+  task: SentTask,
+  seen: readonly Seen[],
+  isDead: boolean,
+): string | undefined {
+  const { task_id: id, state, result } = callback.json;
+  const signatures = String(callback.headers['webhook-signature']).split(' ');
+  if (!signatures.includes(signatureOf(callback, secret))) return 'wrong signature';
+  if (id !== task.id) return 'of another task';
+  const before = seen.filter(({ until }) => until <= callback.at);
+  if (state === 'dead_lettered') {
+    if (!isDead) return 'there is no dead letter';
+    return before.length > 0 ? undefined : 'before the failure';
+  }
+  if (state !== 'done') return 'wrong state';
+  const effects = before.filter(({ what }) => what === 'effect');
+  if (effects.length === 0) return 'before the side effect';
+  if (result === undefined) return NO_RESULT;
+  const isTrue = effects.some(({ receipt }) => receipt === (result as { receipt: number }).receipt);
+  return isTrue ? undefined : 'no side effect has produced this result';
+}

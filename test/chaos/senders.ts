@@ -1,0 +1,125 @@
+import { messageOf } from '../../src/core/errors';
+import { brokerSchema, redisSchema } from '../../src/domain/settings';
+import { RedisClient } from '../../src/redis/client';
+import { dispatchAll } from '../support/dispatchAll';
+import { REDIS_PREFIX } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { callbackPath } from './callbacks';
+import type { SentTask } from './evidence';
+import { BACKLOG, planTask } from './plan';
+import { filledQueues } from './remaining';
+import type { TenantQueues } from './tenants';
+import type { ChaosWorld } from './world';
+
+const SMALL_TENANTS = 3;
+/** Dispatch accepts a callback URL only while Redis knows the trigger's allowlist. Longest wait for that, ms. */
+const DISPATCH_LIMIT_MS = 240_000;
+
+/** Dispatches the tasks of tenants and the messages of chats, each with a callback URL. It bypasses the proxies. */
+export class Senders {
+  readonly tasks: SentTask[] = [];
+  readonly queues: TenantQueues = { filled: 0, unacked: 0 };
+  private readonly counts = { tenants: 0, chats: 0 };
+
+  constructor(
+    private readonly world: ChaosWorld,
+    private readonly size: { readonly backlogs: number; readonly chats: number },
+  ) {}
+
+  /** Gives each large tenant a full backlog again. Its limit per minute makes the backlog outlast the next fault. */
+  async refillBacklogs(): Promise<void> {
+    const { effects } = this.world.recorder;
+    const fresh = Array.from({ length: this.size.backlogs }, (_, index) => {
+      const tenant = `large-${index}`;
+      const open = this.tasks.filter(
+        (task) => task.tenant === tenant && task.kind !== 'fails_for_good' && !effects.has(task.id),
+      );
+      return Array.from({ length: BACKLOG - open.length }, () => this.plan('tenants', tenant));
+    });
+    await this.send(fresh.flat());
+  }
+
+  /** Sends a task of each small tenant, and two messages of each chat. Two tenants use the same chat IDs. */
+  async sendRound(): Promise<void> {
+    const tasks = Array.from({ length: SMALL_TENANTS }, (_, index) =>
+      this.plan('tenants', `small-${index}`),
+    );
+    const messages = Array.from({ length: 2 * this.size.chats }, (_, index) => {
+      const conversation = index % this.size.chats;
+      const message = this.plan('chats', `owner-${conversation % 2}`);
+      // A message that fails for good has its own chat, or the others of its run would share its dead letter.
+      const chat = message.kind === 'fails_for_good' ? message.id : `chat-${conversation >> 1}`;
+      return { ...message, chat };
+    });
+    await this.send([...tasks, ...messages]);
+  }
+
+  async measureQueues(): Promise<void> {
+    const all = await filledQueues(this.world.broker);
+    const own = all.filter(({ name }) => name.startsWith('tenants'));
+    const unacked = own.reduce((sum, queue) => sum + queue.unacked, 0);
+    this.queues.filled = Math.max(this.queues.filled, own.length);
+    this.queues.unacked = Math.max(this.queues.unacked, unacked);
+  }
+
+  private plan(workflow: keyof Senders['counts'], tenant: string): SentTask {
+    const task = planTask(workflow, this.counts[workflow]++);
+    return {
+      ...task,
+      tenant,
+      // Dispatch cannot send an unreadable message.
+      kind: task.kind === 'unreadable' ? 'succeeds' : task.kind,
+      // Long enough for runs to overlap if no limit prevented it.
+      answersAfterMs: task.answersAfterMs + 500,
+      sentAt: Date.now(),
+    };
+  }
+
+  private async send(tasks: readonly SentTask[]): Promise<void> {
+    this.tasks.push(...tasks);
+    this.world.recorder.expect(tasks);
+    await this.dispatch(tasks, 'first');
+    await this.dispatch(
+      tasks.filter(({ isSentTwice }) => isSentTwice),
+      'second',
+    );
+  }
+
+  /** Repeats the whole call until every task is confirmed, as a sender would. */
+  private async dispatch(tasks: readonly SentTask[], sender: 'first' | 'second'): Promise<void> {
+    const { broker, redisServer, receiver } = this.world;
+    const host = '127.0.0.1';
+    const toBroker = brokerSchema.parse({ hosts: [{ host, port: broker.port }] });
+    const toRedis = redisSchema.parse({
+      kind: 'standalone',
+      host,
+      port: redisServer.port,
+      prefix: REDIS_PREFIX,
+    });
+    const requests = tasks.map(({ id, workflow, tenant, chat }) => ({
+      to: { kind: 'queue', queue: workflow } as const,
+      intent: 'answer',
+      taskId: id,
+      deduplicateBy: 'task_id' as const,
+      tenant,
+      data: chat === undefined ? undefined : { chat_id: chat, text: id },
+      callbackUrl: `${receiver.url}${callbackPath(id, sender)}`,
+    }));
+    // A client that outlived a fault would write the signing keys back, and hide their loss.
+    const redis = await RedisClient.open(toRedis, 'fail_fast');
+    let problem = '';
+    const isSent = async () => {
+      const results = await dispatchAll(toBroker, requests, (operation) => operation(redis));
+      const failed = results.find((result) => !result.ok);
+      problem = failed ? messageOf(failed.error) : '';
+      return !failed;
+    };
+    try {
+      await until('dispatch', isSent, DISPATCH_LIMIT_MS);
+    } catch (cause) {
+      throw new Error(`Dispatch keeps failing: ${problem}`, { cause });
+    } finally {
+      redis.close();
+    }
+  }
+}
