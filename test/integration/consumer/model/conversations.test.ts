@@ -6,6 +6,7 @@ import type { NodeOutcome } from '../../../../src/tasks/reportOutcome';
 import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
 import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './conversations/simulation';
+import { makeRepeatable } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 
 jest.mock('../../../../src/rabbitmq/publisher', () =>
@@ -29,16 +30,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await real.close();
 });
-beforeEach(() => {
-  // The jitter of retries would make a case unrepeatable.
-  jest.spyOn(Math, 'random').mockReturnValue(0.5);
-  // Jest does not simulate the timer of this signal.
-  jest.spyOn(AbortSignal, 'timeout').mockImplementation((ms) => {
-    const controller = new AbortController();
-    setTimeout(() => controller.abort(), ms);
-    return controller.signal;
-  });
-});
+beforeEach(makeRepeatable);
 afterEach(() => {
   jest.restoreAllMocks();
 });

@@ -3,31 +3,15 @@ import * as fc from 'fast-check';
 import { HEADER } from '../../../../../src/domain/names';
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import { eventsFor, index, type ModelEvent, mostly, pick, weighted } from '../randomEvents';
 import type { Message } from '../simulatedBroker';
 import type { SimulatedProcess } from '../simulatedProcess';
 import { dataOf, KINDS, namesInRun, type ChatData, type ConversationName } from './messages';
 import { DEBOUNCE_MS, LEASE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
 
-/** Something that happens in the simulation. It does nothing when its subject does not exist. */
-export interface ChatEvent {
-  happen(simulation: ChatSimulation): Promise<void> | void;
-  toString(): string;
-}
+type ChatEvent = ModelEvent<ChatSimulation>;
 
-function event<T extends object>(
-  name: string,
-  parameters: { [K in keyof T]: fc.Arbitrary<T[K]> },
-  act: (simulation: ChatSimulation, given: T) => Promise<void> | void,
-): fc.Arbitrary<ChatEvent> {
-  return fc.record(parameters).map((given) => ({
-    happen: (simulation) => act(simulation, given),
-    toString: () => `\n${name} ${JSON.stringify(given)}`,
-  }));
-}
-
-/** Counts from the latest. */
-const pick = <T>(some: readonly T[], back: number): T | undefined =>
-  some.at(-1 - (back % some.length));
+const event = eventsFor<ChatSimulation>();
 
 /** Whether it is a run that its conversation publishes again when it is overdue: neither a replay nor an expired message. */
 const isRepublished = (message: Message): boolean =>
@@ -35,9 +19,6 @@ const isRepublished = (message: Message): boolean =>
   !(HEADER.replayedFrom in message.headers) &&
   !('deadline' in (JSON.parse(message.body.toString()) as object));
 
-const index = fc.nat({ max: 5 });
-const mostly = <const T>(usual: T, ...others: T[]) =>
-  fc.oneof({ weight: 2, arbitrary: fc.constant(usual) }, fc.constantFrom(...others));
 /** Mostly one conversation, so that events affect each other. */
 const conversation = mostly<ConversationName>('ann', 'otherTenant', 'otherClient', 'otherChat');
 
@@ -282,8 +263,6 @@ const pass = event(
   },
   (simulation, { ms }) => simulation.pass(ms),
 );
-
-const weighted = (weight: number, arbitrary: fc.Arbitrary<ChatEvent>) => ({ weight, arbitrary });
 
 export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
   weighted(8, send),

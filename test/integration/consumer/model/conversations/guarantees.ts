@@ -11,7 +11,7 @@ import {
   type Conversation,
   type ConversationName,
 } from './messages';
-import { QUEUE_ID } from './queueData';
+import { QUEUE_ID } from '../queueData';
 import { LEASE_MS, type ChatSimulation, type Execution } from './simulation';
 
 /** A run that was published or executed. */

@@ -29,7 +29,7 @@ import {
   type ConversationName,
   type Kind,
 } from './messages';
-import { QUEUE_ID, QueueData, type Snapshot } from './queueData';
+import { QUEUE_ID, QueueData, type Snapshot } from '../queueData';
 
 export const LEASE_MS = 30_000;
 export const DEBOUNCE_MS = 3000;

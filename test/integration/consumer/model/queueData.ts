@@ -1,8 +1,8 @@
-import type { RedisClient } from '../../../../../src/redis/client';
-import type { Script } from '../../../../../src/redis/script';
-import type { RealRedis } from '../redis';
+import type { RedisClient } from '../../../../src/redis/client';
+import type { Script } from '../../../../src/redis/script';
+import type { RealRedis } from './redis';
 
-export const QUEUE_ID = 'conversations';
+export const QUEUE_ID = 'simulated';
 
 const CLOCK = "redis.call('TIME')";
 const TAKE_TIME = 'local given_us = tonumber(table.remove(ARGV)) ';
