@@ -6,7 +6,7 @@ import { getTask } from '../../../../src/tasks/getTask';
 import type { Receiver } from '../../../support/receiver';
 import type { World } from '../../../support/world';
 import type { Journal } from './journal';
-import { QUEUE } from './plan';
+import { MAX_SPILL_LANES, QUEUE } from './plan';
 
 /* Checks of the state that a scenario must reach once its faults have stopped. Each returns what is still missing. */
 
@@ -81,8 +81,8 @@ export function wrongCallbacks(receiver: Receiver, journal: Journal): string[] {
   });
 }
 
-/** Lanes of two Fair Queues with priorities. */
-const MAX_LANES = 4;
+/** Lanes of two Fair Queues with priorities, and the spill lanes. */
+const MAX_LANES = 4 + MAX_SPILL_LANES;
 /** The delay queues up to 2^12 x 100 ms hold retries and copies of messages. Wait limits of days are above them. */
 const DELAY_LEVELS = 13;
 

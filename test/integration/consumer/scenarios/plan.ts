@@ -2,6 +2,7 @@ import type { ConsumerOptions, ConversationOptions } from '../../../../src/domai
 import { seededChance } from '../../../support/provider/chance';
 
 export const QUEUE = 'work';
+export const MAX_SPILL_LANES = 4;
 
 /** What the workflow does with a run. The run's last message decides, because the run has that message's data. */
 export type Action =
@@ -56,6 +57,8 @@ export interface Plan {
   readonly isQueueMode: boolean;
   readonly options: Omit<ConsumerOptions, 'topology'>;
   readonly conversation: ConversationOptions;
+  /** How many waiting tasks a trigger holds, and how many spill lanes it has for the others. */
+  readonly backlog: { readonly backlogCapacity: number; readonly spillLanes: number };
   readonly steps: readonly Step[];
 }
 
@@ -140,7 +143,10 @@ export function planOf(seed: number): Plan {
     const at = 5 + dice.below(steps.length - 4);
     steps.splice(at, 0, { kind: 'fault', fault, trigger: dice.below(triggers) });
   }
-  return { seed, triggers, isQueueMode: dice.oneIn(2), options, conversation, steps };
+  const isQueueMode = dice.oneIn(2);
+  // So small that the few runs that wait for their tenant move to spill lanes. With one lane, the other tenant's are deferred.
+  const backlog = { backlogCapacity: 1, spillLanes: dice.pick([2, MAX_SPILL_LANES, 1]) };
+  return { seed, triggers, isQueueMode, options, conversation, backlog, steps };
 }
 
 function messageOf(dice: Dice, id: string, mayBeLarge: boolean): Message {

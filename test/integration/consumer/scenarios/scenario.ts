@@ -117,7 +117,7 @@ class Scenario {
   }
 
   private startTrigger(): TriggerProcess {
-    const { options, conversation, isQueueMode } = this.plan;
+    const { options, conversation, backlog, isQueueMode } = this.plan;
     const { world, proxy, receiver } = this.servers;
     const start = {
       settings: settingsOf({ topology: { queue: QUEUE }, ...options }),
@@ -125,6 +125,7 @@ class Scenario {
       broker: { ...world.broker, hosts: [{ host: proxy.host, port: proxy.port }] },
       redis: world.redis,
       instance: INSTALLATION,
+      ...backlog,
       isQueueMode,
       callbackUrl: receiver.url,
     };

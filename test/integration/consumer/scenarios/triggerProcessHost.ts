@@ -1,15 +1,15 @@
 import { readCallbackSettings } from '../../../../src/callbacks/urls';
 import { Consumer } from '../../../../src/consumer/consumer';
-import type { ConsumerStart } from '../../../../src/consumer/context';
+import type { ConsumerContextOptions, ConsumerStart } from '../../../../src/consumer/context';
 import type { DeliveryItem } from '../../../../src/domain/host';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import type { Happened } from '../../../support/world';
 
 /** The part of a consumer's start that can be sent to another process. */
-export interface TriggerStart extends Pick<
-  ConsumerStart,
-  'settings' | 'conversation' | 'broker' | 'redis' | 'instance'
-> {
+export interface TriggerStart
+  extends
+    Pick<ConsumerStart, 'settings' | 'conversation' | 'broker' | 'redis' | 'instance'>,
+    Pick<ConsumerContextOptions, 'backlogCapacity' | 'spillLanes'> {
   readonly isQueueMode: boolean;
   readonly callbackUrl: string;
 }
