@@ -1,3 +1,4 @@
+import type { DueCallback } from '../../../../src/callbacks/request';
 import type { RedisClient } from '../../../../src/redis/client';
 import type { Script } from '../../../../src/redis/script';
 import type { RealRedis } from './redis';
@@ -88,10 +89,10 @@ export class QueueData {
     return await this.real.plain.client.hgetall(this.redis.keys.task(QUEUE_ID, key));
   }
 
-  /** No trigger of the simulation makes callbacks, so all that became due are still there. */
-  async dueCallbacks(): Promise<{ to: string; task?: string; state: string }[]> {
+  /** The callbacks that are due and not delivered yet. */
+  async dueCallbacks(): Promise<DueCallback[]> {
     const due = await this.real.plain.client.zrange(this.redis.keys.callbacks(QUEUE_ID), 0, -1);
-    return due.map((call) => JSON.parse(call) as { to: string; task?: string; state: string });
+    return due.map((call) => JSON.parse(call) as DueCallback);
   }
 
   private async forEachKey(lua: string, ...args: number[]): Promise<unknown> {

@@ -64,10 +64,12 @@ export class SimulatedChannel {
   }
 }
 
-/** RabbitMQ as a task sees it: a work queue, the delay queues and a dead-letter queue. The test sets the time, in ms. */
+/** RabbitMQ as a task sees it: a work queue with its lanes, the delay queues and a dead-letter queue. The test sets the time, in ms. */
 export class SimulatedBroker {
   now = 0;
   readonly ready: Message[] = [];
+  /** The lanes that were declared, by name. */
+  readonly lanes = new Map<string, Message[]>();
   readonly delayed: Delayed[] = [];
   readonly deadLetters: Message[] = [];
   /** Ids of all dead letters, also of those that were replayed. */
@@ -85,12 +87,19 @@ export class SimulatedBroker {
     } else if (isDelayQueue(exchange) && headers[HEADER.queue] === QUEUE) {
       this.delayed.push({ due: this.now + delayOf(routingKey), message: arrived });
       this.pass(0);
-    } else if (exchange === '' && routingKey === QUEUE) {
-      this.ready.push(arrived);
+    } else if (exchange === '' && (routingKey === QUEUE || this.lanes.has(routingKey))) {
+      this.queue(routingKey).push(arrived);
     } else {
       throw new RejectedError('unroutable', `${exchange} cannot route "${routingKey}"`, '');
     }
     this.onPublished(arrived);
+  }
+
+  /** The ready messages of the work queue or of a lane. */
+  queue(name: string): Message[] {
+    const ready = name === QUEUE ? this.ready : this.lanes.get(name);
+    if (!ready) throw new Error(`there is no queue "${name}"`);
+    return ready;
   }
 
   /** Publishes to the queue like a producer. */

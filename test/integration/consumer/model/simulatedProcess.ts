@@ -1,3 +1,4 @@
+import type { CallbackSettings } from '../../../../src/callbacks/urls';
 import { createConsumerContext, type ConsumerContext } from '../../../../src/consumer/context';
 import type { SessionChannel } from '../../../../src/consumer/deliveries';
 import { processDelivery } from '../../../../src/consumer/processDelivery';
@@ -38,6 +39,10 @@ export interface ProcessOptions {
   readonly conversation?: ConversationSettings;
   /** Timers renew leases and search for outcomes. Otherwise the test triggers both. */
   readonly hasTimers?: boolean;
+  readonly backlogCapacity?: number;
+  readonly callbacks?: CallbackSettings;
+  /** The secret with which the process signs and verifies messages, in Base64. By default it knows none. */
+  readonly signingKey?: { readonly id: string; readonly secret: string };
   readonly host: RunHost;
   /** Called when a delivery is settled, or fails with an unexpected error. */
   ended(result: SettleResult | Error): void;
@@ -57,7 +62,7 @@ export class SimulatedProcess {
   private channel: SimulatedChannel;
   private closing = new AbortController();
 
-  constructor(private readonly options: ProcessOptions) {
+  constructor(protected readonly options: ProcessOptions) {
     const { name, broker, queueId, settings, host } = options;
     publishers.set(name, {
       publish: (message) => this.publish(message),
@@ -67,6 +72,8 @@ export class SimulatedProcess {
     this.ctx = createConsumerContext({
       settings,
       conversation: options.conversation,
+      backlogCapacity: options.backlogCapacity,
+      callbacks: options.callbacks,
       broker: brokerSchema.parse({ hosts: [{ host: 'none', port: 1 }], connectionName: name }),
       redis: this.withPendingCalls(options.redis),
       queueId,
@@ -184,7 +191,7 @@ export class SimulatedProcess {
     this.calls.splice(this.calls.indexOf(call), 1);
   }
 
-  private async call<T>(name: string, act: () => Promise<T>): Promise<T> {
+  protected async call<T>(name: string, act: () => Promise<T>): Promise<T> {
     return await new Promise<T>((resolve, reject) => {
       if (this.isAlive) this.calls.push({ name, act, resolve, reject });
     });
@@ -196,11 +203,14 @@ export class SimulatedProcess {
 
   private withPendingCalls(redis: RedisClient): RedisClient {
     const own: Pick<RedisClient, 'run' | 'ask' | 'listen' | 'close'> = {
-      // The index of dead letters, the signing keys and the counters do not decide about a task.
-      run: async (script, keys, args) =>
-        ['indexDeadLetter', 'signingKeys', 'addCounts'].includes(script.name)
-          ? []
-          : await this.call(script.name, () => redis.run(script, keys, args)),
+      run: async (script, keys, args) => {
+        const key = this.options.signingKey;
+        if (key && script.name === 'signingKeys')
+          return [Date.now(), '0', key.id, key.id, key.secret];
+        // The index of dead letters, the signing keys and the counters do not decide about a task.
+        if (['indexDeadLetter', 'signingKeys', 'addCounts'].includes(script.name)) return [];
+        return await this.call(script.name, () => redis.run(script, keys, args));
+      },
       ask: (act) => this.call('ask', () => redis.ask(act)),
       listen: (channel, hear) => {
         this.listeners.set(channel, [...(this.listeners.get(channel) ?? []), hear]);

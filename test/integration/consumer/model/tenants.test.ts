@@ -1,0 +1,233 @@
+import { randomInt } from 'node:crypto';
+
+import * as fc from 'fast-check';
+
+import { makeRepeatable } from './randomEvents';
+import { openRealRedis, type RealRedis } from './redis';
+import type { Message } from './simulatedBroker';
+import { complete, expectFreePermits, expectNewTenantToStart } from './tenants/completion';
+import { eventsOf, FAILURE, runEnds, type Traffic } from './tenants/events';
+import {
+  type Execution,
+  LEASE_MS,
+  type Setup,
+  TenantSimulation,
+  TICK_MS,
+} from './tenants/simulation';
+
+jest.mock('../../../../src/rabbitmq/publisher', () =>
+  jest.requireActual<object>('./simulatedPublishers'),
+);
+jest.mock('../../../../src/callbacks/post', () => ({
+  ...jest.requireActual<object>('../../../../src/callbacks/post'),
+  ...jest.requireActual<object>('./tenants/receiver'),
+}));
+
+/**
+ * Without variables the cases are always the same. `MODEL_RUNS=5000` runs so many others, and `MODEL_LENGTH` sets their
+ * number of events. A failure prints its last steps, and seed and path, which repeat it as `MODEL_SEED` and `MODEL_PATH`
+ * if `-t` selects its test.
+ */
+const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
+const { MODEL_LENGTH = 30, MODEL_PATH } = process.env;
+const LOGGED_STEPS = 150;
+const RUNS = Number(MODEL_RUNS ?? 80);
+
+jest.setTimeout(RUNS * 2000 + 600_000);
+
+let real: RealRedis;
+beforeAll(async () => {
+  real = await openRealRedis('simulated');
+});
+afterAll(async () => {
+  await real.close();
+});
+beforeEach(makeRepeatable);
+afterEach(() => {
+  jest.restoreAllMocks();
+});
+
+const USUAL: Setup = {
+  triggers: 1,
+  prefetch: 2,
+  tenantAtOnce: 1,
+  tenantPerMinute: 0,
+  backlogCapacity: 3,
+  spillLanes: 2,
+  fairQueues: 0,
+  pace: 'burst',
+};
+
+/** Everything that `play` leaves unfinished must end by itself. */
+async function expectRules(
+  setup: Partial<Setup>,
+  play: (simulation: TenantSimulation) => Promise<void>,
+): Promise<void> {
+  const simulation = new TenantSimulation(real, { ...USUAL, ...setup });
+  try {
+    await simulation.start();
+    await play(simulation);
+    await complete(simulation);
+    await expectFreePermits(simulation);
+  } catch (cause) {
+    throw new Error(`The last steps:\n${simulation.log.slice(-LOGGED_STEPS).join('\n')}`, {
+      cause,
+    });
+  } finally {
+    await simulation.remove();
+  }
+}
+
+const setups = (triggers: fc.Arbitrary<number>) =>
+  fc.record<Setup>({
+    triggers,
+    prefetch: fc.constantFrom(2, 3, 1, 4),
+    tenantAtOnce: fc.constantFrom(1, 1, 2, 0),
+    tenantPerMinute: fc.constantFrom(0, 0, 0, 3, 6),
+    backlogCapacity: fc.constantFrom(3, 2, 3, 5, 12),
+    spillLanes: fc.constantFrom(2, 1, 4, 0),
+    fairQueues: fc.constantFrom(0, 0, 0, 0, 2),
+    pace: fc.constantFrom('burst', 'trickle'),
+  });
+
+function cases(triggers: fc.Arbitrary<number>, traffic: Omit<Traffic, 'sharesKeys'>) {
+  const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
+  const events = (sharesKeys: boolean) => fc.array(eventsOf({ ...traffic, sharesKeys }), length);
+  return fc.record({
+    setup: setups(triggers),
+    events: fc.oneof(events(false), events(true)),
+    ends: fc.array(runEnds, { maxLength: 4 }),
+  });
+}
+
+const SOME = fc.constantFrom(1, 2, 2, 3);
+
+test.each([
+  [
+    'without a fault',
+    35,
+    cases(fc.constantFrom(1, 1, 1, 2), { hasFaults: false, losesData: false }),
+  ],
+  ['while processes and connections fail', 50, cases(SOME, { hasFaults: true, losesData: false })],
+  ['while Redis loses its data, too', 15, cases(SOME, { hasFaults: true, losesData: true })],
+])(
+  `tenants, backlogs and callbacks keep their rules %s (%d %% of ${RUNS} cases, seed ${MODEL_SEED})`,
+  async (_condition, percent, arbitrary) => {
+    await fc.assert(
+      fc.asyncProperty(arbitrary, ({ setup, events, ends }) =>
+        expectRules(setup, async (simulation) => {
+          for (const event of events) {
+            simulation.note(String(event).trim());
+            await event.happen(simulation);
+            await simulation.verify();
+            await simulation.callbacks.noteEnds();
+          }
+          await expectNewTenantToStart(simulation);
+          await complete(simulation, ends);
+        }),
+      ),
+      {
+        numRuns: Math.ceil((RUNS * percent) / 100),
+        seed: Number(MODEL_SEED),
+        ...(MODEL_PATH && { path: MODEL_PATH }),
+      },
+    );
+  },
+);
+
+/** Faults that random cases have found. */
+describe('a tenant keeps its limits although', () => {
+  test.each([1, 2])(
+    'a redelivered message waits while its first execution continues after Task: Fail (%i triggers)',
+    async (triggers) => {
+      await expectRules({ triggers }, async (simulation) => {
+        simulation.send({ tenant: 'acme' });
+        await simulation.work();
+        const [execution] = simulation.running as [Execution];
+        await simulation.loseChannel(execution.trigger);
+        await simulation.work([simulation.trigger(1)]);
+        await simulation.report(execution, { kind: 'fail', error: FAILURE });
+        await simulation.elapse(LEASE_MS);
+        expect(simulation.executions).toHaveLength(1);
+      });
+    },
+  );
+
+  test('another trigger settles the Task: Fail of an execution that continues', async () => {
+    await expectRules({ triggers: 2, tenantAtOnce: 2, prefetch: 3 }, async (simulation) => {
+      simulation.send({ tenant: 'acme' });
+      await simulation.work([simulation.trigger(0)]);
+      const other = [simulation.trigger(1)];
+      await simulation.loseChannel(simulation.trigger(0));
+      await simulation.work(other);
+      await simulation.report(simulation.running[0] as Execution, { kind: 'fail', error: FAILURE });
+      await simulation.notify();
+      await simulation.pass(TICK_MS);
+      await simulation.work(other);
+      for (let sent = 0; sent < 2; sent += 1) simulation.send({ tenant: 'acme' });
+      await simulation.elapse(LEASE_MS);
+      expect(simulation.running).toHaveLength(2);
+    });
+  });
+});
+
+describe('the tasks of a tenant keep their order although', () => {
+  test('a retry returns while the first waiting task is in the trigger and the others are in a lane', async () => {
+    await expectRules(
+      { prefetch: 3, backlogCapacity: 2, tenantPerMinute: 1 },
+      async (simulation) => {
+        for (const [tenant, count] of [
+          ['acme', 6],
+          ['globex', 2],
+        ] as const) {
+          for (let sent = 0; sent < count; sent += 1) simulation.send({ tenant });
+        }
+        await simulation.work();
+        await simulation.end(simulation.running[0] as Execution, {
+          kind: 'failed',
+          error: FAILURE,
+        });
+        await simulation.elapse(TICK_MS);
+      },
+    );
+  });
+});
+
+describe('the updates of a key go on although no lane is free and', () => {
+  const NO_LANES = { tenantAtOnce: 0, spillLanes: 0 };
+
+  async function sendUpdates(simulation: TenantSimulation): Promise<Execution> {
+    for (let sent = 0; sent < 20; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
+    await simulation.work();
+    return simulation.running[0] as Execution;
+  }
+
+  test('the retry of the first one arrives behind all others', async () => {
+    await expectRules(NO_LANES, async (simulation) => {
+      const first = await sendUpdates(simulation);
+      await simulation.end(first, { kind: 'failed', error: FAILURE });
+      await simulation.elapse(2 * LEASE_MS);
+      expect(simulation.executions.length).toBeGreaterThan(1);
+    });
+  });
+
+  test('the first one is redelivered after a crash, while the permit of its tenant has yet to expire', async () => {
+    await expectRules({ ...NO_LANES, tenantAtOnce: 1 }, async (simulation) => {
+      const first = await sendUpdates(simulation);
+      for (let sent = 0; sent < 8; sent += 1) simulation.send({ tenant: 'globex', sharedKey: 'x' });
+      await simulation.crash(first.trigger);
+      await simulation.elapse(3 * LEASE_MS);
+      expect(simulation.executions.length).toBeGreaterThan(1);
+    });
+  });
+});
+
+test('the updates of a key leave their lane although a later one is delivered again after a Wait node', async () => {
+  await expectRules({ prefetch: 1, tenantAtOnce: 0, backlogCapacity: 2 }, async (simulation) => {
+    for (let sent = 0; sent < 6; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
+    simulation.duplicate(simulation.broker.ready.at(-1) as Message);
+    await simulation.work();
+    await simulation.end(simulation.running[0] as Execution, { kind: 'waiting' });
+    await simulation.work();
+  });
+});

@@ -1,0 +1,122 @@
+import type { Message, SimulatedBroker } from '../simulatedBroker';
+
+/** Makes a command wait until the test lets it reach the broker. */
+export type Defer = <T>(name: 'get' | 'ack', act: () => Promise<T>) => Promise<T>;
+
+interface Consumer {
+  readonly queue: string;
+  readonly prefetch: number;
+  onMessage(message: object): void;
+}
+
+interface Unacked {
+  readonly message: Message;
+  readonly queue: string;
+  /** Undefined after `basic.get`. */
+  readonly consumerTag: string | undefined;
+}
+
+/** What `ConsumerChannel` uses of an amqplib channel. As on a quorum queue, each consumer has its own prefetch. */
+export class AmqpChannel {
+  readonly consumers = new Map<string, Consumer>();
+  readonly unacked = new Map<number, Unacked>();
+  private isOpen = true;
+  private nextPrefetch = 0;
+  private lastTag = 0;
+  private registrations = 0;
+  private onClose: () => void = () => undefined;
+
+  /** @param onTaken called for each message that leaves its queue */
+  constructor(
+    private readonly broker: SimulatedBroker,
+    private readonly defer: Defer,
+    private readonly onTaken: (message: Message) => void,
+  ) {}
+
+  on(name: string, listener: () => void): void {
+    if (name === 'close') this.onClose = listener;
+  }
+
+  async prefetch(count: number): Promise<void> {
+    this.checkOpen();
+    this.nextPrefetch = count;
+  }
+
+  async consume(queue: string, onMessage: Consumer['onMessage']) {
+    this.checkOpen();
+    const consumerTag = `consumer-${(this.registrations += 1)}`;
+    this.consumers.set(consumerTag, { queue, prefetch: this.nextPrefetch, onMessage });
+    return { consumerTag };
+  }
+
+  async cancel(consumerTag: string): Promise<void> {
+    this.checkOpen();
+    this.consumers.delete(consumerTag);
+  }
+
+  async get(queue: string): Promise<object | false> {
+    this.checkOpen();
+    const found = await this.defer('get', async () => {
+      this.checkOpen();
+      return this.take(queue, undefined);
+    });
+    this.checkOpen();
+    return found;
+  }
+
+  ack({ fields: { deliveryTag } }: { fields: { deliveryTag: number } }, upTo: boolean): void {
+    this.checkOpen();
+    void this.defer('ack', async () => {
+      for (const tag of this.unacked.keys()) {
+        if (tag === deliveryTag || (upTo && tag < deliveryTag)) this.unacked.delete(tag);
+      }
+    });
+  }
+
+  async close(): Promise<void> {
+    this.end();
+  }
+
+  /** Pushes one message to a consumer that is below its prefetch. @returns false if there is none */
+  deliver(): boolean {
+    const held = [...this.unacked.values()];
+    for (const [tag, { queue, prefetch, onMessage }] of this.consumers) {
+      if (held.filter(({ consumerTag }) => consumerTag === tag).length >= prefetch) continue;
+      const message = this.take(queue, tag);
+      if (!message) continue;
+      onMessage(message);
+      return true;
+    }
+    return false;
+  }
+
+  /** Returns the unacked messages to the fronts of their queues. */
+  end(): void {
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    this.consumers.clear();
+    for (const { message, queue } of [...this.unacked.values()].reverse()) {
+      this.broker.queue(queue).unshift({ ...message, redelivered: true });
+    }
+    this.unacked.clear();
+    this.onClose();
+  }
+
+  private take(queue: string, consumerTag: string | undefined): object | false {
+    const message = this.broker.queue(queue).shift();
+    if (!message) return false;
+    const deliveryTag = (this.lastTag += 1);
+    this.unacked.set(deliveryTag, { message, queue, consumerTag });
+    this.onTaken(message);
+    const { body, headers, properties, messageId, redelivered } = message;
+    return {
+      content: body,
+      fields: { deliveryTag, consumerTag, redelivered, exchange: '', routingKey: queue },
+      properties: { ...properties, messageId, headers: { ...headers } },
+    };
+  }
+
+  private checkOpen(): void {
+    if (!this.isOpen) throw new Error('Channel closed');
+  }
+}

@@ -1,0 +1,101 @@
+import type { RunEnd } from '../../../../../src/domain/outcome';
+import { LEASE_MS, TICK_MS, type TenantSimulation } from './simulation';
+import { nameIn, type TenantTask } from './tasks';
+
+const MINUTE_MS = 60_000;
+/** Longest time without a start, ms: a permit expires, a delivery is requeued, and the limit per minute is waited for. */
+const STALL_MS = 4 * MINUTE_MS;
+/** The same when Redis has lost a task whose key or message others wait for. */
+const STALL_AFTER_LOSS_MS = 12 * MINUTE_MS;
+
+/**
+ * Lets the triggers work without further faults, until each task has ended and the queue and its lanes are empty.
+ *
+ * @param ends how the next executions end; all later ones succeed
+ * @throws when a task stalls or is lost, a callback is missing, or a rule is broken
+ */
+export async function complete(
+  simulation: TenantSimulation,
+  ends: readonly RunEnd[] = [],
+): Promise<void> {
+  const { broker, executions, callbacks } = simulation;
+  const left = [...ends];
+  const stallMs = simulation.hasLostData ? STALL_AFTER_LOSS_MS : STALL_MS;
+  for (let idleMs = 0; ;) {
+    await simulation.work();
+    const execution = executions.find(({ state }) => state !== 'over');
+    if (execution) {
+      if (execution.state === 'waiting') await simulation.report(execution, { kind: 'complete' });
+      else await simulation.end(execution, left.shift() ?? { kind: 'succeeded' });
+      await simulation.verify();
+      idleMs = 0;
+      continue;
+    }
+    const open = [
+      ...simulation.undelayed.map((message) => `a message of ${nameIn(message)} is left`),
+      ...simulation.tasks.flatMap((task) =>
+        hasEnded(simulation, task) ? [] : `${task.name} has not ended`,
+      ),
+    ];
+    const isDelayed = broker.delayed.some(({ due }) => due - broker.now < stallMs);
+    if (open.length === 0 && !isDelayed) open.push(...(await callbacks.findMissing()));
+    if (open.length === 0 && !isDelayed) return;
+    if (idleMs > stallMs) throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
+    idleMs += await simulation.tick();
+  }
+}
+
+function hasEnded(simulation: TenantSimulation, task: TenantTask): boolean {
+  const { broker, hasLostData } = simulation;
+  const executions = simulation.executionsOf(task);
+  // Only its wait-limit message is left of a task whose record was lost while it waited.
+  const isDelayed =
+    hasLostData && broker.delayed.some(({ message }) => nameIn(message) === task.name);
+  return (
+    task.isCanceled ||
+    isDelayed ||
+    executions.some(({ answer }) => answer !== undefined) ||
+    broker.deadLetters.some((message) => nameIn(message) === task.name)
+  );
+}
+
+/** After `complete`, no permit has leaked: each tenant can start as many tasks as its limits and the slots allow. */
+export async function expectFreePermits(simulation: TenantSimulation): Promise<void> {
+  const { setup, tasks } = simulation;
+  const { prefetch, tenantAtOnce, tenantPerMinute } = setup;
+  // The permits of a process that failed expire. Until then their starts may count as if they were yet to come.
+  const expiryMs = simulation.isCalm ? 0 : LEASE_MS + TICK_MS;
+  await simulation.elapse(expiryMs + (tenantPerMinute > 0 ? MINUTE_MS : 0));
+  const count = Math.min(prefetch, tenantAtOnce || Infinity, tenantPerMinute || Infinity);
+  for (const tenant of new Set(tasks.map(({ plan }) => plan.tenant))) {
+    const probes = Array.from({ length: count }, () => simulation.send({ tenant }));
+    await expectToStart(simulation, probes, `${tenant} lacks a permit`);
+    for (const execution of simulation.running) {
+      await simulation.end(execution, { kind: 'succeeded' });
+    }
+    await simulation.work();
+  }
+}
+
+/** While a slot is free, the backlogs of others do not hold up a new tenant. Updates of a key may: they keep their order. */
+export async function expectNewTenantToStart(simulation: TenantSimulation): Promise<void> {
+  const { setup, tasks, isCalm } = simulation;
+  if (!isCalm || setup.triggers > 1 || !tasks.every((task) => task.hasOwnKey)) return;
+  const probe = simulation.send({ tenant: 'newcomer' });
+  await expectToStart(simulation, [probe], 'a backlog holds up another tenant');
+}
+
+/** The tasks start within the time for which an empty lane or a waiting process is polled, unless all slots are busy. */
+async function expectToStart(
+  simulation: TenantSimulation,
+  tasks: readonly TenantTask[],
+  otherwise: string,
+): Promise<void> {
+  const waiting = () => tasks.filter((task) => simulation.executionsOf(task).length === 0);
+  await simulation.work();
+  for (let ticks = 0; waiting().length > 0 && ticks < 3; ticks += 1)
+    await simulation.elapse(TICK_MS);
+  if (waiting().length === 0 || simulation.running.length >= simulation.setup.prefetch) return;
+  const names = waiting().map(({ name }) => name);
+  throw new Error(`${otherwise}: ${names.join(', ')} did not start`);
+}
