@@ -28,7 +28,7 @@ const exists = async (node: RabbitMqNode, vhost: string) =>
 /**
  * Erlang code. Deletes the destination queues first, and then empties the delay queues from the longest delay to the
  * shortest, which is the way of the messages. Messages that move meanwhile end in the queue for undeliverable messages,
- * which is emptied last.
+ * which is emptied last. A message between two delay queues escapes a purge, so it is repeated until one finds nothing.
  */
 const clearing = (vhost: string) => `
   VHost = <<"${vhost}">>,
@@ -52,5 +52,6 @@ const clearing = (vhost: string) => `
   ByName = fun(A, B) -> amqqueue:get_name(A) > amqqueue:get_name(B) end,
   {Last, Delays} = lists:partition(
     fun(Queue) -> NameOf(amqqueue:get_name(Queue)) =:= <<"swarm.undeliverable">> end, lists:sort(ByName, Kept)),
-  [{ok, _} = rabbit_amqqueue:purge(Queue) || Queue <- Delays ++ Last],
-  ok`;
+  Purge = fun() -> lists:sum([element(2, {ok, _} = rabbit_amqqueue:purge(Queue)) || Queue <- Delays ++ Last]) end,
+  Empty = fun Again() -> case Purge() of 0 -> ok; _ -> timer:sleep(50), Again() end end,
+  Empty()`;
