@@ -15,6 +15,7 @@ import {
   type TriggerOptions,
   worldForEachTest,
 } from '../../support/world';
+import { backlogsOf, GatedHost } from '../consumer/backlogs';
 
 /*
  * During a rolling upgrade or a rollback, a process of a release and one of today share the features that 1.1.0 added.
@@ -92,6 +93,22 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
     (await runOf(host, 'large 1')).end();
     await runOf(host, 'large 2');
     await closed;
+  });
+
+  test('a backlog that one process has sidelined or read ahead runs in the other, once and within the limit', async () => {
+    const host = new GatedHost();
+    const { tasks, messages } = backlogsOf(world);
+    const options = { tenantAtOnce: 1, prefetch: 5 };
+    const leaving = await consume(first, { drainMs: 0, ...options }, host);
+    const sent = await tasks('t', 80);
+    await world.plain.waitForDepth('work', 0);
+    await host.ran('t', 1);
+    await leaving.close();
+    await consume(second, options, host);
+    await host.release().ran('t', sent.length);
+    await until('all queues are empty', async () => (await messages()) === 0);
+    expect(host.order.toSorted()).toEqual(sent.toSorted());
+    expect(host.mostAtOnce.get('t')).toBe(1);
   });
 
   test('the starts of a tenant in one process count for its minute in the other', async () => {
