@@ -93,7 +93,8 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     // Temporary: it ends when another client disconnects.
     seen: closedWith('530', '.*connection limit.*'),
     code: 'unreachable',
-    problem: ({ where }, reason) => `RabbitMQ at ${where} accepts no more connections: ${reason}`,
+    problem: ({ where, username, vhost }, reason) =>
+      `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}", because a limit of connections is reached: ${reason}`,
     hint: 'Close other connections, or raise the limit: max-connections of the virtual host or user (rabbitmqctl set_vhost_limits, set_user_limits), or connection_max in rabbitmq.conf.',
   },
   {
@@ -107,7 +108,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     seen: closedWith('530', "access to vhost '.*' refused for user '.*'"),
     code: 'vhost_not_found',
     problem: ({ where, username, vhost }) =>
-      `RabbitMQ at ${where} accepts user "${username}", but the user has no permissions in virtual host "${vhost}".`,
+      `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}": the user has no permissions in it.`,
     hint: ({ username, vhost }) =>
       `Correct Virtual Host, or grant the permissions: rabbitmqctl set_permissions -p "${vhost}" "${username}" ".*" ".*" ".*".`,
   },

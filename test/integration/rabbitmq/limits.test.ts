@@ -28,14 +28,14 @@ test('a missing virtual host and missing permissions in it are told apart', asyn
   expect(await refusalOf({ ...broker, vhost: 'nowhere' })).toMatch(
     /^Virtual host "nowhere" does not exist(?!.*permission)/,
   );
-  expect(await refusalOf(broker)).toMatch(/^(?!.*exist).*has no permissions in virtual host/);
+  expect(await refusalOf(broker)).toMatch(/^(?!.*exist).*has no permissions in it/);
 });
 
 test('a connection limit is named, and counts as temporary', async () => {
   await limit({ 'max-connections': 0 });
   await expect(checkBroker(broker)).rejects.toMatchObject({
     name: 'UnavailableError',
-    message: expect.stringMatching(/accepts no more connections: .*connection limit \(0\)/),
+    message: expect.stringMatching(/limit of connections is reached: .*connection limit \(0\)/),
   });
 });
 
