@@ -1,54 +1,19 @@
-import {
-  type AlertType,
-  DEFAULT_BEGIN_MS,
-  type MonitorEvent,
-  type MonitorSettings,
-} from './settings';
-import { formatDollars } from '../costs/format';
-import { UTC } from '../costs/periods';
-import { type BudgetUse, splitAt } from '../costs/report';
 import { listNames } from '../queues/missingTopology';
 import { howToMove } from '../queues/queues';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
 import {
-  BUDGET_SHARE,
-  type Counts,
-  modelOf,
-  type QueueSnapshot,
-  type RateLimitFigures,
-  type RateLimitSnapshot,
-  type Snapshot,
-  usedLimits,
-  waitingIn,
-} from './snapshot';
+  type AlertCheck,
+  alertIdOf,
+  compare,
+  parseAlertId,
+  type RuleResult,
+  subjectOf,
+} from './alertCheck';
+import { budgetChecks, missingRateLimit, nameOfBudget, rateLimitChecks } from './limitRules';
+import type { AlertType, MonitorSettings } from './settings';
+import { type Counts, modelOf, type QueueSnapshot, type Snapshot, waitingIn } from './snapshot';
 
-/**
- * `between`: below the limit that raises an alert, but not low enough to resolve it. `unknown`: the source did not
- * answer.
- */
-export type Condition = 'problem' | 'ok' | 'between' | 'unknown';
-
-/** What an alert is about. */
-type Subject = Pick<MonitorEvent, 'alert' | 'of' | 'name' | 'vhost' | 'tenant' | 'period'> & {
-  readonly id: string;
-};
-
-/** The result of one rule. */
-interface RuleResult {
-  readonly condition: Condition;
-  readonly value?: number | undefined;
-  readonly limit?: number | undefined;
-  /** Used when the alert fires and when it is resolved, so it must be true for both. */
-  readonly text: string;
-  readonly hint: string;
-  /** How long the problem must last before the alert fires, ms. Default: `beginMs` of the settings. */
-  readonly beginMs?: number;
-  /** Stored in Redis for the next check, by any process. */
-  readonly note?: string | undefined;
-}
-
-/** The result of one rule for one queue, rate limit or server. */
-export type AlertCheck = Subject & RuleResult;
+export { type AlertCheck, alertIdOf, type Condition, parseAlertId } from './alertCheck';
 
 /** Results of earlier checks. */
 export interface Earlier {
@@ -78,33 +43,6 @@ export function checkRules(
     ...snapshot.budgets.flatMap(budgetChecks),
   ];
   return checks.filter(({ alert }) => settings.watch.includes(alert));
-}
-
-/**
- * Identifies an alert in Redis.
- *
- * @param part tells alerts with the same name apart: `day` for a rate limit, the ID of a workflow for its budget,
- *   followed by `MONTHLY` for a monthly budget
- */
-export function alertIdOf(alert: AlertType, name: string, part = ''): string {
-  return [alert, part, name].join(':');
-}
-
-const MONTHLY = '/month';
-
-function subjectOf(alert: AlertType, name: string, part?: string): Subject {
-  const isServer = alert.endsWith('_unavailable');
-  const of = isServer ? 'server' : alert.startsWith('rate_limit_') ? 'rate_limit' : 'queue';
-  const subject = { id: alertIdOf(alert, name, part), alert, of, name, vhost: null } as const;
-  if (!alert.startsWith('budget_')) return subject;
-  const [budget, tenant] = splitAt(name);
-  const period = part?.endsWith(MONTHLY) && ({ period: 'month' } as const);
-  return { ...subject, of: 'budget', name: budget, ...(tenant && { tenant }), ...period };
-}
-
-export function parseAlertId(id: string): Subject {
-  const [alert = '', part, ...name] = id.split(':');
-  return subjectOf(alert as AlertType, name.join(':'), part);
 }
 
 /** Whether the settings still include this alert. */
@@ -223,13 +161,6 @@ function age(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
     hint: capacityHint(seen),
     text: `Tasks in queue "${queue}" have waited up to ${Math.round(oldest ?? 0)} s. The limit is ${limit} s.`,
   };
-}
-
-/** A problem above the limit; ok again at or below a share of it. */
-function compare(value: number | undefined, limit: number, endBelow: number): Condition {
-  if (value === undefined) return 'unknown';
-  if (value > limit) return 'problem';
-  return value <= limit * endBelow ? 'ok' : 'between';
 }
 
 /**
@@ -412,130 +343,4 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleConte
   const hasProgress = ofTasks(counts) !== ofTasks(before.counts);
   if (hasProgress) return { ...common, condition: 'ok' };
   return { ...common, condition: seen.isRateLimited ? 'unknown' : 'problem' };
-}
-
-function rateLimitChecks(rateLimit: RateLimitSnapshot, settings: MonitorSettings): AlertCheck[] {
-  const { state } = rateLimit;
-  if (!state) return [];
-  return [
-    blocked(rateLimit, state, settings),
-    ...(['minute', 'day'] as const).flatMap((span) => usedUp(rateLimit, state, span, settings)),
-  ];
-}
-
-function missingRateLimit(name: string, isKnown: boolean): AlertCheck {
-  return {
-    ...subjectOf('rate_limit_blocked', name),
-    condition: isKnown ? 'problem' : 'unknown',
-    text: `Rate limit "${name}" does not exist. Calls that use it wait.`,
-    hint: 'Create it with Rate Limit: Create or Update, or correct the name in Rate Limits.',
-  };
-}
-
-/** Providers answer 429 until the minute is over: that is how a limit works, unless one block follows the other, ms. */
-const SHORT_BLOCK_MS = 60_000;
-const LONG_STREAK_MS = 5 * 60_000;
-/** A row of blocks goes on for this long after each, unless a call succeeds, ms. One short block alone makes no long row. */
-const STREAK_GAP_MS = 3 * 60_000;
-
-function blocked(
-  { name, title }: RateLimitSnapshot,
-  state: RateLimitFigures,
-  { beginMs }: MonitorSettings,
-): AlertCheck {
-  const { paused, blockedMs, blockedReason, lastBlock } = state;
-  const seconds = Math.ceil(blockedMs / 1000);
-  const common = { ...subjectOf('rate_limit_blocked', name), value: seconds };
-  if (paused) {
-    const text = `Rate limit "${title}" is paused.`;
-    return { ...common, condition: 'problem', text, hint: 'Resume it with Rate Limit: Resume.' };
-  }
-  const isBlocked = blockedMs > 0;
-  const isInStreak = !isBlocked && lastBlock !== undefined && lastBlock.endedMs <= STREAK_GAP_MS;
-  const isChosen = isBlocked && beginMs !== DEFAULT_BEGIN_MS;
-  const found = isBlocked ? `is blocked for ${seconds} s` : 'is open';
-  return {
-    ...common,
-    condition: isBlocked || isInStreak ? 'problem' : 'ok',
-    ...(blockedMs <= SHORT_BLOCK_MS && !isChosen && { beginMs: Math.max(beginMs, LONG_STREAK_MS) }),
-    text: `Rate limit "${title}" ${isInStreak ? 'was blocked, and no call has succeeded since' : found}.`,
-    hint: `The provider refused a call: ${blockedReason ?? lastBlock?.reason ?? 'it gave no reason'}. Lower the limits to what the provider grants, find out what else uses the same key, or add credit. During a long block single calls try, and the first success ends it.`,
-  };
-}
-
-/** Share of a daily limit above which it counts as used up. */
-const DAY_SHARE = 0.9;
-/**
- * Share of a limit per minute from which it counts as used up while calls wait: the next call may need more than the
- * rest.
- */
-const MINUTE_SHARE = 0.5;
-
-function usedUp(
-  { name, title }: RateLimitSnapshot,
-  state: RateLimitFigures,
-  span: 'minute' | 'day',
-  { endBelow, fullMs }: MonitorSettings,
-): AlertCheck[] {
-  const [highest] = usedLimits(state, span)
-    .map(({ amount, limit, used }) => ({ amount, share: used / limit }))
-    .sort((one, other) => other.share - one.share);
-  if (!highest) return [];
-  const { amount, share } = highest;
-  const percent = Math.round(share * 100);
-  const common = {
-    ...subjectOf('rate_limit_used_up', name, span),
-    value: percent,
-    text: `Rate limit "${title}" has used ${percent} % of its ${LABELS[amount]} per ${span}. Calls waiting: ${state.waiting}.`,
-    hint: 'Raise the limit at the provider and in the rate limit, or send fewer tasks.',
-  };
-  if (span === 'day') {
-    return [{ ...common, condition: compare(share, DAY_SHARE, endBelow), limit: DAY_SHARE * 100 }];
-  }
-  const condition = state.waiting > 0 && share >= MINUTE_SHARE ? 'problem' : 'ok';
-  return [{ ...common, condition, limit: MINUTE_SHARE * 100, beginMs: fullMs }];
-}
-
-const LABELS = {
-  requests: 'requests',
-  input: 'input tokens',
-  output: 'output tokens',
-  total: 'tokens',
-};
-
-function nameOfBudget({ name, tenant, period }: Subject): string {
-  const budget = `${period ? 'Monthly budget' : 'Budget'} "${name}"`;
-  return tenant === undefined ? budget : `${budget} of tenant "${tenant}"`;
-}
-
-/** They fire at once: what is spent stays spent until the period ends. */
-function budgetChecks(use: BudgetUse): AlertCheck[] {
-  const { budget, workflowId = '', tenant, isMonthly, timeZone = UTC, share, isUsedUp } = use;
-  const name = tenant === undefined ? budget : `${budget}\n${tenant}`;
-  const part = isMonthly ? workflowId + MONTHLY : workflowId;
-  const usedUp = subjectOf('budget_used_up', name, part);
-  const state = isUsedUp ? 'refuses calls' : 'is almost used up';
-  const amounts = `${formatDollars(use.spent_usd)} of ${formatDollars(use.limit_usd)}`;
-  const common = {
-    value: Math.floor(share * 100),
-    beginMs: 0,
-    text: `${nameOfBudget(usedUp)} ${state}: ${amounts} are spent ${isMonthly ? 'this month' : 'today'} (${timeZone}).`,
-  };
-  return [
-    {
-      ...subjectOf('budget_almost_used', name, part),
-      ...common,
-      // The other alert says it then.
-      condition: isUsedUp ? 'between' : 'problem',
-      limit: BUDGET_SHARE * 100,
-      hint: 'Find out what costs so much, or raise its limit in Rate-Limited Chat Model before calls are refused.',
-    },
-    {
-      ...usedUp,
-      ...common,
-      condition: isUsedUp ? 'problem' : 'ok',
-      limit: 100,
-      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as its Rate-Limited Chat Model says. To go on now, raise its limit there, and replay them.`,
-    },
-  ];
 }

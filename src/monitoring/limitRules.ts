@@ -1,0 +1,142 @@
+import { formatDollars } from '../costs/format';
+import { UTC } from '../costs/periods';
+import type { BudgetUse } from '../costs/report';
+import { type AlertCheck, compare, MONTHLY, type Subject, subjectOf } from './alertCheck';
+import { DEFAULT_BEGIN_MS, type MonitorSettings } from './settings';
+import {
+  BUDGET_SHARE,
+  type RateLimitFigures,
+  type RateLimitSnapshot,
+  usedLimits,
+} from './snapshot';
+
+/* The alert rules of rate limits and budgets. */
+
+export function rateLimitChecks(
+  rateLimit: RateLimitSnapshot,
+  settings: MonitorSettings,
+): AlertCheck[] {
+  const { state } = rateLimit;
+  if (!state) return [];
+  return [
+    blocked(rateLimit, state, settings),
+    ...(['minute', 'day'] as const).flatMap((span) => usedUp(rateLimit, state, span, settings)),
+  ];
+}
+
+export function missingRateLimit(name: string, isKnown: boolean): AlertCheck {
+  return {
+    ...subjectOf('rate_limit_blocked', name),
+    condition: isKnown ? 'problem' : 'unknown',
+    text: `Rate limit "${name}" does not exist. Calls that use it wait.`,
+    hint: 'Create it with Rate Limit: Create or Update, or correct the name in Rate Limits.',
+  };
+}
+
+/** Providers answer 429 until the minute is over: that is how a limit works, unless one block follows the other, ms. */
+const SHORT_BLOCK_MS = 60_000;
+const LONG_STREAK_MS = 5 * 60_000;
+/** A row of blocks goes on for this long after each, unless a call succeeds, ms. One short block alone makes no long row. */
+const STREAK_GAP_MS = 3 * 60_000;
+
+function blocked(
+  { name, title }: RateLimitSnapshot,
+  state: RateLimitFigures,
+  { beginMs }: MonitorSettings,
+): AlertCheck {
+  const { paused, blockedMs, blockedReason, lastBlock } = state;
+  const seconds = Math.ceil(blockedMs / 1000);
+  const common = { ...subjectOf('rate_limit_blocked', name), value: seconds };
+  if (paused) {
+    const text = `Rate limit "${title}" is paused.`;
+    return { ...common, condition: 'problem', text, hint: 'Resume it with Rate Limit: Resume.' };
+  }
+  const isBlocked = blockedMs > 0;
+  const isInStreak = !isBlocked && lastBlock !== undefined && lastBlock.endedMs <= STREAK_GAP_MS;
+  const isChosen = isBlocked && beginMs !== DEFAULT_BEGIN_MS;
+  const found = isBlocked ? `is blocked for ${seconds} s` : 'is open';
+  return {
+    ...common,
+    condition: isBlocked || isInStreak ? 'problem' : 'ok',
+    ...(blockedMs <= SHORT_BLOCK_MS && !isChosen && { beginMs: Math.max(beginMs, LONG_STREAK_MS) }),
+    text: `Rate limit "${title}" ${isInStreak ? 'was blocked, and no call has succeeded since' : found}.`,
+    hint: `The provider refused a call: ${blockedReason ?? lastBlock?.reason ?? 'it gave no reason'}. Lower the limits to what the provider grants, find out what else uses the same key, or add credit. During a long block single calls try, and the first success ends it.`,
+  };
+}
+
+/** Share of a daily limit above which it counts as used up. */
+const DAY_SHARE = 0.9;
+/**
+ * Share of a limit per minute from which it counts as used up while calls wait: the next call may need more than the
+ * rest.
+ */
+const MINUTE_SHARE = 0.5;
+
+function usedUp(
+  { name, title }: RateLimitSnapshot,
+  state: RateLimitFigures,
+  span: 'minute' | 'day',
+  { endBelow, fullMs }: MonitorSettings,
+): AlertCheck[] {
+  const [highest] = usedLimits(state, span)
+    .map(({ amount, limit, used }) => ({ amount, share: used / limit }))
+    .sort((one, other) => other.share - one.share);
+  if (!highest) return [];
+  const { amount, share } = highest;
+  const percent = Math.round(share * 100);
+  const common = {
+    ...subjectOf('rate_limit_used_up', name, span),
+    value: percent,
+    text: `Rate limit "${title}" has used ${percent} % of its ${LABELS[amount]} per ${span}. Calls waiting: ${state.waiting}.`,
+    hint: 'Raise the limit at the provider and in the rate limit, or send fewer tasks.',
+  };
+  if (span === 'day') {
+    return [{ ...common, condition: compare(share, DAY_SHARE, endBelow), limit: DAY_SHARE * 100 }];
+  }
+  const condition = state.waiting > 0 && share >= MINUTE_SHARE ? 'problem' : 'ok';
+  return [{ ...common, condition, limit: MINUTE_SHARE * 100, beginMs: fullMs }];
+}
+
+const LABELS = {
+  requests: 'requests',
+  input: 'input tokens',
+  output: 'output tokens',
+  total: 'tokens',
+};
+
+export function nameOfBudget({ name, tenant, period }: Subject): string {
+  const budget = `${period ? 'Monthly budget' : 'Budget'} "${name}"`;
+  return tenant === undefined ? budget : `${budget} of tenant "${tenant}"`;
+}
+
+/** They fire at once: what is spent stays spent until the period ends. */
+export function budgetChecks(use: BudgetUse): AlertCheck[] {
+  const { budget, workflowId = '', tenant, isMonthly, timeZone = UTC, share, isUsedUp } = use;
+  const name = tenant === undefined ? budget : `${budget}\n${tenant}`;
+  const part = isMonthly ? workflowId + MONTHLY : workflowId;
+  const usedUp = subjectOf('budget_used_up', name, part);
+  const state = isUsedUp ? 'refuses calls' : 'is almost used up';
+  const amounts = `${formatDollars(use.spent_usd)} of ${formatDollars(use.limit_usd)}`;
+  const common = {
+    value: Math.floor(share * 100),
+    beginMs: 0,
+    text: `${nameOfBudget(usedUp)} ${state}: ${amounts} are spent ${isMonthly ? 'this month' : 'today'} (${timeZone}).`,
+  };
+  return [
+    {
+      ...subjectOf('budget_almost_used', name, part),
+      ...common,
+      // The other alert says it then.
+      condition: isUsedUp ? 'between' : 'problem',
+      limit: BUDGET_SHARE * 100,
+      hint: 'Find out what costs so much, or raise its limit in Rate-Limited Chat Model before calls are refused.',
+    },
+    {
+      ...usedUp,
+      ...common,
+      condition: isUsedUp ? 'problem' : 'ok',
+      limit: 100,
+      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as its Rate-Limited Chat Model says. To go on now, raise its limit there, and replay them.`,
+    },
+  ];
+}
