@@ -1,10 +1,9 @@
 import { setMaxListeners } from 'node:events';
 
-import { ClosedError } from '../core/retryWhileUnavailable';
-import { Sweeper } from '../core/sweeper';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
 import type { RedisClient } from '../redis/client';
+import { NotifiedSweeper } from '../redis/notifiedSweeper';
 import { luaScript } from '../redis/script';
 import { type Leased, PendingCallbacks } from './pending';
 import { post } from './post';
@@ -21,45 +20,31 @@ export interface CallbackSenderOptions {
   onUnavailable(error: unknown): void;
 }
 
-/** Longest time between two sweeps, ms. A notification may be lost, and another process may crash. */
+/** Longest time between two sweeps, ms. */
 const SWEEP_MS = 10_000;
 /** Callbacks that one script call leases. */
 const BATCH = 50;
 
 /**
  * Sends the pending callbacks of a queue, together with the other triggers of that queue. Redis decides whose turn it
- * is, and a sweep never waits for a receiver.
+ * is, and a sweep never waits for a receiver. Stopping aborts the requests in flight, which the next trigger repeats with
+ * the same `webhook-id`.
  */
-export class CallbackSender extends Sweeper {
+export class CallbackSender extends NotifiedSweeper {
   private readonly pending: PendingCallbacks;
-  private readonly stopping = new AbortController();
-  private readonly stopListening: () => void;
   /** Callbacks that were pending at the last sweep. */
   private lastCount = 0;
 
   constructor(private readonly options: CallbackSenderOptions) {
-    super(
-      SWEEP_MS,
-      () => this.sendDue(),
-      (error) => this.reportError(error),
-    );
     const { redis, queueId } = options;
+    super(SWEEP_MS, () => this.sendDue(), {
+      ...options,
+      channel: redis.keys.callbacksDue(queueId),
+    });
     this.pending = new PendingCallbacks(redis, queueId);
     // Each request in flight listens.
     setMaxListeners(0, this.stopping.signal);
-    this.stopListening = redis.listen(redis.keys.callbacksDue(queueId), () => this.request());
     this.request();
-  }
-
-  /** Aborts the requests in flight. The next trigger repeats them with the same `webhook-id`. */
-  override stop(): void {
-    this.stopping.abort();
-    this.stopListening();
-    super.stop();
-  }
-
-  override request(): void {
-    if (!this.stopping.signal.aborted) super.request();
   }
 
   /** @returns ms until the next callback is due */
@@ -113,10 +98,6 @@ export class CallbackSender extends Sweeper {
     const { redis } = this.options;
     const key = redis.keys.receiverPause(new URL(url).origin);
     return (await redis.run(pauseReceiverScript, [key], [ms, problem])) as [number, string];
-  }
-
-  private reportError(error: unknown): void {
-    if (!(error instanceof ClosedError)) this.options.onUnavailable(error);
   }
 }
 

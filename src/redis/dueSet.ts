@@ -1,6 +1,5 @@
-import { ClosedError } from '../core/retryWhileUnavailable';
-import { Sweeper } from '../core/sweeper';
 import type { RedisClient } from './client';
+import { NotifiedSweeper } from './notifiedSweeper';
 import { luaScript } from './script';
 
 export interface DueSetOptions {
@@ -31,36 +30,10 @@ type Due = [nextMs: string, members: string[]];
 /** Members taken at once. */
 const MAX = 100;
 
-/**
- * Does what is due in a sorted set, which other processes share. It is notified at once, and also looks regularly,
- * because a notification may be lost and a process may die.
- */
-export class DueSet extends Sweeper {
-  private readonly stopping = new AbortController();
-  private readonly stopListening: () => void;
-
+/** Handles the due members of a sorted set that several processes share. */
+export class DueSet extends NotifiedSweeper {
   constructor(private readonly options: DueSetOptions) {
-    const { redis, channel, leaseMs } = options;
-    super(
-      leaseMs / 3,
-      () => this.handleDue(),
-      (error) => this.reportError(error),
-    );
-    this.stopListening = redis.listen(channel, () => this.request());
-  }
-
-  override stop(): void {
-    this.stopping.abort();
-    this.stopListening();
-    super.stop();
-  }
-
-  override request(): void {
-    if (!this.stopping.signal.aborted) super.request();
-  }
-
-  private reportError(error: unknown): void {
-    if (!(error instanceof ClosedError)) this.options.onUnavailable(error);
+    super(options.leaseMs / 3, () => this.handleDue(), options);
   }
 
   /** @returns ms until the next member is due */

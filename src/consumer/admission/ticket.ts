@@ -43,7 +43,7 @@ export interface LaneTurn {
 /** The admission state of one delivery. */
 export class Ticket {
   readonly permits: Permit[] = [];
-  /** The backlog group that the task last waited in, or would wait in. A requeued message keeps its turn there. */
+  /** The task's backlog group. A requeued or moved message carries it, so that it is not queued behind later tasks again. */
   group: string | undefined;
   /** Whether it has a place in the backlog. */
   isWaiting = false;
