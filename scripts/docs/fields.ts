@@ -188,6 +188,16 @@ function rowsOf(field: INodeProperties, shared: SharedCollections, around = ''):
   return [{ label, path, value: isSuggested ? '' : defaultOf(field) }];
 }
 
+/** The default of a multiple choice, by the options that it leaves out. */
+function selectionOf(
+  selected: unknown[],
+  options: NonNullable<INodeProperties['options']>,
+): string {
+  if (selected.length === 0) return '';
+  const others = options.filter((option) => 'value' in option && !selected.includes(option.value));
+  return others.length === 0 ? 'all' : `all but ${others.map(({ name }) => name).join(', ')}`;
+}
+
 /** What holds without a field. */
 function defaultOf(field: INodeProperties): string {
   const { type, default: given, typeOptions, options } = field;
@@ -195,7 +205,7 @@ function defaultOf(field: INodeProperties): string {
     return '';
   // A default below the minimum forces the user to enter a value.
   if (Number(given) < (typeOptions?.minValue ?? -Infinity)) return '';
-  if (type === 'multiOptions') return (given as []).length === options?.length ? 'all' : '';
+  if (type === 'multiOptions') return selectionOf(given as unknown[], options ?? []);
   const value = `\`${textOf(given).replace(/\s+/g, ' ').replaceAll('|', '\\|')}\``;
   if (type !== 'options') return type === 'boolean' ? 'on' : value;
   const others = choices(field).filter((other) => other !== value);
