@@ -113,7 +113,7 @@ export class ConversationCollector {
     const returned = copyIn(task);
     if (!returned) return await this.readMessage(task, { arrival, count: 0 }, signal);
     const copy = { ...returned, count: returned.count + 1 };
-    const check = () => this.mailboxes.checkCopy(copy, this.delayOf(copy) + COPY_LATE_MS);
+    const check = () => this.mailboxes.checkCopy(task, copy, this.delayOf(copy) + COPY_LATE_MS);
     const kind = await waitForRedis(check, signal);
     if (kind !== 'unknown') return { kind, task, copy };
     return await this.readMessage(task, { ...returned, count: 0 }, signal);

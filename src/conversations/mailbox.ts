@@ -111,10 +111,14 @@ export class Mailboxes {
   }
 
   /** @param copyMs when the next copy returns at the latest */
-  async checkCopy({ conversation, name }: Copy, copyMs: number): Promise<CopyResult> {
+  async checkCopy(task: Task, { conversation, name }: Copy, copyMs: number): Promise<CopyResult> {
     const { redis, queueId } = this.options;
     const keys = redis.keys.conversation(queueId, conversation);
-    return (await redis.run(checkCopyScript, keys, [name, copyMs])) as CopyResult;
+    return (await redis.run(checkCopyScript, keys, [
+      name,
+      copyMs,
+      callbacksOf(task),
+    ])) as CopyResult;
   }
 
   /** @param published key of a run that RabbitMQ has just confirmed */
@@ -143,10 +147,15 @@ export class Mailboxes {
   }
 }
 
+/** As in the field `callbacks` of a task; empty without any. */
+function callbacksOf({ delivery }: Task): string {
+  const recipients = callbacksIn(delivery.headers).map((recipient) => [recipient, '']);
+  return recipients.length > 0 ? JSON.stringify(Object.fromEntries(recipients)) : '';
+}
+
 function messageFields({ task, conversation: { chat }, name, arrival }: IncomingMessage) {
   const { delivery, key, messageId, fingerprint, firstSeen, deadline, seenBefore } = task;
   const { headers } = delivery;
-  const callbacks = callbacksIn(headers).map((recipient) => [recipient, '']);
   // Cancel of a chat covers the messages that were sent before it. That is unknown for other senders, whose timestamps
   // have whole seconds, and does not apply to a delayed message, such as a reminder.
   const isTimeExact = HEADER.firstSeen in headers && !(HEADER.queue in headers);
@@ -160,7 +169,7 @@ function messageFields({ task, conversation: { chat }, name, arrival }: Incoming
     sent_exactly: isTimeExact && firstSeen,
     position: `${arrival}:${name}`,
     deadline,
-    callbacks: callbacks.length > 0 && JSON.stringify(Object.fromEntries(callbacks)),
+    callbacks: callbacksOf(task),
     is_redelivered: seenBefore,
     is_key_chat: key === chat,
   };

@@ -1,9 +1,11 @@
 -- Decides what becomes of the copy of a message that has returned from the delay queues. Safe to repeat.
 --
--- KEYS: see shared/conversation. ARGV: name of the message; when its next copy returns at the latest (ms).
+-- KEYS: see shared/conversation. ARGV: name of the message; when its next copy returns at the latest (ms); the copy's
+--   callbacks, as in a task ('' for none).
 -- Reply: keep (publish the next copy) | drop | canceled (drop it; the message was canceled while it waited) | unknown
 --   (Redis has lost the message).
 -- include conversations/conversation
+-- include conversations/addCallbacks
 local name = ARGV[1]
 close_finished_run()
 local message = read_fields(message_key(name), 'position', 'sent', 'run', 'closed_at', 'forget_at', 'canceled', 'has_copy')
@@ -13,6 +15,8 @@ if not message.closed_at and (not conversation.chat or message.run and message.r
   redis.call('DEL', message_key(name))
   return 'unknown'
 end
+-- After Redis has lost the message, a duplicate of another sender may have taken its place.
+if ARGV[3] ~= '' then add_callbacks(name, message, ARGV[3]) end
 if needs_copy(message) then
   if not message.run then redis.call('ZADD', mailbox, message.sent, message.position) end
   -- The settings of the trigger may have changed since the conversation was scheduled.

@@ -16,36 +16,17 @@
 -- | task | it began as a task of its own, and stays one |
 -- | full | nothing was stored |
 -- include conversations/conversation
+-- include conversations/addCallbacks
 -- include conversations/withdraw
 local given = named_arguments()
 local name, key, window = given.name, message_key(given.name), tonumber(given.window)
 -- The clock of a sender may be fast.
 local sent = math.min(tonumber(given.sent), now_ms)
 
-local function merge_callbacks(hash, added)
-  local stored = redis.call('HGET', hash, 'callbacks') or '{}'
-  local recipients = cjson.decode(stored)
-  for recipient in pairs(cjson.decode(added)) do recipients[recipient] = recipients[recipient] or '' end
-  local merged = cjson.encode(recipients)
-  if #merged > MAX_HEADER_BYTES then return stored, 0 end
-  redis.call('HSET', hash, 'callbacks', merged)
-  return merged, #merged - #stored
-end
-
--- The sender of a duplicate is called back, too.
-local function add_callbacks(known, run)
-  if not known.closed_at then
-    local _, growth = merge_callbacks(key, given.callbacks)
-    redis.call('HINCRBY', key, 'header_bytes', growth)
-  end
-  if not run.fingerprint then return end
-  local callbacks = merge_callbacks(task_key(known.run), given.callbacks)
-  if has_ended(run) then schedule_callbacks(task_key(known.run), callbacks) end
-end
-
 local function repeat_message(known)
-  local run = known.run and read_fields(task_key(known.run), 'state', 'fingerprint') or {}
-  if given.callbacks then add_callbacks(known, run) end
+  local run = known.run and read_fields(task_key(known.run), 'state') or {}
+  -- The sender of a duplicate is called back, too.
+  if given.callbacks then add_callbacks(name, known, given.callbacks) end
   -- The process that collected it may have crashed before it published the copy.
   if needs_copy(known) and (given.is_redelivered or given.position == known.position) then
     expect_copy(name, known, tonumber(given.copy_ms))

@@ -157,6 +157,25 @@ test('messages that wait when Redis is emptied return with their copies, in orde
   );
 });
 
+test('the first sender is called back when Redis has lost its message and a duplicate was answered instead', async () => {
+  const { receiver, callbacks } = await chats.receiver();
+  const trigger = await world.consume({ conversation: inRunsOf(2) }, chats.echo(), { callbacks });
+  await chats.dispatch('a', 'refund', { callbackUrl: `${receiver.url}/first` });
+  await collected(1, trigger);
+  // Only the mailbox is lost, because Dispatch needs the registered allowlist.
+  for (const key of await world.keys.keys()) {
+    if (/:(conversation|message|chat)/.test(key)) await world.keys.client.del(key);
+  }
+  await chats.dispatch('a', 'refund', { callbackUrl: `${receiver.url}/second` });
+  await chats.dispatch('a', 'please');
+  await until('both senders are called', async () => receiver.calls.length >= 2, 15_000);
+  expect(receiver.calls.map(({ path, json }) => `${path} ${String(json.result)}`).sort()).toEqual([
+    '/first refund\nplease',
+    '/second refund\nplease',
+  ]);
+  expect(trigger.host.runs).toHaveLength(1);
+});
+
 test('a Complete after Redis was emptied does not swallow the later messages of the chat', async () => {
   const options = { conversation: inRunsOf(1), leaseMs: 300_000 };
   const { host, settled } = await world.consume(options, endless());
