@@ -31,7 +31,7 @@ type Exit = 'lane' | 'delay';
 export interface Place {
   /** Set when the delivery has to make room. Its waiter is woken then. */
   readonly eviction: Requeue | Spill | undefined;
-  /** `lease`: it is a second delivery of the key's current task. `stalled_key`: that task is not running here. */
+  /** `lease`: it may be a delivery of the key's current task. `stalled_key`: that task is not running here. */
   waitsFor: 'tenant' | 'key' | 'stalled_key' | 'lease';
   leave(): void;
 }

@@ -71,6 +71,8 @@ export class TenantGate {
           waiter = waitQueues.join(name, new Waiter(position));
           waiter.until = until;
           if (!ticket.isWaiting) place = backlog.add(ticket, group, waiter);
+          // Before it has asked for its lease, it may be the retry that the other updates of its key wait for.
+          if (place && group === keyGroupOf(task)) place.waitsFor = 'lease';
         }
         ticket.slot.free();
         await waiter.woken(notBefore);

@@ -231,3 +231,25 @@ test('the updates of a key leave their lane although a later one is delivered ag
     await simulation.work();
   });
 });
+
+test('the retry that the updates of a key wait for stays out of their lane while it waits for its tenant', async () => {
+  await expectRules({ prefetch: 3, backlogCapacity: 1, tenantAtOnce: 2 }, async (simulation) => {
+    const send = async (count: number, sharedKey?: string) => {
+      for (let sent = 0; sent < count; sent += 1) {
+        simulation.send({ tenant: 'acme', sharedKey });
+        await simulation.work();
+      }
+    };
+    // The third update comes from the lane, so its retry belongs to the key's group.
+    await send(8, 'x');
+    for (let ended = 0; ended < 2; ended += 1) {
+      await simulation.end(simulation.running[0] as Execution, { kind: 'succeeded' });
+      await simulation.work();
+    }
+    // Both permits are in use when the retry returns.
+    await simulation.report(simulation.running[0] as Execution, { kind: 'fail', error: FAILURE });
+    await send(1);
+    await simulation.elapse(TICK_MS);
+    await send(2);
+  });
+});
