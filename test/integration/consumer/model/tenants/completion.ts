@@ -38,9 +38,13 @@ export async function complete(
       ),
     ];
     const isDelayed = broker.delayed.some(({ due }) => due - broker.now < stallMs);
-    if (open.length === 0 && !isDelayed) open.push(...(await callbacks.findMissing()));
-    if (open.length === 0 && !isDelayed) return;
-    if (idleMs > stallMs) throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
+    const isDone = open.length === 0 && !isDelayed;
+    if (isDone) open.push(...(await callbacks.findMissing()));
+    if (isDone && open.length === 0) return;
+    // The backoff of a refused callback is up to three quarters of the time since its task ended.
+    const backoffMs = isDone ? 0.75 * (broker.now - idleMs) : 0;
+    if (idleMs > Math.max(stallMs, backoffMs + TICK_MS))
+      throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
     idleMs += await simulation.tick();
   }
 }
