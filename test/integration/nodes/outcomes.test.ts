@@ -453,7 +453,7 @@ describe('a test execution', () => {
   ])('of %s returns what it would do, and records nothing', async (operation, field, shown) => {
     // The triggers of other tests still write their counts.
     const recorded = async () =>
-      (await world.keys.keys()).filter((key) => !/:(counts|now|minutes:\d+)$/.test(key));
+      (await world.keys.keys()).filter((key) => !/:(counts|now|retrying|minutes:\d+)$/.test(key));
     const before = await recorded();
     const item = { json: { ...TEST_ITEM.json, error: { message: 'gone', status: 404 } } };
     const ran = await world.run(operation, [item], { message: 'gone', ...result });
