@@ -1,6 +1,7 @@
 import { redisSchema } from '../../../../src/domain/settings';
 import { RedisClient } from '../../../../src/redis/client';
-import { integrationCtl } from '../../../support/integrationServers';
+import { integrationCtl, integrationServers } from '../../../support/integrationServers';
+import { deleteVhost, newVhost } from '../../../support/rabbitMqNode';
 import { startRedis, type RedisServer } from '../../../support/redis';
 import { until } from '../../../support/until';
 import { newWorld, type RunningConsumer, type World } from '../../../support/world';
@@ -24,7 +25,11 @@ let next = startKillableProcess();
 beforeAll(async () => {
   redisServer = await startRedis();
   const { host, port } = redisServer;
-  world = await newWorld({ kind: 'standalone', host, port });
+  // Its own virtual host: the last test counts every message, and a borrowed one may get a late retry of another file.
+  const { broker } = integrationServers();
+  const url = await newVhost(broker);
+  const vhost = { url, giveBack: () => deleteVhost(broker, url) };
+  world = await newWorld({ kind: 'standalone', host, port }, vhost);
   redis = await RedisClient.open(redisSchema.parse(world.redis), 'fail_fast');
   parents = await world.consume({ queue: PARENTS, queueId: PARENTS });
 });
@@ -82,17 +87,18 @@ test('a group whose last child crashed has one join, which counts the child once
 
 test('after all crashes each dead-lettered task has one dead letter, and no other message is left', async () => {
   const vhost = decodeURIComponent(new URL(world.vhostUrl).pathname.slice(1));
+  const left = () =>
+    integrationCtl(
+      'eval',
+      `[{Name, Count} || Queue <- rabbit_amqqueue:list(<<"${vhost}">>),
+        [{name, {resource, _, queue, Name}}, {messages, Count}] <- [rabbit_amqqueue:info(Queue, [name, messages])],
+        Count > 0, Name =/= <<"${DEAD_QUEUE}">>].`,
+    );
   // Requeued messages return within 30 s.
-  await until(
-    'no message is left',
-    async () =>
-      (await integrationCtl(
-        'eval',
-        `[{Name, Count} || Queue <- rabbit_amqqueue:list(<<"${vhost}">>),
-          [{name, {resource, _, queue, Name}}, {messages, Count}] <- [rabbit_amqqueue:info(Queue, [name, messages])],
-          Count > 0, Name =/= <<"${DEAD_QUEUE}">>].`,
-      )) === '[]',
-    60_000,
+  await until('no message is left', async () => (await left()) === '[]', 60_000).catch(
+    async (cause: unknown) => {
+      throw new Error(`Messages are left: ${await left()}`, { cause });
+    },
   );
   const ids = new Map(crashed.map(({ queue }) => [queue, new Set<unknown>()]));
   for (const { headers, properties } of await world.plain.drain(DEAD_QUEUE)) {
