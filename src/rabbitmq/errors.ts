@@ -101,7 +101,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     seen: closedWith('530', 'vhost .* not found'),
     code: 'vhost_not_found',
     problem: ({ where, vhost }) =>
-      `Virtual host "${vhost}" does not exist on RabbitMQ at ${where}.`,
+      `The virtual host "${vhost}" does not exist on RabbitMQ at ${where}.`,
     hint: ({ vhost }) => `Correct Virtual Host, or create it: rabbitmqctl add_vhost "${vhost}".`,
   },
   {

@@ -26,7 +26,7 @@ const refusalOf = (settings: BrokerSettings) => checkBroker(settings).catch(form
 
 test('a missing virtual host and missing permissions in it are told apart', async () => {
   expect(await refusalOf({ ...broker, vhost: 'nowhere' })).toMatch(
-    /^Virtual host "nowhere" does not exist(?!.*permission)/,
+    /^The virtual host "nowhere" does not exist(?!.*permission)/,
   );
   expect(await refusalOf(broker)).toMatch(/^(?!.*exist).*has no permissions in it/);
 });
