@@ -4,12 +4,16 @@ import type { Backlog } from './admission/backlog';
 
 /** Each change registers or cancels a consumer, so the read-ahead grows to this multiple of what waits: five steps at most. */
 const GROWTH = 4;
-/** It grows when this part of it is used, so that reading does not stop meanwhile, and shrinks below the second. */
+/** The read-ahead grows once this fraction of it is in use, so that deliveries continue during the resize. */
 const GROW_AT = 0.75;
+/** It shrinks when its peak use since the last review is below this fraction. */
 const SHRINK_AT = 0.125;
 /** How often it may shrink, ms. */
 const REVIEW_EVERY_MS = 2000;
-/** The deliveries of a canceled consumer stay unacknowledged. Together with them the largest prefetch is exceeded by this. */
+/**
+ * Limit on unacknowledged deliveries, as a multiple of the largest prefetch. A resize needs the margin, because a canceled
+ * consumer keeps its deliveries until they are settled.
+ */
 const MAX_OVERSHOOT = 1.25;
 
 export interface ReadAheadOptions {

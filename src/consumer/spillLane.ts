@@ -36,7 +36,7 @@ export class SpillLane implements OpenLane {
   private expected = 0;
   private arrivals = 0;
   private head: Delivery | undefined;
-  /** The reader waits for the backlog, not for a message. */
+  /** Reading is paused until tasks that wait in the trigger have left the backlog. Each backlog change wakes the reader. */
   private isHeldUp = false;
 
   /** @param changed called when the reader opens or closes the lane */

@@ -235,7 +235,7 @@ const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: t
 const sum = (all: readonly (number | undefined)[]): number =>
   all.reduce<number>((total, one) => total + (one ?? 0), 0);
 
-/** All spill lanes of a trigger that has found one missing or forbidden. */
+/** The names of a trigger's configured spill lanes if it has reported one as missing or forbidden; otherwise none. */
 function wantedLanesOf({ queue, consumer, laneShortage }: KnownQueue): string[] {
   const { first = 0, count = 0 } = (laneShortage === 'not_declared' && consumer?.spillLanes) || {};
   return Array.from({ length: count }, (_, at) => laneOf(queue, first + at));

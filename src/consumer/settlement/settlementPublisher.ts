@@ -35,7 +35,7 @@ interface Attempts {
   readonly signal?: AbortSignal;
 }
 
-/** The delay of a single delay queue, ms. */
+/** How long a task is delayed when its lane is missing, ms. This value passes through only one delay queue. */
 const MISSING_LANE_DELAY_MS = 1600;
 
 /**
