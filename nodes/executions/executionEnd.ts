@@ -30,7 +30,9 @@ import {
  * | workflow timeout | rejects, TimeoutExecutionCancelledError | never settles |
  * | worker killed | | resolves, `error`, after one to two minutes |
  *
- * Measured on n8n 2.40.7. A run that never settles ends some minutes after its process vanished, or at the task timeout.
+ * Measured on n8n 2.40.7. Where the promise never settles, the execution reports its own end (`onExecutionEnd`). If it
+ * cannot, the run ends some minutes after its process vanished, or at the task timeout if it was canceled before its
+ * first node.
  */
 export function endOf(run: IRun | undefined): RunEnd {
   // n8n resolves with nothing when it could not even save the failure.

@@ -1,3 +1,4 @@
+import { inTurn } from '../support/workflowNodes';
 import { testOutcomesInBothModes } from './outcomesInBothModes';
 import { startOutcomesWorld, type OutcomesWorld } from './outcomesWorld';
 
@@ -8,3 +9,15 @@ beforeAll(async () => {
 afterAll(() => world?.stop());
 
 testOutcomesInBothModes(() => world);
+
+test('the Task Timeout ends a task whose execution timed out before its first node', async () => {
+  const parameters = { retries: { maxAttempts: 1 }, leasesAndTimeouts: { taskTimeoutMinutes: 0.1 } };
+  const given = { parameters, settings: { executionTimeout: 0.001 } };
+  const nodes = [world.node.effect('too late')];
+  await world.runTask('early', nodes, inTurn('Trigger', 'Effect'), given);
+  expect(await world.failureIn('early')).toMatchObject({
+    error: 'TaskTimeout',
+    message: expect.stringContaining('neither ended nor reported an outcome'),
+  });
+  expect(world.witness.bodies('too late')).toEqual([]);
+});

@@ -99,8 +99,10 @@ export function testOutcomesInBothModes(started: () => OutcomesWorld): void {
 
   test('a workflow timeout is a failure that is retried', async () => {
     const nodes = [node.http('Read', `${world.service.url}/hang`)];
-    const given = { parameters: ONCE, settings: { executionTimeout: 1 } };
+    // The timeout includes n8n's preparation of the execution, which takes seconds on a busy worker.
+    const given = { parameters: ONCE, settings: { executionTimeout: 10 } };
     await world.runTask('timeout', nodes, inTurn('Trigger', 'Read'), given);
+    await world.service.hanging();
     expect(await world.failureIn('timeout')).toMatchObject({
       reason: 'max_attempts_exceeded',
       error: 'RunTimeout',
