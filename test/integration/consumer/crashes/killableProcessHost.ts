@@ -1,6 +1,7 @@
 import { Consumer } from '../../../../src/consumer/consumer';
 import type { ConsumerStart } from '../../../../src/consumer/context';
 import type { RunEnd } from '../../../../src/domain/outcome';
+import { WaitingTasks } from '../../../../src/tasks/waitingTasks';
 import { endOf } from './cases';
 
 /** How a consumer is started, as it is sent to another process. */
@@ -16,6 +17,10 @@ export interface KillableStart extends Pick<
 export type Report =
   | { readonly kind: 'ready' | 'running'; readonly id: string }
   | { readonly kind: 'failed'; readonly id: string; readonly error: string };
+
+// The periodic check of waiting tasks calls `scheduleCheck` at any time, which would count as a step of the delivery.
+// The consumers that take over still run it.
+WaitingTasks.prototype['checkDue'] = () => Promise.resolve();
 
 const report = (one: Report) => process.send?.(one);
 
