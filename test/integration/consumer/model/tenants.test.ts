@@ -129,7 +129,7 @@ test.each([
       {
         numRuns: Math.ceil((RUNS * percent) / 100),
         seed: Number(MODEL_SEED),
-        ...(MODEL_PATH && { path: MODEL_PATH }),
+        ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
       },
     );
   },
@@ -251,5 +251,51 @@ test('the retry that the updates of a key wait for stays out of their lane while
     await send(1);
     await simulation.elapse(TICK_MS);
     await send(2);
+  });
+});
+
+test('updates from a lane wait for their key while the queue delivers its whole read-ahead', async () => {
+  await expectRules({ triggers: 2, prefetch: 1, spillLanes: 1 }, async (simulation) => {
+    const [first, second] = [simulation.trigger(0), simulation.trigger(1)];
+    const send = (count: number, tenant: string, sharedKey?: string) => {
+      for (let sent = 0; sent < count; sent += 1) simulation.send({ tenant, sharedKey });
+    };
+    const succeed = async () => {
+      await simulation.end(simulation.running[0] as Execution, { kind: 'succeeded' });
+      await simulation.steps(first, 40);
+    };
+    send(1, 'globex');
+    await simulation.steps(first, 40);
+    send(5, 'acme', 'x');
+    await succeed();
+    send(1, 'globex', 'x');
+    await simulation.steps(second, 5);
+    await succeed();
+    await simulation.work();
+    await simulation.pass(1000);
+    await simulation.report(simulation.running[0] as Execution, { kind: 'complete' });
+    await simulation.notify();
+    await simulation.steps(first, 40);
+    send(1, 'acme');
+    await simulation.work();
+    await simulation.pass(1000);
+    send(5, 'acme');
+    await simulation.steps(second, 40, 1);
+  });
+});
+
+test('the callback of an update that ends after a Wait node is due although the next update takes its key at once', async () => {
+  await expectRules({ tenantAtOnce: 0 }, async (simulation) => {
+    for (let sent = 0; sent < 2; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
+    await simulation.work();
+    const [first] = simulation.running as [Execution];
+    await simulation.end(first, { kind: 'waiting' });
+    await simulation.work();
+    // The second update's poll is on its way when the first one ends.
+    await simulation.pass(2100);
+    await simulation.report(first, { kind: 'complete', result: 'first' });
+    await simulation.steps(first.trigger, 40, 1);
+    await simulation.elapse(TICK_MS);
+    expect(simulation.executions).toHaveLength(2);
   });
 });

@@ -1,3 +1,4 @@
+import { laneOf } from '../../../../../src/domain/names';
 import { QUEUE, type Message } from '../simulatedBroker';
 import type { Execution, TenantSimulation } from './simulation';
 import { nameIn, type TenantTask } from './tasks';
@@ -105,7 +106,10 @@ export class LimitRules {
       this.simulation.violate(`${broker.lanes.size} lanes were declared`);
     }
     // Canceled consumers add a quarter. Lanes add the tasks that run from them, and one that waits for each.
-    const bound = Math.floor((prefetch + backlogCapacity) * 1.25) + prefetch + spillLanes;
+    const usualBound = Math.floor((prefetch + backlogCapacity) * 1.25) + prefetch + spillLanes;
+    const spillLaneNames = Array.from({ length: spillLanes }, (_, at) =>
+      laneOf(QUEUE, fairQueues + at),
+    );
     for (const { channels, calls } of triggers) {
       if (channels.some(({ consumers }) => consumers.size > MAX_CONSUMERS)) {
         this.simulation.violate(`a channel has more than ${MAX_CONSUMERS} consumers`);
@@ -118,6 +122,12 @@ export class LimitRules {
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
         // What failed processes have returned to a lane is read at once, because it may be out of order.
         .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
+      // Tasks from a spill lane that then wait for their keys take places in the backlog, but none of the read-ahead.
+      const updates = held.filter(
+        ({ queue, message }) =>
+          spillLaneNames.includes(queue) && !this.simulation.named(nameIn(message)).hasOwnKey,
+      );
+      const bound = usualBound + Math.min(updates.length, backlogCapacity);
       if (held.length <= bound) continue;
       const names = held.map(({ queue, message }) => `${nameIn(message)} of ${queue}`).join(', ');
       this.simulation.violate(`a trigger holds more than ${bound} messages: ${names}`);

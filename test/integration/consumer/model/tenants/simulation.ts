@@ -275,6 +275,7 @@ export class TenantSimulation {
       ifRefused,
     );
     execution.isOverruled = outcome.kind !== 'complete' && reported?.recorded === true;
+    await this.callbacks.checkNew();
   }
 
   /** A node hands the task off to a new task of the same tenant and queue, and reports Complete. */
@@ -302,6 +303,7 @@ export class TenantSimulation {
     nextMillisecond();
     const { state } = await cancelTask(this.data.redis, { queueId: QUEUE_ID, key: task.key });
     task.isCanceled ||= state === 'canceled';
+    await this.callbacks.checkNew();
   }
 
   replay(deadLetter: Message): void {
