@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 
 import { barChart, type Bar } from './barChart';
 import { withGenerated } from './generatedPart';
@@ -72,20 +72,9 @@ interface Section {
 const FOLDER = join(__dirname, '../../docs/figures');
 
 export function readMeasured(): AllMeasured {
-  const benches = [
-    'host',
-    'agents',
-    'engine',
-    'webhook',
-    'intake',
-    'cost',
-    'workers',
-    'chats',
-    'tenants',
-  ];
-  const read = (bench: string): unknown =>
-    JSON.parse(readFileSync(join(FOLDER, `${bench}.json`), 'utf8'));
-  return Object.fromEntries(benches.map((bench) => [bench, read(bench)])) as AllMeasured;
+  const read = (file: string): unknown => JSON.parse(readFileSync(join(FOLDER, file), 'utf8'));
+  const entries = readdirSync(FOLDER).map((file) => [basename(file, '.json'), read(file)]);
+  return Object.fromEntries(entries) as AllMeasured;
 }
 
 const own = (label: string, value: number | undefined): Bar => ({
