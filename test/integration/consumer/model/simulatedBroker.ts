@@ -1,6 +1,7 @@
 import { RejectedError } from '../../../../src/core/errors';
 import { DEAD_EXCHANGE, HEADER, isDelayQueue } from '../../../../src/domain/names';
 import type { Delivery, Outgoing } from '../../../../src/domain/message';
+import { replayMessage } from '../../../../src/messages/encode';
 
 /** The only work queue of the simulation. */
 export const QUEUE = 'work';
@@ -134,6 +135,17 @@ export class SimulatedBroker {
     this.delayed.splice(0, Infinity, ...delayed);
     this.deadLetters.splice(0, Infinity, ...deadLetters);
     this.pass(0);
+  }
+
+  /** Removes a dead letter. @returns the message that replays it */
+  takeForReplay(deadLetter: Message): Outgoing {
+    this.deadLetters.splice(this.deadLetters.indexOf(deadLetter), 1);
+    const { body, headers, properties, messageId } = deadLetter;
+    const route = { exchange: '', routingKey: QUEUE, redelivered: false };
+    const tag = { epoch: 0, number: 0 };
+    const delivery = { body, headers, properties: { ...properties, messageId }, tag, ...route };
+    const details = { to: QUEUE, from: `${QUEUE}.dead`, batch: 'batch', withoutDeadline: true };
+    return replayMessage(delivery, details, Date.now());
   }
 
   /** Deletes a message from the delay queues. */

@@ -7,7 +7,6 @@ import { HEADER } from '../../../../../src/domain/names';
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import { consumerSchema, conversationSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
-import { replayMessage } from '../../../../../src/messages/encode';
 import { luaScript } from '../../../../../src/redis/script';
 import {
   cancelQueried,
@@ -240,19 +239,8 @@ export class ChatSimulation {
   }
 
   replay(deadLetter: Message): void {
-    const { deadLetters } = this.broker;
-    deadLetters.splice(deadLetters.indexOf(deadLetter), 1);
-    const { body, headers, properties, messageId } = deadLetter;
-    const route = {
-      exchange: '',
-      routingKey: QUEUE,
-      redelivered: false,
-      tag: { epoch: 0, number: 0 },
-    };
-    const delivery = { body, headers, properties: { ...properties, messageId }, ...route };
-    const details = { to: QUEUE, from: `${QUEUE}.dead`, batch: 'batch', withoutDeadline: true };
-    this.guarantees.replayed(String(headers[HEADER.idempotencyKey]));
-    this.broker.publish(replayMessage(delivery, details, Date.now()));
+    this.guarantees.replayed(String(deadLetter.headers[HEADER.idempotencyKey]));
+    this.broker.publish(this.broker.takeForReplay(deadLetter));
   }
 
   /** Kills a process with its executions, and starts another one. */

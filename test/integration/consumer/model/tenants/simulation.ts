@@ -8,7 +8,6 @@ import type { RunEnd } from '../../../../../src/domain/outcome';
 import { consumerSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
 import { handOff } from '../../../../../src/groups/handOff';
-import { replayMessage } from '../../../../../src/messages/encode';
 import type { CheckingPublisher } from '../../../../../src/rabbitmq/bulkPublishing';
 import {
   cancelTask,
@@ -307,15 +306,8 @@ export class TenantSimulation {
   }
 
   replay(deadLetter: Message): void {
-    const { deadLetters } = this.broker;
-    deadLetters.splice(deadLetters.indexOf(deadLetter), 1);
-    const { body, headers, properties, messageId } = deadLetter;
-    const route = { exchange: '', routingKey: QUEUE, redelivered: false };
-    const tag = { epoch: 0, number: 0 };
-    const delivery = { body, headers, properties: { ...properties, messageId }, tag, ...route };
-    const details = { to: QUEUE, from: `${QUEUE}.dead`, batch: 'batch', withoutDeadline: true };
-    this.callbacks.replayed(this.named(nameIn(deadLetter)), headers[HEADER.callbacks]);
-    this.broker.publish(signed(replayMessage(delivery, details, Date.now())));
+    this.callbacks.replayed(this.named(nameIn(deadLetter)), deadLetter.headers[HEADER.callbacks]);
+    this.broker.publish(signed(this.broker.takeForReplay(deadLetter)));
   }
 
   /** Kills a process with its executions, and starts another one. */
