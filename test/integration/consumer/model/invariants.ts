@@ -104,10 +104,10 @@ export class Invariants {
   }
 
   /** Which delayed messages must not begin a task. Returns the rules that a transition breaks. */
-  private brokenStarts({ script, before, after }: Transition): string[] {
+  private brokenStarts(transition: Transition): string[] {
+    const { after } = transition;
     const { id = '' } = after;
-    const begins = script === acquireLeaseScript.name && before.first_seen !== after.first_seen;
-    if (!begins || !this.delayedMessages.has(id)) return [];
+    if (!beginsTask(transition) || !this.delayedMessages.has(id)) return [];
     if (this.endedMessages.has(id)) return ['a delayed message of an ended task is dropped'];
     const startsRun = this.delayedMessages.get(id) === 'waiting' && after.timed_out === undefined;
     return startsRun ? ['a wait-limit message never starts a run of a new task'] : [];
@@ -166,8 +166,7 @@ function brokenInvariants(transition: Transition): string[] {
   const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before }, after);
   const acquires = script === acquireLeaseScript.name;
   /** The key is used for other content from now on. */
-  const isNewTask =
-    acquires && before.state !== undefined && before.first_seen !== after.first_seen;
+  const isNewTask = before.state !== undefined && beginsTask(transition);
   /** RabbitMQ has no message any more that could continue the task. */
   const isAbandoned = now > Math.max(Number(before.lease_until ?? 0), Number(before.retry_at ?? 0));
   const isLeased = before.state === 'running' && Number(before.lease_until) > now + TOLERANCE_MS;
@@ -231,6 +230,13 @@ function brokenInvariants(transition: Transition): string[] {
     ],
   ];
   return rules.flatMap(([holds, rule]) => (holds ? [] : [rule]));
+}
+
+function beginsTask({ script, before, after, now }: Transition): boolean {
+  if (script !== acquireLeaseScript.name) return false;
+  // The previous task of the key may have begun in the same millisecond.
+  const isOtherNow = Number(after.first_seen) >= now && before.fingerprint !== after.fingerprint;
+  return before.first_seen !== after.first_seen || isOtherNow;
 }
 
 function isCompleted({ state, outcome }: Hash): boolean {
