@@ -134,6 +134,22 @@ describe('a conversation keeps its guarantees although', () => {
     },
   );
 
+  test('a run that Start Again has withdrawn reports Complete after all', async () => {
+    await expectGuarantees({ ifRunning: 'start_again' }, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      const [first] = simulation.executions as [Execution];
+      simulation.send();
+      await simulation.work();
+      await simulation.report(first, { kind: 'fail', error: { name: 'Error', message: 'no' } });
+      await simulation.debounce();
+      await simulation.report(first, { kind: 'complete' });
+      await complete(simulation);
+      const texts = simulation.executions.map(({ item }) => (item.data as { text: string }).text);
+      expect(texts).toEqual(['text 1', 'text 1\ntext 2']);
+    });
+  });
+
   test('its trigger is slow to record that the run has reached a Wait node', async () => {
     await expectGuarantees({}, async (simulation) => {
       simulation.send();

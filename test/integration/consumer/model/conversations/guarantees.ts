@@ -355,7 +355,9 @@ export class Guarantees {
 
   private async stateOf({ key }: Run): Promise<RunState> {
     const { state = 'queued', withdrawn } = await this.simulation.data.hashOf(key);
-    return withdrawn === '1' && state === 'canceled' ? 'withdrawn' : (state as RunState);
+    // A late Complete makes a withdrawn run done, but its messages stay with the next run.
+    const isWithdrawn = withdrawn === '1' && (state === 'canceled' || state === 'done');
+    return isWithdrawn ? 'withdrawn' : (state as RunState);
   }
 
   private async statusOf({ key }: { readonly key: string }) {
