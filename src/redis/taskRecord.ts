@@ -69,8 +69,8 @@ const FIELDS = {
   /** The run's conversation header. Version 1.1 stored the names of its messages, and those of earlier runs. */
   conversationMessages: text('lines'),
   pastConversationMessages: text('past_lines'),
-  /** Fence of the attempt whose execution may be working on the run, even if the run has ended. */
-  occupyingFence: number('occupied'),
+  /** Fences of the attempts whose executions may be working on the run, even if the run has ended. */
+  occupyingFences: text('occupied'),
   /** Fence of the attempt that a new message has stopped. If that attempt fails, the run is withdrawn. */
   withdrawingFence: number('withdrawing'),
   /** The run was canceled so that its messages start again together with newer ones. */

@@ -29,6 +29,7 @@
 -- | conflict state | the key belongs to other content |
 --
 -- src/redis/taskRecord.ts describes the fields of the task hash.
+-- include conversations/occupancy
 -- include tasks/attemptInfo
 -- include redis/fields
 -- include tasks/history
@@ -118,7 +119,11 @@ local function acquire(key, delivery)
     redis.call('HSET', key, 'last_started', now)
     redis.call('HDEL', key, 'execution')
     local new_fence = take()
-    if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', new_fence) end
+    if delivery.lines ~= '' then
+      -- Nobody may be left to report the end of an attempt that is taken over.
+      if state == 'running' then vacate(key, fence) end
+      occupy(key, new_fence)
+    end
     return {'acquired', new_fence, crashed, attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
   end
   local function take_over(is_crash)

@@ -15,6 +15,7 @@
 -- Reply: recorded | already | stale (the run no longer owns the task) | other (the key belongs to other work by now);
 --   then the state of the task, or for `already` the outcome that counts and is not settled yet; then its place in a
 --   group when this ended it, or when it was done (else '').
+-- include conversations/occupancy
 -- include tasks/countEnd
 -- include tasks/endTask
 -- include redis/fields
@@ -30,10 +31,7 @@ local state, group = task.state or '', task.group or ''
 if is_other_content(task, digits) then return {'other', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == fence
 -- The trigger that started the run of a conversation would report this too, but it may have crashed.
-if outcome == 'ended' and task.occupied == fence then
-  redis.call('HDEL', key, 'occupied')
-  wake_waiters(key, task)
-end
+if outcome == 'ended' and task.occupied and vacate(key, fence) then wake_waiters(key, task) end
 
 if outcome == 'ended' and not is_current then
   local is_known = tonumber(fence) >= 1000 * (tonumber(task.first_seen) or 0)

@@ -134,6 +134,40 @@ describe('a conversation keeps its guarantees although', () => {
     },
   );
 
+  test.each<NodeOutcome>([
+    { kind: 'fail', error: { name: 'Error', message: 'no' } },
+    { kind: 'retry_later', afterMs: 1000, counts: false, message: 'later' },
+  ])('an attempt continues after $kind until its retry has succeeded', async (outcome) => {
+    await expectGuarantees({}, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      const [first] = simulation.executions as [Execution];
+      await simulation.report(first, outcome);
+      await simulation.debounce();
+      simulation.send();
+      await simulation.end(simulation.executions[1] as Execution, { kind: 'succeeded' });
+      await simulation.debounce();
+      expect(simulation.executions).toHaveLength(2);
+      await simulation.end(first, { kind: 'succeeded' });
+      await simulation.work();
+      expect(simulation.executions).toHaveLength(3);
+    });
+  });
+
+  test('an attempt has crashed, for which the next run does not wait', async () => {
+    await expectGuarantees({}, async (simulation) => {
+      simulation.send();
+      await simulation.debounce();
+      simulation.crash((simulation.executions[0] as Execution).process);
+      await simulation.pass(LEASE_MS + 1000);
+      await simulation.debounce();
+      simulation.send();
+      await simulation.end(simulation.executions[1] as Execution, { kind: 'succeeded' });
+      await simulation.debounce();
+      expect(simulation.executions).toHaveLength(3);
+    });
+  });
+
   test('a run that Start Again has withdrawn reports Complete after all', async () => {
     await expectGuarantees({ ifRunning: 'start_again' }, async (simulation) => {
       simulation.send();
