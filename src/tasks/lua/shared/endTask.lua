@@ -1,7 +1,9 @@
--- `end_task(key, task, state, ttl)` records that a task is done or canceled, remembers it for `ttl` ms, and calls those
--- who wait for its key. The task needs its fields `call` and `answers`. `delete_responses(key, task)` deletes what models
--- answered for it, because that is content of customers. The field has the name of the hash, so that tasks without
--- answers cost nothing. With its field `callbacks` its senders are called at once; otherwise when its delivery is settled.
+-- `end_task(key, task, state, ttl)` records that a task is done or canceled, remembers it for `ttl` ms, and wakes those
+-- who wait for its key. The task needs its fields `state`, `call` and `answers`. With its field `callbacks` they are
+-- scheduled at once; otherwise when its delivery is settled.
+--
+-- `delete_responses(key, task)` deletes its stored LLM responses, because they are customer content. The field `answers`
+-- has the name of their hash, so that tasks without responses cost nothing.
 -- include callbacks/scheduleCallbacks
 -- include tasks/wakeWaiters
 -- include redis/clock
@@ -11,7 +13,9 @@ local function delete_responses(key, task)
   redis.call('HDEL', key, 'answers')
 end
 local function end_task(key, task, state, ttl)
-  redis.call('HSET', key, 'state', state, 'ended', int(now_ms))
+  -- Callbacks tell the ends of a task apart by their time, and a late success can follow a dead letter or Cancel at once.
+  local previous = task.state ~= 'running' and tonumber(redis.call('HGET', key, 'ended')) or 0
+  redis.call('HSET', key, 'state', state, 'ended', int(math.max(now_ms, previous + 1)))
   extend_ttl(key, ttl)
   delete_responses(key, task)
   wake_waiters(key, task)

@@ -7,6 +7,7 @@ import { openRealRedis, type RealRedis } from './redis';
 import type { Message } from './simulatedBroker';
 import { complete, expectFreePermits, expectNewTenantToStart } from './tenants/completion';
 import { eventsOf, FAILURE, runEnds, type Traffic } from './tenants/events';
+import { received } from './tenants/receiver';
 import {
   type Execution,
   LEASE_MS,
@@ -297,5 +298,43 @@ test('the callback of an update that ends after a Wait node is due although the 
     await simulation.steps(first.trigger, 40, 1);
     await simulation.elapse(TICK_MS);
     expect(simulation.executions).toHaveLength(2);
+  });
+});
+
+describe('a sender is told of a late success in the same millisecond as', () => {
+  /** The success of an execution whose trigger has yet to record it, while another trigger has taken the task over. */
+  async function succeedUnrecorded(simulation: TenantSimulation): Promise<Execution> {
+    simulation.send({ tenant: undefined });
+    await simulation.work();
+    const [first] = simulation.running as [Execution];
+    await simulation.loseChannel(first.trigger);
+    await simulation.end(first, { kind: 'succeeded' });
+    await simulation.elapse(LEASE_MS + TICK_MS, first.trigger);
+    return simulation.running[0] as Execution;
+  }
+
+  test.each<[string, (simulation: TenantSimulation, second: Execution) => Promise<void>]>([
+    [
+      'its dead letter',
+      async (simulation, second) => {
+        await simulation.end(second, { kind: 'failed', error: { ...FAILURE, httpStatus: 400 } });
+        await simulation.work([second.trigger]);
+      },
+    ],
+    [
+      'its Cancel',
+      async (simulation, second) => {
+        await simulation.cancel(second.task);
+        await simulation.notify();
+        await simulation.work([second.trigger]);
+      },
+    ],
+  ])('%s', async (_end, endOtherwise) => {
+    await expectRules({ triggers: 2 }, async (simulation) => {
+      await endOtherwise(simulation, await succeedUnrecorded(simulation));
+      await simulation.work();
+      await complete(simulation);
+      expect(received.at(-1)).toMatchObject({ state: 'done' });
+    });
   });
 });
