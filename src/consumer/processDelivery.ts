@@ -107,7 +107,7 @@ async function processLeased(
       return await settlement.requeueLater(requeued, refusal.delayMs, ack);
     }
     if (refusal) return await settlement.settle(leased, refusal, ack);
-    ticket.turn?.pass();
+    ticket.turn?.runs();
 
     const loaded = await ctx.payloads.load(task, signal);
     if (loaded.kind === 'not_loaded') {

@@ -109,12 +109,18 @@ export class SpillLane implements OpenLane {
 
   /** Resolves when the delivery runs, has a place in the backlog, or is settled. */
   private async admit(delivery: Delivery): Promise<void> {
-    const { take, giveBack, mayRun } = this.options;
+    const { backlog, take, giveBack, mayRun } = this.options;
     // A message without a group is left from a time when the trigger had more lanes for other purposes.
     const group = groupIn(delivery);
     if (!mayRun || group === undefined) return await giveBack(delivery);
-    await new Promise<void>(
-      (pass) => void take(delivery, { lane: this.queue, group, pass }).then(pass),
-    );
+    // Redeliveries are read at once, however many there are. They must not hold up other lanes.
+    const release = delivery.redelivered ? undefined : backlog.pulledFrom(this.queue);
+    await new Promise<void>((waits) => {
+      const runs = () => {
+        release?.();
+        waits();
+      };
+      void take(delivery, { lane: this.queue, group, waits, runs }).then(runs);
+    });
   }
 }

@@ -71,6 +71,8 @@ export class Backlog {
   private readonly groups = new Map<string, Entry[]>();
   /** By group: until when one of its tasks is away for a renewal, ms of the monotonic clock. */
   private readonly renewing = new Map<string, number>();
+  /** By lane: deliveries that were read from it, and neither run nor are settled. Also those that were evicted. */
+  private readonly pulled = new Map<string, number>();
   private readonly listeners = new Set<() => void>();
   private lanes: Lanes | undefined;
   private isMakingRoom = false;
@@ -157,7 +159,7 @@ export class Backlog {
     if (entry.isCounted) this.count += 1;
     ticket.group = group;
     ticket.isWaiting = true;
-    turn?.pass();
+    turn?.waits();
     this.changed();
     return entry;
   }
@@ -168,11 +170,29 @@ export class Backlog {
     return RENEWAL;
   }
 
+  /** Counts a delivery from a lane. @returns to be called when it runs or is settled; safe to call more than once */
+  pulledFrom(lane: string): () => void {
+    const { pulled } = this;
+    pulled.set(lane, (pulled.get(lane) ?? 0) + 1);
+    let isCounted = true;
+    return () => {
+      if (!isCounted) return;
+      isCounted = false;
+      const left = (pulled.get(lane) ?? 0) - 1;
+      if (left > 0) pulled.set(lane, left);
+      else pulled.delete(lane);
+      this.changed();
+    };
+  }
+
   /** Whether the next task of a lane would have to wait behind an earlier one of its group, or would find no place. */
   holdsUp({ queue, front }: OpenLane, group: string): boolean {
     const isOwn = ({ ticket }: Entry) => ticket.turn?.lane === queue;
     const isEarlier = (entry: Entry) => isOwn(entry) || entry.position.rank <= front;
     if (this.renewing.has(group) || this.groups.get(group)?.some(isEarlier)) return true;
+    // No prefetch limits a lane, and an evicted delivery stays unacknowledged until RabbitMQ has confirmed its copy.
+    const pulled = [...this.pulled.values()].reduce((sum, count) => sum + count, 0);
+    if (this.pulled.has(queue) && pulled > this.capacity + this.pulled.size) return true;
     return this.count > this.capacity && [...this.groups.values()].some((all) => all.some(isOwn));
   }
 

@@ -36,8 +36,10 @@ export interface LaneTurn {
   readonly lane: string;
   /** The group that the message was moved with. Its header is gone if Redis has lost the signing key since. */
   readonly group: string;
-  /** The delivery runs or has a place in the backlog, so the lane's reader need not wait for it to be settled. */
-  pass(): void;
+  /** The delivery has a place in the backlog, so the lane's reader need not wait for it to be settled. */
+  waits(): void;
+  /** The delivery uses a slot from now on, so it no longer counts against the reader. */
+  runs(): void;
 }
 
 /** The admission state of one delivery. */

@@ -117,7 +117,7 @@ export class WaitingRoom {
         const first = needsKey ? position : positionOf(-Infinity, task);
         waiter ??= waitQueues.join(name, new Waiter(first, task.key));
         waiter.until = until;
-        if (hasPassed) ticket.turn?.pass();
+        if (hasPassed) ticket.turn?.runs();
         else place ??= backlog.add(ticket, group, waiter);
         const isIdle = needsKey && !isBehind() && !taskLeases.find(task.key);
         stallsAt = isIdle ? Math.min(stallsAt, performance.now() + STALLED_MS) : Infinity;

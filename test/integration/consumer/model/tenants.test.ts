@@ -2,9 +2,10 @@ import { randomInt } from 'node:crypto';
 
 import * as fc from 'fast-check';
 
+import { laneOf } from '../../../../src/domain/names';
 import { makeRepeatable } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
-import type { Message } from './simulatedBroker';
+import { QUEUE, type Message } from './simulatedBroker';
 import { complete, expectFreePermits, expectNewTenantToStart } from './tenants/completion';
 import { eventsOf, FAILURE, runEnds, type Traffic } from './tenants/events';
 import { received } from './tenants/receiver';
@@ -284,6 +285,26 @@ test('updates from a lane wait for their key while the queue delivers its whole 
     await simulation.steps(second, 40, 1);
   });
 });
+
+test.each([1, 2])(
+  'a lane is not read into memory while RabbitMQ is slow to confirm the updates that leave it (%i lanes)',
+  async (spillLanes) => {
+    await expectRules({ spillLanes }, async (simulation) => {
+      for (let sent = 0; sent < 25; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
+      await simulation.work();
+      const [first] = simulation.running as [Execution];
+      const { trigger } = first;
+      await simulation.end(first, { kind: 'waiting' });
+      const nextCall = () => trigger.calls.findIndex(({ name }) => name !== 'publish');
+      await simulation.steps(trigger, 12);
+      for (let round = 0; round < 20; round += 1) {
+        while (nextCall() >= 0) await simulation.step(trigger, nextCall());
+        await simulation.pass(1000);
+      }
+      expect(simulation.broker.queue(laneOf(QUEUE, 0)).length).toBeGreaterThan(10);
+    });
+  },
+);
 
 test('the callback of an update that ends after a Wait node is due although the next update takes its key at once', async () => {
   await expectRules({ tenantAtOnce: 0 }, async (simulation) => {

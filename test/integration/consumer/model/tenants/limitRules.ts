@@ -105,8 +105,6 @@ export class LimitRules {
     if (broker.lanes.size > fairQueues + spillLanes) {
       this.simulation.violate(`${broker.lanes.size} lanes were declared`);
     }
-    // Canceled consumers add a quarter. Lanes add the tasks that run from them, and one that waits for each.
-    const usualBound = Math.floor((prefetch + backlogCapacity) * 1.25) + prefetch + spillLanes;
     const spillLaneNames = Array.from({ length: spillLanes }, (_, at) =>
       laneOf(QUEUE, fairQueues + at),
     );
@@ -122,16 +120,27 @@ export class LimitRules {
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
         // What failed processes have returned to a lane is read at once, because it may be out of order.
         .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
-      // Tasks from a spill lane that then wait for their keys take places in the backlog, but none of the read-ahead.
-      const updates = held.filter(
-        ({ queue, message }) =>
-          spillLaneNames.includes(queue) && !this.simulation.named(nameIn(message)).hasOwnKey,
+      const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
+      const updates = spilled.filter(
+        ({ message }) => !this.simulation.named(nameIn(message)).hasOwnKey,
       );
-      const bound = usualBound + Math.min(updates.length, backlogCapacity);
-      if (held.length <= bound) continue;
-      const names = held.map(({ queue, message }) => `${nameIn(message)} of ${queue}`).join(', ');
-      this.simulation.violate(`a trigger holds more than ${bound} messages: ${names}`);
+      // Canceled consumers add a quarter.
+      this.holdsAtMost(
+        Math.floor((prefetch + backlogCapacity) * 1.25),
+        held.filter((one) => !spilled.includes(one)),
+      );
+      // The tasks that run, one that waits for each lane, and those that wait for their keys.
+      this.holdsAtMost(
+        prefetch + spillLanes + Math.min(updates.length, backlogCapacity + spillLanes),
+        spilled,
+      );
     }
+  }
+
+  private holdsAtMost(bound: number, held: readonly { queue: string; message: Message }[]): void {
+    if (held.length <= bound) return;
+    const names = held.map(({ queue, message }) => `${nameIn(message)} of ${queue}`).join(', ');
+    this.simulation.violate(`a trigger holds more than ${bound} messages: ${names}`);
   }
 
   private checkOrder(task: TenantTask): void {
