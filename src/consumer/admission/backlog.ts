@@ -217,9 +217,10 @@ export class Backlog {
   private moveGroup(group: string, lane: OpenLane): void {
     const entries = [...(this.groups.get(group) ?? [])];
     const [first] = entries;
-    // The first stays while it is asking for a permit: it would arrive in the lane after the others. The first update of a
-    // key always stays: Redis keeps its turn, so an update that came out of the lane before it would wait forever.
-    if (first && !(first.waitsFor === 'tenant' && first.waiter.isAsleep)) first.isAhead = true;
+    // The first update of a key stays: Redis keeps its turn, so an update that came out of the lane before it would wait forever.
+    if (first && first.waitsFor !== 'tenant') first.isAhead = true;
+    // So does a task that is asking for a permit or a lease: it would arrive in the lane after the others.
+    for (const entry of entries) entry.isAhead ||= !entry.waiter.isAsleep;
     for (const entry of leavingBy('lane', entries))
       this.evict(entry, this.spill(entry.ticket, group, lane));
     this.evicted = new Promise((resolve) => setImmediate(resolve));

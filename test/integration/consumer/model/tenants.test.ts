@@ -193,6 +193,20 @@ describe('the tasks of a tenant keep their order although', () => {
       },
     );
   });
+
+  test('one of them waits for its permit while the other updates of its key move to a lane', async () => {
+    await expectRules({ prefetch: 4, backlogCapacity: 12 }, async (simulation) => {
+      for (const [count, plan] of [
+        [2, { tenant: 'acme' }],
+        [8, { tenant: 'acme', sharedKey: 'x' }],
+        [1, { tenant: 'initech', sharedKey: 'x' }],
+        [8, { tenant: 'globex', sharedKey: 'x' }],
+      ] as const) {
+        for (let sent = 0; sent < count; sent += 1) simulation.send(plan);
+        await simulation.steps(simulation.trigger(0), 40);
+      }
+    });
+  });
 });
 
 describe('the updates of a key go on although no lane is free and', () => {
