@@ -104,7 +104,10 @@ describe("a tenant's backlog", () => {
       'x-single-active-consumer': true,
     });
     const { host } = await start({ topology: { queue: 'work', mode: 'use_existing' } });
-    const sent = await tasks('t', 200);
+    // RabbitMQ redelivers what is in flight when the read-ahead replaces the consumer, and redeliveries stay in the trigger.
+    const sent = await tasks('t', CAPACITY + 1);
+    await world.plain.waitForUnacked('work', sent.length);
+    sent.push(...(await tasks('t', 200 - sent.length, { from: sent.length })));
     await inLane(0, 198);
     await tasks('other', 1);
     await host.ran('other', 1);
