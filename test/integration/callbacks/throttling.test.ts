@@ -20,14 +20,19 @@ test.each([
     }
     const errorOf = (task: string, queue?: string) =>
       until(`the reason of ${task}`, async () => (await senders.statusOf(task, queue))?.error);
+    // A status that is read while an attempt is being recorded may already show the hold that it causes.
+    const expectFailure = async (task: string, queue?: string) => {
+      await errorOf(task, queue);
+      expect(await errorOf(task, queue)).toBe(`HTTP status ${status}`);
+    };
     await senders.dispatch('first', `${busy.url}/a`);
-    expect(await errorOf('first')).toBe(`HTTP status ${status}`);
+    await expectFailure('first');
     await senders.dispatch('second', `${busy.url}/b`);
     await senders.dispatch('third', `${busy.url}/c`, { queue: 'mails' });
     expect(await errorOf('second')).toMatch(
       new RegExp(`^held back for 1\\d\\d s after another callback failed: HTTP status ${status}$`),
     );
-    expect(await errorOf('third', 'mails')).toBe(`HTTP status ${status}`);
+    await expectFailure('third', 'mails');
     await senders.dispatch('other', other.url);
     await other.until(() => other.requests.length === 1);
     expect(busy.requests).toHaveLength(1);
