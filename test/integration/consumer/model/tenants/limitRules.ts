@@ -121,9 +121,13 @@ export class LimitRules {
         // What failed processes have returned to a lane is read at once, because it may be out of order.
         .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
       const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
-      const updates = spilled.filter(
-        ({ message }) => !this.simulation.named(nameIn(message)).hasOwnKey,
-      );
+      // Updates, and further copies of a task that is held already.
+      const names = held.map(({ message }) => nameIn(message));
+      const updates = spilled.filter(({ message }) => {
+        const name = nameIn(message);
+        const isCopy = names.indexOf(name) !== names.lastIndexOf(name);
+        return isCopy || !this.simulation.named(name).hasOwnKey;
+      });
       // Canceled consumers add a quarter.
       this.holdsAtMost(
         Math.floor((prefetch + backlogCapacity) * 1.25),
