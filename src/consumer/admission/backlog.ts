@@ -126,6 +126,13 @@ export class Backlog {
     return lane && !hasHadTurn(ticket, group, lane) ? lane : undefined;
   }
 
+  /** Whether earlier tasks of its group may have moved to a lane while this one stayed in the trigger. */
+  isBehindLane({ task, turn }: Ticket, group: string): boolean {
+    const lane = this.lanes?.find(group);
+    if (!lane || turn?.lane === lane.queue || isRetry(task)) return false;
+    return lane.front < waitingSince(task);
+  }
+
   /** Sends a new delivery after the earlier tasks of its group. */
   async follow(ticket: Ticket, group: string, lane: OpenLane): Promise<Spill> {
     const spill = this.spill(ticket, group, lane);

@@ -91,7 +91,10 @@ export class WaitingRoom {
     let place: Place | undefined;
     let stallsAt = Infinity;
     const laneAhead = () => (waiter ? undefined : backlog.laneAhead(ticket, group));
-    const isBehind = () => waitQueues.isBehind(name, position, waiter) || !!laneAhead();
+    const isBehind = () =>
+      waitQueues.isBehind(name, position, waiter) ||
+      !!laneAhead() ||
+      backlog.isBehindLane(ticket, group);
     try {
       for (let hasPassed = false; ;) {
         const refusal = hasPassed ? undefined : await passGates(gates, ticket, undefined);

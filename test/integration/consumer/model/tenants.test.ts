@@ -16,6 +16,7 @@ import {
   TenantSimulation,
   TICK_MS,
 } from './tenants/simulation';
+import type { TaskPlan } from './tenants/tasks';
 
 jest.mock('../../../../src/rabbitmq/publisher', () =>
   jest.requireActual<object>('./simulatedPublishers'),
@@ -192,6 +193,22 @@ describe('the tasks of a tenant keep their order although', () => {
         await simulation.elapse(TICK_MS);
       },
     );
+  });
+
+  test('the last update of a key is still on its way back from a renewal when earlier ones move to a lane', async () => {
+    await expectRules({ tenantAtOnce: 2, backlogCapacity: 5 }, async (simulation) => {
+      const send = async (count: number, plan: Partial<TaskPlan> = {}) => {
+        for (let sent = 0; sent < count; sent += 1) simulation.send({ tenant: 'acme', ...plan });
+        await simulation.steps(simulation.trigger(0), 40);
+      };
+      await send(5, { sharedKey: 'x', isUrgent: true });
+      await send(2);
+      await simulation.elapse(245_000);
+      await simulation.end(simulation.running[1] as Execution, { kind: 'succeeded' });
+      await simulation.steps(simulation.trigger(0), 40);
+      await send(5);
+      await expectNewTenantToStart(simulation);
+    });
   });
 
   test('one of them waits for its permit while the other updates of its key move to a lane', async () => {
