@@ -1,0 +1,40 @@
+import type { INodeExecutionData } from 'n8n-workflow';
+
+import { fanOutAndContinue, isConsumed, publisherOf, sha256 } from '../../src';
+import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOut.operation';
+import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
+import { nameOfExecution, placeOf } from '../executions/origin';
+import { isTest } from '../internals/execution';
+import { brokerOf } from '../shared/credentials';
+import { form } from './description';
+import { samples } from './output';
+import type { ParallelRun, SentGroup } from './types';
+
+export function sender(
+  run: ParallelRun,
+): (batch: Batch) => Promise<SentGroup | INodeExecutionData[]> {
+  const { context, values } = run;
+  const read = groupReader(run, form);
+  const place = placeOf(context);
+  // Not the event that started it: the execution has to find its groups again.
+  const origin = nameOfExecution(context);
+  return async (batch) => {
+    const { items, nth } = batch;
+    const { work, children } = await read(batch);
+    const { queue, destination } = values(items[0] ?? 0);
+    const consumed = destination === 'queue' ? queue : undefined;
+    if (isTest(context) && !(await work.withRedis((redis) => isConsumed(redis, consumed)))) {
+      return samples(context, items, children);
+    }
+    const content = children.map(({ traceparent: _ofAttempt, ...request }) => request);
+    const asked = [origin.name, sha256(JSON.stringify(content))];
+    // When all tasks were sent, the results are there without RabbitMQ.
+    const publisher = publisherOf(await brokerOf(context));
+    const { group_id: id } = await fanOutAndContinue(
+      { ...work, publisher, origin, place: `${place} ${nth}` },
+      { installation: context.getInstanceId(), asked },
+    );
+    warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    return { id, items, children, asked };
+  };
+}

@@ -1,0 +1,17 @@
+import type { ChildRequest, takeGroup } from '../../src';
+import type { Run } from '../AgentSwarm/operation';
+import type { form } from './description';
+
+export type ParallelRun = Run<typeof form>;
+
+/** A group for which the execution waits. */
+export interface SentGroup {
+  readonly id: string;
+  readonly items: readonly number[];
+  readonly children: readonly ChildRequest[];
+  /** Names of what was asked for: this execution, and the content. */
+  readonly asked: readonly string[];
+}
+
+/** What a group was asked for when it was sent first. */
+export type Plan = NonNullable<Awaited<ReturnType<typeof takeGroup>>>;
