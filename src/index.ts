@@ -169,6 +169,7 @@ export { KnownTasks } from './tasks/knownTasks';
 export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/queues';
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
+export { cancelGroup } from './tasks/cancelSwarm';
 export { watchForStop } from './tasks/stops';
 export { getTask, queryTask } from './tasks/getTask';
 export { readPercent, reportProgress } from './tasks/taskProgress';

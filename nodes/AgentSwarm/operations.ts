@@ -3,6 +3,7 @@ import { discardOperation } from './actions/deadLetter/discard.operation';
 import { getDeadLetterOperation } from './actions/deadLetter/get.operation';
 import { getManyDeadLettersOperation } from './actions/deadLetter/getMany.operation';
 import { replayOperation } from './actions/deadLetter/replay.operation';
+import { cancelGroupOperation } from './actions/group/cancel.operation';
 import { getGroupOperation } from './actions/group/get.operation';
 import { deletePayloadOperation } from './actions/payload/delete.operation';
 import { loadPayloadOperation } from './actions/payload/load.operation';
@@ -57,7 +58,7 @@ export const OPERATIONS = {
     waitForCapacity: waitForCapacityOperation,
   },
   cost: { get: getCostsOperation },
-  group: { get: getGroupOperation },
+  group: { cancel: cancelGroupOperation, get: getGroupOperation },
   payload: {
     delete: deletePayloadOperation,
     load: loadPayloadOperation,

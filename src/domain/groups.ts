@@ -78,8 +78,8 @@ export function readJoinKey(key: string): GroupName | undefined {
 /** How a child ended. `unpublished`: no queue accepted its message. */
 export type ChildEnd = 'done' | 'dead_lettered' | 'canceled' | 'unpublished';
 
-/** Why a group was closed: all children ended, enough succeeded, too many failed, or the deadline passed. */
-export type ClosedBy = 'all' | 'enough' | 'hopeless' | 'deadline';
+/** Why a group was closed: all children ended, enough succeeded, too many failed, the deadline passed, or it was canceled. */
+export type ClosedBy = 'all' | 'enough' | 'hopeless' | 'deadline' | 'canceled';
 
 /** Counts of a group's children. They stay as they are once the group is closed. */
 export interface GroupCounts {

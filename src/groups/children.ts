@@ -50,7 +50,7 @@ export function readChild(
 }
 
 /** The nonce tells the group from an earlier one with the same id, whose children may be kept for longer than it. */
-const NONCE_DIGITS = 8;
+export const NONCE_DIGITS = 8;
 /** Children registered by one call of a script. */
 const CHUNK = 200;
 

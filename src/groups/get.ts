@@ -83,8 +83,10 @@ export async function getChildren(
   max: number,
 ): Promise<ChildReport[]> {
   const [base = '', children = '', , ends = '', results = ''] = redis.keys.group(id);
-  const total = await redis.ask((client) => client.hget(base, 'total'));
-  if (total === null) throw unknownGroup(id);
+  const [total, canceledAt] = await redis.ask((client) =>
+    client.hmget(base, 'total', 'canceled_at'),
+  );
+  if (total == null) throw unknownGroup(id);
   const length = Math.max(0, Math.min(max, Number(total) - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
@@ -106,12 +108,14 @@ export async function getChildren(
       intent,
       ref,
       ...parseEnd(ended[at]),
+      // Its trigger drops its message when that arrives.
+      ...(canceledAt != null && ended[at] == null && { state: 'canceled' as const }),
       ...(result != null && { result: JSON.parse(result) as Json }),
     };
   });
 }
 
-function unknownGroup(id: string): ValidationError {
+export function unknownGroup(id: string): ValidationError {
   return new ValidationError(
     'Group ID',
     `"${id}" is unknown, or no longer kept`,

@@ -72,8 +72,27 @@ export async function delegate(
   const key = redis.keys.task(parent.queueId, parent.key);
   const passed = successor ? [successor.key, ...successor.callbacks] : [''];
   const args = [String(parent.fence), to, childGroup, ...passed];
-  const done = await redis.run(delegateTaskScript, [key], args);
+  const done = await redis.run(
+    delegateTaskScript,
+    [key, redis.keys.furtherGroups(parent.queueId, parent.key)],
+    args,
+  );
   if (done !== 1) throw lostTask(parent);
+}
+
+/** As in `delegateTask.lua`. */
+const MAX_LISTED = 4000;
+
+/** All groups that a task has fanned out. @param listed `childGroups` of its record */
+export async function childGroupsOf(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  listed = '',
+): Promise<string[]> {
+  const groups = listed.split(',').filter(Boolean);
+  if (listed.length < MAX_LISTED) return groups;
+  const further = redis.keys.furtherGroups(queueId, key);
+  return [...groups, ...(await redis.ask((client) => client.smembers(further)))];
 }
 
 function lostTask({ key }: Parent, state = ''): ValidationError {

@@ -102,18 +102,15 @@ export class GroupProgress {
   }
 
   /**
-   * Whether the other children of the group are canceled.
+   * Whether a child may start. If it may, a later cancel of its group finds its task.
    *
    * @throws ClosedError when the signal aborts first
    */
-  async isStopped({ group, nonce }: GroupName, signal: AbortSignal): Promise<boolean> {
+  async admit(child: GroupMembership, task: TaskName, signal: AbortSignal): Promise<boolean> {
     const { redis } = this;
-    const [base = ''] = redis.keys.group(group);
-    const [state, stop, writer] = await this.wait(
-      () => redis.ask((client) => client.hmget(base, 'state', 'stop', 'writer')),
-      signal,
-    );
-    return state === 'closed' && stop === '1' && writer?.startsWith(nonce) === true;
+    const args = [child.nonce, child.index, JSON.stringify([task.queueId, task.key])];
+    const run = () => redis.run(admitChildScript, redis.keys.group(child.group), args);
+    return (await this.wait(run, signal)) === 0;
   }
 
   private async wait<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T> {
@@ -122,5 +119,7 @@ export class GroupProgress {
 }
 
 export const endChildScript = luaScript(__dirname, 'endChild');
+
+const admitChildScript = luaScript(__dirname, 'admitChild');
 
 const endJoinScript = luaScript(__dirname, 'endJoin');

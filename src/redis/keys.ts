@@ -21,6 +21,9 @@ export class Keys {
   /** Hash: what models answered in earlier attempts of a task. Not below `:task:`, where `anyTask` finds tasks only. */
   readonly answers = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:answers:${short(key)}`;
+  /** Set: the groups of a task that its record has no room for. */
+  readonly furtherGroups = (queueId: string, key: string) =>
+    `${this.ofQueue(queueId)}:further-groups:${short(key)}`;
   /**
    * Text: marks a retry or wait-limit message whose task has ended and whose key was reused. `shared/duplicates.lua`
    * derives this name itself.

@@ -3,7 +3,6 @@ import { ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
-import { MAX_DELAY_MS } from '../domain/settings';
 import type { LiveToken, TaskName, TaskQuery } from '../domain/task';
 import { GroupProgress } from '../groups/progress';
 import {
@@ -15,6 +14,7 @@ import {
 } from '../domain/outcome';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { type Canceled, cancelSwarm } from './cancelSwarm';
 
 /** Largest result of a task as JSON, in bytes. A group may have thousands of them. */
 const MAX_RESULT_BYTES = 16 * 1024;
@@ -170,19 +170,9 @@ function stale(outcome: string, key: string, state: string): ValidationError {
 
 export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome');
 
-/** How long a canceled task is kept, ms: its first delivery may come after the longest delay. */
-const REMEMBER_CANCELED_MS = MAX_DELAY_MS + DAY_MS;
-
-export interface Canceled {
-  /** Whether this call canceled the task. */
-  readonly canceled: boolean;
-  /** The state of the task now. It is not canceled if it had already ended. */
-  readonly state: 'canceled' | 'done' | 'dead_lettered';
-}
-
 /**
  * Cancels a task: its deliveries, later ones included, are acked without a run. A current run is not interrupted, but
- * only its success still counts.
+ * only its success still counts. The tasks that it fanned out are canceled with it, at any depth.
  *
  * The key of a conversation's message cancels that message while it waits, and its whole run afterwards. A chat ID cancels
  * what the chat has sent so far.
@@ -211,10 +201,9 @@ export async function cancelQueried(
   stop: boolean,
 ): Promise<Canceled> {
   const { queueId } = task;
-  const stops = stop ? redis.keys.stops(queueId) : '';
   let target = await findTarget(redis, task);
   if (!target) {
-    const result = await cancelRecord(redis, task, stops);
+    const result = await cancelSwarm(redis, task, { stop });
     // A message may have been collected just before the Cancel was recorded.
     target = result.canceled ? await findTarget(redis, task) : undefined;
     if (!target) return result;
@@ -224,26 +213,9 @@ export async function cancelQueried(
     queueId,
     target,
   );
-  const result = run && (await cancelRecord(redis, { queueId, key: run }, stops));
+  const result = run && (await cancelSwarm(redis, { queueId, key: run }, { stop }));
   return result && count === 0 ? result : { canceled: true, state: 'canceled' };
 }
-
-async function cancelRecord(
-  redis: RedisClient,
-  { queueId, key }: TaskName,
-  stops: string,
-): Promise<Canceled> {
-  const { keys } = redis;
-  const [reply, membership] = (await redis.run(
-    cancelTaskScript,
-    [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
-    [REMEMBER_CANCELED_MS, keys.outcomes(queueId), key, stops],
-  )) as ['canceled' | 'already' | 'done' | 'dead_lettered', string];
-  await countEnd(redis, membership, { queueId, key });
-  return { canceled: reply === 'canceled', state: reply === 'already' ? 'canceled' : reply };
-}
-
-const cancelTaskScript = luaScript(__dirname, 'cancelTask');
 
 /**
  * Listens for outcomes of the tasks that a consumer has leased, and of the waiting tasks of its queue. A lost

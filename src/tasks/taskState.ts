@@ -6,6 +6,7 @@ import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
+import { cancelDescendants } from './cancelSwarm';
 import { cancelQueried } from './reportOutcome';
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
@@ -109,6 +110,12 @@ export class TaskStateStore {
     await waitForRedis(() =>
       cancelQueried(redis, { queueId, key, scope: { match: 'delivery' } }, false),
     );
+  }
+
+  /** Cancels the tasks that a task fanned out, at any depth, and aborts their LLM requests. */
+  async stopDescendants({ key }: Task): Promise<void> {
+    const { redis, queueId, waitForRedis } = this.options;
+    await waitForRedis(() => cancelDescendants(redis, { queueId, key }, { stop: true }));
   }
 
   async recordDeadLetter(

@@ -20,7 +20,7 @@ export interface AdmissionOptions extends Omit<
   WaitingRoomOptions,
   'slots' | 'backlog' | 'waitQueues' | 'gates'
 > {
-  readonly groupProgress: Pick<GroupProgress, 'isStopped'>;
+  readonly groupProgress: Pick<GroupProgress, 'admit'>;
   /** By default it follows from the prefetch. */
   readonly backlogCapacity?: number | undefined;
   /** The window of Tasks per Minute and Tenant, ms; a minute by default. */
@@ -66,7 +66,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   }
   gates.push(conversationGate);
 
-  const isWanted = wantedGate(options.groupProgress);
+  const isWanted = wantedGate(options.groupProgress, queueId);
   const leasedGates: Gate<Requeue | Reject, Lease>[] = [
     slotGate,
     (ticket) => outageGate.enter(ticket),

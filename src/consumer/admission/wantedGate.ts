@@ -3,14 +3,19 @@ import type { GroupProgress } from '../../groups/progress';
 import { type Gate, PASS, type Reject } from './gate';
 
 /** Ends a task that must not run any more: its deadline has passed, or its group was stopped. */
-export function wantedGate(groups: Pick<GroupProgress, 'isStopped'>): Gate<Reject, unknown> {
-  return ({ task: { child, deadline }, signal }) => {
+export function wantedGate(
+  groups: Pick<GroupProgress, 'admit'>,
+  queueId: string,
+): Gate<Reject, unknown> {
+  return ({ task: { key, child, deadline }, signal }) => {
     if (deadline !== undefined && deadline <= currentTime()) {
       const time = new Date(deadline).toISOString();
       const message = `the deadline ${time} passed before an execution began`;
       return { kind: 'dead_lettered', cause: { reason: 'deadline_exceeded', message } };
     }
     if (!child) return PASS;
-    return groups.isStopped(child, signal).then((is) => (is ? { kind: 'canceled' } : PASS));
+    return groups
+      .admit(child, { queueId, key }, signal)
+      .then((may) => (may ? PASS : { kind: 'canceled' }));
   };
 }

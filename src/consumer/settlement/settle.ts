@@ -325,6 +325,8 @@ export class Settlement {
 
   private async publishDeadLetter(task: Task, deadLetterRecord: DeadLetterRecord): Promise<void> {
     const { publisher, taskState } = this.options;
+    // Before the publish, so that it is repeated after a crash.
+    if (deadLetterRecord.reason === 'canceled_by_user') await taskState.stopDescendants(task);
     await publisher.deadLetter(task.delivery, deadLetterRecord);
     await taskState.markDeadLetterPublished(task, deadLetterRecord);
   }

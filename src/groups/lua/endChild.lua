@@ -9,14 +9,17 @@
 -- include groups/closeGroup
 local MAX_FAILURES = 20
 local nonce, index, ending, completion, failure, result = unpack(ARGV)
-local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended')
+local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended',
+  'canceled_at')
 if not group.state or string.sub(group.writer, 1, #nonce) ~= nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)
   return {kind, is_closed and group.joined ~= '1' and group.queue_id or ''}
 end
 
-local is_first = redis.call('HSETNX', completions, index, (is_closed and '!' or '') .. completion) == 1
+-- The cancel of the group has counted this end in advance.
+local was_counted = group.canceled_at and ending == 'canceled'
+local is_first = redis.call('HSETNX', completions, index, (is_closed and not was_counted and '!' or '') .. completion) == 1
 -- The result of a child that succeeded may follow later.
 if result ~= '' and (is_first or string.find(redis.call('HGET', completions, index), '"end":"done"', 1, true)) then
   redis.call('HSETNX', results, index, result)
@@ -34,6 +37,7 @@ if not is_first then
   return reply('already')
 end
 redis.call('HDEL', unpublished, index)
+if was_counted then return reply('counted') end
 if is_closed then
   redis.call('HINCRBY', base, 'late', 1)
   return reply('late')

@@ -5,16 +5,13 @@ import { limitFields, oneByOne, type Operation, Run } from '../../operation';
 import { reachOption } from '../../reach';
 import { fromAi, trimForTool } from '../../tools';
 import { readChildren } from './children';
+import { groupIdField, requireGroupId } from './fields';
 
 const DEFAULT_LIMIT = 50;
 const FOR_AGENTS = ['index', 'intent', 'ref', 'state', 'late', 'reason', 'message', 'result'];
 
 const form = {
-  groupId: field.text('Group ID', 'As Task: Fan Out returned it, and the join has it', {
-    required: true,
-    default: '={{ $json.data.group.id }}',
-    toolDefault: fromAi('group_id', 'The ID of the group'),
-  }),
+  groupId: groupIdField,
   output: field.choice('Output', 'What to return', {
     choices: {
       children: ['Children', 'One item for each child, in order, with its state and result'],
@@ -42,11 +39,8 @@ export const getGroupOperation: Operation = {
       const { values, reach } = new Run(context, form);
       const withRedis = await requireRedis(context);
       return async (index) => {
-        const { groupId, output, returnAll, limit = DEFAULT_LIMIT, offset = 0 } = values(index);
-        if (groupId === undefined) {
-          const hint = 'Enter the group_id that Task: Fan Out returned.';
-          throw new ValidationError('Group ID', 'is empty', hint);
-        }
+        const { output, returnAll, limit = DEFAULT_LIMIT, offset = 0, ...given } = values(index);
+        const groupId = requireGroupId(given.groupId);
         await reach.check({ kind: 'group', name: groupId });
         if (output === 'counts') return [await withRedis((redis) => getGroup(redis, groupId))];
         const first = returnAll ? 0 : wholeNumber('Offset', offset, 0);

@@ -9,7 +9,7 @@ const stopExecution = shownIf(
   { '@version': [{ _cnd: { gte: 2 } }] },
   field.flag(
     'Stop Execution',
-    'Whether an execution that works on the task ends, too: Rate-Limited Chat Model aborts the running call and refuses the next one. Otherwise the execution continues to its end.',
+    'Whether the executions of the task and of its children end too: Rate-Limited Chat Model aborts their LLM requests and refuses the next ones. Otherwise they continue to the end.',
     { default: true },
   ),
 );
@@ -17,7 +17,7 @@ const stopExecution = shownIf(
 export const cancelOperation = passThroughOperation({
   name: 'Cancel',
   action: 'Cancel task',
-  description: 'Drop a task, and stop what works on it',
+  description: 'Cancel a task and the tasks that it fanned out',
   toolDescription:
     'Cancel a task that you dispatched to other agents. A task that has not started will not run. One that is running may still finish a part of its work.',
   result: 'canceled',
@@ -30,8 +30,9 @@ export const cancelOperation = passThroughOperation({
       const task = await target(index);
       if (task === 'test') return { recorded: false, state: null, test: true };
       const { stopExecution: stop } = run.values(index);
-      const { canceled, state } = await withRedis((redis) => cancelQueried(redis, task, stop));
-      return { recorded: canceled, state, test: false };
+      const result = await withRedis((redis) => cancelQueried(redis, task, stop));
+      const { canceled, state, canceledGroups: groups } = result;
+      return { recorded: canceled, state, ...(groups && { canceled_groups: groups }), test: false };
     };
   },
 });

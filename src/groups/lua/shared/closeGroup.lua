@@ -7,7 +7,9 @@
 -- (successes that are enough, '' for all), stop (1: the other children are stopped then), done, dead_lettered,
 -- canceled, unpublished, late (children that ended so), failures (the first 20, JSON), failure_count, closed (ms), join
 -- (what the join receives, JSON), joined (1: the join is in its queue), sent (since when, ms), join_ended (ms), waiting (the execution that
--- continues instead of a join, JSON).
+-- continues instead of a join, JSON), canceled_at (ms, if a cancel closed it), abandoned (1: whoever started it was
+-- stopped), lineage (see costs/swarms.ts). `children` also has `tasks:<index>` (see admitChild) and `usage:<index>` (see
+-- costs/addNestedUsage).
 --
 -- `close(closed_by)` makes the join due, with the counts of this moment. Later ends change neither, so that every
 -- process sends the same join.
@@ -21,6 +23,10 @@ local function close(closed_by)
   -- A registration that was interrupted has published nothing.
   if group.state == 'opening' then waiting = tonumber(group.total) end
   local open = tonumber(group.total) - redis.call('HLEN', completions) - waiting
+  if closed_by == 'canceled' then
+    group.canceled, open = int(tonumber(group.canceled) + open), 0
+    redis.call('HSET', base, 'canceled', group.canceled, 'canceled_at', int(now_ms))
+  end
   local join = string.format(
     '{"closed_by":"%s","total":%s,"done":%s,"dead_lettered":%s,"canceled":%s,"unpublished":%s,"open":%s,"failures":[%s]}',
     closed_by, group.total, group.done, group.dead_lettered, group.canceled, int(tonumber(group.unpublished) + waiting), int(open), group.failures)

@@ -1,0 +1,38 @@
+import { cancelGroup } from '../../../../src';
+import { field } from '../../../shared/fields';
+import { passThroughOperation } from '../../operation';
+import { reachOption } from '../../reach';
+import { groupIdField, requireGroupId } from './fields';
+
+export const cancelGroupOperation = passThroughOperation({
+  name: 'Cancel',
+  action: 'Cancel group',
+  description: 'Cancel all unfinished tasks of a group, and the groups that they started',
+  toolDescription:
+    'Cancel work that you split among other agents. Parts that have not started will not run. Results that exist are kept.',
+  result: 'canceled',
+  holds: 'whether the group was still open',
+  fields: {
+    groupId: {
+      ...groupIdField,
+      description:
+        'The group_id that Task: Fan Out or Run in Parallel returned, or swarm.group in the item of a child',
+      default: '={{ $json.group_id ?? $json.swarm?.group }}',
+    },
+    stopExecution: field.flag(
+      'Stop Executions',
+      'Whether running children end too: Rate-Limited Chat Model aborts their LLM requests and refuses the next ones. Otherwise their executions continue to the end.',
+      { default: true },
+    ),
+  },
+  options: { reach: reachOption },
+  prepare({ values, reach }, withRedis) {
+    return async (index) => {
+      const { groupId, stopExecution: stop } = values(index);
+      const group = requireGroupId(groupId);
+      await reach.check({ kind: 'group', name: group });
+      const { canceled } = await withRedis((redis) => cancelGroup(redis, group, { stop }));
+      return { group_id: group, recorded: canceled };
+    };
+  },
+});

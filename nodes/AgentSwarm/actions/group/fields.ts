@@ -1,0 +1,23 @@
+import { ValidationError } from '../../../../src';
+import { field } from '../../../shared/fields';
+import { fromAi } from '../../tools';
+
+export const groupIdField = field.text(
+  'Group ID',
+  'As Task: Fan Out returned it, and the join has it',
+  {
+    required: true,
+    default: '={{ $json.data.group.id }}',
+    toolDefault: fromAi('group_id', 'The ID of the group'),
+  },
+);
+
+/** @throws ValidationError when the field is empty */
+export function requireGroupId(groupId: string | undefined): string {
+  if (groupId !== undefined) return groupId;
+  throw new ValidationError(
+    'Group ID',
+    'is empty',
+    'Enter the group_id that Task: Fan Out returned.',
+  );
+}
