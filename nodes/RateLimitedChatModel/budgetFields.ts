@@ -14,7 +14,7 @@ import { executionKey } from '../internals/execution';
 import { type Fields, fieldsOf } from '../internals/langchain';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { field } from '../shared/fields';
-import { dollarsField, readDollars, requireValue } from './dollars';
+import { dollarsField, readDollars, requireValue } from '../shared/dollars';
 import { toText } from './settings';
 
 const PERIODS = "in the workflow's time zone (before node version 3: in UTC)";

@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { requireValue } from './dollars';
+import { requireValue } from '../shared/dollars';
 import { toText } from './settings';
 import type { CallTasks } from './tasksOfCall';
 

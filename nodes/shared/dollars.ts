@@ -1,5 +1,5 @@
 import { ValidationError } from '../../src';
-import { field } from '../shared/fields';
+import { field } from './fields';
 
 /* Form fields with an amount of money. */
 
