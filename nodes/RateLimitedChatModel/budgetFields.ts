@@ -27,6 +27,11 @@ export const budgetField = field.collection(
       'Dollars for all requests of a task, in all of its attempts. Does not apply to a request that serves several tasks.',
       1,
     ),
+    maxCostPerSwarm: dollarsField(
+      BUDGET_LABELS.perSwarm,
+      'Dollars for all requests of a task or execution and of everything that it fans out, at any depth and in any workflow.',
+      5,
+    ),
     maxCostPerDay: dollarsField(
       BUDGET_LABELS.perDay,
       `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Days begin ${PERIODS}.`,
@@ -52,7 +57,7 @@ export const budgetField = field.collection(
         dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
         next_day: [
           'Wait Until the Next Day',
-          'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task still dead-letters it.',
+          'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
         ],
       },
       default: 'dead_letter',
@@ -71,6 +76,7 @@ export const budgetField = field.collection(
 
 const PARAMETERS = {
   perTask: 'maxCostPerTask',
+  perSwarm: 'maxCostPerSwarm',
   perDay: 'maxCostPerDay',
   perMonth: 'maxCostPerMonth',
   perTenant: 'maxCostPerTenant',
@@ -93,8 +99,8 @@ const evaluated = new WeakMap<object, Map<string, unknown>>();
 
 /**
  * The node's own budget, followed by what it inherits from the other model nodes of its workflow. A node without any
- * setting inherits everything. Otherwise it inherits the limits that it does not set: Max Cost per Task from any node,
- * and the others from nodes with the same Budget Name.
+ * setting inherits everything. Otherwise it inherits the limits that it does not set: Max Cost per Task and per Swarm
+ * from any node, and the others from nodes with the same Budget Name.
  *
  * @param payer identifies the tasks and the tenant of the request, on which expressions may depend
  * @throws ValidationError naming the field
@@ -126,7 +132,7 @@ export function readBudgets(context: Context, itemIndex: number, payer: string):
     if (declaresNothing || readName(declaration) === own.name) {
       return [readBudget(declaration, fields)];
     }
-    const ofTask = fields.filter((each) => each === 'perTask');
+    const ofTask = fields.filter((each) => each === 'perTask' || each === 'perSwarm');
     return [{ ...readBudget(declaration, ofTask), name: own.name }];
   });
   return [own, ...inherited];

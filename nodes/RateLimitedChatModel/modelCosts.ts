@@ -14,6 +14,7 @@ import {
   type WithRedis,
 } from '../../src';
 import { failExecution } from '../executions/failExecution';
+import { rootExecutionOf } from '../executions/swarm';
 import type { InternalId } from '../internals/catalog';
 import { baseUrlOf, hasIdentity, providerOf } from '../internals/modelIdentity';
 import { describeMissing, REMEDY } from '../internals/report';
@@ -46,15 +47,18 @@ export async function costsOfModel(use: ModelUse): Promise<RequestCosts> {
     ownPrices,
     budgets,
     tasks: tasks.tasks,
+    rootExecution:
+      tasks.tasks.length === 0 ? await rootExecutionOf(parentContext(context)) : undefined,
     tenant: tenants.payer,
     workflow: { id, name },
     timeZone: timeZoneOf(context),
     unboundedOutput: settings.unboundedOutput,
     withRedis,
     check([applied]) {
-      if (tasks.hiddenBy && budgets.some(({ perTask }) => perTask !== undefined)) {
-        throw unenforceable(BUDGET_LABELS.perTask, tasks.hiddenBy);
-      }
+      const ofTask = (['perTask', 'perSwarm'] as const).find((field) =>
+        budgets.some((budget) => budget[field] !== undefined),
+      );
+      if (tasks.hiddenBy && ofTask) throw unenforceable(BUDGET_LABELS[ofTask], tasks.hiddenBy);
       // The provider is only a guess then, so a published price may be wrong.
       if (applied && !ownPrices && !hasIdentity(model)) {
         throw unenforceable(applied.label, 'model_identity');

@@ -30,6 +30,8 @@ export interface TaskOptions {
   readonly model: object;
   /** Whether the execution works on this task alone, so that it may be ended for its sake. */
   readonly isAlone: boolean;
+  /** Otherwise all of its tasks, if they are known. It is ended when they are all stopped. */
+  readonly batch?: readonly LiveToken[] | undefined;
   readonly reusesResponses: boolean;
 }
 
@@ -120,7 +122,8 @@ export class TaskCalls {
         ? nameCall(task.token, model, messages, params, { ...this.attempt(), llm: task.model })
         : undefined,
       factsOf,
-      onStop: task.isAlone ? () => stopping.abort(this.stop()) : undefined,
+      batch: task.batch,
+      onStop: task.isAlone || task.batch ? () => stopping.abort(this.stop()) : undefined,
     });
     if (request.kind === 'stopped') {
       const refusal = this.stop();
@@ -193,7 +196,7 @@ export class TaskCalls {
       this.context.getNode(),
       'This task was stopped, so the model is no longer called',
       {
-        description: `Task: Cancel stopped "${this.task.token.key}" with Stop Execution, or a new message of its conversation came.`,
+        description: `A user stopped "${this.task.token.key}" or its swarm, or a new message of its conversation came.`,
       },
     );
   }

@@ -160,21 +160,22 @@ export async function supplyModel(
   }
 }
 
-/** Undefined in a test, a chat, an execution that a person retries, and for a call that serves several tasks. */
+/** Undefined in a test, a chat, and an execution that a person retries. */
 function callsOfTask(
   context: ISupplyDataFunctions,
   itemIndex: number,
-  { tasks, isAlone }: CallTasks,
+  { tasks, isAlone, batch }: CallTasks,
   redis: RedisSettings,
   model: object,
 ): TaskCalls | undefined {
   if (context.getMode() === 'retry') return undefined;
   const [token, ...others] = tasks;
-  if (!token || others.length > 0) return undefined;
+  if (!token) return undefined;
   const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
   // An expression may give a text.
-  const reusesResponses = (reuse === true || reuse === 'true') && canIntercept(model);
-  const task = { token, model, isAlone, reusesResponses };
+  const isOn = reuse === true || reuse === 'true';
+  const reusesResponses = isOn && others.length === 0 && canIntercept(model);
+  const task = { token, model, isAlone, batch, reusesResponses };
   return new TaskCalls(
     context,
     (operation) => withRedis(redis, operation),

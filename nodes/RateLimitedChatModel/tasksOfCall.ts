@@ -20,6 +20,8 @@ export interface CallTasks {
   readonly tasks: readonly LiveToken[];
   /** Whether the execution works on nothing else, so that it may be ended for the sake of this task. */
   readonly isAlone: boolean;
+  /** All tasks of the execution, if it has several. */
+  readonly batch?: readonly LiveToken[] | undefined;
   /** The tenant of these tasks, if they all have the same. A test has a tenant, too. */
   readonly tenant?: string | undefined;
   /** Whether these tasks belong to several tenants. */
@@ -28,7 +30,7 @@ export interface CallTasks {
   readonly hiddenBy?: InternalId;
 }
 
-const NONE: CallTasks = { tasks: [], isAlone: false };
+const NONE: CallTasks = { tasks: [], isAlone: false, batch: undefined };
 
 export async function tasksOfCall(context: ISupplyDataFunctions): Promise<CallTasks> {
   const caller = parentContext(context);
@@ -64,6 +66,7 @@ async function findTasks(caller: IExecuteFunctions): Promise<CallTasks> {
     return {
       tasks,
       isAlone: begun.length === 1 && tasks.length === 1,
+      batch: begun.length > 1 ? begun.flatMap((one) => liveTokenOf(one) ?? []) : undefined,
       ...(others.length === 0 ? { tenant } : { hasSeveralTenants: true }),
     };
   } catch {

@@ -60,7 +60,7 @@ export function callbackRequest(
 
 /** The same fields as the status of a task over HTTP. */
 function endOf(callback: DueCallback) {
-  const { state, endedAt, result, reason, error, usage } = decodeTask(callback);
+  const { state, endedAt, result, reason, error, usage, swarmUsage } = decodeTask(callback);
   return {
     state,
     ended_at: isoTime(endedAt),
@@ -68,5 +68,6 @@ function endOf(callback: DueCallback) {
     reason,
     message: error,
     usage,
+    swarm_usage: swarmUsage,
   };
 }

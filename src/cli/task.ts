@@ -147,7 +147,8 @@ function formatTask(task: FoundTask): string {
     ...nextStep(task),
     ...(progress ? [`  progress: ${formatProgress(progress)}`] : []),
     ...(usage ? [`  ${formatUsage(usage)}`] : []),
-    ...priceListWarning(usage).map((warning) => `  ${warning}`),
+    ...(task.swarm_usage ? [`  swarm: ${formatUsage(task.swarm_usage)}`] : []),
+    ...priceListWarning(task.swarm_usage ?? usage).map((warning) => `  ${warning}`),
     ...(result === undefined ? [] : [`  result: ${JSON.stringify(result)}`]),
   ];
   return formatLines(lines);

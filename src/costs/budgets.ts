@@ -8,14 +8,17 @@ import { readTask } from '../redis/taskRecord';
 import { bookAbandonedRequests } from './inFlight';
 import { dayIn, daysOfMonth, endOf, monthOf, UTC } from './periods';
 import { KEEP_MS, recordNotSent } from './recordCosts';
+import { costOfSwarm, type Swarm } from './swarms';
 
-/** A spending limit in billionths of a dollar: for a day, unless it is for a month or a task. */
+/** A spending limit in billionths of a dollar: for a day, unless it is for a month, a task or a swarm. */
 export interface Budget {
   readonly name: string;
   readonly limit: number;
   readonly isMonthly?: boolean | undefined;
   /** The limit is for all requests of this task. */
   readonly task?: TaskName | undefined;
+  /** The limit is for all requests of this swarm. */
+  readonly swarm?: Swarm | undefined;
 }
 
 /** What a request has reserved in its budgets. Booking the request replaces it with the real cost. */
@@ -134,7 +137,7 @@ async function reserve(
       await bookAbandonedRequests(withRedis);
       continue;
     }
-    // A task's cost is in another hash slot, so it is read before the script. If a parallel request of the task was
+    // The cost of a task or swarm is in another hash slot, so it is read before the script. If a parallel request was
     // booked in between, the script saw neither its reservation nor its cost.
     if (reply[0] !== 'reserved' || String(await readLimits()) === String(limits)) return reply;
     await release(withRedis, day, id);
@@ -143,19 +146,20 @@ async function reserve(
 
 /**
  * The name of a budget in reservations. Senders choose the tenant in it, so two things are escaped: zero bytes, which
- * separate the names, and the form of a task's budget. Either would charge the reservation to another budget.
+ * separate the names, and the form of a task's or swarm's budget. Either would charge the reservation to another budget.
  */
-function reservedName({ name, task }: Budget): string {
+function reservedName({ name, task, swarm }: Budget): string {
   const escaped = name.replaceAll('\x01', '\x011').replaceAll('\0', '\x010');
-  return !task && /^task\n.*\n/s.test(name) ? `\x012${escaped}` : escaped;
+  return !task && !swarm && /^task\n.*\n/s.test(name) ? `\x012${escaped}` : escaped;
 }
 
 /** The budgets as the script takes them. */
 async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise<string[]> {
   const all = budgets.map(async (budget) => {
-    const { name, limit, isMonthly, task } = budget;
+    const { name, limit, isMonthly, task, swarm } = budget;
     const period = isMonthly ? 'month' : 'day';
-    const scope = task ? (await readTask(redis, task, 'cost')).cost : period;
+    const ofTask = task && (await readTask(redis, task, 'cost')).cost;
+    const scope = swarm ? await costOfSwarm(redis, swarm) : (ofTask ?? period);
     return [name, limit, scope, reservedName(budget)].map(String);
   });
   return (await Promise.all(all)).flat();

@@ -1,17 +1,20 @@
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS, currentTime } from '../core/time';
-import { parseMembership } from '../domain/groups';
+import { type GroupMembership, parseMembership, serializeMembership } from '../domain/groups';
 import type { LiveToken } from '../domain/task';
-import { type StoredUsage, type Usage, USAGE_FIELDS, USED } from '../domain/usage';
+import { type StoredUsage, SWARM, type Usage, USAGE_FIELDS, USED } from '../domain/usage';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { DAYS_KEPT, HISTORY_TTL_MS, maintainHistory } from './history';
 import { monthOf, UTC } from './periods';
+import { addToSwarm, groupJoinedBy, readLineage } from './swarms';
 
 /** One LLM request, and who pays for it. */
 export interface PaidCall {
   /** Each task pays an equal share. */
   readonly tasks: readonly LiveToken[];
+  /** The swarm of the execution, for a request without a task. */
+  readonly swarm?: string | undefined;
   readonly workflow: { readonly id: string; readonly name: string };
   readonly provider: string;
   readonly model: string;
@@ -54,8 +57,8 @@ export interface Tracking {
 }
 
 /**
- * Books a request for its tasks, their groups, and its day. If a reply from Redis is lost with the connection, the
- * request may count twice: a budget is used up too early rather than too late.
+ * Books a request for its tasks, their groups and swarms, and its day. If a reply from Redis is lost with the connection,
+ * the request may count twice: a budget is used up too early rather than too late.
  */
 export async function recordCosts(withRedis: WithRedis, call: PaidCall): Promise<void> {
   await recordTracked(withRedis, call, { id: '' });
@@ -72,6 +75,9 @@ export async function recordTracked(
   const totals = await Promise.all(
     call.tasks.map((task) => addToTask(withRedis, task, share, tracking)),
   );
+  const { swarm } = call;
+  // Before the day, which ends the reservation.
+  if (swarm) await persist(withRedis, (redis) => addToSwarm(redis, swarm, usage.cost, tracking));
   return await persist(withRedis, (redis) => addToDay(redis, call, usage, totals.flat(), tracking));
 }
 
@@ -107,9 +113,8 @@ async function addToTask(
   { id, step }: Tracking,
 ): Promise<string[]> {
   const { queueId, key, fingerprint, fence } = task;
-  const added = USAGE_FIELDS.filter((name) => share[name] !== 0);
-  const amounts = added.flatMap((name) => [`${USED}${name}`, share[name]]);
-  const [cost, group] = (await persist(withRedis, (redis) =>
+  const amounts = amountsOf(share, USED);
+  const [cost, group, rootOf] = (await persist(withRedis, (redis) =>
     redis.run(
       addUsageScript,
       [redis.keys.task(queueId, key), ...(step ? [redis.keys.costEstimate(id, task)] : [])],
@@ -123,7 +128,55 @@ async function addToTask(
       return redis.run(addUsageScript, [hash], ['writer', child.nonce, '', '', ...amounts]);
     });
   }
-  return cost === undefined ? [] : [cost, `${queueId}\n${key}`];
+  if (cost === undefined) return [];
+  await rollUp(withRedis, task, child, rootOf, share);
+  return [cost, `${queueId}\n${key}`];
+}
+
+const amountsOf = (share: StoredUsage, prefix: string): (string | number)[] =>
+  USAGE_FIELDS.filter((name) => share[name] !== 0).flatMap((name) => [prefix + name, share[name]]);
+
+/** Adds a task's share of a request to its swarm, its ancestors and their groups. @param rootOf empty unless it is a root */
+async function rollUp(
+  withRedis: WithRedis,
+  task: LiveToken,
+  child: GroupMembership | undefined,
+  rootOf: string | undefined,
+  share: StoredUsage,
+): Promise<void> {
+  const above = groupJoinedBy(task) ?? child;
+  const lineage = above && (await persist(withRedis, (redis) => readLineage(redis, above)));
+  const { swarm = rootOf, ancestors = [] } = lineage ?? {};
+  // A join has the same place as the task that it continues.
+  const own = child && serializeMembership(child);
+  const outer = ancestors
+    .flatMap((one) => one.child ?? [])
+    .filter((one) => serializeMembership(one) !== own);
+  const addToChild = (
+    redis: RedisClient,
+    { group, nonce, index }: GroupMembership,
+    isNested: 0 | 1,
+  ) =>
+    redis.run(addNestedUsageScript, redis.keys.group(group), [
+      nonce,
+      index,
+      isNested,
+      ...amountsOf(share, ''),
+    ]);
+  await Promise.all([
+    swarm && persist(withRedis, (redis) => addToSwarm(redis, swarm, share.cost)),
+    child && persist(withRedis, (redis) => addToChild(redis, child, 0)),
+    ...outer.map((one) => persist(withRedis, (redis) => addToChild(redis, one, 1))),
+    ...ancestors.map(({ queueId, key, fingerprint, fence }) =>
+      persist(withRedis, (redis) =>
+        redis.run(
+          addUsageScript,
+          [redis.keys.task(queueId, key)],
+          ['fingerprint', fingerprint, fence, '', ...amountsOf(share, SWARM)],
+        ),
+      ),
+    ),
+  ]);
 }
 
 async function addToDay(
@@ -199,5 +252,6 @@ export async function recordNotSent(
 }
 
 const addUsageScript = luaScript(__dirname, 'addUsage');
+const addNestedUsageScript = luaScript(__dirname, 'addNestedUsage');
 const recordCostsScript = luaScript(__dirname, 'recordCosts');
 const endReservationScript = luaScript(__dirname, 'endReservation');

@@ -40,6 +40,11 @@ export const USED = 'used_';
 /** These fields, in the same order. */
 export const USED_FIELDS = USAGE_FIELDS.map((name) => `${USED}${name}`);
 
+/** Prefix of the same fields for the descendants of a task, and for those of a group's children. */
+export const SWARM = 'swarm_';
+
+export const SWARM_FIELDS = USAGE_FIELDS.map((name) => `${SWARM}${name}`);
+
 /** What a hash of Redis has. Undefined when it has no call. */
 export function usageIn(
   found: Readonly<Record<string, string | undefined>>,
@@ -95,6 +100,19 @@ export function reportUsageIn(
 /** The same by the values of `USED_FIELDS`. */
 export const reportUsed = (values: readonly (string | null)[]): UsageReport | undefined =>
   reportUsageIn(Object.fromEntries(USED_FIELDS.map((name, at) => [name, values[at] ?? undefined])));
+
+/** The usage of a task or a group together with that of all descendants. Undefined when these made no request. */
+export function reportSwarmUsageIn(
+  found: Readonly<Record<string, string | undefined>>,
+): UsageReport | undefined {
+  const below = usageIn(found, SWARM);
+  const own = usageIn(found);
+  if (!below || !own) return below && reportUsageOf(below);
+  const sums = USAGE_FIELDS.map((name) => [name, own[name] + below[name]]);
+  const dates = [own.list_date, below.list_date].filter((date) => date > 0);
+  const list_date = dates.length > 0 ? Math.min(...dates) : 0;
+  return reportUsageOf({ ...(Object.fromEntries(sums) as StoredUsage), list_date });
+}
 
 /** A third of a call is shown as 0.333. */
 const rounded = (count: number) => Math.round(count * 1000) / 1000;

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { messageOf, RejectedError, ValidationError } from '../core/errors';
+import type { Lineage } from '../costs/swarms';
 import { GROUP_TTL_MS, type GroupSettings, joinKey, parseMembership } from '../domain/groups';
 import { HEADER } from '../domain/names';
 import type { DispatchSettings } from '../domain/settings';
@@ -78,6 +79,7 @@ export async function register(
     readonly settings: GroupSettings;
     readonly join: JoinSpec;
     readonly children: readonly Child[];
+    readonly lineage?: Lineage;
     message(child: Child, nonce: string): Promise<Outgoing>;
   },
 ): Promise<Outgoing[] | undefined> {
@@ -106,6 +108,7 @@ export async function register(
     origin === 'event' ? '' : origin.name,
     origin === 'event' || origin.formerName === undefined ? 0 : 1,
     place,
+    work.lineage ? JSON.stringify(work.lineage) : '',
   ]);
   if (state === 'taken') throw groupIdInUse(group);
   if (state !== 'opening') return undefined;

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { RejectedError, ValidationError } from '../core/errors';
+import { startLineage } from '../costs/swarms';
 import {
   type GroupMembership,
   type GroupOptions,
@@ -55,6 +56,10 @@ export interface FanOutWork {
     readonly tenant?: string;
     readonly priority?: number;
   };
+  /** Without a parent: names the execution whose LLM requests belong to the same swarm. */
+  readonly rootExecution?: string | undefined;
+  /** Max Cost per Swarm, in billionths of a dollar. */
+  readonly swarmLimit?: number | undefined;
   readonly traceparent?: string | undefined;
   readonly settings?: GroupOptions | undefined;
   readonly dispatch?: DispatchOptions | undefined;
@@ -143,8 +148,10 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     checkJoin(join, group);
     // An execution that has taken this group may wait for others that it sent with it.
     const keptMs = parent ? KEPT_MS : settings.deadlineMs + DAY_MS;
+    const starter = parent ?? work.rootExecution ?? randomUUID();
     const messages = await register(redis, {
       group,
+      lineage: await startLineage(redis, starter, work.swarmLimit, settings.deadlineMs),
       origin: parent ? 'event' : origin,
       place: work.place,
       queueId,

@@ -1,6 +1,12 @@
 import { ValidationError } from '../core/errors';
 import type { ChildEnd, ClosedBy, GroupCounts } from '../domain/groups';
-import { reportUsageIn, type UsageReport } from '../domain/usage';
+import {
+  reportSwarmUsageIn,
+  reportUsageIn,
+  reportUsageOf,
+  usageIn,
+  type UsageReport,
+} from '../domain/usage';
 import type { JoinCondition } from '../messages/encode';
 import type { Json } from '../core/json';
 import type { RedisClient } from '../redis/client';
@@ -21,6 +27,8 @@ export interface GroupReport extends GroupCounts {
   readonly closed_at?: string | undefined;
   /** What its children used. Absent without a call of a model. */
   readonly usage?: UsageReport | undefined;
+  /** `usage` together with that of the children's descendants. Absent when these made no LLM request. */
+  readonly swarm_usage?: UsageReport | undefined;
 }
 
 export interface ChildReport {
@@ -41,6 +49,8 @@ export interface ChildReport {
   readonly claims?: readonly string[] | undefined;
   /** What its calls of models used until its end. Absent without one. */
   readonly usage?: UsageReport | undefined;
+  /** `usage` together with that of its descendants and hand-offs. Absent when it would be the same. */
+  readonly swarm_usage?: UsageReport | undefined;
 }
 
 export async function getGroup(redis: RedisClient, id: string): Promise<GroupReport> {
@@ -53,6 +63,7 @@ export async function getGroup(redis: RedisClient, id: string): Promise<GroupRep
     found.join === undefined ? undefined : (JSON.parse(found.join) as JoinCondition);
   const total = number('total');
   const usage = reportUsageIn(found);
+  const swarmUsage = reportSwarmUsageIn(found);
   return {
     group_id: id,
     state: (found.state ?? 'unknown') as GroupReport['state'],
@@ -68,6 +79,7 @@ export async function getGroup(redis: RedisClient, id: string): Promise<GroupRep
     deadline: isoTime(found.due),
     closed_at: isoTime(found.closed),
     ...(usage && { usage }),
+    ...(swarmUsage && { swarm_usage: swarmUsage }),
   };
 }
 
@@ -90,29 +102,43 @@ export async function getChildren(
   const length = Math.max(0, Math.min(max, Number(total) - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
-  const [registered, ended, reported] = await redis.ask((client) =>
+  const [registered, ended, reported, used] = await redis.ask((client) =>
     Promise.all([
       client.hmget(children, ...indexes),
       client.hmget(ends, ...indexes),
       client.hmget(results, ...indexes),
+      client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
     ]),
   );
   return registered.flatMap((child, at) => {
     if (child == null) return [];
     const { task_id, key, intent, ref } = JSON.parse(child) as ChildReport;
     const result = reported[at];
+    const end = parseEnd(ended[at]);
     return {
       index: from + at,
       task_id,
       key,
       intent,
       ref,
-      ...parseEnd(ended[at]),
+      ...end,
+      ...swarmUsageOf(used[at], end.usage),
       // Its trigger drops its message when that arrives.
       ...(canceledAt != null && ended[at] == null && { state: 'canceled' as const }),
       ...(result != null && { result: JSON.parse(result) as Json }),
     };
   });
+}
+
+/** @param stored see `addNestedUsage.lua` */
+function swarmUsageOf(
+  stored: string | null | undefined,
+  own: UsageReport | undefined,
+): Pick<ChildReport, 'swarm_usage'> {
+  const usage =
+    stored == null ? undefined : usageIn(JSON.parse(stored) as Record<string, string>, '');
+  const all = usage && reportUsageOf(usage);
+  return all && all.calls > (own?.calls ?? 0) ? { swarm_usage: all } : {};
 }
 
 export function unknownGroup(id: string): ValidationError {

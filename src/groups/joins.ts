@@ -1,11 +1,19 @@
 import { GROUP_TTL_MS } from '../domain/groups';
 import type { WaitingExecution } from '../domain/host';
-import { reportUsed, USED_FIELDS, type UsageReport } from '../domain/usage';
+import {
+  reportSwarmUsageIn,
+  reportUsageIn,
+  SWARM_FIELDS,
+  USED_FIELDS,
+  type UsageReport,
+} from '../domain/usage';
 import { type JoinCondition, joinMessage, type JoinSpec } from '../messages/encode';
 import type { Outgoing } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+
+const USAGE = [...USED_FIELDS, ...SWARM_FIELDS];
 
 /** A group whose join is due. */
 export interface ClosedGroup {
@@ -15,6 +23,7 @@ export interface ClosedGroup {
   /** ms since 1970. */
   readonly closedAt: number;
   readonly usage: UsageReport | undefined;
+  readonly swarmUsage?: UsageReport | undefined;
   /** The execution that continues instead of a join. */
   readonly waiting: WaitingExecution | undefined;
 }
@@ -45,8 +54,8 @@ export function joinPublisher(options: {
   joined(group: string, condition: JoinCondition): void;
 }): Deliver {
   const { redis, queue, publish, joined } = options;
-  return async ({ group, spec, condition, closedAt, usage }, signal) => {
-    await publish(joinMessage(group, spec, condition, queue, closedAt, usage), signal);
+  return async ({ group, spec, condition, closedAt, usage, swarmUsage }, signal) => {
+    await publish(joinMessage(group, spec, condition, queue, closedAt, usage, swarmUsage), signal);
     await redis.run(markJoinedScript, redis.keys.group(group), []);
     joined(group, condition);
     return undefined;
@@ -68,17 +77,19 @@ export class JoinDispatcher extends DueSet {
       async handle(group, signal) {
         const [kind, ...reply] = (await redis.run(closeGroupScript, redis.keys.group(group), [
           'waiting',
-          ...USED_FIELDS,
+          ...USAGE,
         ])) as string[];
         if (kind === 'wait') return Number(reply[0]);
         if (kind !== 'closed') return undefined;
-        const [plan = '', join = '', closedAt, waiting, ...used] = reply;
+        const [plan = '', join = '', closedAt, waiting, ...values] = reply;
+        const used = Object.fromEntries(USAGE.map((name, at) => [name, values[at]]));
         const closed = {
           group,
           spec: JSON.parse(plan) as JoinSpec,
           condition: JSON.parse(join) as JoinCondition,
           closedAt: Number(closedAt),
-          usage: reportUsed(used),
+          usage: reportUsageIn(used),
+          swarmUsage: reportSwarmUsageIn(used),
           waiting: waiting ? (JSON.parse(waiting) as WaitingExecution) : undefined,
         };
         return await deliver(closed, signal);

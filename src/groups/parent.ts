@@ -1,12 +1,12 @@
 import { ValidationError } from '../core/errors';
+import type { SwarmTask } from '../costs/swarms';
 import { type GroupMembership, parseMembership } from '../domain/groups';
 import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 
 /** A task that fans out or is handed off, and the fence of the run that does it. */
-export interface Parent extends TaskName {
-  readonly fence: number;
+export interface Parent extends SwarmTask {
   /** How many tasks led to it, each of which sent the next. */
   readonly round?: number | undefined;
   /** The API client that sent it. */

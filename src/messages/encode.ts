@@ -166,6 +166,7 @@ export function joinMessage(
   queue: string,
   closedAt: number,
   usage?: UsageReport,
+  swarmUsage?: UsageReport,
 ): Outgoing {
   const { nonce = '', intent, tenant, data, claims = claimsWithin(data) } = join;
   const { priority, traceparent, outer, parent, round, callbacks, client } = join;
@@ -177,7 +178,11 @@ export function joinMessage(
     tenant,
     data: { ...data, group: all as JsonObject },
   });
-  const reference = withFacts(usage ? { ...facts, usage } : facts);
+  const reference = withFacts({
+    ...facts,
+    ...(usage && { usage }),
+    ...(swarmUsage && { swarm_usage: swarmUsage }),
+  });
   const message = taskMessage(
     { exchange: '', routingKey: queue, reference, delayMs: 0, headers: {}, priority, traceparent },
     {

@@ -2,6 +2,7 @@ import { currentTime } from '../core/time';
 import type { Budget } from '../costs/budgets';
 import { formatDollars } from '../costs/format';
 import { dayIn, endOf } from '../costs/periods';
+import type { Swarm } from '../costs/swarms';
 import type { TaskName } from '../domain/task';
 import { DOLLAR } from '../domain/usage';
 import type { NodeOutcome } from '../tasks/reportOutcome';
@@ -11,6 +12,7 @@ import type { NodeOutcome } from '../tasks/reportOutcome';
 /** In the order in which they are checked: a limit that lasts longer comes first, because it decides when to retry. */
 export const BUDGET_LABELS = {
   perTask: 'Max Cost per Task',
+  perSwarm: 'Max Cost per Swarm',
   perMonth: 'Max Cost per Month',
   perTenantMonth: 'Max Cost per Tenant and Month',
   perDay: 'Max Cost per Day',
@@ -74,6 +76,24 @@ export function appliedBudgets(settings: readonly BudgetSettings[], payer: Payer
   });
 }
 
+/** The settings with the lowest Max Cost per Swarm, if any has one. */
+export function swarmSettings(settings: readonly BudgetSettings[]): BudgetSettings | undefined {
+  const limited = settings.filter(({ perSwarm }) => perSwarm !== undefined);
+  return limited.sort((a, b) => Number(a.perSwarm) - Number(b.perSwarm))[0];
+}
+
+/** The request's own Max Cost per Swarm applies, or the one that it inherits if that is lower. */
+export function swarmBudget(own: BudgetSettings | undefined, swarm: Swarm): AppliedBudget[] {
+  const limit = Math.min(own?.perSwarm ?? Infinity, swarm.limit ?? Infinity);
+  if (limit === Infinity) return [];
+  const label = labelIn(
+    BUDGET_LABELS.perSwarm,
+    limit === own?.perSwarm ? own.declaredBy : undefined,
+  );
+  // No queue has an empty ID, so this is not the name of a task's budget.
+  return [{ name: `task\n\n${swarm.swarm}`, limit, swarm, label, ifUsedUp: 'dead_letter' }];
+}
+
 function scopeOf(
   field: BudgetField,
   name: string,
@@ -82,6 +102,9 @@ function scopeOf(
   switch (field) {
     case 'perTask':
       return task && { name: `task\n${task.queueId}\n${task.key}`, task };
+    // Its swarm is known only to Redis: see `swarmBudget`.
+    case 'perSwarm':
+      return undefined;
     case 'perDay':
     case 'perMonth':
       return { name, isMonthly: field === 'perMonth' };
@@ -114,7 +137,7 @@ const JITTER_MS = 10 * 60_000;
 
 /** @param cost the least that the budget must have left for the request */
 export function usedUp(
-  { label, limit, task, isMonthly, ifUsedUp }: AppliedBudget,
+  { label, limit, task, swarm, isMonthly, ifUsedUp }: AppliedBudget,
   spent: number,
   cost: number | undefined,
   timeZone: string,
@@ -122,10 +145,14 @@ export function usedUp(
   const dollars = (amount: number) => formatDollars(amount / DOLLAR);
   const next = cost === undefined ? '' : `, and the request may cost ${dollars(cost)}`;
   const message = `The budget for this request is used up: ${label} is ${dollars(limit)}, ${dollars(spent)} are spent${next}`;
-  // Waiting helps neither a task's own budget, nor a request that exceeds the limit of a whole period.
-  const resets = !task && (cost ?? 1) <= limit;
+  // Waiting helps neither the budget of a task or swarm, nor a request that exceeds the limit of a whole period.
+  const resets = !task && !swarm && (cost ?? 1) <= limit;
   const reset = `${isMonthly ? 'the next month begins' : '00:00'} (${timeZone})`;
-  const description = `The model was not called. Raise ${label}${resets ? `, or wait until ${reset}` : ''}. Then replay the task if it was dead-lettered.`;
+  const again =
+    swarm && !swarm.root
+      ? 'start the swarm again, or replay the task that started it'
+      : 'replay the task if it was dead-lettered';
+  const description = `The model was not called. Raise ${label}${resets ? `, or wait until ${reset}` : ''}. Then ${again}.`;
   if (!resets || ifUsedUp === 'dead_letter') {
     const outcome = { kind: 'dead_letter', reason: 'budget_exceeded', message } as const;
     return new BudgetRefusal(message, description, outcome);

@@ -1,8 +1,10 @@
+import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { type BudgetReservation, type ReservationWait, waitForBudgets } from '../costs/budgets';
 import { type InFlightRequest, trackRequest } from '../costs/inFlight';
 import { dayIn } from '../costs/periods';
 import { loadPricing, type Price, type Pricing, type PricingOptions } from '../costs/pricing';
 import { type PaidCall, recordNotSent } from '../costs/recordCosts';
+import { swarmOfExecution, swarmOfRootExecution, swarmOfTask } from '../costs/swarms';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import type { LiveToken } from '../domain/task';
 import { DOLLAR } from '../domain/usage';
@@ -17,6 +19,8 @@ import {
   busy,
   misconfigured,
   type Payer,
+  swarmBudget,
+  swarmSettings,
   usedUp,
 } from './budgetRules';
 
@@ -24,6 +28,8 @@ export interface RequestCostsOptions
   extends PricingOptions, Pick<PaidCall, 'workflow' | 'tenant' | 'tasks'> {
   /** At least one, which may have no limit. */
   readonly budgets: readonly BudgetSettings[];
+  /** Names the execution as the root of a swarm. Only used for requests without a task. */
+  readonly rootExecution?: string | undefined;
   /** In which days and months begin. */
   readonly timeZone: string;
   /** Output tokens to reserve for a request without a maximum. By default `UNBOUNDED_OUTPUT`. */
@@ -43,9 +49,11 @@ const longestResponses = new Map<string, number>();
 
 /** The money side of the LLM requests to one model: who pays, whether there is budget left, and what they cost. */
 export class RequestCosts {
-  /** The budgets that bind these requests. */
+  /** The budgets that bind these requests, except those of their swarms. */
   readonly budgets: readonly AppliedBudget[];
   private readonly payer: Payer;
+  /** Of the execution, for requests without a task. */
+  private readonly swarm: string | undefined;
 
   constructor(private readonly options: RequestCostsOptions) {
     const { workflow, tenant, tasks, budgets } = options;
@@ -53,6 +61,8 @@ export class RequestCosts {
     const task = tasks.length === 1 ? tasks[0] : undefined;
     this.payer = { workflowId: workflow.id, tenant, task };
     this.budgets = appliedBudgets(budgets, this.payer);
+    const root = tasks.length === 0 ? options.rootExecution : undefined;
+    this.swarm = root === undefined ? undefined : swarmOfExecution(root);
   }
 
   /**
@@ -63,14 +73,17 @@ export class RequestCosts {
    */
   async reserve(request: ModelRequest, wait: ReservationWait): Promise<Charge> {
     const { options } = this;
-    options.check?.(this.budgets);
-    const required = this.budgets.length > 0 ? request : undefined;
+    const ofSwarms = await this.swarmBudgets(wait);
+    const budgets = [...ofSwarms.budgets, ...this.budgets];
+    options.check?.(budgets);
+    const required = budgets.length > 0 ? request : undefined;
     const pricing = await loadPricing({ ...options, required });
     try {
       const reserved =
-        this.budgets.length > 0 ? await this.reserveMost(request, pricing, wait) : undefined;
+        budgets.length > 0 ? await this.reserveMost(request, budgets, pricing, wait) : undefined;
       return new Charge(options.withRedis, request, pricing, reserved, {
         tasks: options.tasks,
+        swarm: this.swarm,
         workflow: options.workflow,
         provider: options.model.provider,
         model: request.model,
@@ -81,15 +94,43 @@ export class RequestCosts {
         reservation: reserved?.reservation.id,
       });
     } catch (error) {
-      if (error instanceof BudgetRefusal)
+      // The tasks of several swarms must not end for what one swarm has cost. They run again, each alone.
+      const isOfOne = !ofSwarms.areSeveral || ofSwarms.budgets.length === 0;
+      if (error instanceof BudgetRefusal && isOfOne) {
         await reportRefusal(options.withRedis, options.tasks, error);
+      }
       throw error;
     }
+  }
+
+  /** Read for each request: a fan-out of this execution may have set a limit since the last one. */
+  private async swarmBudgets({ maxMs, signal }: ReservationWait) {
+    const { withRedis, tasks, budgets } = this.options;
+    const own = swarmSettings(budgets);
+    const { swarm } = this;
+    if (tasks.length === 0 && swarm === undefined) return { budgets: [], areSeveral: false };
+    const read = () =>
+      withRedis((redis) =>
+        Promise.all(
+          swarm === undefined
+            ? tasks.map((task) => swarmOfTask(redis, task, own?.perSwarm))
+            : [swarmOfRootExecution(redis, swarm, own?.perSwarm)],
+        ),
+      );
+    const swarms = await retryWhileUnavailable(read, { limitMs: maxMs, signal });
+    const highestFirst = swarms
+      .flatMap((one) => swarmBudget(own, one))
+      .sort((a, b) => b.limit - a.limit);
+    return {
+      budgets: [...new Map(highestFirst.map((budget) => [budget.name, budget])).values()],
+      areSeveral: new Set(swarms.map((one) => one.swarm)).size > 1,
+    };
   }
 
   /** Undefined for a model that is free, which no budget needs to stop. */
   private async reserveMost(
     request: ModelRequest,
+    budgets: readonly AppliedBudget[],
     pricing: Pricing,
     wait: ReservationWait,
   ): Promise<Reserved | undefined> {
@@ -112,7 +153,7 @@ export class RequestCosts {
     if (most === 0) return undefined;
     // Without a bound, `most` is only a guess, which must not be the reason for a refusal.
     const required = isBound ? most : Math.max(least, 1);
-    const asked = { budgets: this.budgets, cost: most, required, timeZone };
+    const asked = { budgets, cost: most, required, timeZone };
     const result = await waitForBudgets(withRedis, asked, wait);
     switch (result.kind) {
       case 'reserved':

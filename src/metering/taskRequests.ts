@@ -6,8 +6,8 @@ import {
   storeTurnRecord,
 } from '../costs/responseCache';
 import type { LiveToken } from '../domain/task';
-import type { WithRedis } from '../redis/client';
-import { watchForStop } from '../tasks/stops';
+import { type WithRedis, withRedisIfFast } from '../redis/client';
+import { areStopped, watchForStop } from '../tasks/stops';
 import { type Origin, originOf, recordOf, type TurnRecord } from './memoryTurns';
 import { type NamedRequest, similarName } from './requestNames';
 import {
@@ -34,6 +34,8 @@ export interface TaskRequestOptions {
   factsOf(response: PlainResponse): ResponseFacts;
   /** Called when the task is stopped while the request is open. Without it a stop is ignored. */
   readonly onStop?: (() => void) | undefined;
+  /** All tasks of the execution, if it has several. The request is stopped only when none of them needs it any more. */
+  readonly batch?: readonly LiveToken[] | undefined;
 }
 
 export interface OpenTaskRequest {
@@ -51,11 +53,14 @@ export interface OpenTaskRequest {
 /** Call it before an LLM request waits for its rate limit and budgets, which a reused response does not need. */
 export async function beginTaskRequest(
   withRedis: WithRedis,
-  { token, request, factsOf, onStop }: TaskRequestOptions,
+  { token, request, factsOf, onStop, batch }: TaskRequestOptions,
 ): Promise<OpenTaskRequest | { readonly kind: 'stopped' }> {
   const resolved = request && (await resolveHistory(withRedis, token, request));
   const { isStopped, answer } = await readAnswer(withRedis, token, resolved?.names);
-  if (isStopped && onStop) return { kind: 'stopped' };
+  const mustStop = batch
+    ? await withRedisIfFast(withRedis, (redis) => areStopped(redis, batch))
+    : isStopped;
+  if (mustStop && onStop) return { kind: 'stopped' };
   const stored = answer === undefined ? undefined : parseResponse(answer);
   const reused = stored && isReusable(factsOf(stored)) ? stored : undefined;
   // A new response may quote the turns of earlier attempts, so it belongs to the history as it is now.
@@ -71,7 +76,7 @@ export async function beginTaskRequest(
         facts.finalText !== undefined && recordTurn(withRedis, token, source, facts.finalText),
       ]);
     },
-    close: onStop && !reused ? watchForStop(withRedis, token, onStop) : () => undefined,
+    close: onStop && !reused ? watchForStop(withRedis, token, onStop, batch) : () => undefined,
   };
 }
 

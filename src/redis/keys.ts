@@ -221,6 +221,9 @@ export class Keys {
     };
   }
 
+  /** Hash: the ledger of a swarm. `updateSwarm.lua` describes it. */
+  readonly swarm = (id: string) => `${this.base}:{swarm|${short(id)}}:swarm`;
+
   /** Hash: usage by queue and model since the beginning, for metrics. */
   readonly costTotals = () => `${this.base}:{costs}:totals`;
 

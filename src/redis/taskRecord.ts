@@ -1,5 +1,11 @@
 import type { TaskName, TaskState } from '../domain/task';
-import { reportUsageIn, USED, USED_FIELDS } from '../domain/usage';
+import {
+  reportSwarmUsageIn,
+  reportUsageIn,
+  SWARM_FIELDS,
+  USED,
+  USED_FIELDS,
+} from '../domain/usage';
 import type { RedisClient } from './client';
 
 /*
@@ -147,6 +153,15 @@ const FIELDS = {
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** The cost in `usage`, in billionths of a dollar. */
   cost: counter(`${USED}cost`),
+
+  // Swarm: see costs/swarms.ts
+  /** `usage` together with that of all descendants. Undefined when these made no request. */
+  swarmUsage: { names: [...USED_FIELDS, ...SWARM_FIELDS], decode: reportSwarmUsageIn },
+  /** The swarm whose root the task is, from its first fan-out on, and what the task had cost by then. */
+  swarm: text('swarm'),
+  swarmRootCost: number('swarm_root_cost'),
+  /** The lowest Max Cost per Swarm that its own requests and fan-outs had, in billionths of a dollar. */
+  swarmLimit: number('swarm_limit'),
 
   // End
   endedAt: number('ended'),

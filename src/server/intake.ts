@@ -128,7 +128,15 @@ export interface RequestNames {
 /** What the owner of an address learns about the task. Times are ISO. */
 export interface TaskStatus extends Pick<
   TaskReport,
-  'first_seen' | 'ended_at' | 'due_at' | 'reason' | 'message' | 'result' | 'usage' | 'progress'
+  | 'first_seen'
+  | 'ended_at'
+  | 'due_at'
+  | 'reason'
+  | 'message'
+  | 'result'
+  | 'usage'
+  | 'swarm_usage'
+  | 'progress'
 > {
   /** `queued` until the first attempt begins, and again when the task is forgotten. */
   readonly state: Exclude<TaskReport['state'], 'unknown'> | 'queued';
@@ -245,9 +253,9 @@ export class Intake {
         : await queryTask(redis, { queueId, key, scope: { match: 'key' } });
     if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
-    const { reason, message, result, usage, progress } = report;
+    const { reason, message, result, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;
-    const details = { reason, message, result, usage, progress };
+    const details = { reason, message, result, usage, swarm_usage, progress };
     return { state, attempt, first_seen, ended_at, due_at, ...details };
   }
 

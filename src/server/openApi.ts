@@ -53,6 +53,27 @@ const object = (properties: object, required: readonly string[] = []) => ({
 });
 const list = (items: object) => ({ type: 'array', items });
 
+const USAGE = object({
+  calls: { type: 'number' },
+  input_tokens: { type: 'integer' },
+  cached_tokens: { type: 'integer', description: 'Part of the input tokens' },
+  output_tokens: { type: 'integer' },
+  cost_usd: { type: ['number', 'null'], description: 'Null when no price is known' },
+  unpriced_calls: {
+    type: 'number',
+    description: 'Requests without a known price, which the cost lacks',
+  },
+  is_estimated: {
+    const: true,
+    description: 'The cost of some requests is an estimate, or shared with other tasks',
+  },
+  price_list_date: {
+    type: 'string',
+    format: 'date',
+    description: 'Date of the oldest price list that was used',
+  },
+});
+
 /**
  * The OpenAPI 3.1 description of the intake: a path for each queue, with the schema of each intent.
  *
@@ -142,28 +163,13 @@ export function openApi(
               description: 'What the workflow reported last about this attempt',
             },
             usage: {
-              ...object({
-                calls: { type: 'number' },
-                input_tokens: { type: 'integer' },
-                cached_tokens: { type: 'integer', description: 'Part of the input tokens' },
-                output_tokens: { type: 'integer' },
-                cost_usd: { type: ['number', 'null'], description: 'Null when no price is known' },
-                unpriced_calls: {
-                  type: 'number',
-                  description: 'Requests without a known price, which the cost lacks',
-                },
-                is_estimated: {
-                  const: true,
-                  description:
-                    'The cost of some requests is an estimate, or shared with other tasks',
-                },
-                price_list_date: {
-                  type: 'string',
-                  format: 'date',
-                  description: 'Date of the oldest price list that was used',
-                },
-              }),
+              ...USAGE,
               description: 'What its LLM requests used; absent when there was none',
+            },
+            swarm_usage: {
+              ...USAGE,
+              description:
+                'The same together with all tasks that it fanned out, at any depth; absent when these made no LLM request',
             },
           },
           ['state', 'attempt'],

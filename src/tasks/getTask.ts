@@ -122,6 +122,8 @@ export interface TaskReport {
   readonly claims?: readonly string[] | undefined;
   /** What all of its attempts used, also those before a replay. Absent without a call of a model. */
   readonly usage?: UsageReport | undefined;
+  /** `usage` together with that of everything that it fanned out, at any depth. Absent when that made no LLM request. */
+  readonly swarm_usage?: UsageReport | undefined;
   /** How far its run has come. Absent when it reported nothing, and after its end. */
   readonly progress?: TaskProgress | undefined;
   /** Who is called back at its end. Absent when nobody asked for it. */
@@ -243,6 +245,7 @@ async function reportRecord(
     result,
     ...(claims && { claims }),
     usage: found.usage,
+    ...(found.swarmUsage && { swarm_usage: found.swarmUsage }),
     progress: progressIn(found),
     ...(found.callbacks && { callbacks: await reportCallbacksOf(redis, queueId, found.callbacks) }),
     history: readHistory(found, await groupsOf(redis, found.childGroups)),

@@ -1,31 +1,59 @@
 import type { TaskName } from '../domain/task';
-import type { WithRedis } from '../redis/client';
+import type { RedisClient, WithRedis } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
 
 /** How often the state of the task is read, ms: a message may be lost while a connection is down. */
 const CHECK_MS = 10_000;
 
-/** Calls `onStop` when a person stops the task (`stopTask`). @returns a function that ends it */
+/** The first check finds a stop that was announced before the subscription began, ms. */
+const FIRST_CHECK_MS = 1000;
+
+/** Whether an execution with these tasks must end: one of them was stopped, and no other still needs it. */
+export async function areStopped(redis: RedisClient, tasks: readonly TaskName[]): Promise<boolean> {
+  const records = await Promise.all(
+    tasks.map((task) => readTask(redis, task, 'isStopped', 'endedAt')),
+  );
+  return (
+    records.some(({ isStopped }) => isStopped) &&
+    records.every(({ isStopped, endedAt }) => isStopped || endedAt !== undefined)
+  );
+}
+
+/**
+ * Calls `onStop` when a person stops the task (`stopTask`).
+ *
+ * @param batch all tasks of its execution, which are of one queue. They must all be stopped, or have ended
+ * @returns a function that ends it
+ */
 export function watchForStop(
   withRedis: WithRedis,
-  { queueId, key }: TaskName,
+  task: TaskName,
   onStop: () => void,
+  batch: readonly TaskName[] = [task],
 ): () => void {
   let end = (): void => undefined;
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
   const watching = withRedis(async (redis) => {
-    const stopListening = redis.listen(redis.keys.stops(queueId), (stopped) => {
-      if (stopped === key) onStop();
+    let isWatching = true;
+    const check = (): void =>
+      void areStopped(redis, batch).then(
+        (is) => is && isWatching && onStop(),
+        () => undefined,
+      );
+    const stopListening = redis.listen(redis.keys.stops(task.queueId), (stopped) => {
+      if (!batch.some(({ key }) => key === stopped)) return;
+      if (batch.length === 1) onStop();
+      else check();
     });
-    const check = async (): Promise<void> => {
-      const { isStopped } = await readTask(redis, { queueId, key }, 'isStopped');
-      if (isStopped) onStop();
-    };
-    const timer = setInterval(() => void check().catch(() => undefined), CHECK_MS).unref();
+    const timers = [
+      setTimeout(check, FIRST_CHECK_MS).unref(),
+      setInterval(check, CHECK_MS).unref(),
+    ];
     await ended;
-    clearInterval(timer);
+    isWatching = false;
+    timers.forEach(clearTimeout);
     stopListening();
   });
   // Without Redis nobody can stop a task either.

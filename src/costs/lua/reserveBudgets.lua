@@ -8,7 +8,7 @@
 --   of requests in flight; for monthly budgets, the budgets of each day of the month.
 -- ARGV: the reservation; cost; required; how long the reservation lasts, and how long the periods are kept (ms); when the
 --   day and the month end (ms since 1970); then for each budget its name, its limit, `day`, `month` or what its task
---   has spent, and its name in reservations.
+--   or swarm has spent, and its name in reservations.
 -- Reply: reserved | wait | abandoned (their estimates must be booked first) | used_up, index of the budget, spent.
 -- include costs/runningCosts
 local function period_at(at, ends_at)

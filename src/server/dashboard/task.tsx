@@ -89,7 +89,8 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
   const report = deadLetter ? withDeadLetter(props.report, deadLetter) : props.report;
   const { key, state, due_at: due, reason, message, usage, result, progress } = report;
   const isStopped = reason === STOPPED;
-  const { waits_for: wait, conversation } = report;
+  const { waits_for: wait, conversation, swarm_usage: swarmUsage } = report;
+  const hasOpenGroup = report.history.some(({ group }) => group?.state === 'open');
   const isUnfinished =
     ['running', 'retrying', 'waiting'].includes(state) || (conversation && state === 'queued');
   const execution = (id: string | null | undefined) => {
@@ -124,14 +125,14 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
           {message} {reason && `(${reason})`}
         </p>
       )}
-      {mayAct && isUnfinished && (
+      {mayAct && (isUnfinished || hasOpenGroup) && (
         <form method="post" action="cancel">
           <input type="hidden" name="queue" value={queue} />
           <input type="hidden" name="key" value={key} />
           {Object.entries({ type: scope.match, tenant: scope.tenant, client: scope.client }).map(
             ([field, value]) => value && <input type="hidden" name={field} value={value} />,
           )}
-          <button class="bad">Cancel</button>{' '}
+          <button class="bad">{hasOpenGroup ? 'Cancel swarm' : 'Cancel'}</button>{' '}
           <label>
             <input type="checkbox" name="stop" checked /> and stop its execution at the calls of
             models
@@ -161,7 +162,8 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
       />
       <p>Last execution: {execution(deadLetter?.execution ?? report.execution)}</p>
       {usage && <p>Models: {formatUsage(usage)}</p>}
-      <PriceListWarning usage={usage} />
+      {swarmUsage && <p>Whole swarm: {formatUsage(swarmUsage)}</p>}
+      <PriceListWarning usage={swarmUsage ?? usage} />
       {result !== undefined && <Json title="Result" value={result} />}
       {deadLetter && <Json title="Content" value={deadLetter.body} />}
       {deadLetter && <Json title="Headers" value={deadLetter.headers} />}

@@ -1,6 +1,7 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  BUDGET_LABELS,
   type ChildRequest,
   dispatchSchema,
   fanOut,
@@ -26,6 +27,8 @@ import {
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS, splitList } from '../../../shared/parameters';
 import { originOfExecution, readTrace } from '../../../executions/origin';
+import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
+import { dollarsField } from '../../../shared/dollars';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';
@@ -58,6 +61,11 @@ export const fanOutOptions = {
     'Deadline (Minutes)',
     'The join is sent then at the latest, with the results that there are. Up to 43,200 (30 days).',
     { min: 1, default: DEFAULTS.deadlineMs / MINUTE_MS },
+  ),
+  maxCostPerSwarm: dollarsField(
+    BUDGET_LABELS.perSwarm,
+    'Dollars for all LLM requests of this task or execution and of everything that it fans out, at any depth. Rate-Limited Chat Model does not send a request that would exceed it.',
+    5,
   ),
   joinIntent: field.text('Join Intent', 'Intent of the join', { default: DEFAULTS.joinIntent }),
   joinData: field.json('Join Data', 'JSON object to add to the data of the join', {
@@ -281,6 +289,8 @@ export function groupReader(run: GroupRun, form: Form) {
       request: (index: number) => children[index] as ChildRequest,
       withRedis,
       passOn: reach.passOn,
+      rootExecution: token?.test === false ? undefined : await rootExecutionOf(context),
+      swarmLimit: swarmLimitOf(context, first),
       parent: token?.test === false ? token : undefined,
     };
     return { work, children, token, reach };

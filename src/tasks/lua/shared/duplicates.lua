@@ -126,7 +126,7 @@ local function history_before_replay(key, task)
 end
 
 -- What a replay takes over from the work that it repeats.
-local KEPT = {'conversation', 'answers', unpack(USAGE_FIELDS)}
+local KEPT = {'conversation', 'answers', 'swarm', 'swarm_root_cost', unpack(USAGE_FIELDS)}
 
 -- Only messages that the task scheduled itself: the first one in `ids` is the sender's.
 local function mark_delayed_messages(key, task, ms)
