@@ -27,7 +27,7 @@ import {
   register,
 } from './children';
 import { installationId } from './continuation';
-import { delegate, type Parent, readParentTask } from './parent';
+import { delegate, dropIfCanceled, type Parent, readParentTask } from './parent';
 
 export interface FanOutWork {
   readonly count: number;
@@ -180,7 +180,11 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       const successor = isSuccessor
         ? { key: await joinKeyOf(redis, group), callbacks: passed }
         : undefined;
-      await delegate(redis, parent, outer || callbacks.length > 0 ? group : '', group, successor);
+      const to = outer || callbacks.length > 0 ? group : '';
+      await delegate(redis, parent, to, group, successor).catch(async (error: unknown) => {
+        if (messages) await dropIfCanceled(redis, parent, group);
+        throw error;
+      });
     }
     const { window } = dispatchSettings;
     const published = await publishChildren(redis, publisher, group, messages, window);

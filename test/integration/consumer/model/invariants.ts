@@ -64,6 +64,9 @@ export class Invariants {
   /** IDs of the messages of tasks that are done or canceled, as far as Redis has not lost them. */
   readonly endedMessages = new Set<string>();
 
+  /** Redis keys of all tasks that a script was called for. */
+  readonly taskKeys = new Set<string>();
+
   constructor(private readonly real: RealRedis) {}
 
   /** A client whose calls are checked. */
@@ -94,6 +97,7 @@ export class Invariants {
       for (const invariant of [...brokenInvariants(transition), ...this.brokenStarts(transition)]) {
         this.violations.push(`${invariant}: ${JSON.stringify(transition)}`);
       }
+      this.taskKeys.add(key);
       this.remember(key, change.after);
       const { state, fingerprint = '' } = change.before;
       if (state === 'dead_lettered' && fingerprint !== change.after.fingerprint) {

@@ -93,6 +93,10 @@ export class SimulatedProcess {
     this.ctx.pendingOutcomes.stop();
   }
 
+  get name(): string {
+    return this.options.name;
+  }
+
   get unacked(): Message[] {
     return [...this.channel.unacked.values()];
   }

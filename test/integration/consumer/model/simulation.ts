@@ -255,7 +255,7 @@ export class Simulation {
     await this.client.unlink(...this.taskKeys(), ...markers, keys.pendingOutcomes(this.queueId));
   }
 
-  private taskKeys(): string[] {
+  protected taskKeys(): string[] {
     const keys = this.published.map(({ key }) => this.real.client.keys.task(this.queueId, key));
     return [...new Set(keys)];
   }

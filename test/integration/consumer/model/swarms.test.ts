@@ -1,0 +1,151 @@
+import { randomInt } from 'node:crypto';
+
+import * as fc from 'fast-check';
+
+import type { RunEnd } from '../../../../src/domain/outcome';
+import { eventsFor, index, makeRepeatable, mostly, pick, weighted } from './randomEvents';
+import { openRealRedis, type RealRedis } from './redis';
+import type { CallEnd } from './simulatedProcess';
+import { LEASE_MS, PAUSE_MS } from './simulation';
+import { ROOT, SwarmSimulation } from './swarms/simulation';
+
+jest.mock('../../../../src/rabbitmq/publisher', () =>
+  jest.requireActual<object>('./simulatedPublishers'),
+);
+
+/** The variables are those of model.test.ts. */
+const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
+const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
+const RUNS = Number(MODEL_RUNS ?? 60);
+
+jest.setTimeout(RUNS * 2000 + 120_000);
+
+let real: RealRedis;
+beforeAll(async () => {
+  real = await openRealRedis();
+});
+afterAll(() => real.close());
+beforeEach(makeRepeatable);
+afterEach(() => void jest.restoreAllMocks());
+
+const event = eventsFor<SwarmSimulation>();
+/** Enough for most operations to finish, or only their first calls. */
+const steps = mostly(30, 0, 1, 2, 3, 5, 8, 11);
+
+const ENDS: Record<string, RunEnd> = {
+  succeeds: { kind: 'succeeded' },
+  fails: { kind: 'failed', error: { name: 'Error', message: 'broken' } },
+  waits: { kind: 'waiting' },
+};
+
+const events = fc.oneof(
+  weighted(
+    8,
+    event('take', { process: index, message: index, steps }, async (swarm, given) => {
+      if (swarm.broker.ready.length > 0)
+        await swarm.take(given.process, given.steps, given.message);
+    }),
+  ),
+  weighted(
+    5,
+    event(
+      'fan out',
+      { run: index, count: fc.constantFrom(1, 2, 3), waits: fc.boolean(), steps },
+      async (swarm, given) => {
+        const run = pick(swarm.idleRuns, given.run);
+        if (!run) return;
+        await swarm.fanOut(run, given.count, given.waits);
+        await run.process.steps(given.steps);
+      },
+    ),
+  ),
+  weighted(
+    3,
+    event('request', { run: index }, async (swarm, given) => {
+      const run = pick(swarm.idleRuns, given.run);
+      if (run) await swarm.request(run);
+    }),
+  ),
+  weighted(
+    4,
+    event(
+      'end',
+      { run: index, how: mostly('succeeds', 'fails', 'waits'), steps },
+      async (swarm, given) => {
+        const run = pick(swarm.idleRuns, given.run);
+        if (run) await swarm.end(ENDS[given.how] as RunEnd, given.steps, run);
+      },
+    ),
+  ),
+  weighted(
+    4,
+    event(
+      'step',
+      {
+        process: index,
+        call: index,
+        end: mostly<CallEnd>('answered', 'unanswered', 'lost_before'),
+      },
+      (swarm, { process, call, end }) => swarm.process(process).step(call, end),
+    ),
+  ),
+  weighted(
+    2,
+    event('join', { process: index, steps }, async (swarm, given) => {
+      const process = swarm.process(given.process);
+      process.ctx.joins.request();
+      await jest.advanceTimersByTimeAsync(0);
+      await process.steps(given.steps);
+    }),
+  ),
+  event(
+    'cancel',
+    { what: fc.constantFrom('root', 'task', 'group'), which: index, process: index, steps },
+    async (swarm, { what, which, ...given }) => {
+      const tasks = swarm.runs.map(({ token }) => token.key);
+      const target = pick(
+        { root: [ROOT], task: tasks, group: [...swarm.groups.keys()] }[what],
+        which,
+      );
+      if (target === undefined) return;
+      await swarm.cancel(target, swarm.process(given.process));
+      await swarm.process(given.process).steps(given.steps);
+    },
+  ),
+  event(
+    'disturb',
+    { how: fc.constantFrom('crash', 'pass', 'notify'), process: index },
+    async (swarm, given) => {
+      if (given.how === 'crash') swarm.crash(given.process);
+      else if (given.how === 'notify') await swarm.notify(true);
+      else {
+        await swarm.pass(LEASE_MS + 1000);
+        await jest.advanceTimersByTimeAsync(PAUSE_MS);
+      }
+    },
+  ),
+);
+
+test(`a cancel reaches the whole swarm, and its usage adds up, whatever happens in whatever order (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+  const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
+  await fc.assert(
+    fc.asyncProperty(fc.boolean(), fc.array(events, length), async (waits, played) => {
+      const swarm = new SwarmSimulation(real);
+      try {
+        swarm.publish({ key: ROOT, version: 0 }, 'root message');
+        await swarm.take(0, 30);
+        await swarm.request(swarm.run());
+        await swarm.fanOut(swarm.run(), 2, waits);
+        await swarm.process(0).steps(30);
+        for (const one of played) {
+          await one.happen(swarm);
+          await swarm.verifyStops();
+        }
+        await swarm.finish();
+      } finally {
+        await swarm.remove();
+      }
+    }),
+    { numRuns: RUNS, seed: Number(MODEL_SEED), ...(MODEL_PATH && { path: MODEL_PATH }) },
+  );
+});

@@ -1,0 +1,204 @@
+import { UnavailableError } from '../../../../../src/core/errors';
+import { recordCosts } from '../../../../../src/costs/recordCosts';
+import { costOfSwarm, swarmOfTask } from '../../../../../src/costs/swarms';
+import { joinKeyOf } from '../../../../../src/groups/children';
+import { fanOut } from '../../../../../src/groups/fanOut';
+import { getChildren, getGroup } from '../../../../../src/groups/get';
+import type { CheckingPublisher } from '../../../../../src/rabbitmq/bulkPublishing';
+import type { RedisClient } from '../../../../../src/redis/client';
+import { readTask } from '../../../../../src/redis/taskRecord';
+import { cancelGroup, cancelSwarm } from '../../../../../src/tasks/cancelSwarm';
+import { complete, makeAllCalls } from '../completion';
+import { QUEUE } from '../simulatedBroker';
+import { settled, type SimulatedProcess } from '../simulatedProcess';
+import { publishers } from '../simulatedPublishers';
+import { ifRefused, type SimulatedRun, Simulation } from '../simulation';
+
+export const ROOT = 'root';
+
+interface Cancel {
+  readonly target: string;
+  isDone: boolean;
+}
+
+const CHILD_KEY = /^child-(\w+)-\w+-(\d+)$/;
+const JOIN_KEY = /^join-(\w+)-\w+$/;
+const STOP = { stop: true };
+
+/** One swarm whose tasks, at any depth, share a queue. Fan-outs and cancels are interleaved call by call. */
+export class SwarmSimulation extends Simulation {
+  /** The task that fanned each group out. */
+  readonly groups = new Map<string, string>();
+  private readonly cancels: Cancel[] = [];
+  private readonly fanningOut = new Set<SimulatedRun>();
+  /** The task of each LLM request. */
+  private readonly requests: string[] = [];
+
+  /** Runs whose execution is between two nodes. */
+  get idleRuns(): SimulatedRun[] {
+    return this.liveRuns.filter((run) => !this.fanningOut.has(run));
+  }
+
+  /** @param waits as Run in Parallel, whose group has no join */
+  async fanOut(run: SimulatedRun, count: number, waits: boolean): Promise<void> {
+    const { process, token } = run;
+    const publisher = publishers.get(process.name) as CheckingPublisher;
+    this.fanningOut.add(run);
+    void fanOut(
+      {
+        count,
+        request: () => ({ to: { kind: 'queue', queue: QUEUE }, intent: 'model', ref: 'part' }),
+        publisher,
+        withRedis: (operation) => operation(this.noting(process.ctx.redis, token.key)),
+        parent: token,
+        place: String(waits),
+        settings: { maxDepth: 32 },
+      },
+      waits ? { installation: 'model', asked: [] } : undefined,
+    )
+      .catch((error: unknown) => {
+        const { name, message } = error as Error;
+        this.endRun(run, { kind: 'failed', error: { name, message } });
+      })
+      .finally(() => this.fanningOut.delete(run));
+    await settled();
+  }
+
+  /** @param target key of a task, or ID of a group */
+  async cancel(target: string, process: SimulatedProcess): Promise<void> {
+    const cancel = { target, isDone: false };
+    this.cancels.push(cancel);
+    await this.attempt(cancel, process);
+  }
+
+  async request({ token }: SimulatedRun): Promise<void> {
+    this.requests.push(token.key);
+    await recordCosts((operation) => operation(this.redis), {
+      ...{ tasks: [token], workflow: { id: 'w', name: 'w' }, provider: 'p', model: 'm' },
+      ...{ tenant: '', budgets: [], day: '2026-12-24' },
+      used: { calls: 1, input: 1, cached: 0, output: 1, cost: 1000, unpriced: 0 },
+    });
+  }
+
+  /** Once a cancel has returned, no execution below its target may make an LLM request. */
+  async verifyStops(): Promise<void> {
+    this.verify();
+    for (const { token } of this.liveRuns) {
+      if (!this.isCanceled(token.key)) continue;
+      const { state, isStopped } = await readTask(this.redis, token, 'state', 'isStopped');
+      if (isStopped || state === 'done' || state === 'dead_lettered') continue;
+      throw new Error(`${token.key} is ${state} and not stopped, although its swarm is canceled`);
+    }
+  }
+
+  /** Repeats the cancels that failed, as their users would, and lets everything end. */
+  async finish(): Promise<void> {
+    await makeAllCalls(this);
+    for (const cancel of this.cancels) {
+      if (!cancel.isDone) await this.attempt(cancel, this.process(0));
+      await makeAllCalls(this);
+    }
+    await this.verifyStops();
+    const canceled = new Set(await this.notAdmittedOfCanceled());
+    do {
+      await complete(this, [{ kind: 'succeeded' }]);
+      this.process(0).ctx.joins.request();
+      await makeAllCalls(this);
+    } while (this.broker.ready.length > 0);
+    const ran = this.runs.find(({ token }) => canceled.has(token.key));
+    if (ran) throw new Error(`${ran.token.key} began after its swarm was canceled`);
+    await this.verifyGroups();
+    await this.verifyUsage();
+  }
+
+  /** Keys of the children and joins below a cancel that had no lease when it returned. */
+  private async notAdmittedOfCanceled(): Promise<string[]> {
+    const keys: string[] = [];
+    for (const group of this.groups.keys()) {
+      if ((await getGroup(this.redis, group)).state === 'unknown') continue;
+      const children = await getChildren(this.redis, group, 0, 10);
+      keys.push(...children.map(({ key }) => key), await joinKeyOf(this.redis, group));
+    }
+    const begun = new Set(this.runs.map(({ token }) => token.key));
+    return keys.filter((key) => this.isCanceled(key) && !begun.has(key));
+  }
+
+  private async verifyGroups(): Promise<void> {
+    for (const group of this.groups.keys()) {
+      const report = await getGroup(this.redis, group);
+      const { state, total, done, dead_lettered, canceled, unpublished, open } = report;
+      expect(done + dead_lettered + canceled + unpublished + open).toBe(total);
+      const hasBegun = this.runs.some(({ token }) => CHILD_KEY.exec(token.key)?.[1] === group);
+      if (hasBegun && this.isCanceled(group))
+        expect({ state, open }).toEqual({ state: 'closed', open: 0 });
+    }
+  }
+
+  private async verifyUsage(): Promise<void> {
+    const below = (name: string) =>
+      this.requests.filter((key) => this.chainOf(key).includes(name)).length;
+    for (const { token } of this.runs) {
+      const { swarmUsage, usage } = await readTask(this.redis, token, 'swarmUsage', 'usage');
+      const own = this.requests.filter((key) => key === token.key).length;
+      const expected = JOIN_KEY.test(token.key) ? own : below(token.key);
+      expect([token.key, (swarmUsage ?? usage)?.calls ?? 0]).toEqual([token.key, expected]);
+      const swarm = await swarmOfTask(this.redis, token, undefined);
+      expect(await costOfSwarm(this.redis, swarm)).toBe(1000 * this.requests.length);
+    }
+    for (const group of this.groups.keys()) {
+      const { state, usage, swarm_usage: all = usage } = await getGroup(this.redis, group);
+      if (state === 'unknown') continue;
+      const children = await getChildren(this.redis, group, 0, 10);
+      const expected = children.map(({ key }) => below(key));
+      expect(children.map((child) => (child.swarm_usage ?? child.usage)?.calls ?? 0)).toEqual(
+        expected,
+      );
+      expect(all?.calls ?? 0).toBe(expected.reduce((sum, calls) => sum + calls, 0));
+    }
+  }
+
+  private async attempt(cancel: Cancel, process: SimulatedProcess): Promise<void> {
+    const { redis } = process.ctx;
+    const { target: key } = cancel;
+    const canceling = this.groups.has(key)
+      ? cancelGroup(redis, key, STOP)
+      : cancelSwarm(redis, { queueId: this.queueId, key }, STOP);
+    void canceling.then(
+      () => (cancel.isDone = true),
+      (error: unknown) => error instanceof UnavailableError || ifRefused(error),
+    );
+    await settled();
+  }
+
+  /** Canceling a group leaves its own join alone. */
+  private isCanceled(name: string): boolean {
+    const chain = this.chainOf(name);
+    return this.cancels.some(({ target, isDone }) => {
+      const at = chain.indexOf(target);
+      const isThroughJoin = JOIN_KEY.test(chain[at - 1] ?? '');
+      return isDone && at >= 0 && !(this.groups.has(target) && isThroughJoin);
+    });
+  }
+
+  /** A task or group, and everything above it. */
+  private chainOf(name: string): string[] {
+    const above = this.groups.get(name) ?? (CHILD_KEY.exec(name) ?? JOIN_KEY.exec(name))?.[1];
+    return above === undefined ? [name] : [name, ...this.chainOf(above)];
+  }
+
+  /** A client that notes which groups a task registers. */
+  private noting(redis: RedisClient, parent: string): RedisClient {
+    const run: RedisClient['run'] = async (script, keys, args) => {
+      const [, group = ''] = /group\|(\w+)/.exec(keys[0] ?? '') ?? [];
+      if (script.name === 'openGroup') this.groups.set(group, parent);
+      return await redis.run(script, keys, args);
+    };
+    return new Proxy(redis, {
+      get: (target, name) => (name === 'run' ? run : target[name as keyof RedisClient]) as unknown,
+    });
+  }
+
+  protected override taskKeys(): string[] {
+    return [...new Set([...super.taskKeys(), ...this.invariants.taskKeys])];
+  }
+}
