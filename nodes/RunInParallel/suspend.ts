@@ -2,7 +2,7 @@ import { type IExecuteFunctions, WAIT_INDEFINITELY } from 'n8n-workflow';
 
 import { takeGroup } from '../../src';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { executionIdentity } from '../internals/executionRecord';
+import { waitingExecution } from '../internals/executionRecord';
 import type { Plan, SentGroup } from './types';
 
 /** Takes the groups if all have ended. Otherwise suspends the execution, and returns undefined. */
@@ -26,10 +26,6 @@ export async function takeOrSuspend(
 /** @returns undefined when the execution has to wait */
 async function take(context: IExecuteFunctions, { id }: SentGroup): Promise<Plan | undefined> {
   const withRedis = await requireRedis(context);
-  const waiting = {
-    execution: context.getExecutionId(),
-    node: context.getNode().id,
-    secret: executionIdentity(context).resumeToken,
-  };
+  const waiting = waitingExecution(context);
   return await withRedis((redis) => takeGroup(redis, id, waiting));
 }

@@ -5,6 +5,7 @@ import type {
   ITaskData,
 } from 'n8n-workflow';
 
+import type { WaitingExecution } from '../../src';
 import { undeclared } from './context';
 
 /* Reads n8n's record of the running execution, and the records of the executions that called it. */
@@ -29,6 +30,32 @@ const identityIn = (record: IRunExecutionData | undefined): ExecutionIdentity =>
 
 export const executionIdentity = (context: object): ExecutionIdentity =>
   identityIn(undeclared(context).runExecutionData);
+
+const startOf = (record: IRunExecutionData | undefined): number | undefined =>
+  runsOf(record).find(isFirst)?.startTime;
+
+/** This execution and node, as a group stores them while the execution waits. */
+export function waitingExecution(
+  context: Pick<IExecuteFunctions, 'getExecutionId' | 'getNode'>,
+): WaitingExecution {
+  const record = undeclared(context).runExecutionData;
+  const secret = record?.resumeToken;
+  return {
+    execution: context.getExecutionId(),
+    node: context.getNode().id,
+    ...(secret === undefined ? { startedAt: startOf(record) } : { secret }),
+  };
+}
+
+/**
+ * Whether a record from this n8n's database belongs to the waiting execution. The ID does not prove that: installations
+ * with the same encryption key share their groups, and each numbers its executions from 1. While an execution runs, its
+ * record may lack the proof, so a negative answer is not final.
+ */
+export function isRecordOf(record: IRunExecutionData, waiting: WaitingExecution): boolean {
+  if (record.resumeToken !== waiting.secret) return false;
+  return waiting.startedAt === undefined || waiting.startedAt === startOf(record);
+}
 
 export function firstNodeName(context: object): string | undefined {
   const nodes = Object.entries(undeclared(context).runExecutionData?.resultData.runData ?? {});

@@ -54,6 +54,8 @@ export interface WaitingExecution {
   readonly node: string;
   /** The secret that the host gave the execution, if it gives any. */
   readonly secret?: string | undefined;
+  /** When its first node started, ms since 1970. Identifies an execution that has no secret. */
+  readonly startedAt?: number | undefined;
 }
 
 /** Starts workflows: n8n, or a stand-in in benchmarks. */
