@@ -124,11 +124,17 @@ export async function register(
       }),
     );
     const reply = await redis.run(addChildrenScript, keys, [writer, ...added.flat()]);
-    if (reply === 'lost') throw registeredByAnother(group);
+    if (reply === 'lost') return await lostGroup(redis, group);
   }
-  if ((await redis.run(sealGroupScript, keys, [writer])) === 'lost')
-    throw registeredByAnother(group);
-  return messages;
+  const sealed = await redis.run(sealGroupScript, keys, [writer]);
+  return sealed === 'lost' ? await lostGroup(redis, group) : messages;
+}
+
+/** A group that was canceled during its registration counts as one that existed. @throws RejectedError otherwise */
+async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
+  const [base = ''] = redis.keys.group(group);
+  if (await redis.ask((client) => client.hget(base, 'abandoned'))) return undefined;
+  throw registeredByAnother(group);
 }
 
 function groupIdInUse(group: string): ValidationError {

@@ -27,7 +27,7 @@ import {
   register,
 } from './children';
 import { installationId } from './continuation';
-import { delegate, dropIfCanceled, type Parent, readParentTask } from './parent';
+import { delegate, type Parent, readParentTask } from './parent';
 
 export interface FanOutWork {
   readonly count: number;
@@ -148,6 +148,8 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     checkJoin(join, group);
     // An execution that has taken this group may wait for others that it sent with it.
     const keptMs = parent ? KEPT_MS : settings.deadlineMs + DAY_MS;
+    // Before the group exists, so that a cancel of the parent cannot miss it.
+    if (parent) await delegate(redis, parent, '', group);
     const starter = parent ?? work.rootExecution ?? randomUUID();
     const messages = await register(redis, {
       group,
@@ -180,11 +182,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       const successor = isSuccessor
         ? { key: await joinKeyOf(redis, group), callbacks: passed }
         : undefined;
-      const to = outer || callbacks.length > 0 ? group : '';
-      await delegate(redis, parent, to, group, successor).catch(async (error: unknown) => {
-        if (messages) await dropIfCanceled(redis, parent, group);
-        throw error;
-      });
+      await delegate(redis, parent, outer || callbacks.length > 0 ? group : '', '', successor);
     }
     const { window } = dispatchSettings;
     const published = await publishChildren(redis, publisher, group, messages, window);

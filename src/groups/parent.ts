@@ -4,7 +4,6 @@ import { type GroupMembership, parseMembership } from '../domain/groups';
 import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { readTask } from '../redis/taskRecord';
 
 /** A task that fans out or is handed off, and the fence of the run that does it. */
 export interface Parent extends SwarmTask {
@@ -79,21 +78,6 @@ export async function delegate(
     args,
   );
   if (done !== 1) throw lostTask(parent);
-}
-
-/**
- * Deletes a group that was registered while its task was being canceled. The cancel cannot have seen it, and its join would
- * arrive at the deadline.
- */
-export async function dropIfCanceled(
-  redis: RedisClient,
-  parent: Parent,
-  group: string,
-): Promise<void> {
-  const { state, childGroups } = await readTask(redis, parent, 'state', 'childGroups');
-  if (state !== 'canceled' || (await childGroupsOf(redis, parent, childGroups)).includes(group))
-    return;
-  await redis.ask((client) => client.del(...redis.keys.group(group)));
 }
 
 /** As in `delegateTask.lua`. */

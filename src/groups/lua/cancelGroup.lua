@@ -4,8 +4,16 @@
 -- Reply: an empty list when the group does not exist. Otherwise 1 when this call closed it (else 0); its number of children;
 --   its writer; the id of the queue of its join; the state of the join: due, sent or ended.
 -- include groups/closeGroup
+local TOMBSTONE_MS = 3600000
 local group = read_fields(base, 'state', 'total', 'writer', 'queue_id', 'joined', 'join_ended')
-if not group.state then return {} end
+if not group.state then
+  -- Its task may be about to register it.
+  if ARGV[1] == '1' then
+    redis.call('HSET', base, 'abandoned', '1')
+    redis.call('PEXPIRE', base, TOMBSTONE_MS)
+  end
+  return {}
+end
 redis.call('HSET', base, 'stop', '1')
 if ARGV[1] == '1' then redis.call('HSET', base, 'abandoned', '1') end
 if group.state ~= 'closed' then close('canceled') end

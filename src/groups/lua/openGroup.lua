@@ -10,7 +10,8 @@
 -- include redis/clock
 -- include redis/fields
 local origin, may_be_former, place = ARGV[10], ARGV[11] == '1', ARGV[12]
-local group = read_fields(KEYS[1], 'state', 'origin', 'place', 'join_ended')
+local group = read_fields(KEYS[1], 'state', 'origin', 'place', 'join_ended', 'abandoned')
+if group.abandoned and not group.state then return 'closed' end
 
 local function is_own()
   if origin == '' then return true end

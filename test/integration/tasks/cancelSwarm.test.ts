@@ -160,8 +160,8 @@ test('all groups of a task are canceled, also more than its record lists', async
   expect(canceledGroups).toBe(150);
 });
 
-test('a group that is registered while its task is canceled leaves nothing behind', async () => {
-  const { parent } = await runningParent();
+test('a group that is registered while its task is canceled sends no child, and its join does not run', async () => {
+  const { parents, parent } = await runningParent();
   const token = liveToken(parent);
   const sending = withPublisher(world.broker, (publisher) =>
     fanOut({
@@ -174,7 +174,9 @@ test('a group that is registered while its task is canceled leaves nothing behin
     }),
   );
   await expect(sending).rejects.toThrow('does not own task');
-  expect((await world.keys.keys()).filter((key) => key.includes('{group|'))).toEqual([]);
+  await drain(parents, 2);
+  expect(parents.host.runs).toHaveLength(1);
+  await world.plain.waitForDepth(CHILDREN, 0);
 });
 
 test('a finished child that Redis has forgotten is not recorded as canceled', async () => {

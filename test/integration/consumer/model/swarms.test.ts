@@ -146,6 +146,10 @@ test(`a cancel reaches the whole swarm, and its usage adds up, whatever happens 
         await swarm.remove();
       }
     }),
-    { numRuns: RUNS, seed: Number(MODEL_SEED), ...(MODEL_PATH && { path: MODEL_PATH }) },
+    {
+      numRuns: RUNS,
+      seed: Number(MODEL_SEED),
+      ...(MODEL_PATH && { path: MODEL_PATH }),
+    },
   );
 });
