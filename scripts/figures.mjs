@@ -19,6 +19,7 @@ const BENCHES = [
   'workers',
   'chats',
   'tenants',
+  'stop',
 ];
 const FOLDER = join(repository, 'docs', 'figures');
 

@@ -170,6 +170,7 @@ export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
 export { cancelGroup } from './tasks/cancelSwarm';
+export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { watchForStop } from './tasks/stops';
 export { getTask, queryTask } from './tasks/getTask';
 export { readPercent, reportProgress } from './tasks/taskProgress';

@@ -4,7 +4,7 @@ import { type DeliveryItem, formatError, type RunEnd, type RunHost } from '../..
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
 import { resumeExecution } from '../internals/resume';
-import { readSavedExecution } from '../internals/savedExecution';
+import { errorsOfWaiting, readSavedExecution } from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
 
@@ -30,6 +30,10 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
     },
     endOf: (execution) => readExecutionEnd(context, execution),
     resume: (waiting) => resumeExecution(context, waiting),
+    async wasStopped(waiting) {
+      const errors = await errorsOfWaiting(context, waiting);
+      return errors?.some((error) => endBy(error).kind === 'stopped');
+    },
   };
 }
 

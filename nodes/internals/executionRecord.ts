@@ -117,7 +117,7 @@ export interface Caller extends ExecutionIdentity {
 }
 
 /** Limit for sub-workflows that call sub-workflows. */
-const MAX_CALLERS = 10;
+export const MAX_CALLERS = 10;
 
 /**
  * The nearest caller first. n8n keeps a record of each execution from its start, whatever it saves in the end. There is

@@ -6,9 +6,11 @@ import type {
   IWorkflowBase,
 } from 'n8n-workflow';
 
+import type { WaitingExecution } from '../../src';
 import { additionalData } from './context';
 import { n8nSetting } from './environment';
 import { executionDeadline, runningWorkflow, workflowSettings } from './execution';
+import { isRecordOf, MAX_CALLERS } from './executionRecord';
 import { reportMissing } from './report';
 
 /** What n8n's database says about an execution that had stopped at a Wait node. */
@@ -42,6 +44,28 @@ export async function readSavedExecution(
     return { kind: 'waiting', waitTill };
   }
   return { kind: isCutOff(record) ? 'timed_out' : 'succeeded' };
+}
+
+/**
+ * The errors with which a waiting execution and the executions that wait for it have ended.
+ *
+ * @returns undefined when this n8n has no such execution
+ */
+export async function errorsOfWaiting(
+  context: ITriggerFunctions,
+  waiting: WaitingExecution,
+): Promise<unknown[] | undefined> {
+  const { getRunExecutionData } = additionalData(context);
+  let record = await getRunExecutionData?.(waiting.execution);
+  if (!record || !isRecordOf(record, waiting)) return undefined;
+  const errors: unknown[] = [];
+  for (let depth = 0; record && depth <= MAX_CALLERS; depth += 1) {
+    const { resultData, parentExecution: caller }: IRunExecutionData = record;
+    if (resultData.error) errors.push(resultData.error);
+    const waitsForIt = caller !== undefined && caller.shouldResume !== false;
+    record = waitsForIt ? await getRunExecutionData?.(caller.executionId) : undefined;
+  }
+  return errors;
 }
 
 /** What n8n deletes is chosen by the workflow's settings, else by its environment, else nothing. */

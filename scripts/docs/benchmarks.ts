@@ -58,6 +58,12 @@ interface Results {
     Record<'small_tenants' | 'many_backlogs', ManyBacklogs> & {
       settings: { prefetch: number; rabbitmq: string };
     };
+  stop: Record<
+    'cancel' | 'stop_button',
+    Record<'last_request_ms' | 'requests_after' | 'aborted' | 'drained_ms', number>
+  > & {
+    settings: Record<'children' | 'prefetch', number>;
+  };
 }
 
 export type AllMeasured = { readonly [Bench in keyof Results]: Measured<Results[Bench]> };
@@ -156,6 +162,20 @@ function tenantsText({ settings, ...tenants }: Results['tenants']): string {
   ].join('\n');
 }
 
+function stopText({ settings, cancel, stop_button: button }: Results['stop']): string {
+  const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
+  const row = (how: string, of: typeof cancel) =>
+    `| ${how} | ${of.requests_after > 0 ? seconds(of.last_request_ms) : 'none'} | ${of.aborted} | ${seconds(of.drained_ms)} |`;
+  return [
+    `Queue mode with two workers. A parent waits at Run in Parallel for ${settings.children.toLocaleString('en')} children, of which ${settings.prefetch} run at once. The swarm is over a minute old when Stop is pressed, so it is polled at the longest interval.`,
+    '',
+    '| stopped by | last LLM request started after | requests aborted | queue empty after |',
+    '| --- | --- | --- | --- |',
+    row('Task: Cancel', cancel),
+    row("n8n's Stop button", button),
+  ].join('\n');
+}
+
 function sections(all: AllMeasured): Section[] {
   const { host, agents, engine, webhook } = all;
   const { spike, ...intake } = all.intake.result;
@@ -236,6 +256,7 @@ function sections(all: AllMeasured): Section[] {
       text: chatsText(all.chats.result),
     },
     { title: 'Tenant backlogs', bench: 'tenants', text: tenantsText(all.tenants.result) },
+    { title: 'Stopping a swarm', bench: 'stop', text: stopText(all.stop.result) },
   ];
 }
 

@@ -72,6 +72,11 @@ export interface RunHost {
    */
   endOf?(execution: string): Promise<RunEnd | undefined>;
   /**
+   * Whether a user has stopped a waiting execution, or one that waits for it in turn. Undefined when this host has no such
+   * execution.
+   */
+  wasStopped?(waiting: WaitingExecution): Promise<boolean | undefined>;
+  /**
    * Lets the node of a waiting execution run again, unless the execution runs or has ended. A host without this method
    * has no such executions.
    *

@@ -101,6 +101,8 @@ export class Keys {
    * their next check (ms since 1970).
    */
   readonly joins = (queueId: string) => `${this.ofQueue(queueId)}:joins`;
+  /** Sorted set: the groups of each suspended execution of an installation, by the next check for a stop (ms since 1970). */
+  readonly suspended = (installationId: string) => `${this.ofQueue(installationId)}:suspended`;
   /** Channel: groups whose join is due. */
   readonly joinsDue = (queueId: string) => `${this.ofQueue(queueId)}:joins-due`;
   /** Sorted set: pending callbacks. `shared/callbackIndex.lua` describes the scores. */

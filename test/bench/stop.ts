@@ -1,0 +1,135 @@
+/**
+ * Stops a swarm in a real n8n, and reads in the ledger of a mock provider when the last LLM request started.
+ *
+ * - cancel: a webhook runs Task: Cancel on the parent. The time counts from the webhook request
+ * - stop_button: the parent's suspended execution is stopped as n8n's editor does it, when the swarm is old enough to be
+ *   polled at the longest interval
+ *
+ * Arguments: --children 1000 --prefetch 10 --workers 2 (0: regular mode) --json (only the last line)
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { NEWEST_VERSION } from '../support/nodeVersions';
+import { startOwning } from '../support/owned';
+import { n8nVersion } from '../support/programs';
+import { startProvider } from '../support/provider';
+import { runMain } from '../support/runMain';
+import { startSwarmWorld } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { draft, inTurn, type Link, nodesOf, publish } from '../support/workflowNodes';
+import { machine, readOptions } from './shared/benchmark';
+
+const { say, json, ...options } = readOptions({ children: 1000, prefetch: 10, workers: 2 });
+
+const LATENCY_MS = 3000;
+const LIMIT_MS = 300_000;
+/** From this age on a swarm is polled every 30 s. */
+const OLD_MS = 61_000;
+
+const MODEL_LINKS: Link[] = [
+  { from: 'Model', to: 'Limited Model', as: 'ai_languageModel' },
+  { from: 'Limited Model', to: 'Chain', as: 'ai_languageModel' },
+];
+
+const startWorld = () =>
+  startOwning(async ({ own, stop }) => {
+    const provider = await own(startProvider({ latencyMs: LATENCY_MS, jitter: 0.5 }));
+    const { workers } = options;
+    const world = await own(
+      startSwarmWorld(workers > 0 ? { mode: 'queue', workers } : { mode: 'single' }),
+    );
+    const openAi = await world.n8n.api.createCredential({
+      name: 'model',
+      type: 'openAiApi',
+      data: { apiKey: 'any', url: provider.url },
+    });
+    return {
+      ...world,
+      provider,
+      openAi,
+      node: nodesOf(world.credentials, world.witness.url),
+      stop,
+    };
+  });
+
+type World = Awaited<ReturnType<typeof startWorld>>;
+
+async function measure(
+  { n8n, node, plain, provider, openAi, credentials }: World,
+  name: string,
+  afterMs: number,
+  stop: (execution: string) => Promise<unknown>,
+) {
+  const queue = `${name}.agents`;
+  const worker = [node.trigger(queue, { prefetch: options.prefetch }), node.chain()];
+  const models = [node.limitedModel(name), node.model(openAi)];
+  await publish(
+    n8n,
+    draft(queue, [...worker, ...models], [...inTurn('Trigger', 'Chain'), ...MODEL_LINKS]),
+  );
+  const children = JSON.stringify(
+    Array.from({ length: options.children }, (_, at) => `part ${at}`),
+  );
+  const parallel = {
+    name: 'Parallel',
+    type: 'n8n-nodes-agent-swarm.runInParallel',
+    typeVersion: NEWEST_VERSION,
+    parameters: { childrenFrom: 'list', children, queue },
+    credentials,
+  };
+  const { id } = await publish(
+    n8n,
+    draft(name, [node.trigger(name), parallel], inTurn('Trigger', 'Parallel')),
+  );
+  const first = provider.calls.length;
+  const requests = () => provider.calls.slice(first);
+  await plain.publish(name, { task_id: 'parent', intent: 'plan' });
+  const [waiting] = await n8n.api.recorded(1, { workflowId: id, status: 'waiting' }, LIMIT_MS);
+  await until(
+    'the first responses',
+    async () => requests().length > 2 * options.prefetch,
+    LIMIT_MS,
+  );
+  await sleep(afterMs);
+  const stoppedAt = Date.now();
+  await stop(waiting?.id ?? '');
+  await plain.waitForDepth(queue, 0, LIMIT_MS);
+  const drainedMs = Date.now() - stoppedAt;
+  // A request that slipped through would start within this time.
+  await sleep(15_000);
+  const after = requests().filter(({ at }) => at >= stoppedAt);
+  const figures = {
+    requests_before: requests().length - after.length,
+    requests_after: after.length,
+    last_request_ms: Math.max(0, ...after.map(({ at }) => at - stoppedAt)),
+    aborted: requests().filter(({ status }) => status === 'aborted').length,
+    drained_ms: drainedMs,
+  };
+  say(`${name}: ${JSON.stringify(figures)}`);
+  return figures;
+}
+
+async function main(): Promise<void> {
+  const world = await startWorld();
+  try {
+    const { n8n, node } = world;
+    const cancel = node.task('Cancel', 'cancel', { task: 'key', queue: 'cancel', key: 'parent' });
+    await publish(
+      n8n,
+      draft('canceler', [node.webhook('cancel'), cancel], inTurn('Webhook', 'Cancel')),
+    );
+    const result = {
+      cancel: await measure(world, 'cancel', 0, () =>
+        fetch(`${n8n.url}/webhook/cancel`, { method: 'POST' }),
+      ),
+      stop_button: await measure(world, 'stop', OLD_MS, (id) => n8n.api.stopExecution(id)),
+    };
+    const settings = { n8n: n8nVersion(), ...options, latency_ms: LATENCY_MS, ...machine() };
+    if (!json) console.table(result);
+    console.log(JSON.stringify({ bench: 'stop', settings, ...result }));
+  } finally {
+    await world.stop();
+  }
+}
+
+runMain(main);

@@ -1,0 +1,3 @@
+import { testSwarmUnit } from './swarmUnit';
+
+testSwarmUnit('single');
