@@ -1,6 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { fanOutForm, fanOutOptions } from '../AgentSwarm/actions/task/fanOut.operation';
+import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { requiredCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { inTabs } from '../shared/tabs';
@@ -22,8 +23,8 @@ export const form = {
   ...fields,
   children: {
     ...fanOutForm.children,
-    description: `${fanOutForm.children.description} By default the answer of the AI Agent or Basic LLM Chain before this node.`,
-    default: '={{ $json.output ?? $json.text }}',
+    description: `${fanOutForm.children.description} By default the response of the AI Agent or Basic LLM Chain before this node, or else the only list in the item.`,
+    default: LLM_RESPONSE,
   },
   joinWhen: {
     ...fanOutForm.joinWhen,

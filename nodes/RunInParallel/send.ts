@@ -21,6 +21,7 @@ export function sender(
   return async (batch) => {
     const { items, nth } = batch;
     const { work, children } = await read(batch);
+    if (children.length === 0) return [];
     const { queue, destination } = values(items[0] ?? 0);
     const consumed = destination === 'queue' ? queue : undefined;
     if (isTest(context) && !(await work.withRedis((redis) => isConsumed(redis, consumed)))) {

@@ -20,10 +20,12 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * it is shown only where it is set, because another field replaces it; or it has another default. See `inTabs`.
    */
   readonly from21?: 'settings' | 'new' | 'if set' | Pick<INodeProperties, 'default'>;
+  /** `readFields` skips the field, because its operation has a reader of its own for it. */
+  readonly hasOwnReader?: true;
 };
 
 /** A field as n8n has it, with what the description of its node is made from. */
-export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'from21'>;
+export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'from21' | 'hasOwnReader'>;
 
 /** Fields by their names, in the order of the form. */
 export type Form = Readonly<Record<string, Field>>;
@@ -178,7 +180,8 @@ function readProperties(
   return (index) => Object.fromEntries(reads.map(([name, read]) => [name, read(index)]));
 }
 
-function readField(parameters: Parameters, field: INodeProperties, path: string): Read<unknown> {
+function readField(parameters: Parameters, field: Property, path: string): Read<unknown> {
+  if (field.hasOwnReader) return () => undefined;
   const { type, displayName: label, options } = field;
   const at = path + field.name;
   switch (type) {

@@ -208,6 +208,11 @@ export class Parameters {
     });
   }
 
+  /** The value without conversion. */
+  value(path: string, label: string): Read<unknown> {
+    return this.field(path, label, (value) => value);
+  }
+
   private field<T>(
     path: string,
     label: string,

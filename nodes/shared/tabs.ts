@@ -39,7 +39,7 @@ export function inTabs(properties: readonly Property[]): INodeProperties[] {
 }
 
 /** The field, and those in it, without what only this file needs. */
-function plain({ from21: _change, ...field }: Property): INodeProperties {
+function plain({ from21: _change, hasOwnReader: _reader, ...field }: Property): INodeProperties {
   if (!field.options) return field;
   const inner = (option: INodePropertyOptions | INodeProperties | INodePropertyCollection) => {
     if ('type' in option) return plain(option);

@@ -9,3 +9,7 @@ export const VERSIONS = [1, 2, 2.1, 3];
 /** Whether the behaviour of version 2 holds for this node. */
 export const isVersion2 = (context: Pick<IExecuteFunctions, 'getNode'>): boolean =>
   context.getNode().typeVersion >= 2;
+
+/** Whether the behaviour of version 3 holds for this node. */
+export const isVersion3 = (context: Pick<IExecuteFunctions, 'getNode'>): boolean =>
+  context.getNode().typeVersion >= 3;

@@ -8,6 +8,7 @@ import { currentTime } from '../core/time';
 import { describeIssue } from '../core/validation';
 import { fingerprint, type Identity, isTooEarly, type Reference } from '../domain/reference';
 import { isObject, type JsonObject, sha256 } from '../core/json';
+import { looksLikeClaim } from '../messages/claims';
 import { roundDelay } from '../rabbitmq/delayQueues';
 
 /** What makes two dispatches the same task, see {@link idempotencyKey}. */
@@ -71,6 +72,15 @@ const requestSchema = z.object({
 });
 
 export type DispatchRequest = z.input<typeof requestSchema>;
+
+export const isValidIntent = (value: unknown): boolean =>
+  requestSchema.shape.intent.safeParse(value).success;
+
+/** A sentence that starts with `claim:` is not valid, because the trigger would try to load it as a payload. */
+export const isValidRef = (value: unknown): boolean =>
+  typeof value === 'string' &&
+  requestSchema.shape.ref.safeParse(value).success &&
+  !(looksLikeClaim(value) && /\s/.test(value));
 
 /** A validated request. */
 export interface ReadRequest extends Pick<

@@ -26,6 +26,8 @@ import {
 } from '../../../shared/fields';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS, splitList } from '../../../shared/parameters';
+import { isVersion3 } from '../../../shared/versions';
+import { isTool } from '../../../internals/execution';
 import { originOfExecution, readTrace } from '../../../executions/origin';
 import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
 import { dollarsField } from '../../../shared/dollars';
@@ -34,7 +36,7 @@ import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';
 import { Reach } from '../../reach';
 import { fromAi } from '../../tools';
-import { childrenOfList, listOptions } from './fanOutList';
+import { childrenOfList, listOptions, planReader } from './fanOutList';
 import {
   destinationFields,
   destinationOf,
@@ -112,8 +114,9 @@ export const fanOutForm = {
   }),
   children: field.json(
     'Children',
-    'JSON list, such as the plan of an agent: objects with intent, ref, data and task_id, all optional. A text is used as ref.',
+    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string becomes ref and, from node version 3 on, data.text.',
     {
+      hasOwnReader: true,
       required: true,
       default: '[]',
       toolDefault: fromAi(
@@ -218,7 +221,8 @@ export const fanOutOperation: Operation = {
       }
       const { items } = batch;
       try {
-        results.push({ json: await send(batch), pairedItem: items.map((item) => ({ item })) });
+        const json = await send(batch);
+        if (json) results.push({ json, pairedItem: items.map((item) => ({ item })) });
       } catch (error) {
         results.push(failedItem(context, error, items));
       }
@@ -257,21 +261,34 @@ export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionD
   return all;
 }
 
+/** Shows each message once above the node's output, however many entries or items cause it. */
+function hintOnce(context: IExecuteFunctions): (message: string) => void {
+  const shown = new Set<string>();
+  return (message) => {
+    if (!shown.has(message)) context.addExecutionHints?.({ message, location: 'outputPane' });
+    shown.add(message);
+  };
+}
+
 /** Reads the group of a batch, and the delivery that it belongs to. */
 export function groupReader(run: GroupRun, form: Form) {
   const { context, parameters, values, finder } = run;
   const isList = isOfList(run);
   const traceparent = readTrace(parameters, finder);
   const watchFile = fileWatcher(context, 'Ref');
+  const notify = hintOnce(context);
+  const plan = planReader(run, notify);
   const childrenOf = (items: readonly number[]): ChildRequest[] => {
     const requests = items.map((index) => childOf(values(index), traceparent(index)));
     const [request] = requests;
     if (!isList || !request) return requests;
-    const { children, options } = values(items[0] ?? 0);
-    return childrenOfList(children, request, {
+    const [index = 0] = items;
+    const { options } = values(index);
+    const allowed = {
       fields: Array.isArray(options.childFields) ? options.childFields : [],
       queues: splitList(options.childQueues ?? ''),
-    });
+    };
+    return childrenOfList(plan(index), request, allowed, { withText: isVersion3(context), notify });
   };
   return async ({ items, delivery }: Batch) => {
     const [first = 0] = items;
@@ -297,14 +314,20 @@ export function groupReader(run: GroupRun, form: Form) {
   };
 }
 
-/** Fans out a group whose join goes to a queue. */
-function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject> {
+/** Fans out a group whose join goes to a queue. Returns undefined for an empty plan that is not an error. */
+function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject | undefined> {
   const { context, values } = run;
+  const notify = hintOnce(context);
   const read = groupReader(run, fanOutForm);
   // A node in a loop fans out once in each pass.
   const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
   return async (batch) => {
     const { work, token, reach } = await read(batch);
+    // Workflows of earlier versions may rely on either a join or an error. A model needs the error as its response.
+    if (work.count === 0 && isVersion3(context) && !isTool(context)) {
+      notify('The plan is empty, so no task was sent and no join will arrive.');
+      return undefined;
+    }
     const item = values(batch.items[0] ?? 0);
     const joinQueue = item.joinQueue ?? item.options.joinQueue;
     const queueId =

@@ -1,9 +1,26 @@
-import { type ChildRequest, ValidationError } from '../../../../src';
+import { isDeepStrictEqual } from 'node:util';
+
+import {
+  type ChildRequest,
+  isObject,
+  isValidIntent,
+  isValidRef,
+  type JsonObject,
+  ValidationError,
+} from '../../../../src';
+import { deliveryOf } from '../../../executions/deliveryFinder';
+import { isTool } from '../../../internals/execution';
 import { field } from '../../../shared/fields';
-import { unlessEmpty } from './fields';
+import type { Read } from '../../../shared/parameters';
+import type { Run } from '../../operation';
+import { unlessEmpty, withoutDelivery } from './fields';
+import { entriesOf, entriesOfItem, type Notify } from './planEntries';
+import { invalidPlan } from './planText';
 
 const LABEL = 'Children';
-const HINT = 'Enter a list of objects with intent, ref, data and task_id, or of texts.';
+
+/** The default of Children in Run in Parallel: the response of an AI Agent or a Basic LLM Chain. */
+export const LLM_RESPONSE = '={{ $json.output ?? $json.text }}';
 
 const FROM_LIST = { '/childrenFrom': ['list'] };
 
@@ -34,55 +51,140 @@ export interface ListPermissions {
   readonly queues: readonly unknown[];
 }
 
+/** Reads the field Children. If its default finds no LLM response, the plan is the list in the item. */
+export function planReader(
+  { context, parameters }: Pick<Run, 'context' | 'parameters'>,
+  notify: Notify,
+): Read<unknown> {
+  // In a tool, $json is the item of the agent and not the tool's input.
+  if (context.getNode().parameters.children !== LLM_RESPONSE || isTool(context)) {
+    return parameters.value('children', LABEL);
+  }
+  const items = context.getInputData();
+  return (index) => {
+    const json = (items[index]?.json ?? {}) as JsonObject;
+    const content = deliveryOf(json) !== undefined && isObject(json.data) ? json.data : json;
+    return json.output ?? json.text ?? entriesOfItem(content, notify);
+  };
+}
+
+export interface ListReading {
+  /** Whether a plain entry is also `data.text`, as it is from node version 3 on. */
+  readonly withText?: boolean;
+  readonly notify?: Notify;
+}
+
 /**
- * The children of a list, as an agent may have written it.
+ * The children of a plan, in any form that `entriesOf` accepts.
  *
- * @param form what entries have that do not say it themselves
+ * @param form the defaults for fields that an entry does not set
  * @throws ValidationError naming the entry
  */
 export function childrenOfList(
   given: unknown,
   form: ChildRequest,
   allowed: ListPermissions,
+  { withText = false, notify = () => undefined }: ListReading = {},
 ): ChildRequest[] {
-  if (Array.isArray(given)) return given.map((entry, at) => childOf(entry, at, form, allowed));
-  throw new ValidationError(LABEL, given === undefined ? 'is empty' : 'is not a list', HINT);
+  return entriesOf(given, notify).map((entry, at) => {
+    if (isObject(entry)) return childOfObject(entry, at, form, allowed, notify);
+    const text = asText(entry);
+    if (typeof text !== 'string') {
+      throw invalidPlan(`has neither an object nor a text as entry ${at}`);
+    }
+    if (!withText) return { ...form, ref: text };
+    if (text.trim() === '') throw invalidPlan(`has an empty text as entry ${at}`);
+    return { ...form, ...(isValidRef(text) && { ref: text }), data: { text } };
+  });
 }
 
-function childOf(
-  entry: unknown,
+const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
+
+/** The values that each field of a task takes. With any other value, a field of that name is the user's own. */
+const TASK_FIELDS = new Map<string, (value: unknown) => boolean>([
+  ['intent', isValidIntent],
+  ['ref', (value) => isValidRef(asText(value))],
+  ['task_id', (value) => typeof asText(value) === 'string' && value !== ''],
+  ['data', isObject],
+]);
+
+/** Fields that take effect only if the node allows it. */
+const RESTRICTED = ['queue', 'tenant', 'priority'];
+
+function childOfObject(
+  entry: JsonObject,
   at: number,
   form: ChildRequest,
   allowed: ListPermissions,
+  notify: Notify,
 ): ChildRequest {
-  if (typeof entry === 'string') return { ...form, ref: entry };
-  if (typeof entry !== 'object' || entry === null || Array.isArray(entry)) {
-    throw new ValidationError(LABEL, `has neither an object nor a text as entry ${at}`, HINT);
-  }
-  const { queue, task_id: taskId, data, ...rest } = entry as Record<string, unknown>;
-  const { intent, ref, tenant, priority, ...unknown } = rest;
-  const [stray] = Object.keys(unknown);
-  if (stray !== undefined) {
-    const problem = `has an unknown field "${stray}" in entry ${at}`;
-    throw new ValidationError(LABEL, problem, `${HINT} Put everything else into data.`);
-  }
+  const hasOwnFields = Object.keys(entry).some(
+    (name) => !TASK_FIELDS.has(name) && !RESTRICTED.includes(name),
+  );
+  const isOwn = ([name, value]: [string, unknown]): boolean => {
+    if (!RESTRICTED.includes(name)) {
+      const takes = TASK_FIELDS.get(name);
+      return !takes || (value != null && !takes(value));
+    }
+    const isAllowed = name === 'queue' ? allowed.queues.length > 0 : allowed.fields.includes(name);
+    if (value == null || isAllowed) return false;
+    if (name === 'priority' && typeof value !== 'number') return true;
+    // An entry that consists of task fields asks for the setting, and is refused. In a record it is one more column.
+    if (hasOwnFields) notify(hasNoEffect(name));
+    return hasOwnFields;
+  };
+  const own = Object.fromEntries(Object.entries(entry).filter(isOwn));
+  const task = Object.fromEntries(Object.entries(entry).filter(([name]) => !(name in own)));
+  checkPermissions(task, at, allowed);
+  const { queue, intent, ref, data, tenant, priority, task_id: taskId } = task;
+  // The order of these fields is part of the hash by which a retry recognizes its group.
+  const filled = Object.entries({
+    intent,
+    ref: asText(ref),
+    data: unlessEmpty(merged(withoutDelivery(own) as JsonObject, data as JsonObject | null, at)),
+    tenant: asText(tenant),
+    priority,
+    taskId: asText(taskId),
+  }).filter(([, value]) => value != null);
+  const to = queue == null ? form.to : { kind: 'queue', queue };
+  return { ...form, ...Object.fromEntries(filled), to } as ChildRequest;
+}
+
+function merged(own: JsonObject, data: JsonObject | null | undefined, at: number): JsonObject {
+  if (data == null) return own;
+  const conflict = Object.keys(own).find(
+    (name) => Object.hasOwn(data, name) && !isDeepStrictEqual(own[name], data[name]),
+  );
+  if (conflict === undefined) return Object.keys(own).length === 0 ? data : { ...own, ...data };
+  throw invalidPlan(
+    `is ambiguous: "${conflict}" and "data.${conflict}" differ in entry ${at}`,
+    'Rename one of the two fields.',
+  );
+}
+
+function checkPermissions(
+  { queue, tenant, priority }: JsonObject,
+  at: number,
+  allowed: ListPermissions,
+): void {
   if (queue != null && !allowed.queues.includes(queue)) {
     throw notAllowed(at, `names the queue ${JSON.stringify(queue)}`, childQueues.displayName);
   }
   const denied = Object.entries({ tenant, priority }).find(
-    ([field, value]) => value != null && !allowed.fields.includes(field),
+    ([name, value]) => value != null && !allowed.fields.includes(name),
   );
   if (denied) throw notAllowed(at, `sets ${denied[0]}`, childFields.displayName);
-  const own = { intent, ref, data: unlessEmpty(data), tenant, priority, taskId };
-  const filled = Object.entries(own).filter(([, value]) => value != null);
-  const to = queue == null ? form.to : { kind: 'queue', queue };
-  return { ...form, ...Object.fromEntries(filled), to } as ChildRequest;
+}
+
+function hasNoEffect(name: string): string {
+  const option = name === 'queue' ? childQueues : childFields;
+  return `"${name}" in the plan is sent as data.${name} and does not set the task's ${name}. To allow that, use the option ${option.displayName}.`;
 }
 
 function notAllowed(at: number, does: string, option: string): ValidationError {
   return new ValidationError(
     LABEL,
     `${does} in entry ${at}, which is not allowed`,
-    `Remove it from the entry, or allow it with the option ${option}.`,
+    `Move it into the entry's data, or allow it with the option ${option}.`,
   );
 }

@@ -97,7 +97,7 @@ export function taskOf({
  * An item of Agent Swarm Trigger names its delivery, which differs in each attempt. With it in the data, a task that
  * the next attempt dispatches again would not be a duplicate.
  */
-function withoutDelivery(data: unknown): unknown {
+export function withoutDelivery(data: unknown): unknown {
   if (deliveryOf(data) === undefined) return data;
   const { swarm: _delivery, ...others } = data as IDataObject;
   return others;

@@ -1,0 +1,130 @@
+import { isObject, type JsonObject } from '../../../../src';
+import { invalidPlan, jsonInText, tryParse } from './planText';
+
+/* Finds the list of entries in a plan, which an LLM, an output parser or another node has written. */
+
+/** Tells the user how a plan was read, where another reading was possible. */
+export type Notify = (message: string) => void;
+
+/** Fields that mark an object as one task. */
+const TASK_FIELDS = ['intent', 'ref', 'task_id'];
+
+/** Limit for objects around the list. */
+const MAX_NESTING = 8;
+
+/**
+ * A plan is a list, an object with a single list, one object, or text that contains one of them as JSON.
+ *
+ * @throws ValidationError when it is none of these, or ambiguous
+ */
+export function entriesOf(plan: unknown, notify: Notify): readonly unknown[] {
+  if (plan == null || (typeof plan === 'string' && plan.trim() === '')) {
+    throw invalidPlan('is empty', 'For a plan without tasks use [].');
+  }
+  if (typeof plan === 'string') return entriesOf(jsonInText(plan), notify);
+  if (Array.isArray(plan)) {
+    const response = responseIn(plan);
+    return response === undefined ? plan : entriesOf(response, notify);
+  }
+  if (!isObject(plan)) throw invalidPlan(`is not a list, but ${JSON.stringify(plan)}`);
+  return entriesOfObject(plan, notify);
+}
+
+/** n8n's OpenAI node puts the messages of the Responses API into `output`. They are not tasks, but contain the plan. */
+function responseIn(list: readonly unknown[]): unknown {
+  const last = list.at(-1);
+  if (!isObject(last) || last.type !== 'message' || last.role !== 'assistant') return undefined;
+  const [part] = Array.isArray(last.content) ? last.content : [];
+  return isObject(part) ? (part.text ?? part.refusal) : undefined;
+}
+
+function entriesOfObject(plan: JsonObject, notify: Notify): readonly unknown[] {
+  const values = Object.values(plan);
+  if (values.every((value) => value == null)) {
+    throw invalidPlan('is an object without values', 'For a plan without tasks use [].');
+  }
+  const [only] = values;
+  if (values.length === 1) {
+    if ('error' in plan) throw invalidPlan(`is an error: ${JSON.stringify(only).slice(0, 200)}`);
+    // Models that call a tool often encode the list once more.
+    const isEncoded = typeof only === 'string' && Array.isArray(tryParse(only));
+    if ('output' in plan || isEncoded) return entriesOf(only, notify);
+  }
+  const isTask = TASK_FIELDS.some((name) => plan[name] != null);
+  const lists = listsIn(isTask && isObject(plan.data) ? { ...plan, data: null } : plan);
+  const [list] = lists;
+  if (!list) {
+    if (values.length === 1 || !values.every(isObject)) return [plan];
+    throw invalidPlan(
+      'is ambiguous: it may be one task, or a task for each of its fields',
+      'For one task put [ ] around the object.',
+    );
+  }
+  if (lists.length === 1 && (isTask || mayBeDetail(list, plan))) {
+    throw invalidPlan(
+      `is ambiguous: it may be one task, or a task for each entry of "${nameOf(list)}"`,
+      `Select that list in the expression. For one task put [ ] around the object.`,
+    );
+  }
+  return onlyList(lists, notify);
+}
+
+/**
+ * The plan in an item that has neither `output` nor `text`. The item is not taken as one task, because then any
+ * unexpected input would start a task.
+ *
+ * @throws ValidationError unless the item has a single list
+ */
+export function entriesOfItem(json: JsonObject, notify: Notify): readonly unknown[] {
+  const lists = listsIn(json);
+  // The nodes of LLM providers return their response as a list of parts.
+  const isResponse = ({ path }: List) =>
+    ['content', 'choices', 'candidates'].includes(path[0] ?? '');
+  if (lists.length > 0 && !lists.some(isResponse)) return onlyList(lists, notify);
+  const fields = Object.keys(json).slice(0, 10).join(', ') || 'none';
+  throw invalidPlan(
+    `finds no plan: the item has neither "output" nor "text" (its fields: ${fields})`,
+    'Select the field with the plan, as in {{ $json.plan }}, or set Children From to Items.',
+  );
+}
+
+interface List {
+  readonly path: readonly string[];
+  readonly entries: readonly unknown[];
+  /** Whether the objects around the list have further fields. */
+  readonly hasSiblings: boolean;
+}
+
+const nameOf = ({ path }: List): string => path.join('.');
+
+function listsIn(object: JsonObject, outer: Omit<List, 'entries'> = ROOT): List[] {
+  const fields = Object.entries(object);
+  return fields.flatMap(([name, value]) => {
+    const at = { path: [...outer.path, name], hasSiblings: outer.hasSiblings || fields.length > 1 };
+    if (Array.isArray(value)) return [{ ...at, entries: value }];
+    return isObject(value) && at.path.length < MAX_NESTING ? listsIn(value, at) : [];
+  });
+}
+
+const ROOT = { path: [], hasSiblings: false };
+
+/** Plain values deep inside an object, as in `{topic, options: {languages: ["de"]}}`, may be a detail of one task. */
+function mayBeDetail({ path, entries }: List, plan: JsonObject): boolean {
+  if (path.length === 1 || entries.some(isObject)) return false;
+  return path[0] === 'data' || Object.keys(plan).length > 1;
+}
+
+function onlyList(lists: readonly List[], notify: Notify): readonly unknown[] {
+  const [list] = lists;
+  if (!list || lists.length > 1) {
+    const names = lists.slice(0, 5).map((one) => `"${nameOf(one)}"`);
+    throw invalidPlan(
+      `is ambiguous: it has ${lists.length} lists (${names.join(', ')})`,
+      'Select one of them in the expression. For one task put [ ] around the object.',
+    );
+  }
+  if (list.hasSiblings) {
+    notify(`The tasks are the entries of "${nameOf(list)}". The plan's other fields are not sent.`);
+  }
+  return list.entries;
+}

@@ -1,0 +1,163 @@
+import { type Json, messageOf, parseJson, ValidationError } from '../../../../src';
+
+/* Finds the JSON in an LLM response: bare, in a Markdown code block, between prose, or after the model's reasoning. */
+
+const EXAMPLE =
+  'Use one JSON list, such as ["first task", "second task"] or [{"topic": "History"}, {"topic": "Trade"}].';
+
+/** An error about the field Children, with an example of what works. */
+export const invalidPlan = (problem: string, remedy?: string): ValidationError =>
+  new ValidationError('Children', problem, remedy ? `${remedy} ${EXAMPLE}` : EXAMPLE);
+
+/** Text that starts like a JSON list or object. It may be malformed or truncated. */
+interface Candidate {
+  readonly source: string;
+  /**
+   * - `fenced`: in a code block
+   * - `block`: on lines of its own
+   * - `announced`: after the colon of the first line
+   * - `inline`: anywhere else in prose, where it is probably an example
+   */
+  readonly position: 'fenced' | 'block' | 'announced' | 'inline';
+}
+
+/**
+ * @throws ValidationError when the text has no JSON, malformed JSON, or several different values: a guess would run
+ *   the wrong tasks
+ */
+export function jsonInText(text: string): Json {
+  const whole = tryParse(text.trim());
+  if (whole !== undefined) return whole;
+  const candidates = candidatesIn(text);
+  const hasBlock = candidates.some(({ position }) => ['fenced', 'block'].includes(position));
+  const plans = candidates.filter(({ position }) => position !== 'inline');
+  if (plans.length === 0) {
+    const start = JSON.stringify(text.trim().slice(0, 60));
+    throw invalidPlan(`is not a list, but text that starts with ${start}`, expressionRemedy(text));
+  }
+  // Without a block, nothing says that the first value of a sentence is the plan and the next an example.
+  const values = (hasBlock ? plans : candidates).map(({ source }) => parse(source, text));
+  const { size } = new Set(values.map((value) => JSON.stringify(value)));
+  if (size > 1) throw invalidPlan(`is ambiguous: it contains ${size} different JSON values`);
+  return values[0] ?? null;
+}
+
+/** Undefined when the text is not JSON. */
+export function tryParse(text: string): Json | undefined {
+  try {
+    return parseJson(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function parse(source: string, text: string): Json {
+  try {
+    return parseJson(source);
+  } catch (error) {
+    throw invalidPlan(
+      `is not JSON: ${messageOf(error)}`,
+      expressionRemedy(text) ?? "If the response was truncated, raise the model's token limit.",
+    );
+  }
+}
+
+const expressionRemedy = (text: string): string | undefined =>
+  text.includes('{{')
+    ? 'Switch the field from Fixed to Expression, so that n8n fills in what is between {{ and }}.'
+    : undefined;
+
+const REASONING = 'think|thinking|thought|reasoning';
+
+/** A reasoning tag, a fence with its language, or the start of a value. A Markdown link or checkbox is not a value. */
+const TOKEN = String.raw`<(?<slash>/?)(?<tag>${REASONING})>|(?<fence>\`{3,}|~{3,})(?<language>\w*)|\[(?=\s*(?:[[\]{"'“/\d-]|$))|\{(?=\s*(?:["'“/]|\w+\s*:|$))`;
+
+/** Reads from left to right and skips each value whole, so that tags and fences inside JSON strings have no effect. */
+function candidatesIn(text: string): Candidate[] {
+  const tokens = new RegExp(TOKEN, 'gi');
+  let found: Candidate[] = [];
+  let answerStart = skipSpace(text, 0);
+  for (let token = tokens.exec(text); token; token = tokens.exec(text)) {
+    const { slash, tag, fence, language = '' } = token.groups ?? {};
+    if (tag !== undefined) {
+      // Some providers omit the opening tag, so everything before a lone closing tag is reasoning.
+      if (slash) found = [];
+      else tokens.lastIndex = endOfReasoning(text, tag, tokens.lastIndex);
+      answerStart = skipSpace(text, tokens.lastIndex);
+    } else if (fence !== undefined) {
+      const start = skipSpace(text, tokens.lastIndex);
+      const isValue = /[[{]/.test(text.charAt(start));
+      const close = text.indexOf(fence, isValue ? endOfValue(text, start) : start);
+      const end = close < 0 ? text.length : close;
+      const source = text.slice(start, end).trim();
+      // A block in another language, such as TOML, may start with a bracket too.
+      const isJson = isValue && (language === '' || tryParse(source) !== undefined);
+      if (isJson || /^json/i.test(language)) found.push({ source, position: 'fenced' });
+      tokens.lastIndex = end + fence.length;
+    } else {
+      tokens.lastIndex = endOfValue(text, token.index);
+      const source = text.slice(token.index, tokens.lastIndex);
+      const position = positionOf(text, answerStart, token.index, tokens.lastIndex);
+      if (position) found.push({ source, position });
+    }
+  }
+  return found;
+}
+
+function endOfReasoning(text: string, tag: string, from: number): number {
+  const closing = new RegExp(`</${tag}>`, 'gi');
+  closing.lastIndex = from;
+  if (closing.test(text)) return closing.lastIndex;
+  throw invalidPlan(
+    `is not a list: the response ends inside its <${tag}> block`,
+    "If it was truncated, raise the model's token limit.",
+  );
+}
+
+function skipSpace(text: string, from: number): number {
+  let at = from;
+  while (/\s/.test(text.charAt(at))) at += 1;
+  return at;
+}
+
+/** The index after the matching bracket. An unclosed value ends before the next fence or closing tag. */
+function endOfValue(text: string, start: number): number {
+  const parts = new RegExp(String.raw`\\.|["\n[\]{}]|\`{3}|~{3}|</(?:${REASONING})>`, 'gi');
+  parts.lastIndex = start;
+  let depth = 0;
+  let inString = false;
+  for (let part = parts.exec(text); part; part = parts.exec(text)) {
+    const [sign] = part;
+    // A JSON string cannot span lines, so a stray quote affects only its own line.
+    if (sign === '"' || sign === '\n') inString = sign === '"' && !inString;
+    else if (inString || sign.startsWith('\\')) continue;
+    else if (sign.length > 1) return part.index;
+    else depth += '[{'.includes(sign) ? 1 : -1;
+    if (depth === 0) return parts.lastIndex;
+  }
+  return text.length;
+}
+
+/** Brackets that prose uses itself: the citations [1] and [2, 3], the checkbox [ ], the link [2024 report](…). */
+const PROSE_BRACKETS = /^\[(?![^]*["'“[{])/;
+
+/** Undefined for brackets that belong to the prose. */
+function positionOf(
+  text: string,
+  answerStart: number,
+  start: number,
+  end: number,
+): Candidate['position'] | undefined {
+  let previous = start - 1;
+  while (previous >= answerStart && /[ \t`*]/.test(text.charAt(previous))) previous -= 1;
+  const startsLine = previous < answerStart || /[\r\n>]/.test(text.charAt(previous));
+  const isAnnounced = text.charAt(previous) === ':';
+  if (PROSE_BRACKETS.test(text.slice(start, end))) {
+    const endsLine = /^[ \t`*]*(?:[\r\n<]|$)/.test(text.slice(end, end + 80));
+    return startsLine && endsLine ? 'block' : undefined;
+  }
+  if (startsLine) return 'block';
+  // On a later line, a colon more likely belongs to a plan in YAML or Markdown, such as `tags: ["a"]`.
+  const isFirstLine = isAnnounced && !text.slice(answerStart, start).includes('\n');
+  return isFirstLine ? 'announced' : 'inline';
+}
