@@ -5,7 +5,7 @@ import type { DeliveryItem, RunHost } from '../domain/host';
 import type { EmitEvent } from '../domain/events';
 import type { Loaded } from '../domain/task';
 import { clientOf } from '../messages/conversation';
-import { itemOf } from '../messages/decode';
+import { itemOf, tenantOfTask } from '../messages/decode';
 import type { RunEnd, RunResult, TaskOutcome } from '../domain/outcome';
 import { writeToken } from '../tasks/token';
 import type { Signer } from '../redis/signingKeys';
@@ -222,7 +222,8 @@ export class LeasedRun {
         const rights = grantsOf(task.delivery.headers)?.concat(loaded.opens ?? []);
         const { fingerprint, round } = task;
         const client = clientOf(task);
-        const token = writeToken(ctx.queueId, lease, fingerprint, round, rights, isLast, client);
+        const details = [round, rights, isLast, client, tenantOfTask(task)] as const;
+        const token = writeToken(ctx.queueId, lease, fingerprint, ...details);
         return ctx.signer.signText(token);
       },
       queue: topology.queue,

@@ -71,7 +71,10 @@ export const HEADER = {
   client: 'x-swarm-client',
   /** A list with the backlog group in which the task has waited: see `backlogGroup.ts`. */
   backlog: 'x-swarm-backlog',
-  /** The intake file, not the sender, chose the tenant in the body. A list, which earlier versions hide from the workflow. */
+  /**
+   * The tenant in the body applies whatever the routing key is: `[1]` if the intake file chose it, `[0]` if it was
+   * inherited. A list, which earlier versions hide from the workflow.
+   */
   fixedTenant: 'x-swarm-fixed-tenant',
   /** How many tasks led to this one, each of which sent the next. */
   round: 'x-swarm-round',

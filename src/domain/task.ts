@@ -284,4 +284,13 @@ export interface LiveToken {
   readonly isLast?: boolean | undefined;
   /** The API client that sent the task. What replaces the task belongs to the conversations of that client. */
   readonly client?: string | undefined;
+  /** Tokens of version 1.1 and earlier do not have it. */
+  readonly tenant?: TaskTenant | undefined;
+}
+
+/** The tenant of a task, which its children and its join inherit. */
+export interface TaskTenant {
+  readonly name: string;
+  /** It is the fixed tenant of the API client that sent the task or its ancestor. */
+  readonly isFixed: boolean;
 }

@@ -10,6 +10,7 @@ import {
 } from '../domain/groups';
 import { DAY_MS } from '../core/time';
 import { type DispatchOptions, dispatchSchema, MAX_DELAY_MS } from '../domain/settings';
+import type { TaskTenant } from '../domain/task';
 import { readSettings } from '../core/validation';
 import { checkRound, type Origin, readRequest } from '../dispatch/request';
 import { messageFor } from '../dispatch/sendTask';
@@ -38,6 +39,8 @@ export interface FanOutWork {
   readonly passOn?: PassOn | undefined;
   /** The task that fans out. Its queue gets the join. */
   readonly parent?: Parent | undefined;
+  /** The tenant to inherit when the parent's token has none: in a manual test, or from an earlier version. */
+  readonly tenant?: string | undefined;
   /** Tells this fan-out from others of the same run: the node and its item. */
   readonly place: string;
   /**
@@ -107,10 +110,13 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   checkCount(count, settings);
   const round = parent ? (parent.round ?? 0) + 1 : 0;
   checkRound(round, dispatchSettings.maxRounds);
+  const inherited = inheritedTenant(work);
   const readChildren = (group: string) =>
-    Array.from({ length: count }, (_, index) =>
-      readChild(index, work.request(index), group, dispatchSettings),
-    );
+    Array.from({ length: count }, (_, index) => {
+      const request = work.request(index);
+      const tenant = request.tenant ?? inherited?.name;
+      return readChild(index, { ...request, tenant }, group, dispatchSettings);
+    });
   if (work.dryRun) {
     const { length } = readChildren(DRY_GROUP);
     return { group_id: DRY_GROUP, children: length, published: 0, failed: 0, known: false };
@@ -133,9 +139,12 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
     const children = readChildren(group);
+    const joinTenant = work.join?.tenant ?? inherited?.name;
     const join: JoinSpec = {
       intent: settings.joinIntent,
       ...work.join,
+      tenant: joinTenant,
+      ...tenantMark(inherited, joinTenant, ''),
       claims: await passedOn(work.join?.data ?? {}, work.passOn),
       traceparent,
       parent: parent?.key,
@@ -165,9 +174,10 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         // With its index, so that two children with the same content are two tasks.
         const key = `child-${group}-${nonce}-${index}`;
         const childMembership = { group, nonce, index, depth };
+        const mark = tenantMark(inherited, child.request.reference.tenant, child.request.exchange);
         return messageFor(
           child,
-          { key, child: childMembership, parent: parent?.key, round },
+          { key, child: childMembership, parent: parent?.key, round, ...mark },
           {
             settings: dispatchSettings,
             withRedis: (operation) => operation(redis),
@@ -188,6 +198,26 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const published = await publishChildren(redis, publisher, group, messages, window);
     return { group_id: group, ...published, known: !messages };
   });
+}
+
+function inheritedTenant({ parent, tenant }: FanOutWork): TaskTenant | undefined {
+  return parent?.tenant ?? (tenant ? { name: tenant, isFixed: false } : undefined);
+}
+
+/**
+ * Makes an inherited tenant apply at a trigger that takes tenants from routing keys. A routing key that the workflow
+ * chose for an exchange still wins, except over the fixed tenant of an API client.
+ *
+ * @param exchange empty for a message that goes directly to a queue
+ */
+function tenantMark(
+  inherited: TaskTenant | undefined,
+  tenant: string | null | undefined,
+  exchange: string,
+): Pick<JoinSpec, 'hasFixedTenant' | 'hasInheritedTenant'> {
+  if (!inherited || tenant !== inherited.name) return {};
+  if (inherited.isFixed) return { hasFixedTenant: true };
+  return exchange === '' ? { hasInheritedTenant: true } : {};
 }
 
 function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: GroupSettings): void {

@@ -1,7 +1,7 @@
 import { ValidationError } from '../core/errors';
 import type { SwarmTask } from '../costs/swarms';
 import { type GroupMembership, parseMembership } from '../domain/groups';
-import type { TaskName } from '../domain/task';
+import type { TaskName, TaskTenant } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 
@@ -11,6 +11,7 @@ export interface Parent extends SwarmTask {
   readonly round?: number | undefined;
   /** The API client that sent it. */
   readonly client?: string | undefined;
+  readonly tenant?: TaskTenant | undefined;
 }
 
 interface ParentTask {

@@ -2,7 +2,7 @@ import { parseMembership } from '../domain/groups';
 import { HEADER, isOwnHeader, MAX_BODY_BYTES, travels } from '../domain/names';
 import { type ConsumerSettings, messageSchema, type MessageSettings } from '../domain/settings';
 import { currentTime } from '../core/time';
-import type { DecodeResult, Loaded, Reason, Unreadable } from '../domain/task';
+import type { DecodeResult, Loaded, Reason, Task, TaskTenant, Unreadable } from '../domain/task';
 import type { DeliveryItem, MessageInfo } from '../domain/host';
 import { decodeText, parseBody, unpackBody } from './body';
 import { valueAt } from './paths';
@@ -195,11 +195,19 @@ function roundOf(headers: Headers): number {
 
 /**
  * The tenant of a task: named in the message, or its first routing key, which a retry has in a header. The fixed tenant
- * of an API client always applies, because the routing key of a task over HTTP is only the name of its queue.
+ * of an API client and an inherited tenant always apply, because the routing key of such a task is only the name of its
+ * queue.
  */
 export function tenantOf<T>({ headers, routingKey }: Delivery, named: T, from: TenantFrom) {
   if (from === 'message' || HEADER.fixedTenant in headers) return named;
   return originOf({ headers }, HEADER.originKey, routingKey);
+}
+
+/** Undefined for a task without a tenant. */
+export function tenantOfTask(task: Pick<Task, 'reference' | 'delivery'>): TaskTenant | undefined {
+  const { tenant: name } = task.reference;
+  const header = task.delivery.headers[HEADER.fixedTenant];
+  return name ? { name, isFixed: Array.isArray(header) && header[0] === 1 } : undefined;
 }
 
 /** The delay queues and lanes overwrite where a message came from; a header keeps it. */

@@ -71,7 +71,9 @@ export interface TaskDetails {
   /** The API client that sent it, or the task that was handed off as it. */
   readonly client?: string | undefined;
   /** Its tenant is the fixed tenant of that client. */
-  readonly hasFixedTenant?: boolean;
+  readonly hasFixedTenant?: boolean | undefined;
+  /** Its tenant is that of the task that fanned out. */
+  readonly hasInheritedTenant?: boolean | undefined;
   /** Where it was before it was handed off, oldest first. */
   readonly hops?: readonly Hop[];
 }
@@ -119,6 +121,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       ...(round > 0 && { [HEADER.round]: [round] }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
       ...((client || details.key.includes('/')) && { [HEADER.client]: client ? [client] : [] }),
+      ...(details.hasInheritedTenant && { [HEADER.fixedTenant]: [0] }),
       ...(details.hasFixedTenant && { [HEADER.fixedTenant]: [1] }),
     },
   };
@@ -128,6 +131,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
 export interface JoinSpec
   extends
     Pick<TaskDetails, 'parent' | 'round' | 'callbacks' | 'client'>,
+    Pick<TaskDetails, 'hasFixedTenant' | 'hasInheritedTenant'>,
     Pick<NewTask, 'priority' | 'traceparent'> {
   /** Set when the group is registered. */
   readonly nonce?: string | undefined;
@@ -197,6 +201,8 @@ export function joinMessage(
       round,
       callbacks,
       client,
+      hasFixedTenant: join.hasFixedTenant,
+      hasInheritedTenant: join.hasInheritedTenant,
     },
   );
   return { ...message, properties: { ...message.properties, correlationId: group } };

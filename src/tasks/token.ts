@@ -16,21 +16,21 @@ export function tokenOf(
   rights?: LiveToken['rights'],
   isLast?: boolean,
   client?: string,
+  tenant?: LiveToken['tenant'],
 ): LiveToken {
   const { key, fence, since } = lease;
   const digits = fingerprint.slice(0, FINGERPRINT_DIGITS);
-  const details = { since, round, rights, isLast, client };
+  const details = { since, round, rights, isLast, client, tenant };
   return { test: false, queueId, key, fence, fingerprint: digits, ...details };
 }
 
 export function writeToken(...of: Parameters<typeof tokenOf>): string {
-  const { queueId, key, fence, fingerprint, since, round, rights, isLast, client } = tokenOf(...of);
+  const { queueId, key, fence, fingerprint, since, round, rights, ...rest } = tokenOf(...of);
+  const { isLast, client, tenant } = rest;
   const work = [queueId, key, fence, fingerprint, since, round || undefined, rights];
-  return encodeToken([
-    WIRE_VERSION,
-    ...work,
-    ...(client ? [isLast, client] : isLast ? [true] : []),
-  ]);
+  const optional = [isLast, client, tenant && [tenant.name, Number(tenant.isFixed)]];
+  while (optional.length > 0 && !optional.at(-1)) optional.pop();
+  return encodeToken([WIRE_VERSION, ...work, ...optional]);
 }
 
 /** Token of a manual test. Outcomes reported for it are checked and shown, but not recorded. */
@@ -66,7 +66,8 @@ export function readToken(text: unknown): DeliveryToken {
   if (token === TEST_TOKEN) return { test: true };
   const decoded = decodeToken(token);
   const fields: unknown[] = Array.isArray(decoded) ? decoded : [];
-  const [version, queueId, key, fence, fingerprint, since, round, rights, isLast, client] = fields;
+  const [version, queueId, key, fence, fingerprint, since, round, rights, ...optional] = fields;
+  const [isLast, client, tenant] = optional;
   if (
     version === WIRE_VERSION &&
     typeof queueId === 'string' &&
@@ -85,6 +86,9 @@ export function readToken(text: unknown): DeliveryToken {
       ...(Array.isArray(rights) && { rights: rights as string[] }),
       ...(isLast === true && { isLast }),
       ...(typeof client === 'string' && { client }),
+      ...(Array.isArray(tenant) && {
+        tenant: { name: String(tenant[0]), isFixed: tenant[1] === 1 },
+      }),
     };
   }
   throw new ValidationError(

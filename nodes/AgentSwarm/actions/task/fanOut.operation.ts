@@ -74,7 +74,11 @@ export const fanOutOptions = {
     placeholder: 'e.g. {"report": "quarterly"}',
   }),
   joinQueue: { ...joinQueue, from21: 'if set' } as typeof joinQueue,
-  tenant: taskField.tenant,
+  tenant: {
+    ...taskField.tenant,
+    description:
+      'Customer or user the tasks are for. If empty, the tenant of the task that this execution works on.',
+  },
   priority: taskField.priority,
   ...rare({
     maxChildren: field.number(
@@ -299,6 +303,7 @@ export function groupReader(run: GroupRun, form: Form) {
     const checkRef = await reach.refs();
     for (const { ref } of children) checkRef(ref);
     items.forEach((index, at) => watchFile(index, children[at] ?? {}));
+    const task = delivery === undefined ? undefined : (await finder.triggerItems()).get(delivery);
     const work = {
       ...groupOf(values(first), form, context),
       traceparent: traceparent(first),
@@ -309,6 +314,7 @@ export function groupReader(run: GroupRun, form: Form) {
       rootExecution: token?.test === false ? undefined : await rootExecutionOf(context),
       swarmLimit: swarmLimitOf(context, first),
       parent: token?.test === false ? token : undefined,
+      tenant: typeof task?.json.tenant === 'string' ? task.json.tenant : undefined,
     };
     return { work, children, token, reach };
   };
