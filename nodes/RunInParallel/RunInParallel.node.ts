@@ -12,6 +12,7 @@ import { testBrokerCredential, testRedisCredential } from '../shared/credentials
 import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { runInParallelDescription } from './description';
+import { failedItems } from './failures';
 import { runInParallel } from './run';
 
 /** Not an operation of Agent Swarm: n8n takes each node that can be called for a trigger. */
@@ -27,6 +28,8 @@ export class RunInParallel implements INodeType {
     try {
       return [await runInParallel(this)];
     } catch (error) {
+      // If the node throws although On Error is set to continue, n8n passes its input on as if it were the results.
+      if (this.continueOnFail()) return [failedItems(this, error, [...this.getInputData().keys()])];
       throw error instanceof NodeOperationError ? error : nodeErrorOf(this.getNode(), error);
     }
   }

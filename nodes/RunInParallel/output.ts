@@ -4,21 +4,24 @@ import type { ChildRequest } from '../../src';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { nodeError } from '../shared/errors';
+import { hintOnce } from '../shared/hints';
+import { describeEnd, failedChild, isForErrorOutput } from './failures';
+import { representatives } from './pairing';
 import type { ParallelRun, Plan, SentGroup } from './types';
 
 /** An item for each child of a group. */
 export async function resultsOf(
   { context, values, reach }: ParallelRun,
-  { id, items, children, asked }: SentGroup,
+  { id, items, peers, children, asked }: SentGroup,
   plan: Plan | undefined,
 ): Promise<INodeExecutionData[]> {
   const results = await readChildren(await requireRedis(context), reach, id);
   const failed = results.filter(({ state }) => state !== 'done');
-  if (values(items[0] ?? 0).options.failUnlessAllDone && failed[0]) {
-    const { index, state, reason, message = reason } = failed[0];
+  const { joinWhen, options } = values(items[0] ?? 0);
+  if (options.failUnlessAllDone && failed[0]) {
     throw nodeError(context.getNode(), {
-      message: `${failed.length} of ${results.length} tasks are not done. The first, ${index}, is ${state}${message ? `: ${message}` : ''}`,
-      description: 'To continue with the others, switch off the option Fail Unless All Are Done.',
+      message: `${failed.length} of ${results.length} tasks are not done. The first, ${failed[0].index}, is ${describeEnd(failed[0])}`,
+      description: `To continue with the others, switch off the option Fail Unless All Are Done. Group: Get returns their results for the group ID ${id}.`,
     });
   }
   if (results.every(({ state, result }) => state === 'done' && result === undefined)) {
@@ -29,22 +32,27 @@ export async function resultsOf(
     });
   }
   // An earlier attempt may have planned other tasks, and its first plan stays.
-  const isSame = plan?.asked?.some((one) => asked.includes(one)) ?? false;
+  const isSame =
+    results.length === children.length &&
+    (plan?.asked?.some((one) => asked.includes(one)) ?? false);
+  if (!isSame) hintOnce(context, EARLIER_PLAN, 'warning');
   return results.map((result) => {
-    const data = isSame ? children[result.index]?.data : undefined;
-    return itemOf({ ...result, data }, isSame ? result.index : undefined, items);
+    const child = { ...result, data: isSame ? children[result.index]?.data : undefined };
+    const from = isSame ? sourceOf(result.index, items) : representatives(context, peers);
+    return isForErrorOutput(context, child, joinWhen === 'all')
+      ? failedChild(child, from)
+      : itemOf(child, from);
   });
 }
 
-/** @param index of the child, if it is known that it belongs to the item of this number */
-function itemOf(
-  json: object,
-  index: number | undefined,
-  items: readonly number[],
-): INodeExecutionData {
-  // A list is one item.
-  const own = items.length === 1 ? items[0] : items[index ?? -1];
-  const from = own === undefined ? items : [own];
+const EARLIER_PLAN =
+  'These are the results of the tasks that an earlier attempt sent. The input has changed since, so they have no data and cannot be matched to individual input items. Keep values that change between attempts, such as $now, out of the tasks.';
+
+/** The input item of a child. All children of a list come from one item. */
+const sourceOf = (index: number, items: readonly number[]): readonly number[] =>
+  items.length === 1 ? items : items.slice(index, index + 1);
+
+function itemOf(json: object, from: readonly number[]): INodeExecutionData {
   return { json: json as IDataObject, pairedItem: from.map((item) => ({ item })) };
 }
 
@@ -61,6 +69,6 @@ export function samples(
     type: 'warning',
   });
   return children.map(({ intent, ref, data }, index) =>
-    itemOf({ index, intent, ref, data, state: 'open' }, index, items),
+    itemOf({ index, intent, ref, data, state: 'open' }, sourceOf(index, items)),
   );
 }

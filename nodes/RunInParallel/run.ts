@@ -2,12 +2,12 @@ import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { batchesOf } from '../AgentSwarm/actions/task/fanOut.operation';
 import { requireRedis } from '../AgentSwarm/credentials';
-import { failedItem } from '../AgentSwarm/itemResults';
 import { Run } from '../AgentSwarm/operation';
 import { followResumed } from '../executions/executionEnd';
 import { checkNode } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
 import { form } from './description';
+import { failedItems, outputWhileSuspended } from './failures';
 import { resultsOf } from './output';
 import { sender } from './send';
 import { takeOrSuspend } from './suspend';
@@ -24,14 +24,14 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   const run = new Run(context, form);
   const send = sender(run);
   const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>
-    operation().catch((error: unknown) => [failedItem(context, error, items)]);
+    operation().catch((error: unknown) => failedItems(context, error, items));
   const groups: (SentGroup | INodeExecutionData[])[] = [];
   for (const batch of await batchesOf(run)) {
     groups.push('json' in batch ? [batch] : await orError(batch.items, () => send(batch)));
   }
   const sent = groups.filter((group): group is SentGroup => !Array.isArray(group));
   const plans = await takeOrSuspend(context, sent);
-  if (!plans) return context.getInputData();
+  if (!plans) return outputWhileSuspended(context);
   const results: INodeExecutionData[][] = [];
   for (const group of groups) {
     const isError = Array.isArray(group);

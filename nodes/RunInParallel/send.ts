@@ -36,6 +36,6 @@ export function sender(
       { installation: context.getInstanceId(), asked },
     );
     warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
-    return { id, items, children, asked };
+    return { id, items, peers: batch.peers, children, asked };
   };
 }

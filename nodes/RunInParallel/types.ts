@@ -8,6 +8,8 @@ export type ParallelRun = Run<typeof form>;
 export interface SentGroup {
   readonly id: string;
   readonly items: readonly number[];
+  /** See `Batch`. */
+  readonly peers: readonly number[];
   readonly children: readonly ChildRequest[];
   /** Names of what was asked for: this execution, and the content. */
   readonly asked: readonly string[];

@@ -26,6 +26,11 @@ export interface Task {
   readonly parameters: IDataObject;
   readonly items: readonly INodeExecutionData[];
   readonly onError?: INode['onError'];
+  /** Further settings of the node under test. */
+  readonly settings?: Pick<
+    INode,
+    'retryOnFail' | 'waitBetweenTries' | 'alwaysOutputData' | 'executeOnce'
+  >;
   /** By default the newest version. */
   readonly typeVersion?: number;
   /** Time zone of the workflow; by default UTC. */
@@ -176,6 +181,7 @@ function nodesOf(task: Task): INode[] {
     {
       ...nodeOf('n', UNDER_TEST, `${PACK}.${node}${asTool ? 'Tool' : ''}`, parameters),
       ...(onError && { onError }),
+      ...task.settings,
       typeVersion,
       credentials: Object.fromEntries(
         Object.keys(credentials).map((type) => [type, { id: type, name: type }]),

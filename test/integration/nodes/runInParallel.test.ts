@@ -120,3 +120,156 @@ test('an execution that works on several tasks gets the results of each', async 
   expect(ran.items.map(({ json }) => json.result)).toEqual([{ hello: 'Ada' }, { hello: 'Ben' }]);
   expect(new Set(ran.items.map(({ json }) => json.group_id)).size).toBe(2);
 });
+
+describe('a plan', () => {
+  const ofItem = (execution: string, json: IDataObject, more: Partial<Task> = {}) =>
+    run(execution, [], {
+      parameters: { childrenFrom: 'list', queue: CHILDREN },
+      items: [{ json }],
+      ...more,
+    });
+
+  test.each([
+    ['prose', { text: 'Here it is:\n```json\n[{"name": "Ada"}]\n```' }],
+    ['an output parser', { output: { tasks: [{ name: 'Ada' }] } }],
+    ['one object', { output: { name: 'Ada' } }],
+    ['an item without output and text', { people: [{ name: 'Ada' }] }],
+  ])('from %s runs with the default expression', async (title, json) => {
+    expect((await ofItem(title, json)).items).toEqual([done(0, 'Ada')]);
+  });
+
+  test.each([
+    [2.1, undefined],
+    [3, { text: 'Tea' }],
+  ])('of strings has in version %s the data %j', async (typeVersion, data) => {
+    const { items } = await ofItem(`strings ${typeVersion}`, { output: ['Tea'] }, { typeVersion });
+    expect(items.map(({ json }) => [json.ref, json.data])).toEqual([['Tea', data]]);
+  });
+
+  test('without tasks returns no items, or one empty item with Always Output Data', async () => {
+    expect(await ofItem('empty', { output: '[]' })).toMatchObject({ status: 'success', items: [] });
+    const settings = { alwaysOutputData: true };
+    const { items } = await ofItem('always', { output: { tasks: [] } }, { settings });
+    expect(items.map(({ json }) => json)).toEqual([{}]);
+  });
+
+  test('without tasks returns no items in Fan Out 3, and stays an error in version 2.1 and in a tool', async () => {
+    const children = '{"tasks": []}';
+    const form = { resource: 'task', operation: 'fanOut', childrenFrom: 'list', queue: CHILDREN };
+    const fanOut = (more: Partial<Task>) =>
+      n8n.run({ parameters: { ...form, children }, items: [{ json: {} }], ...more });
+    expect(await fanOut({})).toMatchObject({
+      status: 'success',
+      items: [],
+      hints: [expect.stringContaining('no join will arrive')],
+    });
+    expect((await fanOut({ typeVersion: 2.1 })).error?.message).toBe('Children is empty');
+    expect((await fanOut({ asTool: true })).error?.message).toBe('Children is empty');
+  });
+});
+
+describe('with an error output', () => {
+  const onError = 'continueErrorOutput';
+  const failure = (name: string, item: number, message: string) => ({
+    json: { name, error: expect.objectContaining({ message: expect.stringContaining(message) }) },
+    pairedItem: [{ item }],
+  });
+
+  test('a failed task goes there with its input item, and stays among the results in version 2.1', async () => {
+    const { items, errors } = await run('routed', ['Ada', 'bad'], { onError });
+    expect(items).toEqual([done(0, 'Ada')]);
+    expect(errors).toEqual([failure('bad', 1, 'Task 1 is dead_lettered: there is no such page')]);
+    const earlier = await run('not routed', ['Ada', 'bad'], { onError, typeVersion: 2.1 });
+    expect(earlier.items.map(({ json }) => json.state)).toEqual(['done', 'dead_lettered']);
+  });
+
+  test('Fail Unless All Are Done sends every input item there, and no result to the other output', async () => {
+    const parameters = { queue: CHILDREN, options: { failUnlessAllDone: true } };
+    const { items, errors } = await run('all or none', ['Ada', 'bad'], { onError, parameters });
+    expect(items).toEqual([]);
+    expect(errors).toEqual(['Ada', 'bad'].map((name, at) => failure(name, at, '1 of 2 tasks')));
+  });
+
+  test('a failure outside of any group goes there too, and the input is not passed on as results', async () => {
+    const { items, errors } = await run('no redis', ['Ada', 'Ben'], { onError, credentials: {} });
+    expect(items).toEqual([]);
+    expect(errors.map(({ json }) => json.name)).toEqual(['Ada', 'Ben']);
+  });
+});
+
+test('Retry On Fail does not run a suspended node again because its input has a field "error"', async () => {
+  const { host } = await consumeWith(world, 'held', () => Promise.resolve(undefined));
+  const suspended = n8n.run({
+    node: 'runInParallel',
+    parameters: { queue: 'held' },
+    items: [{ json: { error: 'a log line to explain' } }],
+    settings: { retryOnFail: true, waitBetweenTries: 5000 },
+    startedBy: 'test.webhook',
+    execution: 'retry on fail',
+  });
+  await host.started(1);
+  const { status, items } = await suspended;
+  expect([status, items[0]?.json.error]).toEqual(['waiting', undefined]);
+  host.runs[0]?.end(SUCCEEDED);
+});
+
+test('Execute Once sends a task for the first item only', async () => {
+  const { items } = await run('once', ['Ada', 'Ben'], { settings: { executeOnce: true } });
+  expect(items).toEqual([done(0, 'Ada')]);
+});
+
+describe('a later attempt with other items', () => {
+  /** Starts a task, and returns a function that runs an attempt of it. */
+  async function attemptsOf(queue: string, parameters: IDataObject, more: Partial<Task> = {}) {
+    const { host } = await consumeWith(world, queue, () => Promise.resolve(undefined));
+    await world.plain.publish(queue, { task_id: queue, intent: 'x', tenant: 'acme' });
+    await host.started(1);
+    const task = host.runs[0]?.items[0] as unknown as IDataObject;
+    return (execution: string, names: readonly string[]) =>
+      run(`${queue} ${execution}`, [], {
+        items: names.map((name) => ({ json: { ...task, name } })),
+        parameters: { queue: CHILDREN, ...parameters },
+        startedBy: undefined,
+        ...more,
+      });
+  }
+  const data = '={{ { name: $json.name } }}';
+  const names = (prefix: string) => Array.from({ length: 50 }, (_, at) => `${prefix}${at}`);
+
+  test('pairs each result with two items instead of all, and warns', async () => {
+    const attempt = await attemptsOf('many', { data });
+    await attempt('first', names('a'));
+    const { items, hints } = await attempt('second', names('b'));
+    expect(items.map(({ pairedItem }) => pairedItem)).toEqual(
+      Array(50).fill([{ item: 0 }, { item: 1 }]),
+    );
+    expect(hints).toEqual([expect.stringContaining('an earlier attempt')]);
+  });
+
+  test('includes an item with another ancestor, so that n8n does not resolve to a wrong one', async () => {
+    const parts = { data: '={{ { name: $execution.id } }}' };
+    const attempt = await attemptsOf('split', parts, { between: 'test.split' });
+    await attempt('first', ['a', 'b']);
+    const { items } = await attempt('second', ['a', 'b']);
+    // Items 0 and 1 both come from the trigger's first item.
+    expect(items[0]?.pairedItem).toEqual([{ item: 0 }, { item: 1 }, { item: 2 }]);
+  });
+
+  test('does not pair the results of one list with the item that now has its position', async () => {
+    const list = { childrenFrom: 'list', children: '={{ [{ name: $json.name }] }}' };
+    const attempt = await attemptsOf('swapped', list);
+    await attempt('first', ['Ada', 'Ben']);
+    const { items } = await attempt('second', ['Ben', 'Ada']);
+    expect(items[0]).toMatchObject({
+      json: { result: { hello: 'Ada' } },
+      pairedItem: [{ item: 0 }, { item: 1 }],
+    });
+  });
+
+  test('does not merge an unrelated input item into a failed task', async () => {
+    const attempt = await attemptsOf('merged', { data }, { onError: 'continueErrorOutput' });
+    await attempt('first', ['Ada', 'bad']);
+    const { errors } = await attempt('second', ['Eve', 'Ben']);
+    expect(errors.map(({ json }) => Object.keys(json))).toEqual([['error']]);
+  });
+});

@@ -26,6 +26,7 @@ import {
 } from '../../../shared/fields';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS, splitList } from '../../../shared/parameters';
+import { hintOnce } from '../../../shared/hints';
 import { isVersion3 } from '../../../shared/versions';
 import { isTool } from '../../../internals/execution';
 import { originOfExecution, readTrace } from '../../../executions/origin';
@@ -203,6 +204,8 @@ export interface Batch {
   readonly delivery: string | undefined;
   /** Its number among the groups of its delivery. */
   readonly nth: number;
+  /** All items of its delivery, including those of its other groups. */
+  readonly peers: number[];
 }
 
 /** One group, and one item, for each delivery; of a list for each item. */
@@ -246,17 +249,19 @@ export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionD
   const isList = isOfList(run);
   const given = parameters.text('options.delivery', taskField.delivery.displayName);
   const all: (Batch | INodeExecutionData)[] = [];
-  const byDelivery = new Map<string | undefined, Batch[]>();
+  const byDelivery = new Map<string | undefined, Batch>();
   for (const index of context.getInputData().keys()) {
     try {
       const delivery = await finder.findIfAny(index, given(index));
-      const known = byDelivery.get(delivery) ?? [];
-      if (known[0] && !isList) {
-        known[0].items.push(index);
+      const last = byDelivery.get(delivery);
+      const peers = last?.peers ?? [];
+      peers.push(index);
+      if (last && !isList) {
+        last.items.push(index);
         continue;
       }
-      const batch = { items: [index], delivery, nth: known.length };
-      byDelivery.set(delivery, [...known, batch]);
+      const batch = { items: [index], delivery, nth: last ? last.nth + 1 : 0, peers };
+      byDelivery.set(delivery, batch);
       all.push(batch);
     } catch (error) {
       all.push(failedItem(context, error, [index]));
@@ -265,22 +270,13 @@ export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionD
   return all;
 }
 
-/** Shows each message once above the node's output, however many entries or items cause it. */
-function hintOnce(context: IExecuteFunctions): (message: string) => void {
-  const shown = new Set<string>();
-  return (message) => {
-    if (!shown.has(message)) context.addExecutionHints?.({ message, location: 'outputPane' });
-    shown.add(message);
-  };
-}
-
 /** Reads the group of a batch, and the delivery that it belongs to. */
 export function groupReader(run: GroupRun, form: Form) {
   const { context, parameters, values, finder } = run;
   const isList = isOfList(run);
   const traceparent = readTrace(parameters, finder);
   const watchFile = fileWatcher(context, 'Ref');
-  const notify = hintOnce(context);
+  const notify = (message: string) => hintOnce(context, message);
   const plan = planReader(run, notify);
   const childrenOf = (items: readonly number[]): ChildRequest[] => {
     const requests = items.map((index) => childOf(values(index), traceparent(index)));
@@ -323,7 +319,6 @@ export function groupReader(run: GroupRun, form: Form) {
 /** Fans out a group whose join goes to a queue. Returns undefined for an empty plan that is not an error. */
 function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject | undefined> {
   const { context, values } = run;
-  const notify = hintOnce(context);
   const read = groupReader(run, fanOutForm);
   // A node in a loop fans out once in each pass.
   const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
@@ -331,7 +326,11 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
     const { work, token, reach } = await read(batch);
     // Workflows of earlier versions may rely on either a join or an error. A model needs the error as its response.
     if (work.count === 0 && isVersion3(context) && !isTool(context)) {
-      notify('The plan is empty, so no task was sent and no join will arrive.');
+      hintOnce(
+        context,
+        'The plan is empty, so no task was sent and no join will arrive.',
+        'warning',
+      );
       return undefined;
     }
     const item = values(batch.items[0] ?? 0);

@@ -70,7 +70,7 @@ const expressionRemedy = (text: string): string | undefined =>
 const REASONING = 'think|thinking|thought|reasoning';
 
 /** A reasoning tag, a fence with its language, or the start of a value. A Markdown link or checkbox is not a value. */
-const TOKEN = String.raw`<(?<slash>/?)(?<tag>${REASONING})>|(?<fence>\`{3,}|~{3,})(?<language>\w*)|\[(?=\s*(?:[[\]{"'“/\d-]|$))|\{(?=\s*(?:["'“/]|\w+\s*:|$))`;
+const TOKEN = String.raw`<(?<slash>/?)(?<tag>${REASONING})>|(?<fence>\`{3,}|~{3,})(?<language>\w*)|\[(?=[ \t]*(?:[\r\n[\]{"'“/\d-]|$))|\{(?=\s*(?:["'“/]|\w+\s*:|$))`;
 
 /** Reads from left to right and skips each value whole, so that tags and fences inside JSON strings have no effect. */
 function candidatesIn(text: string): Candidate[] {
@@ -154,7 +154,11 @@ function positionOf(
   const isAnnounced = text.charAt(previous) === ':';
   if (PROSE_BRACKETS.test(text.slice(start, end))) {
     const endsLine = /^[ \t`*]*(?:[\r\n<]|$)/.test(text.slice(end, end + 80));
-    return startsLine && endsLine ? 'block' : undefined;
+    if (!startsLine || !endsLine) return undefined;
+    // Numbers are a plan only at the start of the response, or after a line that announces them.
+    const before = text.slice(answerStart, start).trimEnd();
+    const isPlan = before === '' || before.endsWith(':') || !/\d/.test(text.slice(start, end));
+    return isPlan ? 'block' : undefined;
   }
   if (startsLine) return 'block';
   // On a later line, a colon more likely belongs to a plan in YAML or Markdown, such as `tags: ["a"]`.
