@@ -25,9 +25,10 @@ test('the list of children may contain objects, and texts, which are refs', () =
 test.each([
   [undefined, /Children is empty/],
   ['a, b', /Children is not a list/],
-  [{ ref: 'a' }, /Children is not a list/],
-  [['a', 7], /neither an object nor a text as entry 1/],
-  [[{ reference: 'a' }], /unknown field "reference" in entry 0/],
+  [7, /Children is not a list/],
+  [['a', null], /neither an object nor a text as entry 1/],
+  [[['a']], /neither an object nor a text as entry 0/],
+  [[{ topic: 'a', data: { topic: 'b' } }], /"topic" and "data.topic" differ in entry 0/],
 ])('%j is refused as a list of children', (given, message) => {
   expect(() => childrenOfList(given, form, ALL)).toThrow(message);
 });
@@ -40,4 +41,69 @@ test.each([
 ])('an entry with %j is refused unless the node allows it', (entry, message) => {
   expect(() => childrenOfList([entry], form, NONE)).toThrow(message);
   expect(() => childrenOfList([{ queue: 'payments' }], form, ALL)).toThrow('payments');
+});
+
+const LONG = 'x'.repeat(2049);
+
+test.each([
+  [{ topic: 'History', id: 7 }, { data: { topic: 'History', id: 7 } }],
+  [
+    { ref: 'a', topic: 'b', data: { n: 1, topic: 'b' } },
+    { ref: 'a', data: { topic: 'b', n: 1 } },
+  ],
+  [
+    { task_id: 7, ref: 0 },
+    { taskId: '7', ref: '0' },
+  ],
+  [{ ref: { table: 'a' }, intent: ['buy'] }, { data: { ref: { table: 'a' }, intent: ['buy'] } }],
+  [{ ref: null, intent: null, data: null, queue: null, topic: 'a' }, { data: { topic: 'a' } }],
+  [{ data: 'raw text' }, { data: { data: 'raw text' } }],
+  [
+    { ref: 'a', priority: 'high' },
+    { ref: 'a', data: { priority: 'high' } },
+  ],
+  [{ constructor: 'Lotus', swarm: { delivery: 'token' } }, { data: { constructor: 'Lotus' } }],
+  [42, { ref: '42' }],
+])('the entry %j becomes the task %j', (entry, task) => {
+  expect(childrenOfList([entry], form, NONE)).toEqual([{ ...form, ...task }]);
+});
+
+describe('a record with the columns queue, tenant and priority', () => {
+  const record = { subject: 'Refund', queue: 'other', tenant: 'vip', priority: 9 };
+
+  test('has them as data without effect if the node does not allow them, and the user is told', () => {
+    const notify = jest.fn();
+    expect(childrenOfList([record], form, NONE, { notify })).toEqual([{ ...form, data: record }]);
+    expect(notify.mock.calls).toEqual(
+      ['queue', 'tenant', 'priority'].map((name) => [expect.stringContaining(`as data.${name}`)]),
+    );
+  });
+
+  test('sets them if the node allows it, but never to a queue that is not listed', () => {
+    const to = { kind: 'queue', queue: 'other' };
+    expect(childrenOfList([record], form, ALL)).toEqual([
+      { ...form, to, tenant: 'vip', priority: 9, data: { subject: 'Refund' } },
+    ]);
+    expect(() => childrenOfList([{ ...record, queue: 'payments' }], form, ALL)).toThrow('payments');
+  });
+});
+
+test('in version 3 a plain entry is data.text, and also the ref if it is a valid one', () => {
+  const read = (...entries: unknown[]) => childrenOfList(entries, form, NONE, { withText: true });
+  const claim = 'claim:0b0e6c3e-7a52-4f0b-9d55-3f1f7f6f2a10';
+  expect(read('Tea', 7, claim, LONG, 'claim: tea is healthy')).toEqual([
+    { ...form, ref: 'Tea', data: { text: 'Tea' } },
+    { ...form, ref: '7', data: { text: '7' } },
+    { ...form, ref: claim, data: { text: claim } },
+    { ...form, data: { text: LONG } },
+    { ...form, data: { text: 'claim: tea is healthy' } },
+  ]);
+  expect(() => read('Tea', ' ')).toThrow('empty text as entry 1');
+});
+
+test('a plan that release 1.1 accepted serializes as it did, so that a retry recognizes its group', () => {
+  const entry = { task_id: 't', priority: 1, data: { b: 1, a: 2 }, ref: 'r', tenant: 'vip' };
+  expect(JSON.stringify(childrenOfList([entry], form, ALL))).toBe(
+    '[{"to":{"kind":"queue","queue":"pages"},"intent":"extract","tenant":"vip","ref":"r","data":{"b":1,"a":2},"priority":1,"taskId":"t"}]',
+  );
 });

@@ -1,0 +1,159 @@
+import { NEWEST_VERSION } from '../support/nodeVersions';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+import { until } from '../support/until';
+import {
+  draft,
+  inTurn,
+  type Link,
+  type NodeDraft,
+  nodesOf,
+  publish,
+} from '../support/workflowNodes';
+
+const ONE_PER_TENANT = { options: { tenantAtOnce: 1 } };
+
+describe.each(['single', 'queue'] as const)('in %s mode', (mode) => {
+  let world: SwarmWorld;
+  let node: ReturnType<typeof nodesOf>;
+  let release: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+
+  /** A task named `held` runs until it is released, and one named `bad` fails permanently. */
+  async function answer(key: string): Promise<number> {
+    if (key === 'work-held') await released;
+    return key === 'work-bad' ? 404 : 200;
+  }
+
+  beforeAll(async () => {
+    world = await joinSwarmWorld(mode, { answer });
+    node = nodesOf(world.credentials, world.witness.url);
+    await publishLine('agents', [node.effect('work-{{ $json.data.name ?? $json.data.text }}')]);
+  });
+  afterAll(async () => {
+    release();
+    await world?.stop();
+  });
+
+  const parallel = (parameters: object, more: Partial<NodeDraft> = {}): NodeDraft => ({
+    name: 'Parallel',
+    type: 'n8n-nodes-agent-swarm.runInParallel',
+    typeVersion: NEWEST_VERSION,
+    parameters: { childrenFrom: 'list', queue: 'agents', ...parameters },
+    credentials: world.credentials,
+    ...more,
+  });
+
+  const named = (name: string, one: NodeDraft): NodeDraft => ({ ...one, name });
+
+  function publishLine(
+    queue: string,
+    line: NodeDraft[],
+    branch: NodeDraft[] = [],
+    links: Link[] = [],
+  ) {
+    const nodes = [node.trigger(queue), ...line];
+    const inLine = inTurn(...nodes.map(({ name }) => name));
+    return publish(world.n8n, draft(queue, [...nodes, ...branch], [...inLine, ...links]));
+  }
+
+  async function bodiesOf(key: string, count: number): Promise<unknown[]> {
+    await world.witness.waitFor(({ bodies }) => bodies(key).length >= count, 120_000);
+    return world.witness.bodies(key).map((body) => JSON.parse(body) as unknown);
+  }
+
+  test('with an error output, results, failed tasks and refused plans each reach their branch once after the suspension', async () => {
+    const split = {
+      name: 'Split',
+      type: 'n8n-nodes-base.splitOut',
+      typeVersion: 1,
+      parameters: { fieldToSplitOut: 'data.plans', options: {} },
+    };
+    const settings = { onError: 'continueErrorOutput', retryOnFail: true, waitBetweenTries: 1 };
+    const from = "$('Split').item.json.from";
+    const { id } = await publishLine(
+      'branches',
+      [
+        split,
+        parallel({}, settings as Partial<NodeDraft>),
+        node.effect('result', `={{ JSON.stringify([${from}, $json.data, $json.state]) }}`),
+      ],
+      [
+        named(
+          'Failed',
+          node.effect('failed', `={{ JSON.stringify([${from}, $json.error.message]) }}`),
+        ),
+      ],
+      [{ from: 'Parallel', to: 'Failed', output: 1 }],
+    );
+    const fenced = '```json\n[{"name": "held"}, {"name": "bad"}]\n```';
+    const plans = [
+      { from: 'prose', text: 'I cannot plan this.' },
+      { from: 'reasoning', text: `<think>Maybe ["x"]?</think>As in [1]:\n${fenced}` },
+      { from: 'empty', output: [] },
+      { from: 'parser', output: { tasks: ['tea'] } },
+    ];
+    await world.plain.publish('branches', { task_id: 'a', intent: 'plan', data: { plans } });
+    await world.n8n.api.recorded(1, { workflowId: id, status: 'waiting' });
+    release();
+    await world.n8n.api.recorded(1, { workflowId: id, status: 'success' });
+    expect((await bodiesOf('result', 2)).sort()).toEqual([
+      ['parser', { text: 'tea' }, 'done'],
+      ['reasoning', { name: 'held' }, 'done'],
+    ]);
+    expect((await bodiesOf('failed', 2)).sort()).toEqual([
+      ['prose', expect.stringContaining('Children is not a list')],
+      ['reasoning', expect.stringContaining('Task 1 is dead_lettered')],
+    ]);
+    const counts = ['held', 'bad', 'tea'].map((name) => world.witness.counts().get(`work-${name}`));
+    expect(counts).toEqual([1, 1, 1]);
+  });
+
+  test('an empty plan ends the execution successfully', async () => {
+    const { id } = await publishLine('quiet', [parallel({}, { typeVersion: 2 }), node.stop()]);
+    await world.plain.publish('quiet', { task_id: 'a', intent: 'plan', data: { plan: [] } });
+    const [execution] = await world.n8n.api.recorded(1, { workflowId: id });
+    expect(execution?.status).toBe('success');
+  });
+
+  test('children and grandchildren inherit the tenant after a Wait node and in a sub-workflow, and a limit of one task per tenant does not block them', async () => {
+    const children = '={{ [$json.next] }}';
+    const below = [node.called(), parallel({ queue: 'tree', children }, { typeVersion: 2 })];
+    const sub = await publish(world.n8n, draft('below', below, inTurn('Called', 'Parallel')));
+    const next = {
+      ...node.forget(),
+      parameters: {
+        mode: 'raw',
+        jsonOutput: `={{ { next: ($('Trigger').item.json.ref ?? '') + 'x' } }}`,
+      },
+    };
+    const nodes = [
+      node.trigger('tree', ONE_PER_TENANT),
+      node.effect('tenant', '={{ JSON.stringify([$json.ref, $json.tenant]) }}'),
+      next,
+      node.when('Level', '={{ $json.next }}', 'x'),
+      node.wait(),
+      parallel({ queue: 'tree', children: '["x"]' }),
+      named('Second level', node.when('', '={{ $json.next }}', 'xx')),
+      node.call(sub.id),
+    ];
+    const links = [
+      ...inTurn('Trigger', 'Effect', 'Forget', 'Level', 'Resume URL', 'Wait', 'Parallel', 'End'),
+      { from: 'Level', to: 'Second level', output: 1 },
+      ...inTurn('Second level', 'Call'),
+    ];
+    const effects = [
+      named('Resume URL', node.effect('resume', '={{ JSON.stringify([$execution.resumeUrl]) }}')),
+      named('End', node.effect('end', '={{ JSON.stringify([$json.state]) }}')),
+    ];
+    await publish(world.n8n, draft('tree', [...nodes, ...effects], links));
+    await world.plain.publish('tree', { task_id: 'root', intent: 'plan', tenant: 'acme' });
+    const [url = ''] = (await bodiesOf('resume', 1)).flat() as string[];
+    // A worker does not know the port of the main process.
+    const { pathname, search } = new URL(url);
+    const resume = async () => (await fetch(`${world.n8n.url}${pathname}${search}`)).ok;
+    await until('The execution resumes', resume, 60_000);
+    expect(await bodiesOf('end', 1)).toEqual([['done']]);
+    expect(await bodiesOf('tenant', 3)).toEqual([null, 'x', 'xx'].map((ref) => [ref, 'acme']));
+  });
+});

@@ -1,0 +1,142 @@
+import type { IDataObject } from 'n8n-workflow';
+
+import { type DeliveryItem, sha256, takeGroup, withRedis } from '../../../src';
+import { HEADER } from '../../../src/domain/names';
+import { writeToken } from '../../../src/tasks/token';
+import type { Task } from '../../support/engine';
+import { itemsOf } from '../../support/engineClient';
+import { engineWorld } from '../../support/engineProcess';
+import { consumeWith, fanOutFrom, liveToken, SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+
+const { world, n8n } = engineWorld();
+
+const FAN_OUT = { resource: 'task', operation: 'fanOut' };
+const LIST = { childrenFrom: 'list', children: '["a"]' };
+
+/** Starts one execution with a task for each tenant, and a trigger for their children. */
+async function startParents(name: string, tenants: readonly (string | undefined)[]) {
+  const queue = `${name}.children`;
+  const children = await consumeWith(world, queue, () => Promise.resolve(SUCCEEDED));
+  const batch = { batchSize: tenants.length, batchWaitMs: tenants.length > 1 ? 30_000 : 0 };
+  const { host } = await consumeWith(world, name, () => Promise.resolve(undefined), batch);
+  for (const [at, tenant] of tenants.entries()) {
+    await world.plain.publish(name, { task_id: `${at}`, intent: 'plan', tenant });
+  }
+  await host.started(1);
+  const parents = itemsOf(host);
+  return {
+    host,
+    parents,
+    run: (parameters: IDataObject, more: Partial<Task> = {}) =>
+      n8n.run({
+        items: parents.map((json) => ({ json: json as unknown as IDataObject })),
+        parameters: { queue, ...parameters },
+        between: 'test.replace',
+        ...more,
+      }),
+    async tenantsOfChildren(count: number) {
+      await children.host.started(count);
+      const pair = ({ swarm, tenant }: DeliveryItem) => [swarm.parent, tenant];
+      return itemsOf(children.host).map(pair).sort();
+    },
+  };
+}
+
+test.each<[string, IDataObject, Partial<Task>]>([
+  ['Fan Out 1', FAN_OUT, { typeVersion: 1 }],
+  ['Fan Out 3 with a list', { ...FAN_OUT, ...LIST }, {}],
+  ['Run in Parallel 2 with a list', LIST, { node: 'runInParallel', typeVersion: 2 }],
+  ['Run in Parallel 3', {}, { node: 'runInParallel' }],
+])(
+  "%s gives each child of a batch its parent's tenant, although the items were replaced",
+  async (name, parameters, more) => {
+    const { run, tenantsOfChildren } = await startParents(name, ['acme', undefined, 'beta']);
+    await run(parameters, more);
+    expect(await tenantsOfChildren(3)).toEqual([
+      ['0', 'acme'],
+      ['1', null],
+      ['2', 'beta'],
+    ]);
+  },
+);
+
+test.each<[string, IDataObject, Partial<Task>, string]>([
+  ['as a tool', {}, { asTool: true }, 'acme'],
+  ['with the option Tenant', { options: { tenant: 'other' } }, {}, 'other'],
+  ['with an empty expression in Tenant', { options: { tenant: '={{ "" }}' } }, {}, 'acme'],
+])('the children and the join of Fan Out %s have the tenant', async (name, form, more, tenant) => {
+  const { host, run, tenantsOfChildren } = await startParents(name, ['acme']);
+  await run({ ...FAN_OUT, ...LIST, ...form }, more);
+  expect(await tenantsOfChildren(1)).toEqual([['0', tenant]]);
+  await host.started(2);
+  expect(itemsOf(host)[1]).toMatchObject({ intent: 'join', tenant });
+});
+
+test('an execution that has only the delivery of a task passes on its tenant', async () => {
+  const { parents, run, tenantsOfChildren } = await startParents('elsewhere', ['acme']);
+  const options = { delivery: parents[0]?.swarm.delivery };
+  await run({ ...FAN_OUT, ...LIST, options }, { items: [{ json: {} }], startedBy: 'test.webhook' });
+  expect(await tenantsOfChildren(1)).toEqual([['0', 'acme']]);
+});
+
+test('the inherited tenant is not part of the hash by which a retry recognizes a group of release 1.1', async () => {
+  const { parents, run } = await startParents('retried', ['acme']);
+  const attempt = (execution: string) =>
+    until('The results', async () => {
+      const ran = await run(LIST, { node: 'runInParallel', typeVersion: 2.1, execution });
+      return ran.status === 'success' && ran;
+    });
+  const { items } = await attempt('first');
+  const plan = await withRedis(world.redis, (redis) =>
+    takeGroup(redis, items[0]?.json.group_id as string, { execution: '1', node: 'n' }),
+  );
+  const child = { intent: 'process', ref: 'a', to: { kind: 'queue', queue: 'retried.children' } };
+  expect([parents[0]?.tenant, plan?.asked?.[1]]).toEqual(['acme', sha256(JSON.stringify([child]))]);
+  expect((await attempt('second')).hints.join()).not.toContain('earlier attempt');
+});
+
+test('an execution that started under release 1.1, whose token has no tenant, passes on the tenant of its item', async () => {
+  const { parents, run, tenantsOfChildren } = await startParents('upgraded', ['acme']);
+  const { queueId, fingerprint, ...lease } = liveToken(parents[0] as DeliveryItem);
+  const token = writeToken(queueId, lease as Parameters<typeof writeToken>[1], fingerprint);
+  const swarm = { delivery: (await world.signer()).signText(token) };
+  await run(FAN_OUT, { items: [{ json: { tenant: 'acme', swarm } }] });
+  expect(await tenantsOfChildren(1)).toEqual([['0', 'acme']]);
+});
+
+test.each([
+  ['a tenant from the routing key', {}, 'by key', 'routed'],
+  ["a client's fixed tenant", { [HEADER.fixedTenant]: [1] }, 'acme', 'acme'],
+])(
+  'with Tenant Source: Routing Key, %s reaches children, grandchildren and the join',
+  async (name, headers, tenant, throughExchange) => {
+    const queue = tenant === 'acme' ? 'fixed' : tenant;
+    const options = { tenantFrom: 'routing_key' } as const;
+    const idle = () => Promise.resolve(undefined);
+    const parents = await consumeWith(world, queue, idle, options);
+    const { host } = await consumeWith(world, name, idle, {
+      ...options,
+      exchange: { name, type: 'direct', bindings: [{ routingKey: 'routed' }] },
+    });
+    await world.publishSigned(queue, { task_id: 'a', intent: 'plan', tenant: 'acme' }, headers);
+    await parents.host.started(1);
+    await fanOutFrom(world, itemsOf(parents.host)[0], {
+      count: 1,
+      request: () => ({ to: { kind: 'queue', queue: name }, intent: 'direct' }),
+    });
+    await host.started(1);
+    await fanOutFrom(world, itemsOf(host)[0], {
+      count: 1,
+      request: () => ({ to: { kind: 'exchange', exchange: name }, intent: 'routed' }),
+    });
+    await host.started(2);
+    host.runs[1]?.end(SUCCEEDED);
+    await host.started(3);
+    expect(itemsOf(host).map((item) => [item.intent, item.tenant])).toEqual([
+      ['direct', tenant],
+      ['routed', throughExchange],
+      ['join', tenant],
+    ]);
+  },
+);
