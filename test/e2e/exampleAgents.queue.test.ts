@@ -15,6 +15,28 @@ afterAll(() => world?.stop());
 const documentIn = (text: string) => /<document>\s*([\s\S]*?)\s*<\/document>/.exec(text)?.[1];
 const callsOf = (id: string) => world.provider.calls.filter(({ taskId }) => taskId === id);
 
+test('first-swarm.json returns the result and the cost of each of five texts', async () => {
+  world.provider.configure({ answer: ({ text }) => `About: ${text.split('\n').at(-1)}` });
+  const workflow = await world.publish('first-swarm.json');
+  const { api } = world.n8n;
+  const { executionId } = await api.runManually(workflow.id, 'When You Say So');
+  const succeeded = async () => {
+    const { status, data } = await api.execution(String(executionId));
+    return status === 'success' && data?.resultData.runData;
+  };
+  const runData = await until('The results', succeeded, 120_000);
+  const outputOf = (node: string) => runData[node]?.[0]?.data?.main?.[0]?.map(({ json }) => json);
+  expect(outputOf('Run in Parallel')).toHaveLength(5);
+  expect(outputOf('Run in Parallel')).toMatchObject(
+    (outputOf('Five Texts') ?? []).map((data) => ({
+      data,
+      state: 'done',
+      result: { text: `About: ${data.text as string}` },
+      usage: { cost_usd: expect.any(Number) },
+    })),
+  );
+});
+
 test('first-agent.json answers each of five texts once', async () => {
   const { provider, tasks, n8n } = world;
   const asked: (string | undefined)[] = [];
