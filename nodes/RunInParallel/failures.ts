@@ -1,4 +1,4 @@
-import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import type { ChildReport } from '../../src';
 import { failedItem } from '../AgentSwarm/itemResults';
@@ -52,7 +52,7 @@ export function failedChild(child: ChildReport, from: readonly number[]): INodeE
   const error = { ...child, message: `Task ${child.index} is ${describeEnd(child)}` };
   // Of several candidates, n8n would merge the first into the error item.
   const pairedItem = from.length === 1 ? from.map((item) => ({ item })) : [];
-  return { json: { error: error as IDataObject }, pairedItem };
+  return { json: { error }, pairedItem };
 }
 
 /**

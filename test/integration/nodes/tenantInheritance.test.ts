@@ -99,7 +99,7 @@ test('the inherited tenant is not part of the hash by which a retry recognizes a
 test('an execution that started under release 1.1, whose token has no tenant, passes on the tenant of its item', async () => {
   const { parents, run, tenantsOfChildren } = await startParents('upgraded', ['acme']);
   const { queueId, fingerprint, ...lease } = liveToken(parents[0] as DeliveryItem);
-  const token = writeToken(queueId, lease as Parameters<typeof writeToken>[1], fingerprint);
+  const token = writeToken(queueId, lease, fingerprint);
   const swarm = { delivery: (await world.signer()).signText(token) };
   await run(FAN_OUT, { items: [{ json: { tenant: 'acme', swarm } }] });
   expect(await tenantsOfChildren(1)).toEqual([['0', 'acme']]);
@@ -117,7 +117,7 @@ test.each([
     const parents = await consumeWith(world, queue, idle, options);
     const { host } = await consumeWith(world, name, idle, {
       ...options,
-      exchange: { name, type: 'direct', bindings: [{ routingKey: 'routed' }] },
+      topology: { queue: name, exchange: { name, bindings: [{ routingKey: 'routed' }] } },
     });
     await world.publishSigned(queue, { task_id: 'a', intent: 'plan', tenant: 'acme' }, headers);
     await parents.host.started(1);

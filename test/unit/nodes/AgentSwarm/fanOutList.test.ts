@@ -75,7 +75,9 @@ describe('a record with the columns queue, tenant and priority', () => {
     const notify = jest.fn();
     expect(childrenOfList([record], form, NONE, { notify })).toEqual([{ ...form, data: record }]);
     expect(notify.mock.calls).toEqual(
-      ['queue', 'tenant', 'priority'].map((name) => [expect.stringContaining(`as data.${name}`)]),
+      ['queue', 'tenant', 'priority'].map((name): unknown[] => [
+        expect.stringContaining(`as data.${name}`),
+      ]),
     );
   });
 
