@@ -7,7 +7,7 @@ import {
 } from '../costs/responseCache';
 import type { LiveToken } from '../domain/task';
 import { type WithRedis, withRedisIfFast } from '../redis/client';
-import { areStopped, watchForStop } from '../tasks/stops';
+import { areStopped, watchBatchForStop } from '../tasks/stops';
 import { type Origin, originOf, recordOf, type TurnRecord } from './memoryTurns';
 import { type NamedRequest, similarName } from './requestNames';
 import {
@@ -76,7 +76,8 @@ export async function beginTaskRequest(
         facts.finalText !== undefined && recordTurn(withRedis, token, source, facts.finalText),
       ]);
     },
-    close: onStop && !reused ? watchForStop(withRedis, token, onStop, batch) : () => undefined,
+    close:
+      onStop && !reused ? watchBatchForStop(withRedis, batch ?? [token], onStop) : () => undefined,
   };
 }
 

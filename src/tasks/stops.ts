@@ -19,17 +19,20 @@ export async function areStopped(redis: RedisClient, tasks: readonly TaskName[])
   );
 }
 
-/**
- * Calls `onStop` when a person stops the task (`stopTask`).
- *
- * @param batch all tasks of its execution, which are of one queue. They must all be stopped, or have ended
- * @returns a function that ends it
- */
+/** Calls `onStop` when a person stops the task (`stopTask`). @returns a function that ends it */
 export function watchForStop(
   withRedis: WithRedis,
-  task: TaskName,
+  { queueId, key }: TaskName,
   onStop: () => void,
-  batch: readonly TaskName[] = [task],
+): () => void {
+  return watchBatchForStop(withRedis, [{ queueId, key }], onStop);
+}
+
+/** The same for all tasks of an execution, which are of one queue: see `areStopped`. */
+export function watchBatchForStop(
+  withRedis: WithRedis,
+  batch: readonly TaskName[],
+  onStop: () => void,
 ): () => void {
   let end = (): void => undefined;
   const ended = new Promise<void>((resolve) => {
@@ -42,7 +45,7 @@ export function watchForStop(
         (is) => is && isWatching && onStop(),
         () => undefined,
       );
-    const stopListening = redis.listen(redis.keys.stops(task.queueId), (stopped) => {
+    const stopListening = redis.listen(redis.keys.stops(batch[0]?.queueId ?? ''), (stopped) => {
       if (!batch.some(({ key }) => key === stopped)) return;
       if (batch.length === 1) onStop();
       else check();

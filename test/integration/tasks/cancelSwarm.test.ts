@@ -1,11 +1,11 @@
-import { cancelGroup, cancelTask, getTask, stopTask, watchForStop } from '../../../src';
+import { cancelGroup, cancelTask, getTask, stopTask } from '../../../src';
 import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
 import { fanOut } from '../../../src/groups/fanOut';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { type RedisClient, withRedis, withRedisOf } from '../../../src/redis/client';
 import { readTask } from '../../../src/redis/taskRecord';
-import { areStopped } from '../../../src/tasks/stops';
+import { areStopped, watchBatchForStop } from '../../../src/tasks/stops';
 import {
   CHILDREN,
   child,
@@ -197,7 +197,7 @@ test('an execution with several tasks is stopped when the last of them is', asyn
   const batch = itemsOf(await working(CHILDREN, 2)).map(liveToken);
   const [first, second] = batch as [(typeof batch)[0], (typeof batch)[0]];
   const onStop = jest.fn();
-  const end = watchForStop(withRedisOf(world.redis), first, onStop, batch);
+  const end = watchBatchForStop(withRedisOf(world.redis), batch, onStop);
   await inRedis((redis) => stopTask(redis, first));
   expect(await inRedis((redis) => areStopped(redis, batch))).toBe(false);
   expect(onStop).not.toHaveBeenCalled();
