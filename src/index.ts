@@ -52,6 +52,7 @@ export {
   isAgentSwarmError,
   messageOf,
   RejectedError,
+  UnavailableError,
   ValidationError,
 } from './core/errors';
 export { type GroupOptions, groupSchema } from './domain/groups';
@@ -101,6 +102,7 @@ export { type DispatchRequest, MAX_ROUNDS, type Origin } from './dispatch/reques
 export { isValidIntent, isValidRef } from './dispatch/request';
 export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
+export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
 export type { Continuation, FanOutWork } from './groups/fanOut';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';

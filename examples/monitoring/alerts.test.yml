@@ -262,3 +262,18 @@ tests:
       - eval_time: 20m
         alertname: AgentSwarmLanesExhausted
         exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_resume_failed'
+        values: '0x4 1x10 0x10'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: AgentSwarmResumeFailed
+        exp_alerts:
+          - exp_labels: { severity: 'warning' }
+            exp_annotations:
+              summary: 'Executions that wait at Run in Parallel are not resumed'
+              action: 'See why: agent-swarm doctor'
+      - eval_time: 20m
+        alertname: AgentSwarmResumeFailed
+        exp_alerts: []

@@ -34,6 +34,13 @@ groups:
         annotations:
           summary: 'A backlog of {{ $labels.queue }} finds no spill lane'
           action: 'See why: agent-swarm top'
+      - alert: AgentSwarmResumeFailed
+        expr: agent_swarm_resume_failed == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Executions that wait at Run in Parallel are not resumed'
+          action: 'See why: agent-swarm doctor'
       - alert: AgentSwarmOutage
         expr: agent_swarm_queue_outage == 1
         labels: { severity: critical }

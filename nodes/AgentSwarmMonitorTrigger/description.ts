@@ -43,6 +43,10 @@ const watchFor = field.choices(
         '90 % of a daily limit is used, or calls wait for a long time while half of a minute limit is used',
       ],
       redis_unavailable: ['Redis Unavailable', 'The server does not respond or rejects the login'],
+      resume_failed: [
+        'Resume Failed',
+        'Executions that wait at Run in Parallel are not resumed when their tasks end',
+      ],
       stalled: ['Stalled', 'Tasks wait and the queue has consumers, but nothing happens'],
       tasks_too_old: ['Tasks Too Old', 'Tasks have waited for too long'],
       too_many_tasks: ['Too Many Tasks', 'Too many tasks wait in a queue'],

@@ -153,7 +153,7 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
     queue_left: (left) => logger.warn(`Agent Swarm: ${describeLeft(left, queue)}`),
     not_resumed: ({ execution, error }) =>
       warn(
-        `execution ${execution} waits at Run in Parallel, its tasks have ended, and n8n cannot be called to continue it: ${error}. With N8N_DISABLE_PRODUCTION_MAIN_PROCESS, WEBHOOK_URL must be an address that reaches the webhook processes from here.`,
+        `the tasks of execution ${execution} have ended, but it could not be resumed at Run in Parallel. ${error}`,
       ),
     path_unmatched: throttledUnmatched((text) =>
       logger.warn(`Agent Swarm: queue "${queue}": ${text}`),

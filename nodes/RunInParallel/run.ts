@@ -10,7 +10,7 @@ import { form } from './description';
 import { failedItems, outputWhileSuspended } from './failures';
 import { resultsOf } from './output';
 import { sender } from './send';
-import { takeOrSuspend } from './suspend';
+import { staysSuspended, takeOrSuspend } from './suspend';
 import type { SentGroup } from './types';
 
 /**
@@ -21,6 +21,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   refuseEngine2(context);
   checkNode(context);
   followResumed(context, () => requireRedis(context));
+  if (await staysSuspended(context)) return [...context.getInputData()];
   const run = new Run(context, form);
   const send = sender(run);
   const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>

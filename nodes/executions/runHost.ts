@@ -3,7 +3,7 @@ import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
 import { type DeliveryItem, formatError, type RunEnd, type RunHost } from '../../src';
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
-import { resumeExecution } from '../internals/resume';
+import { readinessOf, resumeExecution } from '../internals/resume';
 import { errorsOfWaiting, readSavedExecution } from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
@@ -29,6 +29,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
       }
     },
     endOf: (execution) => readExecutionEnd(context, execution),
+    readiness: (waiting) => readinessOf(context, waiting),
     resume: (waiting) => resumeExecution(context, waiting),
     async wasStopped(waiting) {
       const errors = await errorsOfWaiting(context, waiting);

@@ -40,6 +40,11 @@ export const INTERNALS = {
     problem: 'the waiting node is not disabled before it is resumed',
     effect: 'Run in Parallel fails instead of continuing with its results.',
   },
+  resume_timer: {
+    problem: 'the stack of a suspended execution cannot be prepared for the timer',
+    effect:
+      'An execution that no trigger resumes waits at Run in Parallel indefinitely, even beyond its deadline.',
+  },
   resume_url: {
     problem: 'additionalData.webhookWaitingBaseUrl is missing',
     effect: 'Run in Parallel cannot resume executions through separate webhook processes.',

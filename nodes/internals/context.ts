@@ -1,4 +1,5 @@
 import type {
+  IExecuteData,
   INode,
   IRun,
   IRunExecutionData,
@@ -17,7 +18,7 @@ interface Undeclared {
     readonly nodes?: Record<string, INode>;
     readonly settings?: IWorkflowSettings;
   };
-  readonly executeData?: { readonly node?: INode };
+  readonly executeData?: Partial<IExecuteData>;
   /** In a sub-node: the node that it is connected to. */
   readonly parentNode?: INode;
 }
@@ -30,6 +31,7 @@ interface AdditionalData {
     readonly workflowData?: IWorkflowBase;
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => void): void;
+    addHandler?(event: 'nodeExecuteAfter', handler: () => Promise<void>): void;
   };
   /** In a sub-workflow: the mode of the outermost execution. */
   readonly rootExecutionMode?: WorkflowExecuteMode;

@@ -5,15 +5,28 @@ import { dirname, join } from 'node:path';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/**
- * A setting of n8n, read as n8n reads it: from the variable, or else from the file that `<name>_FILE` names, without
- * surrounding whitespace and quotes.
- */
-export function n8nSetting(name: string, env: Environment = process.env): string | undefined {
+/** From the variable, or else from the file that `<name>_FILE` names. */
+function rawSetting(name: string, env: Environment): string | undefined {
   const file = env[`${name}_FILE`];
-  const value = env[name] ?? (file ? readFileSync(file, 'utf8') : undefined);
-  return value?.trim().replace(/^(['"])(.*)\1$/, '$2');
+  return env[name] ?? (file ? readFileSync(file, 'utf8').trim() : undefined);
 }
+
+/** A text setting of n8n, read as n8n reads it: without surrounding whitespace and quotes. */
+export function n8nSetting(name: string, env: Environment = process.env): string | undefined {
+  return rawSetting(name, env)
+    ?.trim()
+    .replace(/^(['"])(.*)\1$/, '$2');
+}
+
+/** A numeric setting. Undefined where n8n uses its default: for a blank value, and for any other text, even in quotes. */
+export function n8nNumber(name: string, env: Environment = process.env): number | undefined {
+  const text = rawSetting(name, env)?.trim();
+  return !text || Number.isNaN(Number(text)) ? undefined : Number(text);
+}
+
+/** A Boolean setting that is off by default. n8n ignores a value with whitespace or quotes. */
+export const n8nFlag = (name: string, env: Environment = process.env): boolean =>
+  ['true', '1'].includes(rawSetting(name, env)?.toLowerCase() ?? '');
 
 /** In queue mode workers run the executions, and continue when the main process ends. */
 export const isQueueMode = (): boolean => n8nSetting('EXECUTIONS_MODE') === 'queue';

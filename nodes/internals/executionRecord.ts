@@ -21,7 +21,7 @@ export interface ExecutionIdentity {
 const isFirst = ({ source }: ITaskData): boolean => source.length === 0;
 
 const runsOf = (record: IRunExecutionData | undefined): ITaskData[] =>
-  Object.values(record?.resultData.runData ?? {}).flat();
+  Object.values(record?.resultData?.runData ?? {}).flat();
 
 const identityIn = (record: IRunExecutionData | undefined): ExecutionIdentity => ({
   resumeToken: record?.resumeToken,

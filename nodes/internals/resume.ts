@@ -8,15 +8,33 @@ import type {
   IWebhookResponseData,
 } from 'n8n-workflow';
 
-import type { WaitingExecution } from '../../src';
+import { messageOf, type Readiness, RejectedError, UnavailableError, type WaitingExecution } from '../../src';
 import { nodeError } from '../shared/errors';
 import { additionalData, undeclared } from './context';
-import { type Environment, n8nSetting } from './environment';
+import type { Environment } from './environment';
+import { isRecordOf } from './executionRecord';
+import { ownUrl, servesWaitingExecutions } from './ownAddress';
 import { describeMissing, REMEDY, reportMissing } from './report';
+import { isTimerArmed } from './resumeTimer';
 
 /* Resumes an execution that waits at Run in Parallel, through the URL that n8n has for Wait nodes. */
 
-const isOn = (value = ''): boolean => ['true', '1'].includes(value.toLowerCase());
+/**
+ * Reads from n8n's database whether a resume request is due. n8n logs an error for a request to a running execution,
+ * and before 2.14 it would resume any execution with this ID.
+ */
+export async function readinessOf(
+  context: ITriggerFunctions,
+  waiting: WaitingExecution,
+): Promise<Readiness> {
+  const { getRunExecutionData } = additionalData(context);
+  if (!getRunExecutionData) return 'ready';
+  const record = await getRunExecutionData(waiting.execution);
+  if (!record || !isRecordOf(record, waiting)) return 'foreign';
+  const { waitTill, resultData, executionData } = record;
+  const isAtNode = executionData?.nodeExecutionStack[0]?.node.id === waiting.node;
+  return waitTill && isAtNode && !resultData.error && !isTimerArmed(record) ? 'ready' : 'not_ready';
+}
 
 /**
  * The address at which n8n continues an execution. It comes from the settings of this process alone: what a message or
@@ -29,42 +47,41 @@ export function resumeUrl(
   publicUrl: string | undefined,
   env: Environment = process.env,
 ): { readonly url: URL; readonly isOwn: boolean } {
-  // This process does not continue executions then: those do that answer to the public address.
-  const isOwn =
-    !isOn(n8nSetting('N8N_DISABLE_PRODUCTION_MAIN_PROCESS', env)) || publicUrl === undefined;
-  const base = isOwn ? ownUrl(env) : publicUrl;
+  const isOwn = servesWaitingExecutions(env) || publicUrl === undefined;
+  const base = isOwn ? ownUrl(env) : publicUrl.replace(/\/+$/, '');
   const path = [execution, node].map(encodeURIComponent).join('/');
-  const url = new URL(`${base.replace(/\/+$/, '')}/${path}`);
+  const url = new URL(`${base}/${path}`);
   if (secret !== undefined) url.searchParams.set('signature', secret);
   return { url, isOwn };
-}
-
-/** Not the public address: a proxy before it may ask for a login, or be out of reach from here. */
-function ownUrl(env: Environment): string {
-  const hasTls =
-    n8nSetting('N8N_PROTOCOL', env) === 'https' &&
-    n8nSetting('N8N_SSL_KEY', env) &&
-    n8nSetting('N8N_SSL_CERT', env);
-  const listensOn = n8nSetting('N8N_LISTEN_ADDRESS', env) ?? '::';
-  const address = ['::', '0.0.0.0', ''].includes(listensOn) ? '127.0.0.1' : listensOn;
-  const host = address.includes(':') ? `[${address}]` : address;
-  const path = n8nSetting('N8N_ENDPOINT_WEBHOOK_WAIT', env) ?? 'webhook-waiting';
-  return `${hasTls ? 'https' : 'http'}://${host}:${n8nSetting('N8N_PORT', env) ?? '5678'}/${path}`;
 }
 
 /** Longest wait for an answer, ms. */
 const RESPONSE_TIMEOUT_MS = 10_000;
 
-/** Lets n8n run the node again that waits. @throws Error when n8n cannot be reached, or does not know the execution */
+const OWN_HINT =
+  "n8n's main process must be able to reach its own port: check local firewall rules, and whether n8n is overloaded or at its concurrency limit.";
+const PUBLIC_HINT =
+  'With N8N_DISABLE_PRODUCTION_MAIN_PROCESS, N8N_WEBHOOK_URL must lead from the main process to the webhook processes, without HTTP_PROXY and without a login.';
+
+/**
+ * Lets n8n run the waiting node again. Errors name the URL without its secret.
+ *
+ * @throws UnavailableError when n8n cannot be reached; RejectedError when it refuses
+ */
 export async function resumeExecution(
   context: ITriggerFunctions,
   waiting: WaitingExecution,
 ): Promise<void> {
   const { url, isOwn } = resumeUrl(waiting, additionalData(context).webhookWaitingBaseUrl);
-  const status = await post(url, isOwn);
-  // 409: it runs already, has ended, or n8n has not stored yet that it waits.
+  const [where, hint] = [`${url.origin}${url.pathname}`, isOwn ? OWN_HINT : PUBLIC_HINT];
+  const status = await post(url, isOwn).catch((error: unknown) => {
+    const isTimeout = (error as Error).name === 'AbortError';
+    const reason = isTimeout ? `no response in ${RESPONSE_TIMEOUT_MS / 1000} s` : messageOf(error);
+    throw new UnavailableError('unreachable', `The request to ${where} failed: ${reason}`, hint);
+  });
+  // 409: the execution has been resumed or has ended in the meantime.
   if (status < 300 || status === 409) return;
-  throw new Error(`n8n answered ${status} at ${url.origin}${url.pathname}`);
+  throw new RejectedError('not_found', `n8n answered ${status} at ${where}`, hint);
 }
 
 async function post(url: URL, isOwn: boolean): Promise<number> {
@@ -74,7 +91,7 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
     request(url, {
       method: 'POST',
       // n8n's global agents would send the request and its secret to HTTP_PROXY. `agent: false` uses their class, too.
-      ...(isOwn && { agent: new Agent() }),
+      agent: new Agent(),
       signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
       // The certificate of this process names its public host.
       rejectUnauthorized: !isOwn,
@@ -91,7 +108,8 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
 /**
  * Answers n8n's call that continues an execution. n8n would now skip the node and pass on what this returns, paired
  * with its input by number. Instead the node runs again with its own input: it takes the results, or waits again if
- * somebody else has called.
+ * somebody else has called. If the top of the stack is the placeholder of `resumeTimer.ts`, that has no input and is
+ * skipped.
  *
  * @throws NodeOperationError when the node is not disabled yet. n8n may then disable it later or on a copy, and its input
  *   would pass on as if it were the results

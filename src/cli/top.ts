@@ -2,6 +2,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 
 import { sleep } from '../core/retryWhileUnavailable';
 import { formatUsage, priceListWarning } from '../costs/format';
+import { describeResumeProblem } from '../monitoring/resumeHealth';
 import {
   collectSnapshot,
   type QueueSnapshot,
@@ -61,7 +62,7 @@ function parseInterval(text: string): number {
 
 /** @param before the snapshot before this one, to calculate rates */
 function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
-  const { at, sources, queues, rateLimits, today, timeZone } = snapshot;
+  const { at, sources, queues, rateLimits, today, timeZone, resumeProblem } = snapshot;
   const seconds = before ? (at.getTime() - before.at.getTime()) / 1000 : 0;
   const states = Object.entries(sources).map(([name, source]) =>
     source ? `${name} ${source.ok ? 'ok' : 'UNAVAILABLE'}` : `${name} not configured`,
@@ -72,6 +73,7 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
     ...errors,
     ...(today ? [`Models today (${timeZone}): ${formatUsage(today)}`] : []),
     ...priceListWarning(today),
+    ...(resumeProblem ? [`${describeResumeProblem(resumeProblem)} ${resumeProblem.hint}`] : []),
     ...queues.flatMap(({ queue, outage }) =>
       outage ? [`OUTAGE of "${queue}" since ${outage.since}: ${outage.error}`] : [],
     ),

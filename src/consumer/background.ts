@@ -1,8 +1,10 @@
 import type { EmitEvent } from '../domain/events';
 import type { RunHost } from '../domain/host';
 import type { ConsumerSettings } from '../domain/settings';
-import { executionResumer, installationId, sharedDispatcher } from '../groups/continuation';
+import { installationId, sharedDispatcher } from '../groups/continuation';
 import { JoinDispatcher, joinPublisher } from '../groups/joins';
+import { executionResumer } from '../groups/resumer';
+import { recordResumeFailure, recordResumeSuccess } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
 import type { TaskLeases } from '../tasks/leases';
 import { PendingOutcomes } from '../tasks/pendingOutcomes';
@@ -89,6 +91,8 @@ export function dispatchJoins(
     const deliver = executionResumer({
       host,
       failed: (execution, error) => emit('not_resumed', { execution, error }),
+      record: (group, cause) =>
+        (cause ? recordResumeFailure(redis, group, cause) : recordResumeSuccess(redis, group)).catch(() => undefined),
     });
     dispatchers.push(sharedDispatcher({ ...common, queueId: installationId(instance), deliver }));
   }

@@ -58,6 +58,12 @@ export interface WaitingExecution {
   readonly startedAt?: number | undefined;
 }
 
+/**
+ * Whether a waiting execution can be resumed now. `not_ready`: it runs, has ended, or is about to wake up by itself.
+ * `foreign`: this host has no such execution, although it may have another one with the same ID.
+ */
+export type Readiness = 'ready' | 'not_ready' | 'foreign';
+
 /** Starts workflows: n8n, or a stand-in in benchmarks. */
 export interface RunHost {
   /** Runs may wait in a queue of the host, run in other processes, and outlive this one. */
@@ -71,6 +77,8 @@ export interface RunHost {
    * know. A host without this method knows no such end.
    */
   endOf?(execution: string): Promise<RunEnd | undefined>;
+  /** Asked before `resume`. Without this method every execution counts as ready. */
+  readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**
    * Whether a user has stopped a waiting execution, or one that waits for it in turn. Undefined when this host has no such
    * execution.

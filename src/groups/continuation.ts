@@ -1,11 +1,12 @@
-import { messageOf } from '../core/errors';
-import { currentTime } from '../core/time';
-import type { RunHost, WaitingExecution } from '../domain/host';
+import { Sweeper } from '../core/sweeper';
+import type { WaitingExecution } from '../domain/host';
 import type { JoinSpec } from '../messages/encode';
-import type { RunEnd } from '../domain/outcome';
+import { recordResumer, RESUMER_HEARTBEAT_MS } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
-import { type Deliver, JoinDispatcher, type JoinDispatcherOptions } from './joins';
+import { JoinDispatcher, type JoinDispatcherOptions } from './joins';
+
+export { executionResumer } from './resumer';
 
 /**
  * Stands where other groups have the id of the queue that gets their join. Every trigger of the installation can
@@ -14,8 +15,8 @@ import { type Deliver, JoinDispatcher, type JoinDispatcherOptions } from './join
 export const installationId = (installation: string): string => `installation|${installation}`;
 
 /**
- * Takes a group that has ended. It is kept for the next attempt, in case that a later node fails. Before its end the
- * execution is continued when it comes.
+ * Takes a group that has closed or is past its deadline, and keeps it for the next attempt in case a later node fails.
+ * An open group remembers the execution, which is resumed when the group closes.
  *
  * @returns what the group was asked for; undefined when the execution has to wait
  */
@@ -24,61 +25,20 @@ export async function takeGroup(
   group: string,
   waiting: WaitingExecution,
 ): Promise<{ readonly asked?: readonly string[] | undefined } | undefined> {
-  const plan = (await redis.run(takeGroupScript, redis.keys.group(group), [
+  const [plan, installation] = (await redis.run(takeGroupScript, redis.keys.group(group), [
     JSON.stringify(waiting),
-  ])) as string;
-  return plan === '' ? undefined : (JSON.parse(plan) as JoinSpec);
+  ])) as [string, string?];
+  if (plan === '') return undefined;
+  // In an installation without a trigger nothing else would remove it.
+  if (installation) await redis.ask((client) => client.zrem(redis.keys.joins(installation), group));
+  return JSON.parse(plan) as JoinSpec;
 }
 
 const takeGroupScript = luaScript(__dirname, 'takeGroup');
 
-const MIN_BACKOFF_MS = 250;
-const MAX_BACKOFF_MS = 60_000;
-/** What has waited for a time is tried again after this part of it. */
-const BACKOFF_FACTOR = 0.2;
-/** From then on an execution counts as ended if the host says so, ms. */
-const GIVE_UP_MS = 600_000;
-/** What keeps one execution from continuing usually keeps all, so it is told once in this time, ms. */
-const QUIET_MS = 600_000;
-
-/**
- * Continues the executions that wait for groups, until they have taken them. The host may refuse: the last child may
- * end before it has stored that the execution waits.
- */
-export function executionResumer(options: {
-  readonly host: Pick<RunHost, 'resume' | 'endOf'>;
-  failed(execution: string, error: string): void;
-}): Deliver {
-  const { host, failed } = options;
-  let quietUntil = 0;
-  return async ({ waiting, closedAt }) => {
-    // The execution has not asked yet, and takes the group when it does.
-    if (!waiting) return undefined;
-    const { execution } = waiting;
-    const waitedMs = Math.max(0, currentTime() - closedAt);
-    const isOver = async () => {
-      const end = await host.endOf?.(execution).catch((): RunEnd => ({ kind: 'waiting' }));
-      return end?.kind !== 'waiting';
-    };
-    try {
-      await host.resume?.(waiting);
-      if (waitedMs > GIVE_UP_MS && (await isOver())) return undefined;
-    } catch (error) {
-      if (await isOver()) {
-        if (waitedMs > GIVE_UP_MS) return undefined;
-      } else if (performance.now() >= quietUntil) {
-        quietUntil = performance.now() + QUIET_MS;
-        failed(execution, messageOf(error));
-      }
-    }
-    return Math.round(
-      Math.min(Math.max(waitedMs * BACKOFF_FACTOR, MIN_BACKOFF_MS), MAX_BACKOFF_MS),
-    );
-  };
-}
-
 interface SharedDispatcher {
   readonly dispatcher: JoinDispatcher;
+  readonly heartbeat: Sweeper;
   readonly triggers: Set<JoinDispatcherOptions>;
 }
 
@@ -96,13 +56,14 @@ export function sharedDispatcher(
   shared.set(redis, all);
   const one = all.get(queueId) ?? newDispatcher(options);
   all.set(queueId, one);
-  const { dispatcher, triggers } = one;
+  const { dispatcher, heartbeat, triggers } = one;
   triggers.add(options);
   return {
     request: () => dispatcher.request(),
     stop() {
       if (!triggers.delete(options) || triggers.size > 0) return;
       dispatcher.stop();
+      heartbeat.stop();
       all.delete(queueId);
     },
   };
@@ -116,5 +77,9 @@ function newDispatcher(options: JoinDispatcherOptions): SharedDispatcher {
     deliver: (...closed) => oldest().deliver(...closed),
     onUnavailable: (error) => oldest().onUnavailable(error),
   });
-  return { dispatcher, triggers };
+  const beat = () => recordResumer(options.redis, options.queueId);
+  // The dispatcher reports an unavailable Redis.
+  const heartbeat = new Sweeper(RESUMER_HEARTBEAT_MS, beat, () => undefined);
+  heartbeat.request();
+  return { dispatcher, heartbeat, triggers };
 }

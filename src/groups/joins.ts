@@ -10,7 +10,7 @@ import {
 import { type JoinCondition, joinMessage, type JoinSpec } from '../messages/encode';
 import type { Outgoing } from '../domain/message';
 import type { RedisClient } from '../redis/client';
-import { DueSet, type DueSetOptions } from '../redis/dueSet';
+import { type Declined, DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 
 const USAGE = [...USED_FIELDS, ...SWARM_FIELDS];
@@ -33,7 +33,7 @@ export interface ClosedGroup {
  *
  * @returns ms until that is to be repeated; undefined when it is done
  */
-export type Deliver = (closed: ClosedGroup, signal: AbortSignal) => Promise<number | undefined>;
+export type Deliver = (closed: ClosedGroup, signal: AbortSignal) => Promise<number | Declined | undefined>;
 
 export interface JoinDispatcherOptions extends Pick<
   DueSetOptions,

@@ -45,7 +45,7 @@ export function alertIdOf(alert: AlertType, name: string, part = ''): string {
 export const MONTHLY = '/month';
 
 export function subjectOf(alert: AlertType, name: string, part?: string): Subject {
-  const isServer = alert.endsWith('_unavailable');
+  const isServer = alert.endsWith('_unavailable') || alert === 'resume_failed';
   const of = isServer ? 'server' : alert.startsWith('rate_limit_') ? 'rate_limit' : 'queue';
   const subject = { id: alertIdOf(alert, name, part), alert, of, name, vhost: null } as const;
   if (!alert.startsWith('budget_')) return subject;

@@ -10,6 +10,7 @@ import {
   subjectOf,
 } from './alertCheck';
 import { budgetChecks, missingRateLimit, nameOfBudget, rateLimitChecks } from './limitRules';
+import { describeResumeProblem } from './resumeHealth';
 import type { AlertType, MonitorSettings } from './settings';
 import { type Counts, modelOf, type QueueSnapshot, type Snapshot, waitingIn } from './snapshot';
 
@@ -31,6 +32,7 @@ export function checkRules(
   const { rateLimits, sources } = snapshot;
   const checks = [
     ...serverChecks(snapshot),
+    resumeCheck(snapshot),
     ...watchedQueues(snapshot, settings).flatMap((queue) =>
       queueChecks(queue, { snapshot, settings, earlier }),
     ),
@@ -88,6 +90,18 @@ function serverChecks({ sources }: Snapshot): AlertCheck[] {
       hint: 'Check that the server runs and can be reached. Tasks wait until then; none is lost.',
     };
   });
+}
+
+function resumeCheck({ sources, resumeProblem: problem }: Snapshot): AlertCheck {
+  return {
+    ...subjectOf('resume_failed', 'n8n'),
+    condition: !sources.redis.ok ? 'unknown' : problem ? 'problem' : 'ok',
+    value: problem?.executions,
+    text: problem
+      ? describeResumeProblem(problem)
+      : 'No execution at Run in Parallel is failing to resume.',
+    hint: problem?.hint ?? '',
+  };
 }
 
 /** Queues of the snapshot, and those that are named in the settings but not in the snapshot. */

@@ -36,6 +36,12 @@ export function metricsText(
     const up = result && +result.ok;
     page.gauge('source_up', 'Whether this source answered: 1 or 0', { source }, up);
   }
+  page.gauge(
+    'resume_failed',
+    'Whether executions that wait at Run in Parallel are not being resumed: 1 or 0',
+    {},
+    snapshot.sources.redis.ok ? +(snapshot.resumeProblem !== undefined) : undefined,
+  );
   for (const queue of snapshot.queues) writeQueue(page, queue, snapshot.sources.redis.ok);
   for (const one of snapshot.rateLimits) writeRateLimit(page, one, priceOf(one.name, prices));
   for (const one of snapshot.models) writeModel(page, one);

@@ -24,6 +24,7 @@ import { integer } from '../core/validation';
  * | callbacks_failed | a callback was given up or dropped within the last ten minutes |
  * | topology_missing | a trigger needs a queue or exchange that is missing, and may not declare it |
  * | lanes_exhausted | a backlog has found no spill lane within the last two minutes |
+ * | resume_failed | executions that wait at Run in Parallel cannot be resumed, or their installation has no trigger |
  */
 export const ALERT_TYPES = [
   'too_many_tasks',
@@ -41,6 +42,7 @@ export const ALERT_TYPES = [
   'callbacks_failed',
   'topology_missing',
   'lanes_exhausted',
+  'resume_failed',
 ] as const;
 
 export type AlertType = (typeof ALERT_TYPES)[number];
@@ -92,7 +94,7 @@ export interface MonitorEvent {
   readonly alert: AlertType;
   readonly status: 'firing' | 'resolved';
   readonly of: 'queue' | 'rate_limit' | 'server' | 'budget';
-  /** Name of the queue, rate limit or budget, else `redis` or `rabbitmq`. */
+  /** Name of the queue, rate limit or budget, else `redis`, `rabbitmq` or `n8n`. */
   readonly name: string;
   /** Whose budget it is, if each tenant has one. */
   readonly tenant?: string | undefined;
@@ -106,7 +108,7 @@ export interface MonitorEvent {
   readonly lasted_seconds: number | null;
   /**
    * Tasks (too_many_tasks, stalled), seconds (tasks_too_old), consumers, dead letters, seconds left (rate_limit_blocked), percent
-   * (rate_limit_used_up and budgets).
+   * (rate_limit_used_up and budgets), executions (resume_failed).
    */
   readonly value: number | null;
   readonly limit: number | null;

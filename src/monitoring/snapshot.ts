@@ -27,6 +27,7 @@ import {
 import { type QueueState, readQueueState } from '../queues/queueState';
 import { readSpillLanes } from '../queues/spillLanes';
 import { workflowsOf } from '../queues/queueWorkflows';
+import { readResumeProblem, type ResumeProblem } from './resumeHealth';
 
 /** Counters of a queue or rate limit since its first use, by the names that the Lua scripts use. */
 export type Counts = Readonly<Record<string, number>>;
@@ -140,6 +141,8 @@ export interface Snapshot {
   readonly today?: UsageReport | undefined;
   /** The current daily and monthly budgets that are used up, or almost. */
   readonly budgets: readonly BudgetUse[];
+  /** Why executions that wait at Run in Parallel are not being resumed. */
+  readonly resumeProblem?: ResumeProblem | undefined;
 }
 
 export interface ModelSnapshot extends Pick<QueueSnapshot, 'queue' | 'vhost'>, ModelName {
@@ -285,6 +288,7 @@ interface RedisFigures {
   /** By the id of the queue and the model. */
   readonly totals: ReadonlyMap<string, StoredUsage>;
   readonly budgets: readonly BudgetUse[];
+  readonly resumeProblem?: ResumeProblem | undefined;
   readonly timeZone?: string;
   readonly today?: UsageReport | undefined;
 }
@@ -329,6 +333,7 @@ async function readRedis(redis: RedisClient): Promise<RedisFigures> {
     ),
     totals: usagesIn(await redis.ask((client) => client.hgetall(keys.costTotals()))),
     budgets: await readCurrentBudgets(redis, BUDGET_SHARE),
+    resumeProblem: await readResumeProblem(redis),
     timeZone,
     today: await readToday(redis, timeZone),
   };

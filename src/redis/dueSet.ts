@@ -2,6 +2,11 @@ import type { RedisClient } from './client';
 import { NotifiedSweeper } from './notifiedSweeper';
 import { luaScript } from './script';
 
+/** The member is for another process. It stays due, and this process skips it for `declineMs`. */
+export interface Declined {
+  readonly declineMs: number;
+}
+
 export interface DueSetOptions {
   readonly redis: RedisClient;
   /** Key of a sorted set: what is to be done, by the time at which it is due (ms since 1970). */
@@ -21,27 +26,29 @@ export interface DueSetOptions {
    *
    * @returns ms until it is due again; undefined when it is done
    */
-  handle(member: string, signal: AbortSignal): Promise<number | undefined>;
+  handle(member: string, signal: AbortSignal): Promise<number | Declined | undefined>;
   onUnavailable(error: unknown): void;
 }
 
-type Due = [nextMs: string, members: string[]];
+type Due = [nextMs: string, members: string[], gone: string[]];
 
 /** Members taken at once. */
 const MAX = 100;
 
 /** Handles the due members of a sorted set that several processes share. */
 export class DueSet extends NotifiedSweeper {
+  /** Until when each declined member is skipped, by `performance.now()`. */
+  private readonly declined = new Map<string, number>();
+
   constructor(private readonly options: DueSetOptions) {
     super(options.leaseMs / 3, () => this.handleDue(), options);
   }
 
   /** @returns ms until the next member is due */
   private async handleDue(): Promise<number> {
-    const { redis, set, leaseMs } = this.options;
     let nextMs = Infinity;
     for (;;) {
-      const [next, found] = (await redis.run(takeDueScript, [set], [MAX, leaseMs])) as Due;
+      const [next, found] = await this.takeDue();
       const waits = await Promise.all(
         found.map((member) =>
           this.handleOne(member).catch((error: unknown) => {
@@ -51,17 +58,37 @@ export class DueSet extends NotifiedSweeper {
         ),
       );
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next) + 1, ...waits);
-      if (found.length < MAX) return nextMs;
+      if (found.length < MAX) break;
     }
+    for (const until of this.declined.values()) {
+      nextMs = Math.min(nextMs, Math.max(0, until - performance.now()) + 1);
+    }
+    return nextMs;
+  }
+
+  private async takeDue(): Promise<Due> {
+    const { redis, set, leaseMs } = this.options;
+    const { declined } = this;
+    for (const [member, until] of declined) if (until <= performance.now()) declined.delete(member);
+    const skipped = declined.size > 0 ? [JSON.stringify([...declined.keys()])] : [];
+    const due = (await redis.run(takeDueScript, [set], [MAX, leaseMs, ...skipped])) as Due;
+    const [, , gone] = due;
+    for (const member of gone) declined.delete(member);
+    return due;
   }
 
   /** @returns ms until it is due again */
   private async handleOne(member: string): Promise<number> {
-    const { redis, set, leaseMs, ttlMs, handle } = this.options;
+    const { redis, set, channel, leaseMs, ttlMs, handle } = this.options;
     const limit = AbortSignal.any([this.stopping.signal, AbortSignal.timeout(leaseMs)]);
     const waitMs = await handle(member, limit);
     if (waitMs === undefined) {
       await redis.ask((client) => client.zrem(set, member));
+      return Infinity;
+    }
+    if (typeof waitMs === 'object') {
+      this.declined.set(member, performance.now() + waitMs.declineMs);
+      await redis.run(scheduleCheckScript, [set], [member, 0, 0, ttlMs, channel]);
       return Infinity;
     }
     await redis.run(scheduleCheckScript, [set], [member, waitMs, 0, ttlMs, '']);

@@ -261,6 +261,9 @@ export class Keys {
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set: internals that running n8n processes lack, by the expiry of the report. */
   readonly missingInternals = () => `${this.base}:missing-internals`;
+  /** Whether executions at Run in Parallel are being resumed. `resumeHealth.lua` describes the keys. */
+  readonly resumeHealth = () =>
+    ['resumers', 'unattended', 'failures', 'cause'].map((name) => `${this.base}:{resumes}:${name}`);
   /** Hash: secrets that sign messages and deliveries. */
   readonly signingKeys = () => `${this.base}:signing-keys`;
   /** Hash: the alerts of a monitor. */

@@ -187,3 +187,7 @@ test('a loop waits in each of its passes, and a sub-workflow and a task of such 
   ]);
   expect(await tasks.inState('book', 'done')).toMatchObject({ attempts: '0', crashes: '0' });
 });
+
+test("resuming these executions left no error in n8n's log", async () => {
+  expect(await world.n8n.logs()).not.toMatch(/is running already|could not be resumed|signature=/);
+});

@@ -45,6 +45,10 @@ export interface Task {
   readonly startedBy?: 'test.webhook';
   /** Runs with the same name count as one execution. */
   readonly execution?: string;
+  /** Continues the suspended execution with this ID as n8n's timer does, instead of starting a new one. */
+  readonly wakes?: string;
+  /** Further settings of the node under test. */
+  readonly nodeSettings?: Pick<INode, 'alwaysOutputData' | 'retryOnFail' | 'waitBetweenTries'>;
 }
 
 export interface Ran {
@@ -64,6 +68,8 @@ export interface Ran {
   /** Custom data of the execution. */
   readonly metadata?: Record<string, string>;
   readonly executionId: string;
+  /** When n8n's timer would wake a suspended execution, ms since 1970. */
+  readonly waitTill?: number;
 }
 
 export interface Engine {
@@ -106,9 +112,10 @@ export async function startEngine(): Promise<Engine> {
   };
 
   let executions = 0;
+  const suspended = new Map<string, IRun['data']>();
   return {
     async run(task) {
-      const executionId = String((executions += 1));
+      const executionId = task.wakes ?? String((executions += 1));
       const flow = new workflow.Workflow({
         id: 'w1',
         name: 'a test',
@@ -124,15 +131,20 @@ export async function startEngine(): Promise<Engine> {
       const hooks = new core.ExecutionLifecycleHooks(MODE, executionId, {} as never);
       const additional = additionalData(task, executionId, hooks);
       const { execution: resumeToken } = task;
-      const record = workflow.createRunExecutionData({ resumeToken });
-      const ended = await new core.WorkflowExecute(additional, MODE, record).run({
-        workflow: flow,
-        startNode: flow.getNode(TRIGGER) ?? undefined,
-        triggerToStartFrom: {
-          name: TRIGGER,
-          data: { data: { main: [[...task.items]] } } as unknown as ITaskData,
-        },
-      });
+      const saved = suspended.get(executionId);
+      const record = saved ?? workflow.createRunExecutionData({ resumeToken });
+      const execute = new core.WorkflowExecute(additional, MODE, record);
+      const ended = await (saved
+        ? execute.processRunExecutionData(flow)
+        : execute.run({
+            workflow: flow,
+            startNode: flow.getNode(TRIGGER) ?? undefined,
+            triggerToStartFrom: {
+              name: TRIGGER,
+              data: { data: { main: [[...task.items]] } } as unknown as ITaskData,
+            },
+          }));
+      if (ended.waitTill) suspended.set(executionId, JSON.parse(JSON.stringify(ended.data)) as IRun['data']);
       return ranOf(ended, executionId);
     },
     async stop() {
@@ -239,6 +251,7 @@ function ranOf(ended: IRun, executionId: string): Ran {
       },
     }),
     ...(metadata && { metadata }),
+    ...(ended.waitTill && { waitTill: ended.waitTill.getTime() }),
     executionId,
   };
 }

@@ -1,12 +1,17 @@
 import { readMissingInternals } from '../../monitoring/missingInternals';
+import { describeResumeProblem, readResumeProblem } from '../../monitoring/resumeHealth';
 import type { RedisClient } from '../../redis/client';
 import { type Finding, Findings } from './findings';
 
-/** Features that are off because an n8n process lacks an internal that the package relies on. */
+/** What n8n processes report: missing internals that the package relies on, and executions that are not resumed. */
 export async function internalsFindings(redis: RedisClient): Promise<Finding[]> {
   const found = new Findings('Redis: reports of n8n processes');
   for (const { message, hint } of await readMissingInternals(redis)) {
     found.add('problem', 'n8n_internals', message, { hint });
+  }
+  const problem = await readResumeProblem(redis);
+  if (problem) {
+    found.add('problem', 'resume_failed', describeResumeProblem(problem), { hint: problem.hint });
   }
   return found.all;
 }

@@ -58,6 +58,7 @@ const URGENCY = [
     'missing_internal',
     'topology_missing',
     'no_consumers',
+    'resume_failed',
     'outage',
     'budget_used_up',
     'dead_letters',

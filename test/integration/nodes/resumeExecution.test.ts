@@ -1,3 +1,4 @@
+import http from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 
@@ -5,6 +6,7 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { resumeExecution } from '../../../nodes/internals/resume';
 import { newAuthority } from '../../support/authority';
+import { listenOnLoopback } from '../../support/loopback';
 
 test('n8n with a certificate for its public name is called at its own port, and a refusal says where', async () => {
   const authority = await newAuthority();
@@ -38,5 +40,67 @@ test('n8n with a certificate for its public name is called at its own port, and 
     server.closeAllConnections();
     server.close();
     await authority.remove();
+  }
+});
+
+const WAITING = { execution: '17', node: 'a1', secret: 'f00d' };
+
+describe('with separate webhook processes', () => {
+  const resumeAt = (url: string) => {
+    const additionalData = { webhookWaitingBaseUrl: `${url}/webhook-waiting` };
+    return resumeExecution({ additionalData } as unknown as ITriggerFunctions, WAITING);
+  };
+  beforeEach(() => {
+    jest.replaceProperty(process, 'env', {
+      ...process.env,
+      N8N_DISABLE_PRODUCTION_MAIN_PROCESS: 'true',
+    });
+  });
+  afterEach(() => jest.restoreAllMocks());
+
+  // n8n and NODE_USE_ENV_PROXY apply the proxy variables, in either case, through the global agent.
+  test('the request bypasses the global agent, which would send its secret to a proxy', async () => {
+    const asked: unknown[] = [];
+    const webhooks = await listenOnLoopback(async (request, response) => {
+      asked.push(request.url);
+      response.end();
+    });
+    const viaGlobalAgent = jest.spyOn(http.globalAgent, 'createConnection');
+    await resumeAt(webhooks.url).finally(() => webhooks.stop());
+    expect(asked).toEqual(['/webhook-waiting/17/a1?signature=f00d']);
+    expect(viaGlobalAgent).not.toHaveBeenCalled();
+  });
+
+  test('a failed request names its URL and the setting, but not the secret', async () => {
+    const webhooks = await listenOnLoopback(async (request) => void request.socket.destroy());
+    const error = await resumeAt(webhooks.url).catch((thrown: unknown) => thrown);
+    await webhooks.stop();
+    expect(error).toMatchObject({
+      message: expect.stringMatching(`^The request to ${webhooks.url}/webhook-waiting/17/a1 failed: [\\w: ]+$`),
+      hint: expect.stringContaining('N8N_WEBHOOK_URL'),
+    });
+  });
+});
+
+test('n8n on a random port is found by its route, among other servers of the process', async () => {
+  const asked: string[] = [];
+  const serve = async (path: string) => {
+    const handler: http.RequestListener = (_request, response) => {
+      asked.push(path);
+      response.end();
+    };
+    const app = Object.assign(handler, { router: { stack: [{}, { route: { path } }] } });
+    const server = http.createServer(app);
+    await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening));
+    return server;
+  };
+  const servers = [await serve('/runners/auth'), await serve('/webhook-waiting/:path{/:suffix}')];
+  jest.replaceProperty(process, 'env', { ...process.env, N8N_PORT: '0' });
+  try {
+    await resumeExecution({} as ITriggerFunctions, WAITING);
+    expect(asked).toEqual(['/webhook-waiting/:path{/:suffix}']);
+  } finally {
+    jest.restoreAllMocks();
+    for (const server of servers) server.close().closeAllConnections();
   }
 });

@@ -1,0 +1,69 @@
+import { Server } from 'node:net';
+import { Server as TlsServer } from 'node:tls';
+
+import { RejectedError } from '../../src';
+import { type Environment, n8nFlag, n8nNumber, n8nSetting } from './environment';
+
+/* Where this n8n process accepts requests for waiting executions. */
+
+const waitingPath = (env: Environment): string =>
+  n8nSetting('N8N_ENDPOINT_WEBHOOK_WAIT', env) ?? 'webhook-waiting';
+
+/** With separate webhook processes, the main process may have no route for waiting executions. */
+export const servesWaitingExecutions = (env: Environment): boolean =>
+  !n8nFlag('N8N_DISABLE_PRODUCTION_MAIN_PROCESS', env);
+
+interface Listener {
+  readonly address: string;
+  readonly port: number;
+  readonly hasTls: boolean;
+}
+
+/**
+ * The URL of waiting executions at this process's own port. The public URL is no alternative: a reverse proxy may ask
+ * for a login, or be unreachable from here.
+ *
+ * @throws RejectedError when n8n listens on a random port that cannot be found
+ */
+export function ownUrl(env: Environment): string {
+  const path = waitingPath(env);
+  const { address, port, hasTls } = runningListener(path) ?? configuredListener(env);
+  const ip = ['::', '0.0.0.0', ''].includes(address) ? '127.0.0.1' : address;
+  const host = ip.includes(':') ? `[${ip}]` : ip;
+  return `${hasTls ? 'https' : 'http'}://${host}:${port}/${path}`;
+}
+
+interface ExpressApp {
+  readonly router?: { readonly stack?: readonly { readonly route?: { readonly path?: unknown } }[] };
+}
+
+/** The server of this process that has the route. Unlike the settings, it also knows a port that the system chose. */
+function runningListener(path: string): Listener | undefined {
+  const handles = (process as { _getActiveHandles?(): unknown[] })._getActiveHandles?.() ?? [];
+  const hasRoute = ({ router }: ExpressApp) =>
+    router?.stack?.some(({ route }) => String(route?.path).startsWith(`/${path}/:`));
+  const server = handles
+    .filter((handle) => handle instanceof Server)
+    .find((one) => (one.listeners('request') as ExpressApp[]).some(hasRoute));
+  const bound = server?.address();
+  if (!bound || typeof bound === 'string') return undefined;
+  return { address: bound.address, port: bound.port, hasTls: server instanceof TlsServer };
+}
+
+function configuredListener(env: Environment): Listener {
+  const port = n8nNumber('N8N_PORT', env) ?? 5678;
+  if (port === 0) {
+    throw new RejectedError(
+      'not_found',
+      'n8n listens on a random port, which could not be determined',
+      'Set N8N_PORT to a fixed port.',
+    );
+  }
+  return {
+    address: n8nSetting('N8N_LISTEN_ADDRESS', env) ?? '::',
+    port,
+    hasTls:
+      n8nSetting('N8N_PROTOCOL', env) === 'https' &&
+      Boolean(n8nSetting('N8N_SSL_KEY', env) && n8nSetting('N8N_SSL_CERT', env)),
+  };
+}

@@ -1,0 +1,69 @@
+import {
+  type IExecuteData,
+  type IExecuteFunctions,
+  type IRunExecutionData,
+  WAIT_INDEFINITELY,
+} from 'n8n-workflow';
+
+import { additionalData, undeclared } from './context';
+import { n8nVersion } from './environment';
+import { afterExecution, canFollowExecution } from './execution';
+import { isMissing, reportMissing } from './report';
+
+/*
+ * Uses n8n's own timer as the fallback for a resume request that never arrives.
+ *
+ * When the timer fires, n8n disables the node on top of the execution's stack and passes that node's input on as its
+ * output. The execution is therefore saved with two entries for the waiting node: a placeholder without input, which
+ * n8n disables and skips, and below it the real entry, which then runs.
+ */
+
+/** Suspends the execution, so that the running node runs again at `wakeAt` unless a request resumes it earlier. */
+export async function suspendUntil(context: IExecuteFunctions, wakeAt: Date): Promise<void> {
+  // The timer is set only together with the placeholder: without that, an indefinite wait is the safe outcome.
+  await context.putExecutionToWait(WAIT_INDEFINITELY);
+  const { runExecutionData, executeData } = undeclared(context);
+  const stack = runExecutionData?.executionData?.nodeExecutionStack;
+  if (!stack || !executeData?.data || !canFollowExecution(context) || isMissing('resume_timer')) {
+    return reportMissing(context, 'resume_timer');
+  }
+  const entry = executeData as IExecuteData;
+  // After this hook n8n pushes the entry back onto the stack. Before it, Retry On Fail may still need the input.
+  additionalData(context).hooks?.addHandler?.('nodeExecuteAfter', async () => {
+    if (isPlaceholder(entry)) return;
+    stack.unshift({ ...entry });
+    entry.node = { ...entry.node, alwaysOutputData: false };
+    entry.data = { main: [] };
+    // Otherwise the editor is told twice that the node starts.
+    entry.metadata = { nodeWasResumed: true };
+    await context.putExecutionToWait(wakeAt);
+  });
+  afterExecution(context, async ({ waitTill, data }) => {
+    const [top, below] = data.executionData?.nodeExecutionStack ?? [];
+    const isIntact = isPlaceholder(top) && below?.node.name === entry.node.name;
+    if (waitTill && !isIntact) reportMissing(context, 'resume_timer');
+  });
+}
+
+const isPlaceholder = (entry: IExecuteData | undefined): boolean => entry?.data.main?.length === 0;
+
+/** n8n arms the timer of an execution up to 70 s before it is due, ms. The rest covers the duration of a request. */
+export const TIMER_LEAD_MS = 75_000;
+
+/**
+ * Whether n8n may have armed the timer of a suspended execution. A resume request does not disarm it, so the timer
+ * would end the execution's next wait, such as one for an approval.
+ */
+export function isTimerArmed({ waitTill }: Pick<IRunExecutionData, 'waitTill'>): boolean {
+  return new Date(waitTill ?? NaN).getTime() - Date.now() < TIMER_LEAD_MS;
+}
+
+/**
+ * Whether the execution can wake up and suspend again. n8n 2.0 resumes the caller of a sub-workflow as soon as that
+ * suspends a second time; 2.40 is the earliest version known not to.
+ */
+export function canSuspendAgain(context: object, version = n8nVersion()): boolean {
+  if (!undeclared(context).runExecutionData?.parentExecution) return true;
+  const [major = 0, minor = 0] = (version ?? '').split('.').map(Number);
+  return major > 2 || (major === 2 && minor >= 40);
+}

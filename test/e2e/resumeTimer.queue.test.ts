@@ -1,0 +1,86 @@
+import { brokerSchema } from '../../src/domain/settings';
+import { readResumeProblem } from '../../src/monitoring/resumeHealth';
+import { closeIdleRedisClients, withRedis } from '../../src/redis/client';
+import { reportOutcome } from '../../src/tasks/reportOutcome';
+import { hostOf, liveToken, SUCCEEDED } from '../support/groupWorld';
+import { NEWEST_VERSION } from '../support/nodeVersions';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+import { draft, inTurn, nodesOf, publish } from '../support/workflowNodes';
+import { startConsumer } from '../support/world';
+
+afterAll(() => closeIdleRedisClients());
+
+/** Agents outside n8n. The task `slow` never ends. */
+function startAgents({ broker, keys, redis }: SwarmWorld) {
+  const host = hostOf(async (item) => {
+    if (item.ref === 'slow') return undefined;
+    const outcome = { kind: 'complete', result: `read ${item.ref}` } as const;
+    await withRedis(redis, (client) => reportOutcome(client, liveToken(item), outcome));
+    return SUCCEEDED;
+  });
+  const hosts = [{ host: '127.0.0.1', port: broker.port }];
+  const servers = { broker: brokerSchema.parse({ hosts, vhost: keys.prefix }), redis };
+  return startConsumer(servers, { queue: 'agents', prefetch: 20 }, host);
+}
+
+// n8n looks for due timers once a minute, so everything waits for the same round.
+test.concurrent.each(['single', 'queue'] as const)(
+  'in %s mode without a trigger, the deadline ends the wait with the real results, also in a sub-workflow and a manual execution',
+  async (mode) => {
+    const world = await joinSwarmWorld(mode);
+    const { n8n, witness, credentials } = world;
+    const agents = await startAgents(world);
+    try {
+      const node = nodesOf(credentials, witness.url);
+      const parallel = {
+        name: 'Parallel',
+        type: 'n8n-nodes-agent-swarm.runInParallel',
+        typeVersion: NEWEST_VERSION,
+        credentials,
+        parameters: {
+          childrenFrom: 'list',
+          children: '["quick", "slow"]',
+          queue: 'agents',
+          options: { deadlineMinutes: 0.1 },
+        },
+      };
+      const results = '={{ JSON.stringify($input.all().map(({ json }) => json.result ?? json.state)) }}';
+      const effect = (key: string) => ({ ...node.effect(key, results), executeOnce: true });
+      const sub = await publish(
+        n8n,
+        draft('sub', [node.called(), parallel], inTurn('Called', 'Parallel')),
+      );
+      for (const [key, step] of [
+        ['direct', parallel],
+        ['caller', node.call(sub.id)],
+      ] as const) {
+        const path = `${world.keys.prefix}-${key}`;
+        const parameters = { httpMethod: 'POST', path, responseMode: 'onReceived', options: {} };
+        const all = [{ ...node.webhook(path), parameters }, step, effect(key)];
+        await publish(n8n, draft(key, all, inTurn('Webhook', step.name, 'Effect')));
+        await fetch(`${n8n.url}/webhook/${path}`, { method: 'POST' });
+      }
+      const manual = [node.start(), parallel, effect('manual')];
+      const { id } = await n8n.api.createWorkflow(
+        draft('manual', manual, inTurn('Start', 'Parallel', 'Effect')),
+      );
+      await n8n.api.runManually(id, 'Start');
+
+      const keys = ['direct', 'caller', 'manual'];
+      await witness.waitFor(({ counts }) => keys.every((key) => counts().has(key)), 150_000);
+      expect(keys.map((key) => witness.bodies(key))).toEqual(
+        Array(3).fill(['["read quick","open"]']),
+      );
+      expect(agents.host.runs).toHaveLength(6);
+      expect(await withRedis(world.redis, readResumeProblem)).toMatchObject({
+        message: expect.stringContaining('No Agent Swarm Trigger'),
+      });
+    } finally {
+      for (const run of agents.host.runs) run.end(SUCCEEDED);
+      await agents.close();
+      await world.stop();
+    }
+  },
+  400_000,
+);

@@ -1,0 +1,182 @@
+import { RejectedError } from '../../../src/core/errors';
+import type { Readiness, RunHost } from '../../../src/domain/host';
+import { installationId, takeGroup } from '../../../src/groups/continuation';
+import { fanOut } from '../../../src/groups/fanOut';
+import { checkWakeUp, planWakeUp } from '../../../src/groups/suspension';
+import { metricsText } from '../../../src/monitoring/metrics';
+import { checkAlertsNow } from '../../../src/monitoring/monitor';
+import { monitorSchema } from '../../../src/monitoring/settings';
+import { collectSnapshot } from '../../../src/monitoring/snapshot';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
+import { type RedisClient, withRedis } from '../../../src/redis/client';
+import { redisOf, runCli } from '../../support/cli';
+import { child, CHILDREN, consumeWith, inGroupWorlds, SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { TestHost, type World } from '../../support/world';
+
+const INSTANCE = 'same key';
+const WAITING = { execution: '17', node: 'a1', secret: 'f00d' };
+const TIMER = { leadMs: 75_000, canRepeat: true, hasTimeout: false };
+
+let world: World;
+inGroupWorlds((fresh) => {
+  world = fresh;
+});
+
+const use = <T>(act: (redis: RedisClient) => Promise<T>) => withRedis(world.redis, act);
+const take = (group: string) => use((redis) => takeGroup(redis, group, WAITING));
+const joins = (redis: RedisClient) => redis.keys.joins(installationId(INSTANCE));
+const dueGroups = () => use((redis) => redis.ask((client) => client.zcard(joins(redis))));
+
+/** Sends a group of one task, and suspends an execution for it. */
+async function suspend(name = 'execution 17'): Promise<string> {
+  const { group_id: group } = await withPublisher(world.broker, (publisher) =>
+    fanOut(
+      { count: 1, request: child, publisher, withRedis: use, place: 'node', origin: { name } },
+      { installation: INSTANCE, asked: [] },
+    ),
+  );
+  await take(group);
+  return group;
+}
+
+/** Ends the tasks, and backdates the end of the groups. */
+async function close(groups: readonly string[], agoMs = 0): Promise<void> {
+  const children = await consumeWith(world, CHILDREN, () => Promise.resolve(SUCCEEDED));
+  await children.settled(groups.length);
+  for (const group of groups) {
+    await use((redis) =>
+      redis.ask(async (client) => {
+        await client.hincrby(redis.keys.group(group)[0] ?? '', 'closed', -agoMs);
+        await client.zincrby(joins(redis), -agoMs, group);
+      }),
+    );
+  }
+}
+
+let processes = 0;
+/** Starts a trigger with a Redis client of its own, as in another process. */
+function startTrigger(host: Partial<RunHost>) {
+  processes += 1;
+  const redis = { ...world.redis, connectTimeoutMs: 10_000 + processes };
+  const waits = { endOf: () => Promise.resolve({ kind: 'waiting' as const }) };
+  const all = Object.assign(new TestHost(), waits, host);
+  return world.consume({ queue: `queue-${processes}` }, all, { instance: INSTANCE, redis });
+}
+
+const answering = (readiness: Readiness) => jest.fn(() => Promise.resolve(readiness));
+const called = (mock: jest.Mock, times = 1) =>
+  until(`${times} calls`, async () => mock.mock.calls.length >= times);
+const alerts = async () =>
+  (await checkAlertsNow(monitorSchema.parse({ watch: ['resume_failed'] }), world)).alerts;
+
+describe('two installations with the same ID', () => {
+  test('the wrong one neither resumes nor judges its own execution of that ID, and leaves 150 old groups to the right one', async () => {
+    const groups = await Promise.all(Array.from({ length: 150 }, (_, at) => suspend(`run ${at}`)));
+    await close(groups, 660_000);
+    const twin = { readiness: answering('foreign'), resume: jest.fn(), endOf: jest.fn() };
+    await startTrigger(twin);
+    await called(twin.readiness, 150);
+    const resume = jest.fn(() => Promise.resolve());
+    await startTrigger({ readiness: answering('ready'), resume });
+    await called(resume, 150);
+    expect(twin.readiness).toHaveBeenCalledTimes(150);
+    expect([twin.resume.mock.calls, twin.endOf.mock.calls, await alerts()]).toEqual([[], [], []]);
+  });
+
+  test('a host that is refused, and whose own execution of that ID has ended, does not drop the group', async () => {
+    const group = await suspend();
+    await close([group], 660_000);
+    const refused = jest.fn(() => Promise.reject(new Error('n8n answered 401')));
+    await startTrigger({ resume: refused, endOf: () => Promise.resolve(SUCCEEDED) });
+    await called(refused);
+    const resume = jest.fn(async () => void (await take(group)));
+    await startTrigger({ resume });
+    await called(resume);
+  });
+});
+
+test('no request is sent until the execution is saved as suspended, even if its record looked foreign at first', async () => {
+  const group = await suspend();
+  const readiness = answering('ready');
+  readiness.mockResolvedValueOnce('foreign').mockResolvedValueOnce('not_ready');
+  const resume = jest.fn(async () => void (await take(group)));
+  await startTrigger({ readiness, resume });
+  await close([group]);
+  await until('The resume', async () => (await dueGroups()) === 0);
+  expect([readiness.mock.calls.length, resume.mock.calls.length]).toEqual([3, 1]);
+});
+
+test('the group of an execution that was stopped is dropped after ten minutes', async () => {
+  await close([await suspend()], 660_000);
+  const ended = () => Promise.resolve(SUCCEEDED);
+  await startTrigger({ readiness: answering('not_ready'), resume: jest.fn(), endOf: ended });
+  await until('The drop', async () => (await dueGroups()) === 0);
+});
+
+describe('the alert resume_failed', () => {
+  test('has the cause and remedy of a failing request, also in the doctor, top and metrics, until a request succeeds', async () => {
+    const group = await suspend();
+    let isBroken = true;
+    await startTrigger({
+      async resume() {
+        if (isBroken) throw new RejectedError('not_found', 'n8n answered 502', 'Fix the URL.');
+        await take(group);
+      },
+    });
+    await close([group]);
+    const [alert] = await until('The alert', async () => (await alerts()).length > 0 && alerts());
+    expect(alert).toMatchObject({
+      of: 'server',
+      name: 'n8n',
+      value: 1,
+      text: expect.stringContaining('n8n answered 502.'),
+      hint: 'Fix the URL.',
+    });
+    const metrics = async () => metricsText(await collectSnapshot(world.redis, world.broker));
+    expect(await metrics()).toContain('agent_swarm_resume_failed{} 1\n');
+    for (const command of [['doctor'], ['top', '--once']]) {
+      const { out } = await runCli([...command, '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
+      expect(out).toMatch(/n8n\s+answered\s+502.*Fix\s+the\s+URL/s);
+    }
+    isBroken = false;
+    await until('The end of the alert', async () => (await alerts()).length === 0);
+    expect(await metrics()).toContain('agent_swarm_resume_failed{} 0\n');
+  });
+
+  const NO_TRIGGER = [{ hint: expect.stringContaining('publish a workflow') }];
+
+  test('fires when an execution suspends in an installation without a trigger, until one is published', async () => {
+    const group = await suspend();
+    const wakeInMs = async () => (await use((redis) => planWakeUp(redis, group, TIMER))).wakeInMs;
+    expect(await wakeInMs()).toBe(60_000);
+    expect(await alerts()).toMatchObject(NO_TRIGGER);
+    await startTrigger({ resume: jest.fn() });
+    await until('The end of the alert', async () => (await alerts()).length === 0);
+    expect(await wakeInMs()).toBe(1_800_000);
+  });
+
+  test('fires when a group closes after the last trigger was unpublished, but not for the idle installation', async () => {
+    await (await startTrigger({ resume: jest.fn() })).close();
+    await use((redis) => {
+      const [resumers = ''] = redis.keys.resumeHealth();
+      return redis.ask((client) => client.zincrby(resumers, -61_000, installationId(INSTANCE)));
+    });
+    const group = await suspend();
+    expect(await alerts()).toEqual([]);
+    await close([group], 30_000);
+    expect(await alerts()).toMatchObject(NO_TRIGGER);
+    await take(group);
+    expect([await alerts(), await dueGroups()]).toEqual([[], 0]);
+  });
+
+  test('fires when the timer finds a group that only triggers of another installation saw, but not after a downtime', async () => {
+    const group = await suspend();
+    await close([group], 600_000);
+    await startTrigger({ readiness: answering('foreign'), resume: jest.fn() });
+    await use((redis) => checkWakeUp(redis, group, Date.now() - 300_000, TIMER));
+    expect(await alerts()).toEqual([]);
+    await use((redis) => checkWakeUp(redis, group, Date.now(), TIMER));
+    expect(await alerts()).toMatchObject(NO_TRIGGER);
+  });
+});

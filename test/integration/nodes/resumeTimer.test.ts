@@ -1,0 +1,64 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import type { Ran, Task } from '../../support/engine';
+import { engineWorld } from '../../support/engineProcess';
+import { CHILDREN, consumeWith, report, SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+
+/* No trigger resumes these executions. n8n-core continues their saved records as it does for its timer. */
+
+const { world, n8n } = engineWorld();
+const started: string[] = [];
+beforeAll(async () => {
+  await consumeWith(world, CHILDREN, async (item) => {
+    const { name } = item.data as { name: string };
+    started.push(name);
+    if (name.startsWith('slow')) return undefined;
+    await report(world, item, { kind: 'complete', result: { hello: name } });
+    return SUCCEEDED;
+  });
+});
+
+/** Starts an execution with a task that ends and one that does not. Its deadline is 6 s. */
+async function suspend(execution: string, more: Partial<Task> = {}) {
+  const names = [`quick ${execution}`, `slow ${execution}`];
+  const task = {
+    node: 'runInParallel',
+    parameters: { queue: CHILDREN, options: { deadlineMinutes: 0.1 } },
+    items: names.map((name) => ({ json: { name, error: 'an ordinary field' } })),
+    startedBy: 'test.webhook',
+    execution,
+    ...more,
+  } as const;
+  const first = await n8n.run(task);
+  expect(first.status).toBe('waiting');
+  const wake = () =>
+    n8n.run({ ...task, wakes: first.executionId });
+  return { names, wake };
+}
+
+const timerOf = ({ waitTill = NaN }: Ran) => sleep(waitTill - Date.now());
+
+test.concurrent.each<[string, Partial<Task>]>([
+  ['with default settings', {}],
+  ['of node version 2', { typeVersion: 2 }],
+  ['with Always Output Data', { nodeSettings: { alwaysOutputData: true } }],
+  ['with Retry On Fail', { nodeSettings: { retryOnFail: true, waitBetweenTries: 1 } }],
+])(
+  'an execution %s suspends again when it wakes early, and has the real results at its deadline',
+  async (execution, more) => {
+    const { names, wake } = await suspend(execution, more);
+    const early = await wake();
+    expect(early.status).toBe('waiting');
+    expect(early.waitTill).toBeLessThan(Date.now() + 7100);
+    await timerOf(early);
+    const { status, items } = await wake();
+    expect(status).toBe('success');
+    expect(items).toMatchObject([
+      { json: { state: 'done', result: { hello: names[0] } }, pairedItem: [{ item: 0 }] },
+      { json: { state: 'open' }, pairedItem: [{ item: 1 }] },
+    ]);
+    await until('Both tasks', async () => names.every((name) => started.includes(name)));
+    expect(started.filter((name) => names.includes(name))).toHaveLength(2);
+  },
+);

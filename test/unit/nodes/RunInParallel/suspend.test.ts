@@ -1,0 +1,67 @@
+import { type IExecuteFunctions, WAIT_INDEFINITELY } from 'n8n-workflow';
+
+import { requireRedis } from '../../../../nodes/AgentSwarm/credentials';
+import { forgetMissing, isMissing } from '../../../../nodes/internals/report';
+import { suspendUntil } from '../../../../nodes/internals/resumeTimer';
+import { staysSuspended } from '../../../../nodes/RunInParallel/suspend';
+import { UnavailableError } from '../../../../src';
+
+jest.mock('../../../../nodes/AgentSwarm/credentials');
+
+afterEach(forgetMissing);
+
+/** A running node, and the steps with which n8n saves its execution as suspended. */
+function runningNode(state: object = {}) {
+  const entry = { node: { name: 'Parallel' }, data: { main: [[{ json: {} }]] } };
+  const stack: object[] = [];
+  const record = { waitTill: undefined as unknown, executionData: { nodeExecutionStack: stack } };
+  const handlers: Record<string, (run?: object) => Promise<void>> = {};
+  const context = {
+    runExecutionData: record,
+    executeData: entry,
+    additionalData: { hooks: { addHandler: (name: string, one: never) => (handlers[name] = one) } },
+    putExecutionToWait: async (waitTill: Date) => void (record.waitTill = waitTill),
+    getContext: () => state,
+    getNode: () => entry.node,
+  } as unknown as IExecuteFunctions;
+  async function save({ callsHook = true, top = entry } = {}) {
+    if (callsHook) await handlers.nodeExecuteAfter?.();
+    stack.unshift(top);
+    await handlers.workflowExecuteAfter?.({ waitTill: record.waitTill, data: record });
+    return record.waitTill;
+  }
+  return { context, entry, save };
+}
+
+const WAKE_AT = new Date('2100-01-01');
+
+test('without the hook that adds the placeholder, no timer is set and the internal is reported', async () => {
+  const { context, save } = runningNode();
+  await suspendUntil(context, WAKE_AT);
+  expect(await save({ callsHook: false })).toBe(WAIT_INDEFINITELY);
+  expect(isMissing('resume_timer')).toBe(true);
+});
+
+test('if n8n saves another entry than the placeholder, later executions get no timer', async () => {
+  const timerOfNext = async (savesCopy: boolean) => {
+    const { context, entry, save } = runningNode();
+    const top = savesCopy ? { ...entry } : entry;
+    await suspendUntil(context, WAKE_AT);
+    return await save({ top });
+  };
+  expect([await timerOfNext(false), isMissing('resume_timer')]).toEqual([WAKE_AT, false]);
+  await timerOfNext(true);
+  expect(await timerOfNext(false)).toBe(WAIT_INDEFINITELY);
+});
+
+test.each([
+  ['before its deadline suspends again', 3_600_000, true],
+  ['after its deadline does not suspend again', -1, false],
+])('an execution that wakes during a Redis outage %s', async (_what, leftMs, stays) => {
+  const outage = new UnavailableError('unreachable', 'Redis is down.', '');
+  jest.mocked(requireRedis).mockResolvedValue(() => Promise.reject(outage));
+  const suspension = { group: 'g', wakeAt: Date.now(), deadline: Date.now() + leftMs };
+  const { context, save } = runningNode({ suspension });
+  expect(await staysSuspended(context)).toBe(stays);
+  expect(await save()).toEqual(stays ? expect.any(Date) : undefined);
+});
