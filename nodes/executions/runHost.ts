@@ -4,8 +4,9 @@ import { type DeliveryItem, formatError, type RunEnd, type RunHost } from '../..
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
 import { readinessOf, resumeExecution } from '../internals/resume';
-import { errorsOfWaiting, readSavedExecution } from '../internals/savedExecution';
+import { errorsOfWaiting, readSavedExecution, readStartItems } from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
+import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
 
 /** How long a task that Engine 2.0 rejected stays out of its queue, ms: n8n stops the trigger meanwhile. */
@@ -29,6 +30,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
       }
     },
     endOf: (execution) => readExecutionEnd(context, execution),
+    isForeign: (execution, key) => isForeign(context, execution, key),
     readiness: (waiting) => readinessOf(context, waiting),
     resume: (waiting) => resumeExecution(context, waiting),
     async wasStopped(waiting) {
@@ -36,6 +38,16 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
       return errors?.some((error) => endBy(error).kind === 'stopped');
     },
   };
+}
+
+/** Only start items prove it: n8n may have deleted the record of the task's own execution. */
+async function isForeign(
+  context: ITriggerFunctions,
+  execution: string,
+  key: string,
+): Promise<boolean> {
+  const deliveries = (await readStartItems(context, execution)).map(({ json }) => deliveryOf(json));
+  return deliveries.length > 0 && !deliveries.some((one) => one && liveTokenOf(one)?.key === key);
 }
 
 /** The task is not at fault, so it returns to its queue without using an attempt. */

@@ -140,7 +140,7 @@ export async function* callersOf(
   }
 }
 
-function callerIn(id: string, record: IRunExecutionData): Caller {
+export function callerIn(id: string, record: IRunExecutionData): Caller {
   return {
     id,
     ...identityIn(record),

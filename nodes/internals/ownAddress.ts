@@ -34,7 +34,9 @@ export function ownUrl(env: Environment): string {
 }
 
 interface ExpressApp {
-  readonly router?: { readonly stack?: readonly { readonly route?: { readonly path?: unknown } }[] };
+  readonly router?: {
+    readonly stack?: readonly { readonly route?: { readonly path?: unknown } }[];
+  };
 }
 
 /** The server of this process that has the route. Unlike the settings, it also knows a port that the system chose. */

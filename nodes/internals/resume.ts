@@ -8,7 +8,13 @@ import type {
   IWebhookResponseData,
 } from 'n8n-workflow';
 
-import { messageOf, type Readiness, RejectedError, UnavailableError, type WaitingExecution } from '../../src';
+import {
+  messageOf,
+  type Readiness,
+  RejectedError,
+  UnavailableError,
+  type WaitingExecution,
+} from '../../src';
 import { nodeError } from '../shared/errors';
 import { additionalData, undeclared } from './context';
 import type { Environment } from './environment';

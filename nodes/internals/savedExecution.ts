@@ -1,6 +1,7 @@
 import type {
   IConnections,
   IExecuteFunctions,
+  INodeExecutionData,
   IRunExecutionData,
   ITriggerFunctions,
   IWorkflowBase,
@@ -10,7 +11,7 @@ import type { WaitingExecution } from '../../src';
 import { additionalData } from './context';
 import { n8nSetting } from './environment';
 import { executionDeadline, runningWorkflow, workflowSettings } from './execution';
-import { isRecordOf, MAX_CALLERS } from './executionRecord';
+import { callerIn, isRecordOf, MAX_CALLERS } from './executionRecord';
 import { reportMissing } from './report';
 
 /** What n8n's database says about an execution that had stopped at a Wait node. */
@@ -66,6 +67,15 @@ export async function errorsOfWaiting(
     record = waitsForIt ? await getRunExecutionData?.(caller.executionId) : undefined;
   }
   return errors;
+}
+
+/** The items that an execution started with; none if there is no record. */
+export async function readStartItems(
+  context: ITriggerFunctions,
+  execution: string,
+): Promise<INodeExecutionData[]> {
+  const record = await additionalData(context).getRunExecutionData?.(execution);
+  return record ? callerIn(execution, record).startItems() : [];
 }
 
 /** What n8n deletes is chosen by the workflow's settings, else by its environment, else nothing. */

@@ -92,7 +92,10 @@ export function dispatchJoins(
       host,
       failed: (execution, error) => emit('not_resumed', { execution, error }),
       record: (group, cause) =>
-        (cause ? recordResumeFailure(redis, group, cause) : recordResumeSuccess(redis, group)).catch(() => undefined),
+        (cause
+          ? recordResumeFailure(redis, group, cause)
+          : recordResumeSuccess(redis, group)
+        ).catch(() => undefined),
     });
     dispatchers.push(sharedDispatcher({ ...common, queueId: installationId(instance), deliver }));
   }

@@ -77,6 +77,8 @@ export interface RunHost {
    * know. A host without this method knows no such end.
    */
   endOf?(execution: string): Promise<RunEnd | undefined>;
+  /** Whether this host's execution of that ID belongs to other work, so that the task runs in another installation. */
+  isForeign?(execution: string, taskKey: string): Promise<boolean>;
   /** Asked before `resume`. Without this method every execution counts as ready. */
   readiness?(waiting: WaitingExecution): Promise<Readiness>;
   /**

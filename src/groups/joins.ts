@@ -33,7 +33,10 @@ export interface ClosedGroup {
  *
  * @returns ms until that is to be repeated; undefined when it is done
  */
-export type Deliver = (closed: ClosedGroup, signal: AbortSignal) => Promise<number | Declined | undefined>;
+export type Deliver = (
+  closed: ClosedGroup,
+  signal: AbortSignal,
+) => Promise<number | Declined | undefined>;
 
 export interface JoinDispatcherOptions extends Pick<
   DueSetOptions,

@@ -29,7 +29,8 @@ const RETRIED_MS = 90_000;
 const TTL_MS = 7 * DAY_MS;
 
 const NO_TRIGGER: ResumeCause = {
-  message: 'No Agent Swarm Trigger with this Redis is running in the n8n installation of the executions',
+  message:
+    'No Agent Swarm Trigger with this Redis is running in the n8n installation of the executions',
   hint: 'Check that its main process runs, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
 };
 

@@ -88,8 +88,11 @@ export class WaitingTasks extends Sweeper {
             return { kind: 'waiting' };
           })
         : undefined;
+      const waitedMs = currentTime() - (retryAt - waitLimitMs);
+      if (end && end.kind !== 'waiting' && execution && (await this.isForeign(execution, key))) {
+        return await this.checkIn(key, nextCheck(waitedMs, undefined));
+      }
       if (end?.kind === 'waiting') {
-        const waitedMs = currentTime() - (retryAt - waitLimitMs);
         await this.checkIn(key, nextCheck(waitedMs, end.untilMs));
         return;
       }
@@ -98,6 +101,11 @@ export class WaitingTasks extends Sweeper {
       else await recordOutcome(redis, token, outcomeOf(end, batchSize));
     }
     await this.remove(key);
+  }
+
+  /** Installations that start from copies of one database consume the same queues, and their execution IDs collide. */
+  private async isForeign(execution: string, key: string): Promise<boolean> {
+    return (await this.options.host.isForeign?.(execution, key).catch(() => true)) ?? false;
   }
 
   private async checkIn(key: string, ms: number): Promise<void> {

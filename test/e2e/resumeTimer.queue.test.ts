@@ -45,7 +45,8 @@ test.concurrent.each(['single', 'queue'] as const)(
           options: { deadlineMinutes: 0.1 },
         },
       };
-      const results = '={{ JSON.stringify($input.all().map(({ json }) => json.result ?? json.state)) }}';
+      const results =
+        '={{ JSON.stringify($input.all().map(({ json }) => json.result ?? json.state)) }}';
       const effect = (key: string) => ({ ...node.effect(key, results), executeOnce: true });
       const sub = await publish(
         n8n,

@@ -144,7 +144,8 @@ export async function startEngine(): Promise<Engine> {
               data: { data: { main: [[...task.items]] } } as unknown as ITaskData,
             },
           }));
-      if (ended.waitTill) suspended.set(executionId, JSON.parse(JSON.stringify(ended.data)) as IRun['data']);
+      if (ended.waitTill)
+        suspended.set(executionId, JSON.parse(JSON.stringify(ended.data)) as IRun['data']);
       return ranOf(ended, executionId);
     },
     async stop() {

@@ -76,7 +76,9 @@ describe('with separate webhook processes', () => {
     const error = await resumeAt(webhooks.url).catch((thrown: unknown) => thrown);
     await webhooks.stop();
     expect(error).toMatchObject({
-      message: expect.stringMatching(`^The request to ${webhooks.url}/webhook-waiting/17/a1 failed: [\\w: ]+$`),
+      message: expect.stringMatching(
+        `^The request to ${webhooks.url}/webhook-waiting/17/a1 failed: [\\w: ]+$`,
+      ),
       hint: expect.stringContaining('N8N_WEBHOOK_URL'),
     });
   });

@@ -32,8 +32,7 @@ async function suspend(execution: string, more: Partial<Task> = {}) {
   } as const;
   const first = await n8n.run(task);
   expect(first.status).toBe('waiting');
-  const wake = () =>
-    n8n.run({ ...task, wakes: first.executionId });
+  const wake = () => n8n.run({ ...task, wakes: first.executionId });
   return { names, wake };
 }
 

@@ -205,6 +205,18 @@ describe('when an execution with several tasks fails, each runs again alone and 
   });
 });
 
+test("after a Wait node another installation's execution with the same ID does not end the task", async () => {
+  const consumer = await consume(NO_RETRY);
+  const isForeign = jest.fn(() => Promise.resolve(false)).mockResolvedValueOnce(true);
+  Object.assign(consumer.host, { isForeign }).records.set('execution-0', FAILED);
+  await publish('a');
+  await (await begin(consumer)).ended({ kind: 'waiting', untilMs: Date.now() - 2000 });
+  await until('The first check', async () => isForeign.mock.calls.length > 0);
+  consumer.host.records.set('execution-0', SUCCEEDED);
+  await consumer.event('settled', ({ result }) => result.kind === 'done');
+  expect(isForeign).toHaveBeenCalledTimes(2);
+});
+
 test("after a Wait node n8n's record says how an execution ended; what it cannot say is reported", async () => {
   const consumer = await consume(NO_RETRY);
   const records = [SUCCEEDED, FAILED, 'damaged', undefined] as const;
