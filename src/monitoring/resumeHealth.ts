@@ -34,10 +34,12 @@ const NO_TRIGGER: ResumeCause = {
   hint: 'Check that its main process runs, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
 };
 
+const KEY_PARTS = ['resumers', 'unattended', 'failures', 'cause'] as const;
+
 const script = luaScript(__dirname, 'resumeHealth');
 
 const run = (redis: RedisClient, ...args: (string | number)[]) =>
-  redis.run(script, redis.keys.resumeHealth(), [SILENT_MS, SHOWN_MS, TTL_MS, ...args]);
+  redis.run(script, KEY_PARTS.map(redis.keys.resumeHealth), [SILENT_MS, SHOWN_MS, TTL_MS, ...args]);
 
 export async function recordResumer(redis: RedisClient, installation: string): Promise<void> {
   await run(redis, 'heartbeat', installation);

@@ -262,8 +262,8 @@ export class Keys {
   /** Sorted set: internals that running n8n processes lack, by the expiry of the report. */
   readonly missingInternals = () => `${this.base}:missing-internals`;
   /** Whether executions at Run in Parallel are being resumed. `resumeHealth.lua` describes the keys. */
-  readonly resumeHealth = () =>
-    ['resumers', 'unattended', 'failures', 'cause'].map((name) => `${this.base}:{resumes}:${name}`);
+  readonly resumeHealth = (part: 'resumers' | 'unattended' | 'failures' | 'cause') =>
+    `${this.base}:{resumes}:${part}`;
   /** Hash: secrets that sign messages and deliveries. */
   readonly signingKeys = () => `${this.base}:signing-keys`;
   /** Hash: the alerts of a monitor. */

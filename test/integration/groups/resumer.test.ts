@@ -65,6 +65,7 @@ function startTrigger(host: Partial<RunHost>) {
 }
 
 const answering = (readiness: Readiness) => jest.fn(() => Promise.resolve(readiness));
+const taking = (group: string) => jest.fn(() => take(group).then(() => undefined));
 const called = (mock: jest.Mock, times = 1) =>
   until(`${times} calls`, async () => mock.mock.calls.length >= times);
 const alerts = async () =>
@@ -90,7 +91,7 @@ describe('two installations with the same ID', () => {
     const refused = jest.fn(() => Promise.reject(new Error('n8n answered 401')));
     await startTrigger({ resume: refused, endOf: () => Promise.resolve(SUCCEEDED) });
     await called(refused);
-    const resume = jest.fn(async () => void (await take(group)));
+    const resume = taking(group);
     await startTrigger({ resume });
     await called(resume);
   });
@@ -100,7 +101,7 @@ test('no request is sent until the execution is saved as suspended, even if its 
   const group = await suspend();
   const readiness = answering('ready');
   readiness.mockResolvedValueOnce('foreign').mockResolvedValueOnce('not_ready');
-  const resume = jest.fn(async () => void (await take(group)));
+  const resume = taking(group);
   await startTrigger({ readiness, resume });
   await close([group]);
   await until('The resume', async () => (await dueGroups()) === 0);
@@ -159,7 +160,7 @@ describe('the alert resume_failed', () => {
   test('fires when a group closes after the last trigger was unpublished, but not for the idle installation', async () => {
     await (await startTrigger({ resume: jest.fn() })).close();
     await use((redis) => {
-      const [resumers = ''] = redis.keys.resumeHealth();
+      const resumers = redis.keys.resumeHealth('resumers');
       return redis.ask((client) => client.zincrby(resumers, -61_000, installationId(INSTANCE)));
     });
     const group = await suspend();
