@@ -21,7 +21,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   refuseEngine2(context);
   checkNode(context);
   followResumed(context, () => requireRedis(context));
-  if (await staysSuspended(context)) return [...context.getInputData()];
+  if (await staysSuspended(context)) return outputWhileSuspended(context);
   const run = new Run(context, form);
   const send = sender(run);
   const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>

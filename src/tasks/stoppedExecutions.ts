@@ -49,6 +49,8 @@ export function stoppedExecutionCheck(
     const wasStopped = await host
       .wasStopped?.(JSON.parse(waiting) as WaitingExecution)
       .catch(() => false);
+    // The execution belongs to another installation with the same ID, which must not miss its turn.
+    if (wasStopped === undefined) return { declineMs: pollMs };
     if (!wasStopped) return pollMs;
     await abandonGroups(redis, groups, { stop: true });
     return undefined;

@@ -47,8 +47,6 @@ export interface Task {
   readonly execution?: string;
   /** Continues the suspended execution with this ID as n8n's timer does, instead of starting a new one. */
   readonly wakes?: string;
-  /** Further settings of the node under test. */
-  readonly nodeSettings?: Pick<INode, 'alwaysOutputData' | 'retryOnFail' | 'waitBetweenTries'>;
 }
 
 export interface Ran {

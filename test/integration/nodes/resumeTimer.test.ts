@@ -41,8 +41,8 @@ const timerOf = ({ waitTill = NaN }: Ran) => sleep(waitTill - Date.now());
 test.concurrent.each<[string, Partial<Task>]>([
   ['with default settings', {}],
   ['of node version 2', { typeVersion: 2 }],
-  ['with Always Output Data', { nodeSettings: { alwaysOutputData: true } }],
-  ['with Retry On Fail', { nodeSettings: { retryOnFail: true, waitBetweenTries: 1 } }],
+  ['with Always Output Data', { settings: { alwaysOutputData: true } }],
+  ['with Retry On Fail', { settings: { retryOnFail: true, waitBetweenTries: 1 } }],
 ])(
   'an execution %s suspends again when it wakes early, and has the real results at its deadline',
   async (execution, more) => {
