@@ -61,10 +61,10 @@ export async function errorsOfWaiting(
   if (!record || !isRecordOf(record, waiting)) return undefined;
   const errors: unknown[] = [];
   for (let depth = 0; record && depth <= MAX_CALLERS; depth += 1) {
-    const { resultData, parentExecution: caller }: IRunExecutionData = record;
-    if (resultData.error) errors.push(resultData.error);
-    const waitsForIt = caller !== undefined && caller.shouldResume !== false;
-    record = waitsForIt ? await getRunExecutionData?.(caller.executionId) : undefined;
+    if (record.resultData.error) errors.push(record.resultData.error);
+    const caller: IRunExecutionData['parentExecution'] = record.parentExecution;
+    if (!caller || caller.shouldResume === false) break;
+    record = await getRunExecutionData?.(caller.executionId);
   }
   return errors;
 }
