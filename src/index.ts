@@ -61,7 +61,7 @@ export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
 export type * from './domain/rateLimits';
-export { sleep } from './core/retryWhileUnavailable';
+export { REPORT_WAIT_MS, retryWhileUnavailable, sleep } from './core/retryWhileUnavailable';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -88,7 +88,14 @@ export { currentTime } from './core/time';
 export type * from './domain/task';
 export type * from './domain/events';
 export type * from './domain/host';
-export type { RunEnd, RunResult, TaskOutcome, TaskOutcomeKind } from './domain/outcome';
+export type { TaskOutput } from './domain/result';
+export type {
+  ExecutionEnd,
+  RunEnd,
+  RunResult,
+  TaskOutcome,
+  TaskOutcomeKind,
+} from './domain/outcome';
 export { type CostPeriod, readDay } from './costs/dateRange';
 export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
 export { readCosts } from './costs/report';
@@ -154,7 +161,7 @@ export { type PromptMessage, textOfContent } from './metering/promptMessages';
 export { type NamedRequest, nameRequest } from './metering/requestNames';
 export type { ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
-export { createdBy, type CreatedItem, rememberCreated } from './tasks/created';
+export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { checkToken, readToken } from './tasks/token';
 export { errorTypeOf, type RunError } from './domain/outcome';
 export { fittingResult } from './tasks/result';

@@ -4,6 +4,7 @@ import {
   claimsWithin,
   createdBy,
   type CreatedItem,
+  creatorOf,
   type LiveToken,
   mayJoin,
   type PassOn,
@@ -170,11 +171,9 @@ export class Reach {
     }
     const [only, ...more] = tokens;
     if (only && more.length === 0) {
-      const { queueId, key, fingerprint, rights } = only;
+      const { queueId, key, rights } = only;
       const former = `task ${queueId} ${key}`;
-      // Anyone may send another task with this key later.
-      const creator = `${former} ${fingerprint}`;
-      return { tokens, creator, former: rights ? undefined : former, own: key };
+      return { tokens, creator: creatorOf(only), former: rights ? undefined : former, own: key };
     }
     const { name, formerName: former } = nameOfExecution(context);
     const caller = await finder.firstCaller();

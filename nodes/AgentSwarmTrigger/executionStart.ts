@@ -1,4 +1,4 @@
-import type { IDataObject, IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, INodeExecutionData } from 'n8n-workflow';
 
 import {
   describeSharing,
@@ -19,7 +19,9 @@ import { canFollowExecution, n8nTraceparent, runningWorkflow } from '../internal
 import { registerCaller } from '../executions/failExecution';
 import { takeOwnNodes } from '../internals/workflowNodes';
 import { keepConnections } from '../internals/savedExecution';
+import { isDetachedCall, requestOutput } from '../internals/lastOutput';
 import { MINUTE_MS, toMs } from '../shared/parameters';
+import { isVersion3 } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { DEFAULTS, readOptions } from './options';
 
@@ -35,6 +37,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   // A manual retry must run although its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
+  if (isVersion3(context)) requestOutput(context);
   // Nothing would ever stop the renewal of the leases.
   if (!canFollowExecution(context)) return items;
   keepConnections(context);
@@ -59,11 +62,7 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
 
 /** A sub-workflow that nobody waits for can fail after its task is done, and only its own execution shows that. */
 function warnOfDetached(context: IExecuteFunctions, nodes: readonly INode[]): void {
-  const isDetached = ({ type, disabled, parameters }: INode) =>
-    type.endsWith('.executeWorkflow') &&
-    !disabled &&
-    (parameters.options as IDataObject | undefined)?.waitForSubWorkflow === false;
-  const names = nodes.filter(isDetached).map(({ name }) => `"${name}"`);
+  const names = nodes.filter(isDetachedCall).map(({ name }) => `"${name}"`);
   if (names.length === 0) return;
   context.addExecutionHints?.({
     message: `${names.join(', ')} does not wait for its sub-workflow: the task is done when this execution ends, and a later failure there does not change that. Switch on Wait For Sub-Workflow Completion to have such failures retried.`,

@@ -24,10 +24,17 @@ export async function resultsOf(
       description: `To continue with the others, switch off the option Fail Unless All Are Done. Group: Get returns their results for the group ID ${id}.`,
     });
   }
-  if (results.every(({ state, result }) => state === 'done' && result === undefined)) {
+  const [omission, ...more] = results.flatMap(({ result_omitted }) => result_omitted ?? []);
+  if (omission) {
+    context.addExecutionHints?.({
+      message: `${1 + more.length} of ${results.length} results are missing or incomplete: see result_omitted. ${omission.message}`,
+      location: 'outputPane',
+      type: 'warning',
+    });
+  } else if (results.every(({ state, result }) => state === 'done' && result === undefined)) {
     context.addExecutionHints?.({
       message:
-        'The tasks are done, but returned nothing. To get a result, end their workflow with Task: Complete, and enter Result there.',
+        'The tasks are done, but returned nothing: their last node returned no items, or Task: Complete has an empty Result. An Agent Swarm Trigger before version 3 needs Task: Complete for a result.',
       location: 'outputPane',
     });
   }

@@ -1,14 +1,18 @@
 import type { IExecuteFunctions, IRun } from 'n8n-workflow';
 
 import {
+  type ExecutionEnd,
+  type LiveToken,
+  REPORT_WAIT_MS,
   reportExecutionEnd,
-  reportOutcomeWithRetry,
+  retryWhileUnavailable,
   type RunEnd,
   type RunError,
   type WithRedis,
 } from '../../src';
 import { type FinderContext, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { readRunError } from './runError';
+import { taskOutputsOf } from './taskOutputs';
 import {
   afterExecution,
   CANCELLATION,
@@ -115,7 +119,7 @@ const followed = new WeakSet<object>();
  */
 export function onExecutionEnd(
   context: Pick<IExecuteFunctions, 'getExecutionId' | 'getExecutionContext'>,
-  ended: (end: RunEnd) => Promise<void>,
+  ended: (end: ExecutionEnd) => Promise<void>,
 ): void {
   const key = executionKey(context);
   const deadline = executionDeadline(context) ?? Infinity;
@@ -123,8 +127,10 @@ export function onExecutionEnd(
   if (!key || !canFollowExecution(context) || followed.has(key)) return;
   followed.add(key);
   const execution = context.getExecutionId();
-  const readEnd = (run: IRun): RunEnd => {
+  const readEnd = (run: IRun): ExecutionEnd => {
     const end = endOf(run);
+    const outputs = end.kind === 'succeeded' && taskOutputsOf(execution, run.data);
+    if (outputs) return { ...end, outputs };
     if (!('error' in end)) return end;
     // n8n may report a timeout as a canceled execution. In a single process the time before a Wait node counts too.
     const overdueMs = Date.now() - startedAt - (deadline - run.startedAt.getTime());
@@ -166,14 +172,13 @@ export function followResumed(
     const withRedis = tokens.length > 0 && (await openRedis());
     // If one of several tasks failed, the end of the execution does not tell which.
     if (!withRedis || (tokens.length > 1 && end.kind !== 'succeeded')) return;
-    await Promise.all(
-      tokens.map(async (each) => {
-        if (mode === 'trigger') await withRedis((redis) => reportExecutionEnd(redis, each, end));
-        // The task of a retried execution is already dead-lettered. Only a success changes that.
-        else if (end.kind === 'succeeded') {
-          await reportOutcomeWithRetry(withRedis, each, { kind: 'complete' });
-        }
-      }),
-    );
+    // The task of a retried execution is already dead-lettered. Only a success changes that.
+    if (mode === 'retry' && end.kind !== 'succeeded') return;
+    const as = mode === 'retry' ? 'complete' : 'ended';
+    // Without n8n's record of the execution, this is the only chance for its outputs.
+    const limitMs = as === 'complete' || end.outputs ? REPORT_WAIT_MS : 0;
+    const report = (token: LiveToken) => () =>
+      withRedis((redis) => reportExecutionEnd(redis, token, end, as));
+    await Promise.all(tokens.map((token) => retryWhileUnavailable(report(token), { limitMs })));
   });
 }

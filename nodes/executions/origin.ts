@@ -1,4 +1,4 @@
-import type { IExecuteFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, IRunExecutionData } from 'n8n-workflow';
 
 import { type Origin, readTraceparent, sha256 } from '../../src';
 import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
@@ -9,6 +9,7 @@ import {
   earlierOutput,
   executionIdentity,
   type ExecutionIdentity,
+  identityIn,
 } from '../internals/executionRecord';
 import type { Parameters, Read } from '../shared/parameters';
 import { isVersion2 } from '../shared/versions';
@@ -116,6 +117,9 @@ export function nameOfExecution(context: OriginContext): Exclude<Origin, 'event'
 /** The same name, from the record that n8n keeps of an execution. */
 export const nameOfCaller = (caller: Caller): string =>
   uniqueName(caller, `execution ${caller.id}`);
+
+export const nameOfRecord = (id: string, record: IRunExecutionData): string =>
+  uniqueName(identityIn(record), `execution ${id}`);
 
 /**
  * Execution ids repeat: n8n counts on from the number in a restored backup, and each n8n counts for itself. This name

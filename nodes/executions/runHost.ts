@@ -1,12 +1,20 @@
 import type { INodeExecutionData, IRun, ITriggerFunctions } from 'n8n-workflow';
 
-import { type DeliveryItem, formatError, type RunEnd, type RunHost } from '../../src';
+import {
+  type DeliveryItem,
+  type ExecutionEnd,
+  formatError,
+  type RunEnd,
+  type RunHost,
+} from '../../src';
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
 import { readinessOf, resumeExecution } from '../internals/resume';
 import { errorsOfWaiting, readSavedExecution, readStartItems } from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
+import { isVersion3 } from '../shared/versions';
+import { taskOutputsOf } from './taskOutputs';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
 
 /** How long a task that Engine 2.0 rejected stays out of its queue, ms: n8n stops the trigger meanwhile. */
@@ -17,6 +25,9 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   const checkTriggerExecute = triggerExecuteCheck(context);
   return {
     remote: isQueueMode(),
+    get reportsOutputs() {
+      return isVersion3(context);
+    },
     async start(items) {
       const done = context.helpers.createDeferredPromise<IRun>();
       context.emit([toNodeItems(items)], undefined, done);
@@ -69,13 +80,13 @@ export function toNodeItems(items: readonly DeliveryItem[]): INodeExecutionData[
 async function readExecutionEnd(
   context: ITriggerFunctions,
   execution: string,
-): Promise<RunEnd | undefined> {
+): Promise<ExecutionEnd | undefined> {
   const saved = await readSavedExecution(context, execution);
   switch (saved.kind) {
     case 'unknown':
       return undefined;
     case 'succeeded':
-      return { kind: 'succeeded' };
+      return { kind: 'succeeded', outputs: saved.record && taskOutputsOf(execution, saved.record) };
     case 'timed_out':
       return timedOut(execution);
     case 'waiting':

@@ -23,7 +23,7 @@ const isFirst = ({ source }: ITaskData): boolean => source.length === 0;
 const runsOf = (record: IRunExecutionData | undefined): ITaskData[] =>
   Object.values(record?.resultData?.runData ?? {}).flat();
 
-const identityIn = (record: IRunExecutionData | undefined): ExecutionIdentity => ({
+export const identityIn = (record: IRunExecutionData | undefined): ExecutionIdentity => ({
   resumeToken: record?.resumeToken,
   firstOutput: () => runsOf(record).find(isFirst)?.data?.main,
 });

@@ -16,7 +16,9 @@ import { reportMissing } from './report';
 
 /** What n8n's database says about an execution that had stopped at a Wait node. */
 export type SavedExecution =
-  | { readonly kind: 'succeeded' | 'timed_out' | 'unknown' }
+  | { readonly kind: 'timed_out' | 'unknown' }
+  /** `record` is undefined when n8n does not save successful executions. */
+  | { readonly kind: 'succeeded'; readonly record?: IRunExecutionData }
   /** `error` is undefined when n8n does not save failed executions. */
   | { readonly kind: 'failed'; readonly error: unknown }
   | { readonly kind: 'waiting'; readonly waitTill: Date | undefined };
@@ -44,7 +46,7 @@ export async function readSavedExecution(
   if (waitTill || executionData?.nodeExecutionStack.length || isBetweenNodes(record)) {
     return { kind: 'waiting', waitTill };
   }
-  return { kind: isCutOff(record) ? 'timed_out' : 'succeeded' };
+  return isCutOff(record) ? { kind: 'timed_out' } : { kind: 'succeeded', record };
 }
 
 /**

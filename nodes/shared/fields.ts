@@ -13,6 +13,8 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
    * own one in version 1.
    */
   readonly defaultOfVersion2?: INodeProperties['default'];
+  /** The same for version 3. A field has only one of the two. */
+  readonly defaultOfVersion3?: INodeProperties['default'];
   /** Its default in a tool of an AI agent, if it is another there: `fromAi` lets the model fill in the field. */
   readonly toolDefault?: string | number;
   /**
@@ -35,14 +37,22 @@ export type FormValues<F extends Form> = { readonly [N in keyof F]: F[N]['holds'
 
 /** A form as n8n has it. */
 export function propertiesOf(form: Form): Property[] {
-  return Object.entries(form).flatMap(([name, { defaultOfVersion2, ...others }]) => {
-    const own = { ...others, name };
-    if (defaultOfVersion2 === undefined) return [own];
-    return [
-      shownIf({ '@version': [1] }, own),
-      shownIf({ '@version': [{ _cnd: { gte: 2 } }] }, { ...own, default: defaultOfVersion2 }),
-    ];
-  });
+  return Object.entries(form).flatMap(
+    ([name, { defaultOfVersion2, defaultOfVersion3, ...others }]) => {
+      const own = { ...others, name };
+      if (defaultOfVersion3 !== undefined) {
+        return [
+          shownIf({ '@version': [{ _cnd: { lt: 3 } }] }, own),
+          shownIf({ '@version': [{ _cnd: { gte: 3 } }] }, { ...own, default: defaultOfVersion3 }),
+        ];
+      }
+      if (defaultOfVersion2 === undefined) return [own];
+      return [
+        shownIf({ '@version': [1] }, own),
+        shownIf({ '@version': [{ _cnd: { gte: 2 } }] }, { ...own, default: defaultOfVersion2 }),
+      ];
+    },
+  );
 }
 
 interface More extends Partial<Omit<Field, 'holds' | 'displayOptions'>> {

@@ -2,6 +2,8 @@ import { mask } from '../core/errors';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
 import type { Delivery, Headers } from '../domain/message';
+import { resultOf } from '../domain/outcome';
+import type { ResultReport, StoredResult } from '../domain/result';
 import type { DeadLetterCause, Task, TaskName } from '../domain/task';
 import { callbacksIn } from '../messages/decode';
 import { signerIn } from '../messages/signature';
@@ -9,7 +11,7 @@ import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { hasAllowlist } from './allowlist';
-import { callbackRequest, type DueCallback } from './request';
+import { callbackRequest, type CallbackRequest, type DueCallback } from './request';
 import { GIVE_UP_MS } from './retryPolicy';
 import { CallbackSender } from './sender';
 import { type CallbackSettings, readRecipient } from './urls';
@@ -22,6 +24,8 @@ export interface CallbacksOptions extends CallbackSettings {
   waitForRedis<T>(operation: () => Promise<T>, signal?: AbortSignal): Promise<T>;
   /** Key of the successor of a task that version 1.1 has fanned out or handed off. */
   successorOf(task: TaskName, delegatedTo: string, firstSeen: string): Promise<string>;
+  /** The whole result. Its payload is kept for at least `keepMs`. */
+  loadResult(stored: StoredResult, keepMs: number): Promise<ResultReport>;
   readonly emit: EmitEvent;
   onUnavailable(error: unknown): void;
 }
@@ -133,6 +137,14 @@ export class Callbacks {
     this.logFailure(recipient, problem);
   }
 
+  private async requestOf(callback: DueCallback): Promise<CallbackRequest> {
+    const { options } = this;
+    // A sender who repeats a task is called back after its end, when the payload may have less time left.
+    const keepMs = Number(callback.ended) + GIVE_UP_MS - currentTime();
+    const result = await options.loadResult(resultOf(callback.result), keepMs);
+    return callbackRequest(callback, options, result);
+  }
+
   private logFailure(recipient: string, problem: string): void {
     const [address, task] = readRecipient(recipient);
     this.options.emit('callback_failed', { task, address, error: mask(problem) });
@@ -144,7 +156,7 @@ export class Callbacks {
     const { options, mayCall } = this;
     this.sender = new CallbackSender({
       ...options,
-      requestOf: mayCall ? (callback) => callbackRequest(callback, options) : undefined,
+      requestOf: mayCall ? (callback) => this.requestOf(callback) : undefined,
       onGivenUp: (recipient, problem) => this.logFailure(recipient, problem),
     });
   }

@@ -3,6 +3,7 @@ import { createHmac } from 'node:crypto';
 import { sha256 } from '../core/json';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
+import type { ResultReport } from '../domain/result';
 import { decodeTask } from '../redis/taskRecord';
 import { type CallbackSettings, isAllowed, readRecipient } from './urls';
 
@@ -28,10 +29,15 @@ export type CallbackRequest =
     }
   | { readonly kind: 'forbidden'; readonly problem: string };
 
-/** Builds and signs the request of one attempt, following the Standard Webhooks specification. */
+/**
+ * Builds and signs the request of one attempt, following the Standard Webhooks specification.
+ *
+ * @param result with its payload loaded
+ */
 export function callbackRequest(
   call: DueCallback,
   settings: CallbackSettings & { readonly queue: string },
+  result: ResultReport = resultOf(call.result),
 ): CallbackRequest {
   const { to, ended, task, dead = ended } = call;
   const { queue, addresses, clients, secret, moreSecrets = [] } = settings;
@@ -43,7 +49,7 @@ export function callbackRequest(
   }
   const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
   const timestamp = Math.floor(Date.now() / 1000);
-  const body = JSON.stringify({ task_id: taskId, queue, client, ...endOf(call) });
+  const body = JSON.stringify({ task_id: taskId, queue, client, ...endOf(call, result) });
   const secrets = own?.secrets ?? (secret.length > 0 ? [secret, ...moreSecrets] : []);
   const signatures = secrets.map(
     (key) =>
@@ -59,12 +65,13 @@ export function callbackRequest(
 }
 
 /** The same fields as the status of a task over HTTP. */
-function endOf(callback: DueCallback) {
-  const { state, endedAt, result, reason, error, usage, swarmUsage } = decodeTask(callback);
+function endOf(callback: DueCallback, { result, result_omitted }: ResultReport) {
+  const { state, endedAt, reason, error, usage, swarmUsage } = decodeTask(callback);
   return {
     state,
     ended_at: isoTime(endedAt),
-    result: resultOf(result).result,
+    result,
+    result_omitted,
     reason,
     message: error,
     usage,

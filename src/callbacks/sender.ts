@@ -14,7 +14,7 @@ export interface CallbackSenderOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   /** Undefined when this trigger may call nobody: it then only enforces the limits on age and memory. */
-  readonly requestOf: ((callback: DueCallback) => CallbackRequest) | undefined;
+  readonly requestOf: ((callback: DueCallback) => Promise<CallbackRequest>) | undefined;
   readonly emit: EmitEvent;
   onGivenUp(recipient: string, problem: string): void;
   onUnavailable(error: unknown): void;
@@ -66,11 +66,11 @@ export class CallbackSender extends NotifiedSweeper {
   /** Does not reject. If the result cannot be recorded, the callback is sent again when its lease has expired. */
   private async send(
     leased: Leased,
-    requestOf: (callback: DueCallback) => CallbackRequest,
+    requestOf: (callback: DueCallback) => Promise<CallbackRequest>,
   ): Promise<void> {
     try {
       const callback = JSON.parse(leased[1]) as DueCallback;
-      const request = requestOf(callback);
+      const request = await requestOf(callback);
       const attempt = request.kind === 'request' ? await this.attempt(request) : request;
       const verdict = judge(attempt, currentTime() - Number(callback.ended), Math.random());
       const { next, problem, pauseMs } = verdict;

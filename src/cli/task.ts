@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
+import { formatOmission } from '../domain/result';
 import type { KeyScope } from '../domain/task';
 import { logAct } from '../deadLetters/auditLog';
 import { cancelQueried } from '../tasks/reportOutcome';
@@ -150,6 +151,9 @@ function formatTask(task: FoundTask): string {
     ...(task.swarm_usage ? [`  swarm: ${formatUsage(task.swarm_usage)}`] : []),
     ...priceListWarning(task.swarm_usage ?? usage).map((warning) => `  ${warning}`),
     ...(result === undefined ? [] : [`  result: ${JSON.stringify(result)}`]),
+    ...(task.result_omitted
+      ? [`  omitted from the result: ${formatOmission(task.result_omitted)}`]
+      : []),
   ];
   return formatLines(lines);
 }

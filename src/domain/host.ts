@@ -1,4 +1,4 @@
-import type { RunEnd } from './outcome';
+import type { ExecutionEnd, RunEnd } from './outcome';
 import type { Hop } from './reference';
 import type { Json } from '../core/json';
 
@@ -69,6 +69,11 @@ export interface RunHost {
   /** Runs may wait in a queue of the host, run in other processes, and outlive this one. */
   readonly remote?: boolean;
   /**
+   * Each successful execution records its output with `reportExecutionEnd` before `start` resolves. A task that ends
+   * without it gets a result that is marked as omitted.
+   */
+  readonly reportsOutputs?: boolean;
+  /**
    * Starts one run for one or several deliveries. Resolves when the run ends, or never. Must not throw synchronously.
    */
   start(items: readonly DeliveryItem[]): Promise<RunEnd>;
@@ -76,7 +81,7 @@ export interface RunHost {
    * How an execution ended that had stopped at a Wait node; `waiting` until it ends. Undefined when the host will never
    * know. A host without this method knows no such end.
    */
-  endOf?(execution: string): Promise<RunEnd | undefined>;
+  endOf?(execution: string): Promise<ExecutionEnd | undefined>;
   /** Whether this host's execution of that ID belongs to other work, so that the task runs in another installation. */
   isForeign?(execution: string, taskKey: string): Promise<boolean>;
   /** Asked before `resume`. Without this method every execution counts as ready. */

@@ -17,6 +17,7 @@ import { z } from 'zod/v4';
 
 import { mask } from '../core/errors';
 import { REFUSALS } from './refusal';
+import type { TaskOutput } from './result';
 import type { Json } from '../core/json';
 
 /** The error of a run. Never contains prompts, credentials or parameters. */
@@ -66,6 +67,11 @@ const endSchema = z.discriminatedUnion('kind', [
 
 export type RunEnd = z.infer<typeof endSchema>;
 
+/** The end of a whole execution. `outputs`: after a success, what its last node returned, by task key. */
+export type ExecutionEnd = RunEnd & {
+  readonly outputs?: ReadonlyMap<string, TaskOutput> | undefined;
+};
+
 /** The outcome of a delivery, reported by a node of its workflow. */
 const outcomeSchema = z.discriminatedUnion('kind', [
   /**
@@ -93,7 +99,7 @@ const outcomeSchema = z.discriminatedUnion('kind', [
   /** `reason`: absent when a person chose it. One of a later version is left out. */
   z.object({
     kind: z.literal('dead_letter'),
-    reason: z.enum(['budget_exceeded']).optional().catch(undefined),
+    reason: z.enum(['budget_exceeded', 'result_not_stored']).optional().catch(undefined),
     message: z.string(),
   }),
   /** The task is already recorded as canceled. */
@@ -154,7 +160,7 @@ function parse(outcomeData: string): object {
 /** How version 1.0 stores a result: as the first field of an object. */
 const WRAPPED = '{"result":';
 
-/** What Complete reported. @param stored the field of the task's hash, in either form */
+/** The result of a task, which may be a stub: see `loadResult`. @param stored the field of the task's hash, in either form */
 export function resultOf(
   stored: string | null | undefined,
 ): Omit<Extract<TaskOutcome, { kind: 'complete' }>, 'kind'> {

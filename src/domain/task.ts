@@ -92,6 +92,8 @@ export type Reason =
   | 'exceeds_rate_limit'
   /** The money for its calls of models is used up. */
   | 'budget_exceeded'
+  /** The result of Task: Complete is too large, or Redis has no room for it. */
+  | 'result_not_stored'
   /** A Dead-Letter node of the workflow ended the task. */
   | 'dead_lettered_by_workflow'
   /** A bug in this package. An unsettled delivery would occupy a prefetch slot forever. */

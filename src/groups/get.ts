@@ -1,5 +1,6 @@
 import { ValidationError } from '../core/errors';
 import type { ChildEnd, ClosedBy, GroupCounts } from '../domain/groups';
+import type { ResultReport } from '../domain/result';
 import {
   reportSwarmUsageIn,
   reportUsageIn,
@@ -11,6 +12,7 @@ import type { JoinCondition } from '../messages/encode';
 import type { Json } from '../core/json';
 import type { RedisClient } from '../redis/client';
 import type { ChildCompletion } from './progress';
+import { withResults } from './results';
 import { isoTime } from '../core/time';
 
 /** Times are ISO. */
@@ -31,7 +33,7 @@ export interface GroupReport extends GroupCounts {
   readonly swarm_usage?: UsageReport | undefined;
 }
 
-export interface ChildReport {
+export interface ChildReport extends ResultReport {
   readonly index: number;
   readonly task_id: string;
   /** Key for Task: Get and Task: Cancel. */
@@ -43,10 +45,6 @@ export interface ChildReport {
   readonly late?: true;
   readonly reason?: string | undefined;
   readonly message?: string | undefined;
-  /** The result that Complete reported. */
-  readonly result?: Json | undefined;
-  /** The stored payloads in the result that its readers may use, by default all that it names. */
-  readonly claims?: readonly string[] | undefined;
   /** What its calls of models used until its end. Absent without one. */
   readonly usage?: UsageReport | undefined;
   /** `usage` together with that of its descendants and hand-offs. Absent when it would be the same. */
@@ -110,7 +108,7 @@ export async function getChildren(
       client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
     ]),
   );
-  return registered.flatMap((child, at) => {
+  const stored = registered.flatMap((child, at) => {
     if (child == null) return [];
     const { task_id, key, intent, ref } = JSON.parse(child) as ChildReport;
     const result = reported[at];
@@ -128,6 +126,7 @@ export async function getChildren(
       ...(result != null && { result: JSON.parse(result) as Json }),
     };
   });
+  return await withResults(redis, id, stored);
 }
 
 /** @param stored see `addNestedUsage.lua` */

@@ -16,6 +16,8 @@ import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { readTask } from '../redis/taskRecord';
 import { resultOf } from '../domain/outcome';
+import { extendResult } from '../payloads/resultPayloads';
+import { expireResults } from './results';
 
 /** The end of a child, as its group stores it. */
 export interface ChildCompletion {
@@ -25,9 +27,21 @@ export interface ChildCompletion {
   readonly message?: string | undefined;
   /** The stored payloads in its result that its readers may use, by default all that it names. */
   readonly claims?: readonly string[] | undefined;
+  /** Where its result comes from. Undefined for an explicit result. */
+  readonly source?: 'automatic' | 'missing' | undefined;
   /** What its calls of models used until then. */
   readonly usage?: UsageReport | undefined;
 }
+
+const END_FIELDS = [
+  'state',
+  'reason',
+  'error',
+  'result',
+  'resultSource',
+  'delegatedTo',
+  'usage',
+] as const;
 
 /** Longer messages are cut. */
 const MAX_MESSAGE = 200;
@@ -50,12 +64,12 @@ export class GroupProgress {
    */
   async countTask(child: GroupMembership, task: TaskName): Promise<void> {
     const { state, reason, error, usage, ...record } = await this.wait(() =>
-      readTask(this.redis, task, 'state', 'reason', 'error', 'result', 'delegatedTo', 'usage'),
+      readTask(this.redis, task, ...END_FIELDS),
     );
     if (state === 'done') {
       if (record.delegatedTo === undefined) {
         const { result, claims } = resultOf(record.result);
-        await this.count(child, { end: state, claims, usage }, result);
+        await this.count(child, { end: state, claims, source: record.resultSource, usage }, result);
       }
       return;
     }
@@ -71,6 +85,7 @@ export class GroupProgress {
     await this.wait(() =>
       redis.run(endJoinScript, redis.keys.group(group), [nonce, state, keepDeadMs]),
     );
+    await this.wait(() => expireResults(redis, group));
   }
 
   async count(child: GroupMembership, ended: ChildCompletion, result?: Json): Promise<void> {
@@ -80,7 +95,7 @@ export class GroupProgress {
     const { end, message } = known;
     const completion = { ...known, message: message?.slice(0, MAX_MESSAGE) };
     const failure = end === 'done' ? '' : JSON.stringify({ index, ...completion });
-    const [, queueId = ''] = (await this.wait(() =>
+    const [, queueId = '', ttlMs = 0] = (await this.wait(() =>
       redis.run(endChildScript, redis.keys.group(group), [
         nonce,
         index,
@@ -89,7 +104,8 @@ export class GroupProgress {
         failure,
         result === undefined ? '' : JSON.stringify(result),
       ]),
-    )) as string[];
+    )) as [kind: string, queueId?: string, ttlMs?: number];
+    await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
     // The group is closed now, and its join is due.
     if (queueId === '') return;
     await this.wait(() =>

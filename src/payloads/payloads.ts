@@ -69,13 +69,25 @@ export async function storePayload(
   options: PayloadOptions = {},
 ): Promise<StoredPayload> {
   const { ttlMs } = readSettings(payloadSchema, options);
+  return await writePayload(redis, payload, ttlMs, async (bytes) => {
+    checkPayloadSize(bytes);
+    await reservePayloadMemory(redis, bytes);
+  });
+}
+
+/** `storePayload` for a caller that applies the limits itself. @param admit throws to refuse the payload */
+export async function writePayload(
+  redis: RedisClient,
+  payload: Payload,
+  ttlMs: number,
+  admit?: (bytes: number) => Promise<void>,
+): Promise<StoredPayload> {
   const [content, contentType, ...name] =
     payload.kind === 'json'
       ? [Buffer.from(stringify(payload.value)), JSON_TYPE]
       : [payload.bytes, payload.contentType, payload.fileName ?? ''];
   const bytes = content.length;
-  checkPayloadSize(bytes);
-  await reservePayloadMemory(redis, bytes);
+  await admit?.(bytes);
   const claim = newClaim();
   const stored = [content, contentType, ttlMs, (payload.claims ?? []).join(' '), ...name];
   await redis.run(storePayloadScript, [keyOf(redis, claim)], stored);

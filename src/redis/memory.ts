@@ -30,17 +30,20 @@ const readings = new WeakMap<RedisClient, MemoryReading>();
 /**
  * Counts a value that is about to be stored, unless Redis would have too little memory left. A full Redis rejects every
  * write, so that no task could begin or end.
+ *
+ * @param share of the memory up to which the value is stored
  */
 export async function reserveMemory(
   redis: RedisClient,
   bytes: number,
+  share = MAX_SHARE,
 ): Promise<{ readonly kind: 'reserved' } | ({ readonly kind: 'full' } & Memory)> {
   const reading = latestReading(redis);
   const memory = await reading.memory;
   if (!memory) return { kind: 'reserved' };
   const used = memory.used + reading.stored;
   const needed = bytes * ALLOCATION_FACTOR;
-  if (used + needed > memory.limit * MAX_SHARE) return { kind: 'full', ...memory, used };
+  if (used + needed > memory.limit * share) return { kind: 'full', ...memory, used };
   reading.stored += needed;
   if (reading.stored > memory.limit * READING_SHARE) reading.expiresAt = 0;
   return { kind: 'reserved' };

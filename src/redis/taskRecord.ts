@@ -167,6 +167,10 @@ const FIELDS = {
   endedAt: number('ended'),
   /** See `resultOf`. */
   result: text('result'),
+  /** Undefined for an explicit result: see `tasks/lua/shared/result.lua`. */
+  resultSource: text('result_source') as Field<'automatic' | 'missing' | undefined>,
+  /** The automatic result of an execution whose end is not settled yet. */
+  output: text('output'),
   /** Attempts, and those before a replay: see `attemptsOf`. */
   history: text('history'),
   historyBeforeReplay: text('earlier'),

@@ -134,6 +134,7 @@ export interface TaskStatus extends Pick<
   | 'reason'
   | 'message'
   | 'result'
+  | 'result_omitted'
   | 'usage'
   | 'swarm_usage'
   | 'progress'
@@ -253,9 +254,9 @@ export class Intake {
         : await queryTask(redis, { queueId, key, scope: { match: 'key' } });
     if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
     const { state, history, first_seen, ended_at, due_at } = report;
-    const { reason, message, result, usage, swarm_usage, progress } = report;
+    const { reason, message, result, result_omitted, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;
-    const details = { reason, message, result, usage, swarm_usage, progress };
+    const details = { reason, message, result, result_omitted, usage, swarm_usage, progress };
     return { state, attempt, first_seen, ended_at, due_at, ...details };
   }
 

@@ -153,7 +153,14 @@ export function openApi(
             first_seen: TIME,
             ended_at: TIME,
             due_at: { ...TIME, description: 'When it is tried again, or its wait ends' },
-            result: { description: 'What the workflow reported with Complete' },
+            result: { description: 'The output of the last node, or the result of Task: Complete' },
+            result_omitted: {
+              ...object({ reason: { type: 'string' }, message: { type: 'string' } }, [
+                'reason',
+                'message',
+              ]),
+              description: 'Why the result, or a part of it, is missing',
+            },
             reason: { type: 'string', description: 'Why it was dead-lettered' },
             message: { type: 'string', description: 'The last error' },
             progress: {

@@ -1,5 +1,6 @@
 import { findMessage } from '../conversations/lookup';
 import { readJoinKey } from '../domain/groups';
+import type { LiveToken } from '../domain/task';
 import { DAY_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { readTask } from '../redis/taskRecord';
@@ -42,6 +43,10 @@ const textsOf = (item: CreatedItem): string[] =>
   item.kind === 'task'
     ? [toText(item), locationOf(item.name, item.queue, item.message)]
     : [toText(item)];
+
+/** The creator name of a task. It has the fingerprint, because anyone may send another task with this key later. */
+export const creatorOf = ({ queueId, key, fingerprint }: LiveToken): string =>
+  `task ${queueId} ${key} ${fingerprint}`;
 
 /**
  * Remembers what the tools of an AI agent created, so that its later tool calls may use it.

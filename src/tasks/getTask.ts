@@ -8,11 +8,12 @@ import {
 } from '../conversations/lookup';
 import { parseMembership } from '../domain/groups';
 import type { UsageReport } from '../domain/usage';
-import type { Json } from '../core/json';
 import { type Attempt, attemptsOf, type TaskName, type TaskQuery } from '../domain/task';
 import { getGroup, type GroupReport } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
+import type { ResultReport } from '../domain/result';
+import { loadResult } from '../payloads/resultPayloads';
 import type { RedisClient } from '../redis/client';
 import { decodeTask, readWholeTask, type TaskRecord } from '../redis/taskRecord';
 import { earlierQueues } from '../queues/queues';
@@ -84,7 +85,7 @@ export function eventOf({
 }
 
 /** Times are ISO. */
-export interface TaskReport {
+export interface TaskReport extends ResultReport {
   readonly key: string;
   /** `unknown`: it never arrived, or is no longer kept. `queued`: it waits for other tasks of its tenant, or in a conversation. */
   readonly state:
@@ -116,10 +117,6 @@ export interface TaskReport {
   readonly message?: string | undefined;
   /** The group it is a child of. */
   readonly group?: string | undefined;
-  /** The result that Complete reported. */
-  readonly result?: Json | undefined;
-  /** The stored payloads in the result that its readers may use, by default all that it names. */
-  readonly claims?: readonly string[] | undefined;
   /** What all of its attempts used, also those before a replay. Absent without a call of a model. */
   readonly usage?: UsageReport | undefined;
   /** `usage` together with that of everything that it fanned out, at any depth. Absent when that made no LLM request. */
@@ -224,7 +221,7 @@ async function reportRecord(
   { queueId, key }: TaskName,
   found: TaskRecord,
 ): Promise<TaskReport> {
-  const { result, claims } = resultOf(found.result);
+  const { result, ...aboutResult } = await loadResult(redis, resultOf(found.result));
   const waits = await waitOf(redis, { queueId, key }, found);
   return {
     key,
@@ -243,7 +240,7 @@ async function reportRecord(
     message: found.error,
     group: parseMembership(found.membership)?.group,
     result,
-    ...(claims && { claims }),
+    ...aboutResult,
     usage: found.usage,
     ...(found.swarmUsage && { swarm_usage: found.swarmUsage }),
     progress: progressIn(found),

@@ -1,29 +1,32 @@
 import { cancelWaiting, findTarget, legacyRunOf } from '../conversations/lookup';
-import { ValidationError } from '../core/errors';
+import { formatError, ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
 import type { LiveToken, TaskName, TaskQuery } from '../domain/task';
 import { GroupProgress } from '../groups/progress';
 import {
+  type ExecutionEnd,
   plainResult,
   parseOutcome,
-  type RunEnd,
   serializeOutcome,
   type TaskOutcome,
 } from '../domain/outcome';
+import type { StoredResult } from '../domain/result';
+import { MAX_PAYLOAD_BYTES, MAX_SHARE } from '../payloads/payloads';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { type Canceled, cancelSwarm } from './cancelSwarm';
-
-/** Largest result of a task as JSON, in bytes. A group may have thousands of them. */
-const MAX_RESULT_BYTES = 16 * 1024;
+import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 
 /** How long an outcome is kept when no trigger is left to settle it, ms. */
 const REMEMBER_MS = DAY_MS;
 
 /** Outcomes that a node reports for its delivery. */
-export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }>;
+export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> & {
+  /** For Complete: the memory limit of Redis also applies to a result that needs no payload. */
+  readonly checksMemory?: boolean;
+};
 
 export interface ReportResult {
   /** This call recorded the outcome. */
@@ -36,17 +39,19 @@ export interface ReportResult {
  * Reports the outcome of a delivery, from any process and at any time. The trigger is notified and settles the task.
  *
  * @throws ValidationError when the run no longer owns the task (Complete is still accepted), when the key now belongs
- *   to another task, or when a result is too large
+ *   to another task, or when a result cannot be stored: the task is then dead-lettered
  * @throws UnavailableError while Redis is unavailable; safe to repeat
  */
 export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
-  outcome: NodeOutcome,
+  { checksMemory, ...outcome }: NodeOutcome,
 ): Promise<ReportResult> {
   const { key } = token;
-  if (outcome.kind === 'complete') checkResult(outcome);
-  const [reply, before = ''] = await recordOutcome(redis, token, outcome, doubtsResponses(outcome));
+  const [reply, before = ''] =
+    outcome.kind === 'complete'
+      ? await recordComplete(redis, token, outcome, !checksMemory)
+      : await recordOutcome(redis, token, outcome, { deletesResponses: doubtsResponses(outcome) });
   switch (reply) {
     case 'other':
       throw new ValidationError(
@@ -59,6 +64,29 @@ export async function reportOutcome(
     default:
       return reply === 'recorded' ? { recorded: true } : { recorded: false, before };
   }
+}
+
+async function recordComplete(
+  redis: RedisClient,
+  token: LiveToken,
+  result: StoredResult,
+  ignoresMemory: boolean,
+): Promise<string[]> {
+  const prepared = await prepareResult(redis, token, result, { ignoresMemory });
+  if (prepared.kind !== 'prepared') {
+    const error = notStored(prepared);
+    const message = formatError(error);
+    await recordOutcome(redis, token, {
+      kind: 'dead_letter',
+      reason: 'result_not_stored',
+      message,
+    });
+    throw error;
+  }
+  const outcome = { kind: 'complete', ...prepared.stored } as TaskOutcome;
+  const reply = await recordOutcome(redis, token, outcome);
+  if (reply[0] !== 'recorded') await discardResult(redis, token, prepared.stored);
+  return reply;
 }
 
 /**
@@ -91,17 +119,23 @@ export function reportOutcomeWithRetry(
 }
 
 /**
- * Records how the execution of a delivery ended. It counts only if no node reported an outcome. When the run no longer
- * owns the task, only a success counts.
+ * Records how the execution of a delivery ended, and in the same step its output as the automatic result. It counts only
+ * if no node reported an outcome. When the run no longer owns the task, only a success counts.
  *
+ * @param as `complete` for a success that counts whatever has become of the task, as after a manual retry
  * @throws UnavailableError while Redis is unavailable; safe to repeat
  */
 export async function reportExecutionEnd(
   redis: RedisClient,
   token: LiveToken,
-  end: RunEnd,
+  { outputs, ...end }: ExecutionEnd,
+  as: 'ended' | 'complete' = 'ended',
 ): Promise<void> {
-  await recordOutcome(redis, token, { kind: 'ended', end });
+  const own = outputs?.get(token.key);
+  const output = own && (await prepareOutput(redis, token, own));
+  const outcome: TaskOutcome = as === 'ended' ? { kind: as, end } : { kind: as };
+  const [reply] = await recordOutcome(redis, token, outcome, { output });
+  if (output && reply !== 'recorded') await discardResult(redis, token, output);
 }
 
 /** Records an outcome if it counts. @returns the answer of `reportOutcomeScript` */
@@ -109,7 +143,10 @@ export async function recordOutcome(
   redis: RedisClient,
   { queueId, key, fence, fingerprint }: LiveToken,
   outcome: TaskOutcome,
-  deletesResponses = false,
+  {
+    deletesResponses,
+    output,
+  }: { deletesResponses?: boolean; output?: StoredResult | undefined } = {},
 ): Promise<string[]> {
   const { keys } = redis;
   const succeeded = outcome.kind === 'ended' && outcome.end.kind === 'succeeded';
@@ -128,6 +165,7 @@ export async function recordOutcome(
       succeeded ? 1 : 0,
       outcome.kind === 'complete' ? laterResult(outcome, outcomeData) : '',
       deletesResponses ? 1 : 0,
+      serializeOutput(output),
     ],
   )) as string[];
   await countEnd(redis, reply[2], { queueId, key });
@@ -144,17 +182,30 @@ async function countEnd(
   if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, task);
 }
 
+function serializeOutput(output: StoredResult | undefined): string {
+  if (!output) return '';
+  return output.result === undefined ? 'none' : JSON.stringify(output);
+}
+
 function laterResult(outcome: Extract<TaskOutcome, { kind: 'complete' }>, data: string): string {
   return data === '' || outcome.claims ? data : plainResult(data);
 }
 
-function checkResult(outcome: Extract<NodeOutcome, { kind: 'complete' }>): void {
-  const bytes = Buffer.byteLength(serializeOutcome({ ...outcome, claims: undefined }));
-  if (bytes <= MAX_RESULT_BYTES) return;
-  throw new ValidationError(
+function notStored({
+  kind,
+  bytes,
+}: Exclude<PreparedResult, { kind: 'prepared' }>): ValidationError {
+  const [problem, remedy] =
+    kind === 'too_large'
+      ? [
+          `more than ${MAX_PAYLOAD_BYTES}`,
+          'Return less, or store it elsewhere and return its location',
+        ]
+      : [`and Redis is more than ${MAX_SHARE * 100} % full`, 'Raise maxmemory, or return less'];
+  return new ValidationError(
     'Result',
-    `has ${bytes} bytes, more than ${MAX_RESULT_BYTES}`,
-    'Store it with Payload: Store, and use its claim as the result.',
+    `has ${bytes} bytes, ${problem}`,
+    `The task is not retried, because that would repeat its work. ${remedy}. Then replay its dead letter.`,
   );
 }
 

@@ -4,7 +4,7 @@ import { DAY_MS } from '../core/time';
 import { batchWithFallback } from '../redis/batcher';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
-import type { RunEnd } from '../domain/outcome';
+import type { ExecutionEnd } from '../domain/outcome';
 import type { LiveToken } from '../domain/task';
 import { reportExecutionEnd } from './reportOutcome';
 
@@ -12,9 +12,11 @@ export interface FollowedExecution {
   /** For each delivery whether its task still belongs to this execution. Other tasks must not run here. */
   readonly own: readonly boolean[];
   /**
-   * Records the end. Resolves within a second and never rejects: while Redis is unavailable, the end is recorded later.
+   * Records the end, and never rejects. An end without outputs resolves within a second, and is recorded later if Redis
+   * is unavailable. An end with outputs waits for Redis for up to five minutes: the host tells the trigger about the
+   * success next, which would otherwise finish the tasks without their results.
    */
-  ended(end: RunEnd): Promise<void>;
+  ended(end: ExecutionEnd): Promise<void>;
 }
 
 /** Longest time that an execution waits for Redis, at its beginning and at its end, ms. */
@@ -44,13 +46,15 @@ export async function followExecution(
   const renew = () =>
     withRedis((redis) => Promise.all(kept.map((token) => extend(redis, token, leaseMs))));
   const renewing = setInterval(() => void renew().catch(() => undefined), leaseMs / 3).unref();
-  const record = async (end: RunEnd): Promise<void> => {
-    clearInterval(renewing);
+  const record = async (end: ExecutionEnd): Promise<void> => {
+    if (!end.outputs) clearInterval(renewing);
     const recording = retryWhileUnavailable(
       () => withRedis((redis) => recordEnd(redis, kept, end)),
       { limitMs: REPORT_WAIT_MS },
     );
-    await withTimeout(REDIS_WAIT_MS, recording, late).catch(() => undefined);
+    const waitMs = end.outputs ? REPORT_WAIT_MS : REDIS_WAIT_MS;
+    await withTimeout(waitMs, recording, late).catch(() => undefined);
+    clearInterval(renewing);
   };
   const message = `the execution did not end within ${taskTimeoutMs / 1000} s`;
   const timeout = setTimeout(
@@ -90,7 +94,7 @@ async function beginExecution(
 async function recordEnd(
   redis: RedisClient,
   tokens: readonly LiveToken[],
-  end: RunEnd,
+  end: ExecutionEnd,
 ): Promise<void> {
   if (end.kind === 'failed' && tokens.length > 1) {
     await batchWithFallback(tokens, async (some) => {

@@ -1,4 +1,5 @@
 import { parseOutcome, type TaskOutcome, type TaskOutcomeKind } from '../domain/outcome';
+import { omitted } from '../domain/result';
 import { serializeWaitingTask } from './pendingOutcomes';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import type { DeadLetterRecord, Lease, RetryMessage, Task } from '../domain/task';
@@ -24,6 +25,8 @@ export interface TaskStateStoreOptions {
   readonly queueId: string;
   readonly deduplicationMs: number;
   readonly waitForRedis: WaitForRedis;
+  /** See `RunHost.reportsOutputs`. */
+  readonly expectsOutputs?: boolean | undefined;
 }
 
 /** Whether a new state was recorded, or why not. */
@@ -54,6 +57,8 @@ interface Finish {
 
 /** How long a success after the timeout waits for Redis, ms. */
 const LATE_LIMIT_MS = 60_000;
+
+const NOT_REPORTED = JSON.stringify(omitted('not_reported'));
 
 /** Records new states of tasks. Keeps trying while Redis is unavailable; every script is safe to repeat. */
 export class TaskStateStore {
@@ -159,12 +164,13 @@ export class TaskStateStore {
   }
 
   private async finishAll(entries: readonly Finish[]): Promise<string[]> {
-    const { redis, deduplicationMs } = this.options;
+    const { redis, deduplicationMs, expectsOutputs } = this.options;
     return (await redis.run(
       finishTasksScript,
       entries.map(({ task }) => this.keyOf(task)),
       [
         deduplicationMs,
+        expectsOutputs ? NOT_REPORTED : '',
         ...entries.flatMap(({ lease, task: { fingerprint, messageId }, by }) => [
           String(lease.fence),
           fingerprint,

@@ -5,9 +5,9 @@ import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript, takeDueScript } from '../redis/dueSet';
 import { readTask } from '../redis/taskRecord';
-import type { RunEnd, TaskOutcome } from '../domain/outcome';
+import type { ExecutionEnd } from '../domain/outcome';
 import { tokenOf } from './token';
-import { recordOutcome } from './reportOutcome';
+import { recordOutcome, reportExecutionEnd } from './reportOutcome';
 
 interface WaitingTasksOptions {
   readonly redis: RedisClient;
@@ -82,7 +82,7 @@ export class WaitingTasks extends Sweeper {
     if (state === 'running') return await this.checkIn(key, MIN_BACKOFF_MS);
     if (state === 'waiting' && fence !== undefined && fingerprint) {
       const end = execution
-        ? await host.endOf?.(execution).catch((error: unknown): RunEnd => {
+        ? await host.endOf?.(execution).catch((error: unknown): ExecutionEnd => {
             unreadable(execution, error);
             // n8n's database may be unavailable, so it is checked again, ever less often.
             return { kind: 'waiting' };
@@ -97,8 +97,20 @@ export class WaitingTasks extends Sweeper {
         return;
       }
       const token = tokenOf(queueId, { key, fence }, fingerprint);
-      if (!end) endUnknown(key, execution);
-      else await recordOutcome(redis, token, outcomeOf(end, batchSize));
+      if (!end) {
+        endUnknown(key, execution);
+      } else if (end.kind === 'failed' && batchSize > 1) {
+        // The failure of an execution with several tasks does not show which of them caused it. Each runs again, alone.
+        const { message } = end.error;
+        await recordOutcome(redis, token, {
+          kind: 'retry_later',
+          afterMs: 0,
+          counts: false,
+          message,
+        });
+      } else {
+        await reportExecutionEnd(redis, token, end);
+      }
     }
     await this.remove(key);
   }
@@ -112,12 +124,6 @@ export class WaitingTasks extends Sweeper {
     const { redis, queueId } = this.options;
     await redis.run(scheduleCheckScript, [redis.keys.waits(queueId)], [key, ms, 0, TTL_MS, '']);
   }
-}
-
-/** The failure of an execution with several tasks does not show which of them caused it. Each runs again, alone. */
-function outcomeOf(end: RunEnd, tasks: number): TaskOutcome {
-  if (end.kind !== 'failed' || tasks <= 1) return { kind: 'ended', end };
-  return { kind: 'retry_later', afterMs: 0, counts: false, message: end.error.message };
 }
 
 /** When to check a task again, ms from now. @param waitedMs how long it has waited */

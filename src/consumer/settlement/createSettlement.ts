@@ -9,6 +9,7 @@ import type { RunHost } from '../../domain/host';
 import type { BrokerSettings, ConsumerSettings } from '../../domain/settings';
 import type { WorkflowName } from '../../domain/task';
 import { GroupProgress } from '../../groups/progress';
+import { extendResult, loadResult } from '../../payloads/resultPayloads';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
 import type { QueueCounters } from '../../queues/counters';
 import { roundDelay } from '../../rabbitmq/delayQueues';
@@ -77,6 +78,10 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     ...options,
     ...(options.callbacks ?? NO_CALLBACKS),
     successorOf: (...task) => successorOf(redis, ...task),
+    async loadResult(stored, keepMs) {
+      await extendResult(redis, stored, keepMs);
+      return await loadResult(redis, stored);
+    },
   });
   const followers = callbacks.mayCall
     ? new CallbackFollowers({ ...options, callbacks })
@@ -85,7 +90,11 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
   const waitingTasks = createWaitingTasks(options, waitLimitMs);
   const settlement = new Settlement({
     ...options,
-    taskState: new TaskStateStore({ ...options, deduplicationMs: 2 * settings.deduplicationMs }),
+    taskState: new TaskStateStore({
+      ...options,
+      deduplicationMs: 2 * settings.deduplicationMs,
+      expectsOutputs: options.host.reportsOutputs,
+    }),
     publisher,
     groupProgress,
     callbacks,

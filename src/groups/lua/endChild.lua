@@ -5,7 +5,7 @@
 -- ARGV: nonce of its group; index; end (done | dead_lettered | canceled | unpublished); what is known of the end
 --   (JSON); the same as a failure ('' for a success); its result (JSON, '' for none).
 -- Reply: counted | already | late | unknown (the group does not exist); then the id of the queue whose join is due now
---   and not sent yet, '' for none.
+--   and not sent yet, '' for none; then the time to live of the group (ms).
 -- include groups/closeGroup
 local MAX_FAILURES = 20
 local nonce, index, ending, completion, failure, result = unpack(ARGV)
@@ -14,15 +14,29 @@ local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_don
 if not group.state or string.sub(group.writer, 1, #nonce) ~= nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)
-  return {kind, is_closed and group.joined ~= '1' and group.queue_id or ''}
+  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', base)}
 end
 
 -- The cancel of the group has counted this end in advance.
 local was_counted = group.canceled_at and ending == 'canceled'
 local is_first = redis.call('HSETNX', completions, index, (is_closed and not was_counted and '!' or '') .. completion) == 1
--- The result of a child that succeeded may follow later.
-if result ~= '' and (is_first or string.find(redis.call('HGET', completions, index), '"end":"done"', 1, true)) then
-  redis.call('HSETNX', results, index, result)
+-- The result of a child that succeeded may follow later, or replace one of a lower rank: see tasks/result. Its
+-- completion comes with it, which has the claims that it grants.
+local RANKS = {missing = 1, automatic = 2}
+local function rank_of(text) return RANKS[string.match(text, '"source":"(%a+)"') or ''] or 3 end
+local takes_result = is_first
+if not is_first and ending == 'done' then
+  local known, known_result = redis.call('HGET', completions, index), redis.call('HGET', results, index) or ''
+  takes_result = string.find(known, '"end":"done"', 1, true) and result ~= known_result and
+    (known_result == '' or rank_of(completion) > rank_of(known))
+  if takes_result then
+    redis.call('HSET', completions, index, string.match(known, '^!?') .. completion)
+    redis.call('HDEL', results, index)
+  end
+end
+if takes_result and result ~= '' then
+  redis.call('HSET', results, index, result)
+  if string.find(result, '^{"agent_swarm_result":{"claim"') then redis.call('HSET', base, 'has_payloads', 1) end
 end
 local ttl = redis.call('PTTL', base)
 redis.call('PEXPIRE', completions, ttl)

@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { formatOmission } from '../../domain/result';
 import type { BrokerSettings } from '../../domain/settings';
 import type { KeyScope } from '../../domain/task';
 import { findChats, isKeyOfOther } from '../../conversations/lookup';
@@ -165,6 +166,9 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
       {swarmUsage && <p>Whole swarm: {formatUsage(swarmUsage)}</p>}
       <PriceListWarning usage={swarmUsage ?? usage} />
       {result !== undefined && <Json title="Result" value={result} />}
+      {report.result_omitted && (
+        <p>Omitted from the result: {formatOmission(report.result_omitted)}</p>
+      )}
       {deadLetter && <Json title="Content" value={deadLetter.body} />}
       {deadLetter && <Json title="Headers" value={deadLetter.headers} />}
       {deadLetter?.stack && <Json title="Stack" value={deadLetter.stack} />}

@@ -3,7 +3,8 @@
 -- which is not settled yet; or the run is marked as not done.
 --
 -- KEYS: the task hash of each, all with one hash tag.
--- ARGV: how long the end is remembered (ms); then four for each key: fence, fingerprint, the outcome that this settles
+-- ARGV: how long the end is remembered (ms); the result of an execution that has not reported its output ('' when
+--   executions report none); then four for each key: fence, fingerprint, the outcome that this settles
 --   (`ended` for the end of an execution), message id.
 -- Reply: for each key done | already | other (work) | outcome_pending (another outcome decides) | outcome_settled
 --   (another outcome has decided, or the execution did not get the task).
@@ -13,13 +14,14 @@
 -- include tasks/history
 -- include tasks/messageName
 -- include tasks/notDone
-local ttl = ARGV[1]
+-- include tasks/result
+local ttl, not_reported = ARGV[1], ARGV[2]
 local replies = {}
 for i, key in ipairs(KEYS) do
-  local at = 1 + (i - 1) * 4
+  local at = 2 + (i - 1) * 4
   local fence, fingerprint, is_end = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3] == 'ended'
   local task = read_fields(key, 'state', 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'call',
-    'answers', 'callbacks')
+    'answers', 'callbacks', 'output')
   local outcome = task.outcome
   local is_other = is_other_content(task, fingerprint)
   if is_other and is_end and is_not_done(task, fence) then
@@ -41,7 +43,13 @@ for i, key in ipairs(KEYS) do
     if not task.state then redis.call('HSET', key, 'fence', fence, 'id', ARGV[at + 4]) end
     set_fingerprint(key, task, fingerprint)
     if task.state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
-    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'reason', 'error', 'idle')
+    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'reason', 'error', 'idle', 'output')
+    -- Before the callbacks take their snapshot.
+    if task.output then
+      set_automatic_result(key, task.output)
+    elseif is_end and outcome ~= 'complete' and not_reported ~= '' then
+      redis.call('HSET', key, 'result', not_reported, 'result_source', 'missing')
+    end
     end_task(key, task, 'done', ttl)
     replies[i] = 'done'
   end

@@ -16,8 +16,8 @@ redis.call('HSET', key, 'state', 'dead_lettered', 'fence', fence, 'dead_id', dea
   'fingerprint', fingerprint, 'published', 0, 'ended', int(now_ms))
 -- Redis may have lost the record. Without the ID a redelivery could not write a lost dead letter again.
 if not task.state then redis.call('HSET', key, 'id', ARGV[5]) end
--- A replay after the budget was raised must not pay for them again. They expire soon.
-if ARGV[3] ~= 'budget_exceeded' then delete_responses(key, task) end
+-- A replay after the budget or the memory limit was raised must not pay for them again. They expire soon.
+if ARGV[3] ~= 'budget_exceeded' and ARGV[3] ~= 'result_not_stored' then delete_responses(key, task) end
 local is_json, failure = pcall(cjson.decode, ARGV[4])
 if is_json and type(failure) == 'table' and failure.message then redis.call('HSET', key, 'error', failure.message) end
 extend_ttl(key, ttl)

@@ -170,7 +170,12 @@ test('the callback of a message that never became a task has its error masked', 
     const callbacks = new Callbacks({
       ...NO_CALLBACKS,
       ...{ redis, queue: 'work', queueId: await senders.queueId() },
-      ...{ emit: jest.fn(), onUnavailable: jest.fn(), successorOf: jest.fn() },
+      ...{
+        emit: jest.fn(),
+        onUnavailable: jest.fn(),
+        successorOf: jest.fn(),
+        loadResult: jest.fn(),
+      },
       waitForRedis: (operation) => operation(),
     });
     const cause = {

@@ -26,6 +26,7 @@ const REASONS = {
   payload_not_found: 'Payload Not Found',
   maxlen: 'Queue Was Full (RabbitMQ)',
   rejected: 'Rejected (RabbitMQ)',
+  result_not_stored: 'Result Not Stored',
   run_timeout: 'Task Timeout',
   too_large: 'Too Large',
   wait_timeout: 'Wait Timeout',

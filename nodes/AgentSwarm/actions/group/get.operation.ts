@@ -8,7 +8,17 @@ import { readChildren } from './children';
 import { groupIdField, requireGroupId } from './fields';
 
 const DEFAULT_LIMIT = 50;
-const FOR_AGENTS = ['index', 'intent', 'ref', 'state', 'late', 'reason', 'message', 'result'];
+const FOR_AGENTS = [
+  'index',
+  'intent',
+  'ref',
+  'state',
+  'late',
+  'reason',
+  'message',
+  'result',
+  'result_omitted',
+];
 
 const form = {
   groupId: groupIdField,

@@ -1,7 +1,11 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
 import { claimsWithin, fittingResult, type Json, reportOutcomeWithRetry } from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { refuseResult } from '../../../executions/refusedResults';
+import { withoutDelivery } from '../../../executions/taskOutputs';
 import { field } from '../../../shared/fields';
+import { isVersion3 } from '../../../shared/versions';
 import { fileWatcher } from '../../files';
 import { fromAi } from '../../tools';
 import { unlessEmpty } from './fields';
@@ -25,8 +29,11 @@ export const completeOperation = outcomeOperation({
   fields: {
     result: field.json(
       'Result',
-      'Optional JSON or text, up to 16 KiB. Task: Get and Group: Get return it. For more, use Payload: Store and enter its claim.',
-      { toolDefault: fromAi('result', 'The complete result of the task: JSON or plain text') },
+      'Optional JSON or text, up to 1 MiB. It replaces the output of the last node as the result of the task. If a task has several items here, the first one counts.',
+      {
+        defaultOfVersion3: '={{ $json }}',
+        toolDefault: fromAi('result', 'The complete result of the task: JSON or plain text'),
+      },
     ),
   },
   options,
@@ -35,19 +42,27 @@ export const completeOperation = outcomeOperation({
     const json = parameters.json('result', 'Result');
     const text = parameters.text('result', 'Result');
     const schemaOf = parameters.json('options.resultSchema', options.resultSchema.displayName);
-    const read = (index: number): unknown => {
+    const isNewest = isVersion3(context);
+    const clean = (value: unknown, delivery: string): unknown =>
+      isNewest && value !== undefined
+        ? JSON.parse(withoutDelivery(JSON.stringify(value), delivery))
+        : value;
+    const readGiven = (index: number): unknown => {
       try {
-        return unlessEmpty(json(index));
+        return json(index);
       } catch {
         // What a model writes is often plain text.
         return text(index);
       }
     };
-    const readFitting = (index: number, schema: unknown) => {
-      const result = read(index);
+    const read = (index: number, delivery: string) =>
+      unlessEmpty(clean(readGiven(index), delivery));
+    const readFitting = (index: number, delivery: string, schema: unknown) => {
+      const result = read(index, delivery);
       const isText = typeof result !== 'object' && result !== undefined;
-      return fittingResult(isText ? [result, text(index)] : [result], schema);
+      return fittingResult(isText ? [result, clean(text(index), delivery)] : [result], schema);
     };
+    const watchOthers = isNewest ? otherResultsWatcher(context) : undefined;
     const refuse = async (delivery: string, error: unknown) => {
       const token = await tokenIn(context, delivery, withRedis);
       if (token.test) return;
@@ -59,18 +74,42 @@ export const completeOperation = outcomeOperation({
       const schema = unlessEmpty(schemaOf(index));
       let result: unknown;
       try {
-        result = schema === undefined ? read(index) : readFitting(index, schema);
+        result =
+          schema === undefined ? read(index, delivery) : readFitting(index, delivery, schema);
       } catch (error) {
         if (schema !== undefined) await refuse(delivery, error);
         throw error;
       }
       if (result !== undefined) watchFile(index, { data: result });
+      watchOthers?.(delivery, result);
       const named = claimsWithin(result);
       return {
         kind: 'complete',
+        ...(isNewest && { checksMemory: true }),
         ...(result !== undefined && { result: result as Json }),
         ...(named.length > 0 && { claims: [...(await reach.passOn(named))] }),
       };
     };
   },
 });
+
+/** Warns once when items of the same task have different results, of which only the first is kept. */
+function otherResultsWatcher(
+  context: IExecuteFunctions,
+): (delivery: string, result: unknown) => void {
+  const first = new Map<string, string | undefined>();
+  let hasWarned = false;
+  return (delivery, result) => {
+    if (hasWarned) return;
+    const json = JSON.stringify(result);
+    if (!first.has(delivery)) first.set(delivery, json);
+    if (first.get(delivery) === json) return;
+    hasWarned = true;
+    context.addExecutionHints?.({
+      message:
+        'Several items belong to the same task, and only the first is its result. To keep all of them, put Aggregate before this node.',
+      location: 'outputPane',
+      type: 'warning',
+    });
+  };
+}

@@ -15,6 +15,7 @@ const FOR_AGENTS = [
   'reason',
   'group',
   'result',
+  'result_omitted',
 ];
 
 /** A task that never arrived, or was forgotten, is "unknown". */

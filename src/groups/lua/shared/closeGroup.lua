@@ -9,7 +9,7 @@
 -- (what the join receives, JSON), joined (1: the join is in its queue), sent (since when, ms), join_ended (ms), waiting (the execution that
 -- continues instead of a join, JSON), canceled_at (ms, if a cancel closed it), abandoned (1: whoever started it was
 -- stopped), lineage (see costs/swarms.ts). `children` also has `tasks:<index>` (see admitChild) and `usage:<index>` (see
--- costs/addNestedUsage).
+-- costs/addNestedUsage). has_payloads is 1 when results of its children are stored as payloads.
 --
 -- `close(closed_by)` makes the join due, with the counts of this moment. Later ends change neither, so that every
 -- process sends the same join.

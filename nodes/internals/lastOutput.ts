@@ -1,0 +1,150 @@
+import type {
+  IDataObject,
+  IExecuteFunctions,
+  INode,
+  INodeExecutionData,
+  IRunExecutionData,
+  ISourceData,
+  ITaskData,
+} from 'n8n-workflow';
+
+import { nodesOfWorkflow } from './workflowNodes';
+
+/*
+ * Finds in n8n's record of an execution what its last node returned for each item of its trigger. The record is all that
+ * is left of an execution that ended after a Wait node, so it also holds what must be known about the workflow.
+ */
+
+const PLAN = 'agentSwarmOutput';
+
+interface Plan {
+  readonly trigger: string;
+  /** Outputs whose items are no result, as the name of the node and the index. */
+  readonly ignored: readonly (readonly [node: string, output: number])[];
+}
+
+/** These nodes return what they discard on a second, hidden output. */
+const FILTER = /^n8n-nodes-base\.(filter|removeDuplicates)$/;
+
+/** Execute Sub-workflow without waiting. It returns its input, and the sub-workflow may report a result later. */
+export const isDetachedCall = ({ type, disabled, parameters }: INode): boolean =>
+  type.endsWith('.executeWorkflow') &&
+  !disabled &&
+  (parameters.options as IDataObject | undefined)?.waitForSubWorkflow === false;
+
+/** Marks the execution of a trigger as one whose output is wanted. The mark survives a Wait node and a manual retry. */
+export function requestOutput(context: IExecuteFunctions): void {
+  const ignored = nodesOfWorkflow(context).flatMap((node): Plan['ignored'] => {
+    if (FILTER.test(node.type)) return [[node.name, 1]];
+    return isDetachedCall(node) ? [[node.name, 0]] : [];
+  });
+  const plan: Plan = { trigger: context.getNode().name, ignored };
+  context.getContext('flow')[PLAN] = plan;
+}
+
+export interface LastOutput {
+  /** The item of the trigger. */
+  readonly start: INodeExecutionData;
+  /** Undefined when the items may also belong to other items of the trigger. */
+  readonly items: readonly INodeExecutionData[] | undefined;
+}
+
+/** One run of a node. */
+interface NodeRun {
+  readonly node: string;
+  readonly index: number;
+  readonly task: ITaskData;
+}
+
+/** The index of the trigger's item that an item comes from, or `MIXED` if it comes from several or nobody knows. */
+type Origin = number;
+const MIXED = -1;
+
+/** Undefined without `requestOutput`. */
+export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined {
+  const plan = record.executionData?.contextData.flow?.[PLAN] as Plan | undefined;
+  if (!plan) return undefined;
+  const { runData, lastNodeExecuted } = record.resultData;
+  const starts = runData[plan.trigger]?.[0]?.data?.main?.[0] ?? [];
+  // Sub-nodes and tools have no main output.
+  const runs = Object.entries(runData)
+    .flatMap(([node, tasks]) => tasks.map((task, index) => ({ node, index, task })))
+    .filter(({ task }) => task?.data?.main)
+    .sort(byStart);
+  const finalItems = finalItemsOf(runs, plan);
+  if (starts.length === 1) {
+    const items = runs.filter(({ node }) => node === lastNodeExecuted).flatMap(finalItems);
+    return starts.map((start) => ({ start, items }));
+  }
+  const { origins, inputs } = traceOrigins(runs, plan.trigger);
+  return starts.map((start, own) => {
+    // The tasks of a batch may take different branches, so each has its own last node.
+    const reached = runs.filter((run) => inputs.get(run)?.has(own) || inputs.get(run)?.has(MIXED));
+    const last = reached.at(-1)?.node;
+    const items = reached.filter(({ node }) => node === last).flatMap(finalItems);
+    const isMixed = items.some((item) => origins.get(item) === MIXED);
+    return { start, items: isMixed ? undefined : items.filter((one) => origins.get(one) === own) };
+  });
+}
+
+/** `executionIndex` alone does not do: it starts again after a Wait node. */
+const byStart = ({ task: one }: NodeRun, { task: other }: NodeRun): number =>
+  one.startTime - other.startTime || one.executionIndex - other.executionIndex;
+
+const outputId = (node: string, run = 0, output = 0): string => `${run} ${output} ${node}`;
+
+const sourceId = ({ previousNode, previousNodeRun, previousNodeOutput }: ISourceData): string =>
+  outputId(previousNode, previousNodeRun, previousNodeOutput);
+
+/** The items of a run that went to no other node, unlike those on the Loop output of Loop Over Items. */
+function finalItemsOf(
+  runs: readonly NodeRun[],
+  { ignored }: Plan,
+): (run: NodeRun) => INodeExecutionData[] {
+  const sources = runs.flatMap(({ task }) => task.source.flatMap((one) => one ?? []));
+  const consumed = new Set(sources.map(sourceId));
+  return ({ node, index, task }) =>
+    (task.data?.main ?? []).flatMap((items, output) => {
+      const isIgnored = ignored.some(([name, at]) => name === node && at === output);
+      return isIgnored || consumed.has(outputId(node, index, output)) ? [] : (items ?? []);
+    });
+}
+
+/** Follows paired items from the trigger on. @returns the origin of each output item, and those of each run's input */
+function traceOrigins(runs: readonly NodeRun[], trigger: string) {
+  const origins = new Map<INodeExecutionData, Origin>();
+  const inputs = new Map<NodeRun, ReadonlySet<Origin>>();
+  const byOutput = new Map<string, readonly Origin[]>();
+  for (const run of runs) {
+    const outputs = run.task.data?.main ?? [];
+    const isTrigger = run.node === trigger;
+    const given = isTrigger
+      ? [(outputs[0] ?? []).map((_item, at) => at)]
+      : run.task.source.map((source) =>
+          source ? (byOutput.get(sourceId(source)) ?? [MIXED]) : [],
+        );
+    const all = new Set(given.flat());
+    inputs.set(run, all);
+    // n8n pairs the only item of a node that sets no pairing with its first input item, even if it summarizes all of them.
+    const isSummary = outputs.length === 1 && outputs[0]?.length === 1;
+    const originOf = (item: INodeExecutionData, at: number): Origin => {
+      if (isTrigger) return at;
+      if (all.size === 1) return only(all);
+      const pairs = pairsOf(item);
+      if (isSummary && pairs.every((pair) => pair.item === 0 && !pair.input)) return MIXED;
+      return only(new Set(pairs.map(({ item: from, input = 0 }) => given[input]?.[from] ?? MIXED)));
+    };
+    outputs.forEach((items, output) => {
+      const found = (items ?? []).map(originOf);
+      items?.forEach((item, at) => origins.set(item, found[at] ?? MIXED));
+      byOutput.set(outputId(run.node, run.index, output), found);
+    });
+  }
+  return { origins, inputs };
+}
+
+const only = (origins: ReadonlySet<Origin>): Origin =>
+  origins.size === 1 ? ([...origins][0] ?? MIXED) : MIXED;
+
+const pairsOf = ({ pairedItem = [] }: INodeExecutionData) =>
+  [pairedItem].flat().map((pair) => (typeof pair === 'number' ? { item: pair } : pair));

@@ -1,0 +1,49 @@
+import { currentTime } from '../core/time';
+import { omission, type ResultReport, type StoredResult, stubOf } from '../domain/result';
+import { claimId } from '../messages/claims';
+import type { RedisClient } from '../redis/client';
+import { extendPayloads, loadPayload } from './payloads';
+
+/**
+ * The whole result, with its payload loaded.
+ *
+ * @throws UnavailableError while Redis is unavailable
+ */
+export async function loadResult(redis: RedisClient, stored: StoredResult): Promise<ResultReport> {
+  const stub = stubOf(stored);
+  if (!stub) return stored;
+  const { claim, value, omitted } = stub;
+  const payload = claim === undefined ? undefined : (await loadPayload(redis, claim))?.payload;
+  if (claim !== undefined && payload?.kind !== 'json') {
+    return { result_omitted: omission('expired') };
+  }
+  const result = payload?.kind === 'json' ? payload.value : value;
+  const claims = stored.claims?.filter((one) => one !== claim);
+  return {
+    ...(result !== undefined && { result }),
+    ...(omitted !== undefined && { result_omitted: omission(omitted) }),
+    ...(claims && { claims }),
+  };
+}
+
+/** Keeps the payload of a result, if it has one, for at least `ms`. */
+export async function extendResult(
+  redis: RedisClient,
+  stored: StoredResult,
+  ms: number,
+): Promise<void> {
+  const claim = stubOf(stored)?.claim;
+  if (claim !== undefined) await extendPayloads(redis, [claim], ms);
+}
+
+/** Lets the payload of a result, if it has one, expire in `ms`, or later if its task needs it longer. */
+export async function expireResult(
+  redis: RedisClient,
+  stored: StoredResult,
+  ms: number,
+): Promise<void> {
+  const { claim, until = 0 } = stubOf(stored) ?? {};
+  if (claim === undefined) return;
+  const ttlMs = Math.ceil(Math.max(ms, until - currentTime()));
+  await redis.ask((client) => client.pexpire(redis.keys.claim(claimId(claim)), ttlMs));
+}
