@@ -61,7 +61,7 @@ export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
 export type * from './domain/rateLimits';
-export { REPORT_WAIT_MS, retryWhileUnavailable, sleep } from './core/retryWhileUnavailable';
+export { sleep } from './core/retryWhileUnavailable';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -172,6 +172,7 @@ export {
   cancelTask,
   type NodeOutcome,
   reportExecutionEnd,
+  reportExecutionEndWithRetry,
   reportOutcomeWithRetry,
   stopTask,
 } from './tasks/reportOutcome';

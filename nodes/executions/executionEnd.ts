@@ -2,10 +2,8 @@ import type { IExecuteFunctions, IRun } from 'n8n-workflow';
 
 import {
   type ExecutionEnd,
-  type LiveToken,
-  REPORT_WAIT_MS,
   reportExecutionEnd,
-  retryWhileUnavailable,
+  reportExecutionEndWithRetry,
   type RunEnd,
   type RunError,
   type WithRedis,
@@ -172,13 +170,19 @@ export function followResumed(
     const withRedis = tokens.length > 0 && (await openRedis());
     // If one of several tasks failed, the end of the execution does not tell which.
     if (!withRedis || (tokens.length > 1 && end.kind !== 'succeeded')) return;
-    // The task of a retried execution is already dead-lettered. Only a success changes that.
-    if (mode === 'retry' && end.kind !== 'succeeded') return;
-    const as = mode === 'retry' ? 'complete' : 'ended';
-    // Without n8n's record of the execution, this is the only chance for its outputs.
-    const limitMs = as === 'complete' || end.outputs ? REPORT_WAIT_MS : 0;
-    const report = (token: LiveToken) => () =>
-      withRedis((redis) => reportExecutionEnd(redis, token, end, as));
-    await Promise.all(tokens.map((token) => retryWhileUnavailable(report(token), { limitMs })));
+    await Promise.all(
+      tokens.map(async (each) => {
+        if (mode === 'retry') {
+          // The task of a retried execution is already dead-lettered. Only a success changes that.
+          if (end.kind !== 'succeeded') return;
+          await reportExecutionEndWithRetry(withRedis, each, end, 'complete');
+        } else if (end.outputs) {
+          // If n8n does not save the execution, nobody else can report its outputs.
+          await reportExecutionEndWithRetry(withRedis, each, end);
+        } else {
+          await withRedis((redis) => reportExecutionEnd(redis, each, end));
+        }
+      }),
+    );
   });
 }

@@ -138,6 +138,17 @@ export async function reportExecutionEnd(
   if (output && reply !== 'recorded') await discardResult(redis, token, output);
 }
 
+/** Records the end of an execution, and retries for up to five minutes while Redis is unavailable. */
+export function reportExecutionEndWithRetry(
+  withRedis: WithRedis,
+  token: LiveToken,
+  end: ExecutionEnd,
+  as?: 'ended' | 'complete',
+): Promise<void> {
+  const operation = () => withRedis((redis) => reportExecutionEnd(redis, token, end, as));
+  return retryWhileUnavailable(operation, { limitMs: REPORT_WAIT_MS });
+}
+
 /** Records an outcome if it counts. @returns the answer of `reportOutcomeScript` */
 export async function recordOutcome(
   redis: RedisClient,

@@ -142,7 +142,7 @@ test('an execution that is retried by hand completes its task, also in the secon
   const retry = (id: string) =>
     world.n8n.api.rest<{ id: string }>('POST', `/executions/${id}/retry`, { loadWorkflow: false });
   await retry((await retry(execution as string)).id);
-  await world.tasks.inState(queue, 'done');
+  expect(await world.tasks.inState(queue, 'done')).toMatchObject({ result_source: 'automatic' });
 });
 
 testOutcomesInBothModes(() => world);

@@ -109,6 +109,43 @@ describe('Complete', () => {
   });
 });
 
+describe('the Result of Complete', () => {
+  const storedOf = async (task = '') => (await world.keys.hash(task)).result;
+
+  it.each([
+    [3, '{"result":{"answer":42}}'],
+    [2.1, undefined],
+  ])('is by default in version %s: %s', async (typeVersion, stored) => {
+    const { settled, items, tasks } = await world.deliveries(1, NO_RETRY);
+    const json = { answer: 42, swarm: items[0]?.json.swarm };
+    await world.run('complete', [{ json }], {}, { typeVersion });
+    await settled();
+    expect(await storedOf(tasks[0])).toBe(stored);
+  });
+
+  it('comes from the first item of a task, with a warning if another item differs', async () => {
+    const { settled, items, tasks } = await world.deliveries(1, NO_RETRY);
+    const swarm = items[0]?.json.swarm;
+    const { hints } = await world.run('complete', [{ json: { n: 1, swarm } }, { json: { n: 2, swarm } }]);
+    await settled();
+    expect(await storedOf(tasks[0])).toBe('{"result":{"n":1}}');
+    expect(hints).toEqual([expect.stringContaining('only the first is its result')]);
+  });
+
+  it.each([
+    [1, false],
+    [3, true],
+  ])('above 1 MiB dead-letters its task at once, in version %s, as a tool: %s', async (typeVersion, asTool) => {
+    const { applied, items } = await world.deliveries(1);
+    const parameters = { result: 'x'.repeat(1_100_000) };
+    const ran = await world.run('complete', items, parameters, { typeVersion, asTool });
+    expect(JSON.stringify([ran.error, ran.items])).toContain('more than 1048576');
+    expect(await applied()).toMatchObject([
+      { result: { kind: 'dead_lettered', reason: 'result_not_stored' } },
+    ]);
+  });
+});
+
 describe('Complete with a Result Schema', () => {
   const SCHEMA = {
     type: 'object',

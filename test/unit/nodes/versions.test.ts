@@ -75,17 +75,24 @@ test('the released node versions remain available', () => {
   });
 });
 
-test.each(NODES)('version 3 of $displayName has the same form as version 2.1', ({ properties }) => {
-  expect(fieldsIn(3, properties)).toEqual(fieldsIn(2.1, properties));
+/** The defaults that version 3 changes, by the title of their form. */
+const NEW_DEFAULTS: Record<string, INodeParameters> = {
+  'agentSwarm task complete': { result: '={{ $json }}' },
+};
+
+const withoutDefaults = (fields: object[]) => fields.map((field) => ({ ...field, default: undefined }));
+
+test.each(NODES)('version 3 of $displayName has the same fields as version 2.1', ({ properties }) => {
+  expect(withoutDefaults(fieldsIn(3, properties))).toEqual(withoutDefaults(fieldsIn(2.1, properties)));
   // Version 2 has another form, which shows that the comparison detects a difference.
   expect(fieldsIn(3, properties)).not.toEqual(fieldsIn(2, properties));
 });
 
 test.each(FORMS)(
-  'version 3 of %s has the same defaults as version 2.1',
-  (_title, node, selected) => {
+  'version 3 of %s has the defaults of version 2.1, except those that are listed',
+  (title, node, selected) => {
     const defaults = defaultsIn(3, node, selected);
     expect(defaults).toMatchObject(selected);
-    expect(defaults).toEqual(defaultsIn(2.1, node, selected));
+    expect(defaults).toEqual({ ...defaultsIn(2.1, node, selected), ...NEW_DEFAULTS[title] });
   },
 );

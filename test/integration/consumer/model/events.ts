@@ -69,6 +69,7 @@ export const ENDS: readonly RunEnd[] = [
 
 const OUTCOMES: readonly NodeOutcome[] = [
   { kind: 'complete' },
+  { kind: 'complete', result: 'explicit' },
   { kind: 'fail', error: FAILURE },
   { kind: 'fail', error: { ...FAILURE, httpStatus: 400 } },
   { kind: 'retry_later', afterMs: 5000, counts: true, message: 'later' },
@@ -159,6 +160,18 @@ const report = event(
   async (simulation, { run, outcome, isHeard }) => {
     await simulation.report(simulation.run(run), outcome);
     await simulation.notify(isHeard);
+  },
+);
+
+const succeedWithOutput = event(
+  'a run records its output; its trigger learns of the success now, or not yet',
+  ifRunning,
+  { run: index, hasItems: fc.boolean(), isHeard: fc.boolean(), isTold: fc.boolean(), steps },
+  async (simulation, { run: back, hasItems, isHeard, isTold, steps }) => {
+    const run = simulation.run(back, simulation.liveRuns);
+    await simulation.recordOutput(run, hasItems ? `"of ${run.token.fence}"` : undefined);
+    await simulation.notify(isHeard);
+    if (isTold) await simulation.end({ kind: 'succeeded' }, steps, run);
   },
 );
 
@@ -392,6 +405,7 @@ export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 14, arbitrary: endRun },
   { weight: 4, arbitrary: failOver },
   { weight: 9, arbitrary: report },
+  { weight: 6, arbitrary: succeedWithOutput },
   { weight: 2, arbitrary: extend },
   { weight: 2, arbitrary: bookEstimate },
   { weight: 1, arbitrary: cancel },

@@ -28,7 +28,10 @@ type Field =
   | 'past'
   | 'id'
   | 'ids'
-  | 'timed_out';
+  | 'timed_out'
+  | 'result'
+  | 'result_source'
+  | 'output';
 
 /** The hash of a task in Redis. */
 export type Hash = Readonly<Partial<Record<Field, string>>>;
@@ -149,8 +152,8 @@ function readCall(script: string, args: readonly string[], index: number) {
   const isFenced =
     FENCED.has(script) ||
     script === 'extendLease' ||
-    // Complete is accepted from any run.
-    (script === reportOutcomeScript.name && args[0] !== 'complete');
+    // Complete and a success are accepted from any run.
+    (script === reportOutcomeScript.name && args[0] !== 'complete' && !args[1]?.includes('succeeded'));
   const find = (form: RegExp) => args.filter((arg) => form.test(arg))[index];
   return {
     fence: isFenced ? find(/^\d{16}$/) : undefined,
@@ -232,6 +235,19 @@ function brokenInvariants(transition: Transition): string[] {
       before.outcome === undefined || after.outcome !== undefined || after.state !== 'running',
       'an outcome is not forgotten before it is settled',
     ],
+    [after.result === undefined || isCompleted(after), 'only a completed task has a result'],
+    [
+      before.result === undefined || after.result === before.result || isNewTask || rankOf(after) > rankOf(before),
+      'a result is replaced only by one of a higher rank',
+    ],
+    [
+      script !== finishTasksScript.name ||
+        before.output === undefined ||
+        isCompleted(before) ||
+        after.state !== 'done' ||
+        (after.result_source === 'automatic' && (after.result ?? 'none') === before.output),
+      'a recorded output is the result from the moment that its task is done',
+    ],
   ];
   return rules.flatMap(([holds, rule]) => (holds ? [] : [rule]));
 }
@@ -246,6 +262,9 @@ function beginsTask({ script, before, after, now }: Transition): boolean {
 function isCompleted({ state, outcome }: Hash): boolean {
   return state === 'done' || (state === 'running' && outcome === 'complete');
 }
+
+const rankOf = ({ result_source: source }: Hash): number =>
+  ['missing', 'automatic', undefined].indexOf(source);
 
 function isSame(before: Hash, after: Hash): boolean {
   const names = new Set([...Object.keys(before), ...Object.keys(after)] as Field[]);

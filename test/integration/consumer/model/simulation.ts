@@ -7,8 +7,10 @@ import { consumerSchema } from '../../../../src/domain/settings';
 import type { DeliveryItem } from '../../../../src/domain/host';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { fingerprint } from '../../../../src/domain/reference';
-import { type NodeOutcome, reportOutcome } from '../../../../src/tasks/reportOutcome';
+import { outputOf } from '../../tasks/outputs';
+import { type NodeOutcome, reportExecutionEnd, reportOutcome } from '../../../../src/tasks/reportOutcome';
 import { readToken } from '../../../../src/tasks/token';
+import type { TaskOutput } from '../../../../src/domain/result';
 import type { LiveToken } from '../../../../src/domain/task';
 import type { RedisClient } from '../../../../src/redis/client';
 import { Invariants, type Hash } from './invariants';
@@ -48,7 +50,7 @@ export interface SimulatedRun {
   /** Undefined when the run has ended. */
   end: ((end: RunEnd) => void) | undefined;
   succeeded: boolean;
-  /** A node of the run reported Complete. */
+  /** A node of the run reported Complete, or its process recorded its success. */
   completed: boolean;
   /** Its Task Timeout passed long ago, so that it no longer extends its lease. */
   isOverdue?: boolean;
@@ -130,6 +132,15 @@ export class Simulation {
     this.reported.add(run.token.key);
     run.completed ||= outcome.kind === 'complete';
     await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
+  }
+
+  /** The process that runs an execution records its success and output, before the trigger learns of them. */
+  async recordOutput(run: SimulatedRun, json: string | undefined): Promise<void> {
+    const { token } = run;
+    run.completed = true;
+    const output: TaskOutput = json === undefined ? { kind: 'none' } : outputOf(json);
+    const outputs = new Map([[token.key, output]]);
+    await reportExecutionEnd(this.redis, token, { kind: 'succeeded', outputs });
   }
 
   /** Backs RabbitMQ up, while consumers may have unacked messages. */
@@ -267,7 +278,7 @@ export class Simulation {
       redis: this.redis,
       queueId: this.queueId,
       settings,
-      host: { start: (items) => this.startRun(process, items) },
+      host: { reportsOutputs: true, start: (items) => this.startRun(process, items) },
       ended: (result) => {
         if (result instanceof Error) {
           this.invariants.violations.push(`an unexpected error: ${String(result.stack)}`);

@@ -1,0 +1,3 @@
+import { testResults } from './resultsInBothModes';
+
+testResults('queue');

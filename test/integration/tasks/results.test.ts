@@ -1,0 +1,277 @@
+import type { Json } from '../../../src/core/json';
+import { DAY_MS } from '../../../src/core/time';
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { storePayload } from '../../../src/payloads/payloads';
+import { queueIdOfQueue } from '../../../src/queues/queues';
+import { closeIdleRedisClients, withRedis, type WithRedis } from '../../../src/redis/client';
+import { Keys } from '../../../src/redis/keys';
+import { startServer } from '../../../src/server/server';
+import { rememberCreated } from '../../../src/tasks/created';
+import { getTask } from '../../../src/tasks/getTask';
+import { reportExecutionEnd } from '../../../src/tasks/reportOutcome';
+import { followExecution } from '../../../src/tasks/runningExecution';
+import {
+  CHILDREN,
+  childrenOf,
+  declareQueue,
+  hostOf,
+  liveToken,
+  report,
+  startParents,
+  SUCCEEDED,
+  untilJoinEnded,
+} from '../../support/groupWorld';
+import { type RedisServer, startRedis } from '../../support/redis';
+import { loadRelease, RELEASES } from '../../support/release';
+import { newWorld, type World } from '../../support/world';
+import { sendersIn } from '../callbacks/senders';
+import { type JsonOutput, outputOf } from './outputs';
+
+const LARGE = { page: 'x'.repeat(20_000) };
+
+const world = {} as World;
+/** A Redis of its own, for the tests that fill it. */
+let small: RedisServer | undefined;
+beforeEach(async () => {
+  const address = small && ({ kind: 'standalone', host: small.host, port: small.port } as const);
+  Object.assign(world, await newWorld(address));
+  await declareQueue(world, CHILDREN);
+});
+afterEach(() => world.end());
+const senders = sendersIn(world);
+const inRedis: WithRedis = (operation) => withRedis(world.redis, operation);
+
+const endWith = (item: DeliveryItem, value: Json, more?: Partial<JsonOutput>) => {
+  const token = liveToken(item);
+  const hasStatusUrl = token.client !== undefined;
+  const output = outputOf(JSON.stringify(value), { hasStatusUrl, ...more });
+  return { ...SUCCEEDED, outputs: new Map([[token.key, output]]) };
+};
+
+/** Ends an execution as the process that runs it does. */
+async function succeed(...given: Parameters<typeof endWith>): Promise<RunEnd> {
+  await inRedis((redis) => reportExecutionEnd(redis, liveToken(given[0]), endWith(...given)));
+  return SUCCEEDED;
+}
+
+/** A host like n8n with a trigger of version 3. */
+const reporting = (act: Parameters<typeof hostOf>[0]) =>
+  Object.assign(hostOf(act), { reportsOutputs: true });
+
+const taskOf = (key: string, queue = 'work') =>
+  inRedis(async (redis) => getTask(redis, { queueId: await queueIdOfQueue(redis, queue), key }));
+
+/** Runs a task that has no group, status URL or callback. */
+async function runTask(act: Parameters<typeof hostOf>[0], key = 'a') {
+  const { settled, host, close } = await world.consume({}, reporting(act));
+  await world.plain.publish('work', { task_id: key, intent: 'x' });
+  await settled(1);
+  await close();
+  return { task: await taskOf(key), item: host.runs[0]?.items[0] as DeliveryItem };
+}
+
+/** Runs a group with one child until its join has ended. */
+async function runGroup(act: Parameters<typeof hostOf>[0], deduplicationMs = DAY_MS) {
+  const { host } = await world.consume({ queue: CHILDREN }, reporting(act));
+  const parents = await startParents(world, { count: 1, settings: { deduplicationMs } });
+  await untilJoinEnded(world, parents);
+  const group = await parents.group;
+  const child = async () => (await childrenOf(world, group))[0];
+  return { group, child, item: host.runs[0]?.items[0] as DeliveryItem };
+}
+
+const payloadKeys = async () => (await world.keys.keys()).filter((key) => key.endsWith(':claim'));
+const payloadDays = async () =>
+  Math.round((await world.keys.client.pttl((await payloadKeys())[0] ?? '')) / DAY_MS);
+
+describe('an automatic result', () => {
+  test.each([
+    [4000, { result: 'x'.repeat(4000) }],
+    [4100, { result: undefined, result_omitted: { reason: 'not_requested' } }],
+  ])('of %i bytes is kept for a task that only Task: Get can ask for up to 4 KiB', async (size, expected) => {
+    const { task } = await runTask((item) => succeed(item, 'x'.repeat(size)));
+    expect(task).toMatchObject({ state: 'done', ...expected });
+  });
+
+  test('above 16 KiB reaches the status URL and the callback whole, and is marked as expired once its payload is gone', async () => {
+    const receiver = await senders.receiver(() => 200);
+    const host = reporting((item) => succeed(item, LARGE));
+    const { settled } = await world.consume({}, host, senders.allowing(receiver));
+    const key = 'a-key-of-sixteen-characters';
+    const server = await startServer({
+      ...{ broker: world.broker, redis: world.redis, env: { KEY: key }, log: () => undefined },
+      intake: { queues: { work: {} }, clients: { shop: { key_env: 'KEY' } } },
+      listen: { host: '127.0.0.1', port: 0 },
+    });
+    try {
+      const accepted = await fetch(`${server.url}/tasks/work`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${key}` },
+        body: JSON.stringify({ intent: 'x' }),
+      });
+      const { status_url: url } = (await accepted.json()) as { status_url: string };
+      const status = async () => (await (await fetch(url)).json()) as object;
+      await settled(1);
+      expect(await status()).toMatchObject({ state: 'done', result: LARGE });
+      await world.keys.client.del(...(await payloadKeys()));
+      expect(await status()).toMatchObject({ state: 'done', result_omitted: { reason: 'expired' } });
+      expect(await status()).not.toHaveProperty('result');
+    } finally {
+      await server.close();
+    }
+    await senders.dispatch('called', `${receiver.url}/`);
+    await receiver.until(() => receiver.requests.length === 1);
+    expect(receiver.requests[0]?.json).toMatchObject({ state: 'done', result: LARGE });
+    expect(await payloadDays()).toBe(3);
+  });
+
+  test('above 16 KiB lives as long as its open group, and expires with the group after the join', async () => {
+    const { settled, host } = await world.consume(
+      { queue: CHILDREN },
+      reporting(async (item) => (item.ref?.endsWith('/0') ? await succeed(item, LARGE) : undefined)),
+    );
+    const parents = await startParents(world, { count: 2, settings: { deduplicationMs: 10 * DAY_MS } });
+    await settled(1);
+    const group = await parents.group;
+    const [base = ''] = new Keys(world.redis.prefix).group(group);
+    expect(await payloadDays()).toBe(Math.round((await world.keys.client.pttl(base)) / DAY_MS));
+    expect(await payloadDays()).toBeGreaterThan(80);
+    await host.started(2);
+    for (const run of host.runs) run.end(SUCCEEDED);
+    await untilJoinEnded(world, parents);
+    expect(await payloadDays()).toBe(10);
+    expect((await childrenOf(world, group))[0]).toMatchObject({ result: LARGE, claims: [] });
+  });
+
+  test('that was not reported is marked as omitted, then replaced by the output, and that by an explicit result', async () => {
+    const { child, item } = await runGroup(() => Promise.resolve(SUCCEEDED));
+    const both = async () => [await child(), await taskOf(liveToken(item).key, CHILDREN)];
+    const omitted = { state: 'done', result_omitted: { reason: 'not_reported' } };
+    expect(await both()).toMatchObject([omitted, omitted]);
+    await succeed(item, 'first');
+    await succeed(item, 'second');
+    expect(await both()).toMatchObject([{ result: 'first' }, { result: 'first' }]);
+    await report(world, item, { kind: 'complete', result: LARGE });
+    await report(world, item, { kind: 'complete', result: { ...LARGE, is: 'ignored' } });
+    expect((await both()).map((each) => [each?.result, each?.result_omitted])).toEqual([
+      [LARGE, undefined],
+      [LARGE, undefined],
+    ]);
+    expect(await payloadKeys()).toHaveLength(1);
+  });
+
+  test('is not stored after Complete, even if that had no result', async () => {
+    const { child } = await runGroup(async (item) => {
+      await report(world, item, { kind: 'complete' });
+      return await succeed(item, LARGE);
+    });
+    expect(Object.keys((await child()) ?? {})).not.toEqual(expect.arrayContaining([expect.stringMatching(/^result/)]));
+    expect(await payloadKeys()).toEqual([]);
+  });
+
+  test('grants only the payloads that its run was given or has stored', async () => {
+    const store = async () =>
+      (await inRedis((redis) => storePayload(redis, { kind: 'json', value: 'secret' }))).claim;
+    const [given, stored, foreign] = [await store(), await store(), await store()];
+    await inRedis((redis) => rememberCreated(redis, 'the run', [{ kind: 'claim', name: stored }]));
+    const value = [given, stored, foreign];
+    const { task } = await runTask((item) => succeed(item, value, { given: [given] }));
+    expect(task).toMatchObject({ result: value, claims: [given, stored] });
+    const stub = { agent_swarm_result: { claim: foreign } };
+    const forged = await runTask((item) => succeed(item, stub), 'forged');
+    expect(forged.task).toMatchObject({ result: stub, claims: [] });
+  });
+
+  test('with files keeps its JSON, and says that the files are missing', async () => {
+    const { task } = await runTask((item) => succeed(item, { pages: 3 }, { hasFiles: true }));
+    expect(task).toMatchObject({ result: { pages: 3 }, result_omitted: { reason: 'binary_data' } });
+  });
+
+  test('is recorded before its execution ends, even if Redis takes more than a second', async () => {
+    let delayMs = 0;
+    const slow: WithRedis = async (operation) => {
+      await new Promise((resolve) => setTimeout(resolve, delayMs));
+      return await inRedis(operation);
+    };
+    const { task } = await runTask(async (item) => {
+      const options = { execution: '1', leaseMs: 30_000, taskTimeoutMs: 60_000 };
+      const execution = await followExecution(slow, [liveToken(item)], options);
+      delayMs = 1500;
+      await execution.ended(endWith(item, 'in time'));
+      return SUCCEEDED;
+    });
+    expect(task).toMatchObject({ state: 'done', result: 'in time' });
+  });
+});
+
+test.each(RELEASES)('release %s reads a result that is a payload as a stub with its claim', async (version) => {
+  const { group, item } = await runGroup((child) => succeed(child, LARGE));
+  const release = await loadRelease(version);
+  const { engine } = release;
+  const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
+    Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
+  );
+  await release.closeIdle();
+  const result = { agent_swarm_result: { claim: expect.stringMatching(/^claim:/) } };
+  expect([task, child]).toMatchObject([
+    { state: 'done', result },
+    { state: 'done', result },
+  ]);
+});
+
+describe('in a Redis that is nearly full', () => {
+  const MAX_MEMORY = 32 * 1024 * 1024;
+  beforeAll(async () => {
+    small = await startRedis({ args: ['--maxmemory', String(MAX_MEMORY)] });
+  });
+  afterAll(async () => {
+    await small?.stop();
+    small = undefined;
+  });
+
+  async function fillTo(share: number): Promise<void> {
+    const { client } = world.keys;
+    const used = async () => Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+    await client.flushall();
+    for (let at = 0; (await used()) < share * MAX_MEMORY; at += 1) {
+      await client.set(`ballast-${at}`, Buffer.alloc(500_000));
+    }
+    // A client remembers its last reading of the memory.
+    await closeIdleRedisClients();
+  }
+
+  test('above half of the memory, an output is kept for a group but not for Task: Get alone', async () => {
+    await fillTo(0.55);
+    const value = 'x'.repeat(2000);
+    const { task } = await runTask((item) => succeed(item, value));
+    expect(task).toMatchObject({ state: 'done', result_omitted: { reason: 'memory_limit' } });
+    const { child } = await runGroup((item) => succeed(item, value));
+    expect(await child()).toMatchObject({ result: value });
+  });
+
+  test('above the limit, an output is omitted and its task is done', async () => {
+    await fillTo(0.82);
+    const { child } = await runGroup((item) => succeed(item, LARGE));
+    expect(await child()).toMatchObject({ state: 'done', result_omitted: { reason: 'memory_limit' } });
+  });
+
+  test.each([
+    [20_000, false, 'dead_lettered'],
+    [2000, true, 'dead_lettered'],
+    [2000, false, 'done'],
+    [500, true, 'done'],
+  ])('above the limit, Complete with %i bytes (version 3: %s) ends its task as %s after one run', async (size, checksMemory, state) => {
+    await fillTo(0.82);
+    const outcome = { kind: 'complete', result: 'x'.repeat(size), checksMemory } as const;
+    const { task } = await runTask((item) =>
+      report(world, item, outcome).then(
+        () => SUCCEEDED,
+        (error: Error): RunEnd => ({ kind: 'failed', error: { name: 'Error', message: error.message } }),
+      ),
+    );
+    expect(task.state).toBe(state);
+    if (state === 'done') return;
+    expect(task).toMatchObject({ reason: 'result_not_stored', message: expect.stringContaining('80 % full') });
+  });
+});

@@ -1,0 +1,132 @@
+import type { IDataObject, IExecuteFunctions, INodeExecutionData, IRunExecutionData } from 'n8n-workflow';
+
+import { taskOutputsOf } from '../../../../nodes/executions/taskOutputs';
+import { requestOutput } from '../../../../nodes/internals/lastOutput';
+import { writeToken } from '../../../../src/tasks/token';
+
+const deliveryOf = (key: string) => writeToken('queue', { key, fence: 1 }, 'f'.repeat(64), 0, []);
+const taskItem = (key: string) => ({ task_id: key, swarm: { delivery: deliveryOf(key) } });
+
+const item = (json: IDataObject, ...from: number[]): INodeExecutionData => ({
+  json,
+  pairedItem: from.map((at) => ({ item: at })),
+});
+
+type Source = readonly [node: string, output?: number, run?: number];
+type Run = readonly [node: string, source: Source, ...outputs: INodeExecutionData[][]];
+
+const NODES = {
+  Filter: { name: 'Filter', type: 'n8n-nodes-base.filter' },
+  Call: {
+    name: 'Call',
+    type: 'n8n-nodes-base.executeWorkflow',
+    parameters: { options: { waitForSubWorkflow: false } },
+  },
+};
+
+/** The record of an execution that began with these tasks. */
+function recordOf(keys: readonly string[], runs: readonly Run[]): IRunExecutionData {
+  const flow = {};
+  const context = { workflow: { nodes: NODES }, getNode: () => ({ name: 'Trigger' }), getContext: () => flow };
+  requestOutput(context as unknown as IExecuteFunctions);
+  const main = [keys.map((key, at) => item(taskItem(key), at))];
+  const runData: Record<string, object[]> = { Trigger: [{ startTime: 0, source: [], data: { main } }] };
+  for (const [at, [node, [previousNode, previousNodeOutput, previousNodeRun], ...outputs]] of runs.entries()) {
+    const source = [{ previousNode, previousNodeOutput, previousNodeRun }];
+    (runData[node] ??= []).push({ startTime: at + 1, source, data: { main: outputs } });
+  }
+  const resultData = { runData, lastNodeExecuted: runs.at(-1)?.[0] ?? 'Trigger' };
+  return { resultData, executionData: { contextData: { flow } } } as unknown as IRunExecutionData;
+}
+
+/** The result of each task, or why it has none. */
+const resultsOf = (keys: readonly string[], ...runs: Run[]) =>
+  [...(taskOutputsOf('1', recordOf(keys, runs))?.values() ?? [])].map((output) => {
+    if (output.kind === 'json') return JSON.parse(output.json) as unknown;
+    return output.kind === 'none' ? 'none' : output.reason;
+  });
+
+const [ONE, TWO] = [{ n: 1 }, { n: 2 }];
+const circular: IDataObject = {};
+circular.self = circular;
+
+test.each<[string, Run[], unknown]>([
+  ['the trigger is its item without swarm', [], { task_id: 'a' }],
+  ['one item is its JSON', [['Set', ['Trigger'], [item(ONE, 0)]]], ONE],
+  ['several items is a list', [['Split', ['Trigger'], [item(ONE), item(TWO)]]], [ONE, TWO]],
+  ['no items is none', [['Split', ['Trigger'], []]], 'none'],
+  ['an If has the items of both outputs', [['If', ['Trigger'], [item(ONE)], [item(TWO)]]], [ONE, TWO]],
+  ['a Filter lacks what it discarded', [['Filter', ['Trigger'], [item(ONE)], [item(TWO)]]], ONE],
+  ['a sub-workflow that is not waited for is none', [['Call', ['Trigger'], [item(ONE)]]], 'none'],
+  [
+    'a loop has only the items of Done',
+    [
+      ['Loop', ['Trigger'], [], [item(ONE)]],
+      ['Set', ['Loop', 1], [item(TWO)]],
+      ['Loop', ['Set'], [item(TWO)], []],
+    ],
+    TWO,
+  ],
+  [
+    'a node that ran twice has the items of both runs',
+    [
+      ['If', ['Trigger'], [item(ONE)], [item(TWO)]],
+      ['Set', ['If', 0], [item(ONE)]],
+      ['Set', ['If', 1], [item(TWO)]],
+    ],
+    [ONE, TWO],
+  ],
+  [
+    'a node that copies the delivery lacks it at any depth',
+    [['Set', ['Trigger'], [item({ all: [taskItem('a')], text: `is ${deliveryOf('a')}`, swarm: 'bees' })]]],
+    { all: [{ task_id: 'a' }], text: 'is ***', swarm: 'bees' },
+  ],
+  ['a circular value is omitted', [['Code', ['Trigger'], [item(circular)]]], 'not_json'],
+])('the result of %s', (_title, runs, result) => {
+  expect(resultsOf(['a'], ...runs)).toEqual([result]);
+});
+
+const UNPAIRED = ['not_paired', 'not_paired'];
+
+test.each<[string, Run[], unknown[]]>([
+  ['follow paired items', [['Sort', ['Trigger'], [item(TWO, 1), item(ONE, 0)]]], [ONE, TWO]],
+  [
+    'come from the last node of each branch',
+    [
+      ['If', ['Trigger'], [item({}, 1)], [item({}, 0)]],
+      ['True', ['If', 0], [item(TWO)]],
+      ['False', ['If', 1], [item(ONE)]],
+    ],
+    [ONE, TWO],
+  ],
+  [
+    'lack the task that a Filter discarded',
+    [
+      ['Filter', ['Trigger'], [item({}, 1)], [item({}, 0)]],
+      ['Set', ['Filter'], [item(TWO, 0)]],
+    ],
+    ['none', TWO],
+  ],
+  ['are omitted without pairing', [['Code', ['Trigger'], [item(ONE), item(TWO), item(TWO)]]], UNPAIRED],
+  ['are omitted after Aggregate', [['Aggregate', ['Trigger'], [item(ONE, 0, 1)]]], UNPAIRED],
+  [
+    'are omitted after a summary that n8n paired with the first item',
+    [
+      ['Code', ['Trigger'], [item({ sum: 3 }, 0)]],
+      ['Set', ['Code'], [item({ sum: 3 }, 0)]],
+    ],
+    UNPAIRED,
+  ],
+  [
+    'are omitted when an item names another task than its pair',
+    [['Code', ['Trigger'], [item(taskItem('b'), 0), item(taskItem('a'), 1)]]],
+    UNPAIRED,
+  ],
+])('the results of a batch %s', (_title, runs, results) => {
+  expect(resultsOf(['a', 'b'], ...runs)).toEqual(results);
+});
+
+test('an execution whose trigger did not ask for its output has no results', () => {
+  const record = { ...recordOf(['a'], []), executionData: { contextData: {} } };
+  expect(taskOutputsOf('1', record as IRunExecutionData)).toBeUndefined();
+});
