@@ -6,12 +6,26 @@ import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { SharedMode } from '../support/sharedN8n';
 import { until } from '../support/until';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
-import { agentRoot, type AgentWorld, calculator, TOOL_LINK, TWO_TOOL_CALLS, MODEL_LINKS, openAiModel, startAgentWorld } from './agentWorld';
+import {
+  agentRoot,
+  type AgentWorld,
+  calculator,
+  TOOL_LINK,
+  TWO_TOOL_CALLS,
+  MODEL_LINKS,
+  openAiModel,
+  startAgentWorld,
+} from './agentWorld';
 
 const PATIENCE_MS = 180_000;
 const UNSAVED = { saveDataSuccessExecution: 'none' } as const;
 
-const builtIn = (name: string, type: string, typeVersion: number, parameters: object): NodeDraft => ({
+const builtIn = (
+  name: string,
+  type: string,
+  typeVersion: number,
+  parameters: object,
+): NodeDraft => ({
   name,
   type: `n8n-nodes-base.${type}`,
   typeVersion,
@@ -141,7 +155,14 @@ export function testResults(mode: SharedMode): void {
         [{ n: 2 }, { n: 3 }],
         'not_paired',
         'not_paired',
-        { task_id: 'other', intent: 'work', ref: null, tenant: null, deadline: null, data: tasks.other },
+        {
+          task_id: 'other',
+          intent: 'work',
+          ref: null,
+          tenant: null,
+          deadline: null,
+          data: tasks.other,
+        },
       ]);
     },
   );
@@ -149,19 +170,22 @@ export function testResults(mode: SharedMode): void {
   test.concurrent.each([
     ['all', { result: { after: 'the wait' } }],
     ['none', { result: undefined, result_omitted: { reason: 'not_reported' } }],
-  ])('after a Wait node, when n8n saves %s successful executions, the task has %j', async (kept, expected) => {
-    const { node, witness } = world;
-    const queue = `waits-${kept}`;
-    const tell = node.effect(queue, '={{ JSON.stringify({ url: $execution.resumeUrl }) }}');
-    const settings = { saveDataSuccessExecution: kept };
-    await worker(queue, [tell, node.wait(), set('After', "{ after: 'the wait' }")], { settings });
-    await send(queue);
-    await taskIn(queue, 'a', 'waiting');
-    const { url } = JSON.parse(witness.bodies(queue)[0] ?? '') as { url: string };
-    const { pathname, search } = new URL(url);
-    await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
-    expect(await taskIn(queue)).toMatchObject(expected);
-  });
+  ])(
+    'after a Wait node, when n8n saves %s successful executions, the task has %j',
+    async (kept, expected) => {
+      const { node, witness } = world;
+      const queue = `waits-${kept}`;
+      const tell = node.effect(queue, '={{ JSON.stringify({ url: $execution.resumeUrl }) }}');
+      const settings = { saveDataSuccessExecution: kept };
+      await worker(queue, [tell, node.wait(), set('After', "{ after: 'the wait' }")], { settings });
+      await send(queue);
+      await taskIn(queue, 'a', 'waiting');
+      const { url } = JSON.parse(witness.bodies(queue)[0] ?? '') as { url: string };
+      const { pathname, search } = new URL(url);
+      await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
+      expect(await taskIn(queue)).toMatchObject(expected);
+    },
+  );
 
   test.concurrent(
     'Task: Complete replaces the output, with the item without swarm by default, and dead-letters a result above 1 MiB after one run',
@@ -169,10 +193,14 @@ export function testResults(mode: SharedMode): void {
       const { node, witness } = world;
       const grow = builtIn('Grow', 'set', 3.4, {
         mode: 'raw',
-        jsonOutput: "={{ { ...$('Trigger').item.json, page: 'x'.repeat($('Trigger').item.json.data.size) } }}",
+        jsonOutput:
+          "={{ { ...$('Trigger').item.json, page: 'x'.repeat($('Trigger').item.json.data.size) } }}",
       });
-      const complete = { ...node.task('Complete', 'complete'), onError: 'continueRegularOutput' } as const;
-      const paid = node.effect("paid-{{ $json.task_id }}");
+      const complete = {
+        ...node.task('Complete', 'complete'),
+        onError: 'continueRegularOutput',
+      } as const;
+      const paid = node.effect('paid-{{ $json.task_id }}');
       const trigger = { retries: { initialBackoffSeconds: 0.1 } };
       await worker('explicit', [paid, grow, complete, node.forget()], { trigger });
       await send('explicit', 'large', { size: 20_000 });
@@ -189,28 +217,50 @@ export function testResults(mode: SharedMode): void {
     },
   );
 
-  test.concurrent('the messages of a conversation share the answer of an agent that called tools', async () => {
-    const nodes = [agentRoot(), calculator(), world.node.limitedModel('chat'), openAiModel(world, 'chat')];
-    const links = [...inTurn('Trigger', 'Root'), ...MODEL_LINKS, TOOL_LINK];
-    const trigger = { options: { conversationFrom: 'data.chat', silenceSeconds: 60 }, conversations: { mostMessages: 2 } };
-    await worker('chat', nodes, { links, trigger });
-    for (const id of ['first', 'second']) await send('chat', id, { chat: 'ann', text: id });
-    await world.tasks.inState('chat', 'done');
-    const answered = { state: 'done', result: { output: expect.any(String) } };
-    expect([await taskOf('chat', 'first'), await taskOf('chat', 'second')]).toMatchObject([answered, answered]);
-  });
+  test.concurrent(
+    'the messages of a conversation share the answer of an agent that called tools',
+    async () => {
+      const nodes = [
+        agentRoot(),
+        calculator(),
+        world.node.limitedModel('chat'),
+        openAiModel(world, 'chat'),
+      ];
+      const links = [...inTurn('Trigger', 'Root'), ...MODEL_LINKS, TOOL_LINK];
+      const trigger = {
+        options: { conversationFrom: 'data.chat', silenceSeconds: 60 },
+        conversations: { mostMessages: 2 },
+      };
+      await worker('chat', nodes, { links, trigger });
+      for (const id of ['first', 'second']) await send('chat', id, { chat: 'ann', text: id });
+      await world.tasks.inState('chat', 'done');
+      const answered = { state: 'done', result: { output: expect.any(String) } };
+      expect([await taskOf('chat', 'first'), await taskOf('chat', 'second')]).toMatchObject([
+        answered,
+        answered,
+      ]);
+    },
+  );
 
-  test.concurrent('a child whose last node is Fan Out has the output of its join as its result', async () => {
-    const { node, credentials } = world;
-    await worker('leaves', [node.forget()]);
-    const fanOut = { ...node.task('Fan Out', 'fanOut', { queue: 'leaves' }), credentials };
-    const get = node.task('Get', 'get', { resource: 'group' });
-    const links = [...inTurn('Trigger', 'Join?', 'Get'), { from: 'Join?', to: 'Fan Out', output: 1 }];
-    await worker('branches', [node.when('Join?', '={{ $json.intent }}', 'join'), fanOut, get], { links });
-    expect(await swarm('branches', [{ n: 1 }])).toMatchObject([
-      { state: 'done', result: { state: 'done', result: { other: true } } },
-    ]);
-  });
+  test.concurrent(
+    'a child whose last node is Fan Out has the output of its join as its result',
+    async () => {
+      const { node, credentials } = world;
+      await worker('leaves', [node.forget()]);
+      const fanOut = { ...node.task('Fan Out', 'fanOut', { queue: 'leaves' }), credentials };
+      const get = node.task('Get', 'get', { resource: 'group' });
+      const links = [
+        ...inTurn('Trigger', 'Join?', 'Get'),
+        { from: 'Join?', to: 'Fan Out', output: 1 },
+      ];
+      await worker('branches', [node.when('Join?', '={{ $json.intent }}', 'join'), fanOut, get], {
+        links,
+      });
+      expect(await swarm('branches', [{ n: 1 }])).toMatchObject([
+        { state: 'done', result: { state: 'done', result: { other: true } } },
+      ]);
+    },
+  );
 
   test.concurrent('with a trigger of version 2.1, a task has no automatic result', async () => {
     await worker('older', [world.node.forget()], { version: 2.1 });

@@ -126,7 +126,10 @@ describe('the Result of Complete', () => {
   it('comes from the first item of a task, with a warning if another item differs', async () => {
     const { settled, items, tasks } = await world.deliveries(1, NO_RETRY);
     const swarm = items[0]?.json.swarm;
-    const { hints } = await world.run('complete', [{ json: { n: 1, swarm } }, { json: { n: 2, swarm } }]);
+    const { hints } = await world.run('complete', [
+      { json: { n: 1, swarm } },
+      { json: { n: 2, swarm } },
+    ]);
     await settled();
     expect(await storedOf(tasks[0])).toBe('{"result":{"n":1}}');
     expect(hints).toEqual([expect.stringContaining('only the first is its result')]);
@@ -135,15 +138,18 @@ describe('the Result of Complete', () => {
   it.each([
     [1, false],
     [3, true],
-  ])('above 1 MiB dead-letters its task at once, in version %s, as a tool: %s', async (typeVersion, asTool) => {
-    const { applied, items } = await world.deliveries(1);
-    const parameters = { result: 'x'.repeat(1_100_000) };
-    const ran = await world.run('complete', items, parameters, { typeVersion, asTool });
-    expect(JSON.stringify([ran.error, ran.items])).toContain('more than 1048576');
-    expect(await applied()).toMatchObject([
-      { result: { kind: 'dead_lettered', reason: 'result_not_stored' } },
-    ]);
-  });
+  ])(
+    'above 1 MiB dead-letters its task at once, in version %s, as a tool: %s',
+    async (typeVersion, asTool) => {
+      const { applied, items } = await world.deliveries(1);
+      const parameters = { result: 'x'.repeat(1_100_000) };
+      const ran = await world.run('complete', items, parameters, { typeVersion, asTool });
+      expect(JSON.stringify([ran.error, ran.items])).toContain('more than 1048576');
+      expect(await applied()).toMatchObject([
+        { result: { kind: 'dead_lettered', reason: 'result_not_stored' } },
+      ]);
+    },
+  );
 });
 
 describe('Complete with a Result Schema', () => {

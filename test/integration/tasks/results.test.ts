@@ -89,10 +89,13 @@ describe('an automatic result', () => {
   test.each([
     [4000, { result: 'x'.repeat(4000) }],
     [4100, { result: undefined, result_omitted: { reason: 'not_requested' } }],
-  ])('of %i bytes is kept for a task that only Task: Get can ask for up to 4 KiB', async (size, expected) => {
-    const { task } = await runTask((item) => succeed(item, 'x'.repeat(size)));
-    expect(task).toMatchObject({ state: 'done', ...expected });
-  });
+  ])(
+    'of %i bytes is kept for a task that only Task: Get can ask for up to 4 KiB',
+    async (size, expected) => {
+      const { task } = await runTask((item) => succeed(item, 'x'.repeat(size)));
+      expect(task).toMatchObject({ state: 'done', ...expected });
+    },
+  );
 
   test('above 16 KiB reaches the status URL and the callback whole, and is marked as expired once its payload is gone', async () => {
     const receiver = await senders.receiver(() => 200);
@@ -115,7 +118,10 @@ describe('an automatic result', () => {
       await settled(1);
       expect(await status()).toMatchObject({ state: 'done', result: LARGE });
       await world.keys.client.del(...(await payloadKeys()));
-      expect(await status()).toMatchObject({ state: 'done', result_omitted: { reason: 'expired' } });
+      expect(await status()).toMatchObject({
+        state: 'done',
+        result_omitted: { reason: 'expired' },
+      });
       expect(await status()).not.toHaveProperty('result');
     } finally {
       await server.close();
@@ -129,9 +135,14 @@ describe('an automatic result', () => {
   test('above 16 KiB lives as long as its open group, and expires with the group after the join', async () => {
     const { settled, host } = await world.consume(
       { queue: CHILDREN },
-      reporting(async (item) => (item.ref?.endsWith('/0') ? await succeed(item, LARGE) : undefined)),
+      reporting(async (item) =>
+        item.ref?.endsWith('/0') ? await succeed(item, LARGE) : undefined,
+      ),
     );
-    const parents = await startParents(world, { count: 2, settings: { deduplicationMs: 10 * DAY_MS } });
+    const parents = await startParents(world, {
+      count: 2,
+      settings: { deduplicationMs: 10 * DAY_MS },
+    });
     await settled(1);
     const group = await parents.group;
     const [base = ''] = new Keys(world.redis.prefix).group(group);
@@ -166,7 +177,9 @@ describe('an automatic result', () => {
       await report(world, item, { kind: 'complete' });
       return await succeed(item, LARGE);
     });
-    expect(Object.keys((await child()) ?? {})).not.toEqual(expect.arrayContaining([expect.stringMatching(/^result/)]));
+    expect(Object.keys((await child()) ?? {})).not.toEqual(
+      expect.arrayContaining([expect.stringMatching(/^result/)]),
+    );
     expect(await payloadKeys()).toEqual([]);
   });
 
@@ -205,20 +218,23 @@ describe('an automatic result', () => {
   });
 });
 
-test.each(RELEASES)('release %s reads a result that is a payload as a stub with its claim', async (version) => {
-  const { group, item } = await runGroup((child) => succeed(child, LARGE));
-  const release = await loadRelease(version);
-  const { engine } = release;
-  const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
-    Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
-  );
-  await release.closeIdle();
-  const result = { agent_swarm_result: { claim: expect.stringMatching(/^claim:/) } };
-  expect([task, child]).toMatchObject([
-    { state: 'done', result },
-    { state: 'done', result },
-  ]);
-});
+test.each(RELEASES)(
+  'release %s reads a result that is a payload as a stub with its claim',
+  async (version) => {
+    const { group, item } = await runGroup((child) => succeed(child, LARGE));
+    const release = await loadRelease(version);
+    const { engine } = release;
+    const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
+      Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
+    );
+    await release.closeIdle();
+    const result = { agent_swarm_result: { claim: expect.stringMatching(/^claim:/) } };
+    expect([task, child]).toMatchObject([
+      { state: 'done', result },
+      { state: 'done', result },
+    ]);
+  },
+);
 
 describe('in a Redis that is nearly full', () => {
   const MAX_MEMORY = 32 * 1024 * 1024;
@@ -253,7 +269,10 @@ describe('in a Redis that is nearly full', () => {
   test('above the limit, an output is omitted and its task is done', async () => {
     await fillTo(0.82);
     const { child } = await runGroup((item) => succeed(item, LARGE));
-    expect(await child()).toMatchObject({ state: 'done', result_omitted: { reason: 'memory_limit' } });
+    expect(await child()).toMatchObject({
+      state: 'done',
+      result_omitted: { reason: 'memory_limit' },
+    });
   });
 
   test.each([
@@ -261,17 +280,26 @@ describe('in a Redis that is nearly full', () => {
     [2000, true, 'dead_lettered'],
     [2000, false, 'done'],
     [500, true, 'done'],
-  ])('above the limit, Complete with %i bytes (version 3: %s) ends its task as %s after one run', async (size, checksMemory, state) => {
-    await fillTo(0.82);
-    const outcome = { kind: 'complete', result: 'x'.repeat(size), checksMemory } as const;
-    const { task } = await runTask((item) =>
-      report(world, item, outcome).then(
-        () => SUCCEEDED,
-        (error: Error): RunEnd => ({ kind: 'failed', error: { name: 'Error', message: error.message } }),
-      ),
-    );
-    expect(task.state).toBe(state);
-    if (state === 'done') return;
-    expect(task).toMatchObject({ reason: 'result_not_stored', message: expect.stringContaining('80 % full') });
-  });
+  ])(
+    'above the limit, Complete with %i bytes (version 3: %s) ends its task as %s after one run',
+    async (size, checksMemory, state) => {
+      await fillTo(0.82);
+      const outcome = { kind: 'complete', result: 'x'.repeat(size), checksMemory } as const;
+      const { task } = await runTask((item) =>
+        report(world, item, outcome).then(
+          () => SUCCEEDED,
+          (error: Error): RunEnd => ({
+            kind: 'failed',
+            error: { name: 'Error', message: error.message },
+          }),
+        ),
+      );
+      expect(task.state).toBe(state);
+      if (state === 'done') return;
+      expect(task).toMatchObject({
+        reason: 'result_not_stored',
+        message: expect.stringContaining('80 % full'),
+      });
+    },
+  );
 });

@@ -80,13 +80,19 @@ const NEW_DEFAULTS: Record<string, INodeParameters> = {
   'agentSwarm task complete': { result: '={{ $json }}' },
 };
 
-const withoutDefaults = (fields: object[]) => fields.map((field) => ({ ...field, default: undefined }));
+const withoutDefaults = (fields: object[]) =>
+  fields.map((field) => ({ ...field, default: undefined }));
 
-test.each(NODES)('version 3 of $displayName has the same fields as version 2.1', ({ properties }) => {
-  expect(withoutDefaults(fieldsIn(3, properties))).toEqual(withoutDefaults(fieldsIn(2.1, properties)));
-  // Version 2 has another form, which shows that the comparison detects a difference.
-  expect(fieldsIn(3, properties)).not.toEqual(fieldsIn(2, properties));
-});
+test.each(NODES)(
+  'version 3 of $displayName has the same fields as version 2.1',
+  ({ properties }) => {
+    expect(withoutDefaults(fieldsIn(3, properties))).toEqual(
+      withoutDefaults(fieldsIn(2.1, properties)),
+    );
+    // Version 2 has another form, which shows that the comparison detects a difference.
+    expect(fieldsIn(3, properties)).not.toEqual(fieldsIn(2, properties));
+  },
+);
 
 test.each(FORMS)(
   'version 3 of %s has the defaults of version 2.1, except those that are listed',

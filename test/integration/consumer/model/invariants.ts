@@ -153,7 +153,9 @@ function readCall(script: string, args: readonly string[], index: number) {
     FENCED.has(script) ||
     script === 'extendLease' ||
     // Complete and a success are accepted from any run.
-    (script === reportOutcomeScript.name && args[0] !== 'complete' && !args[1]?.includes('succeeded'));
+    (script === reportOutcomeScript.name &&
+      args[0] !== 'complete' &&
+      !args[1]?.includes('succeeded'));
   const find = (form: RegExp) => args.filter((arg) => form.test(arg))[index];
   return {
     fence: isFenced ? find(/^\d{16}$/) : undefined,
@@ -237,7 +239,10 @@ function brokenInvariants(transition: Transition): string[] {
     ],
     [after.result === undefined || isCompleted(after), 'only a completed task has a result'],
     [
-      before.result === undefined || after.result === before.result || isNewTask || rankOf(after) > rankOf(before),
+      before.result === undefined ||
+        after.result === before.result ||
+        isNewTask ||
+        rankOf(after) > rankOf(before),
       'a result is replaced only by one of a higher rank',
     ],
     [

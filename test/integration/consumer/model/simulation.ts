@@ -8,7 +8,11 @@ import type { DeliveryItem } from '../../../../src/domain/host';
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { fingerprint } from '../../../../src/domain/reference';
 import { outputOf } from '../../tasks/outputs';
-import { type NodeOutcome, reportExecutionEnd, reportOutcome } from '../../../../src/tasks/reportOutcome';
+import {
+  type NodeOutcome,
+  reportExecutionEnd,
+  reportOutcome,
+} from '../../../../src/tasks/reportOutcome';
 import { readToken } from '../../../../src/tasks/token';
 import type { TaskOutput } from '../../../../src/domain/result';
 import type { LiveToken } from '../../../../src/domain/task';

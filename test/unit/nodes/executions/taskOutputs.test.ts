@@ -1,4 +1,9 @@
-import type { IDataObject, IExecuteFunctions, INodeExecutionData, IRunExecutionData } from 'n8n-workflow';
+import type {
+  IDataObject,
+  IExecuteFunctions,
+  INodeExecutionData,
+  IRunExecutionData,
+} from 'n8n-workflow';
 
 import { taskOutputsOf } from '../../../../nodes/executions/taskOutputs';
 import { requestOutput } from '../../../../nodes/internals/lastOutput';
@@ -27,11 +32,20 @@ const NODES = {
 /** The record of an execution that began with these tasks. */
 function recordOf(keys: readonly string[], runs: readonly Run[]): IRunExecutionData {
   const flow = {};
-  const context = { workflow: { nodes: NODES }, getNode: () => ({ name: 'Trigger' }), getContext: () => flow };
+  const context = {
+    workflow: { nodes: NODES },
+    getNode: () => ({ name: 'Trigger' }),
+    getContext: () => flow,
+  };
   requestOutput(context as unknown as IExecuteFunctions);
   const main = [keys.map((key, at) => item(taskItem(key), at))];
-  const runData: Record<string, object[]> = { Trigger: [{ startTime: 0, source: [], data: { main } }] };
-  for (const [at, [node, [previousNode, previousNodeOutput, previousNodeRun], ...outputs]] of runs.entries()) {
+  const runData: Record<string, object[]> = {
+    Trigger: [{ startTime: 0, source: [], data: { main } }],
+  };
+  for (const [
+    at,
+    [node, [previousNode, previousNodeOutput, previousNodeRun], ...outputs],
+  ] of runs.entries()) {
     const source = [{ previousNode, previousNodeOutput, previousNodeRun }];
     (runData[node] ??= []).push({ startTime: at + 1, source, data: { main: outputs } });
   }
@@ -55,7 +69,11 @@ test.each<[string, Run[], unknown]>([
   ['one item is its JSON', [['Set', ['Trigger'], [item(ONE, 0)]]], ONE],
   ['several items is a list', [['Split', ['Trigger'], [item(ONE), item(TWO)]]], [ONE, TWO]],
   ['no items is none', [['Split', ['Trigger'], []]], 'none'],
-  ['an If has the items of both outputs', [['If', ['Trigger'], [item(ONE)], [item(TWO)]]], [ONE, TWO]],
+  [
+    'an If has the items of both outputs',
+    [['If', ['Trigger'], [item(ONE)], [item(TWO)]]],
+    [ONE, TWO],
+  ],
   ['a Filter lacks what it discarded', [['Filter', ['Trigger'], [item(ONE)], [item(TWO)]]], ONE],
   ['a sub-workflow that is not waited for is none', [['Call', ['Trigger'], [item(ONE)]]], 'none'],
   [
@@ -78,7 +96,13 @@ test.each<[string, Run[], unknown]>([
   ],
   [
     'a node that copies the delivery lacks it at any depth',
-    [['Set', ['Trigger'], [item({ all: [taskItem('a')], text: `is ${deliveryOf('a')}`, swarm: 'bees' })]]],
+    [
+      [
+        'Set',
+        ['Trigger'],
+        [item({ all: [taskItem('a')], text: `is ${deliveryOf('a')}`, swarm: 'bees' })],
+      ],
+    ],
     { all: [{ task_id: 'a' }], text: 'is ***', swarm: 'bees' },
   ],
   ['a circular value is omitted', [['Code', ['Trigger'], [item(circular)]]], 'not_json'],
@@ -107,7 +131,11 @@ test.each<[string, Run[], unknown[]]>([
     ],
     ['none', TWO],
   ],
-  ['are omitted without pairing', [['Code', ['Trigger'], [item(ONE), item(TWO), item(TWO)]]], UNPAIRED],
+  [
+    'are omitted without pairing',
+    [['Code', ['Trigger'], [item(ONE), item(TWO), item(TWO)]]],
+    UNPAIRED,
+  ],
   ['are omitted after Aggregate', [['Aggregate', ['Trigger'], [item(ONE, 0, 1)]]], UNPAIRED],
   [
     'are omitted after a summary that n8n paired with the first item',
