@@ -1,6 +1,7 @@
 -- Records the outcome of a task that a node reports, or the end of its execution. The first Complete counts, also from
--- a run that no longer owns the task, and the first result, also for a task that is done (see shared/result).
--- Every other outcome needs the current fence, and the first one counts. Nothing changes a task that has another fingerprint by now.
+-- a run that no longer owns the task, and the first result, also for a task that is done (see shared/result). Every
+-- other outcome needs the current fence, and the first one counts. Nothing changes a task that has another fingerprint
+-- by now.
 --
 -- An outcome that a node reported has precedence over the end of its execution. An execution that ended well after its
 -- run lost the task counts like a Complete, unless the task was canceled, or the run is marked as not done. It does not
@@ -26,7 +27,7 @@
 -- include tasks/publishOutcome
 -- include tasks/result
 local key, outcome, data, fence, digits, task_key = KEYS[1], ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
-local ended_well, output = ARGV[8] == '1', ARGV[11]
+local ended_well, output = ARGV[8] == '1', ARGV[11] or ''
 local task = read_fields(key, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
   'answers', 'retry_id', 'callbacks', 'occupied', 'result_source')
 local state, group = task.state or '', task.group or ''
