@@ -1,4 +1,4 @@
-import type { IExecuteFunctions, IRunExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type Origin, readTraceparent, sha256 } from '../../src';
 import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
@@ -9,6 +9,7 @@ import {
   earlierOutput,
   executionIdentity,
   type ExecutionIdentity,
+  type ExecutionRecord,
   identityIn,
 } from '../internals/executionRecord';
 import type { Parameters, Read } from '../shared/parameters';
@@ -118,7 +119,7 @@ export function nameOfExecution(context: OriginContext): Exclude<Origin, 'event'
 export const nameOfCaller = (caller: Caller): string =>
   uniqueName(caller, `execution ${caller.id}`);
 
-export const nameOfRecord = (id: string, record: IRunExecutionData): string =>
+export const nameOfRecord = (id: string, record: ExecutionRecord): string =>
   uniqueName(identityIn(record), `execution ${id}`);
 
 /**

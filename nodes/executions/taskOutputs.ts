@@ -1,8 +1,9 @@
-import type { INodeExecutionData, IRunExecutionData } from 'n8n-workflow';
+import type { INodeExecutionData } from 'n8n-workflow';
 
 import { claimsWithin, creatorOf, type TaskOutput } from '../../src';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { nameOfRecord } from './origin';
+import type { ExecutionRecord } from '../internals/executionRecord';
 import { lastOutputs } from '../internals/lastOutput';
 
 /**
@@ -12,7 +13,7 @@ import { lastOutputs } from '../internals/lastOutput';
  */
 export function taskOutputsOf(
   execution: string,
-  record: IRunExecutionData,
+  record: ExecutionRecord,
 ): ReadonlyMap<string, TaskOutput> | undefined {
   try {
     return readOutputs(execution, record);
@@ -24,7 +25,7 @@ export function taskOutputsOf(
 
 function readOutputs(
   execution: string,
-  record: IRunExecutionData,
+  record: ExecutionRecord,
 ): Map<string, TaskOutput> | undefined {
   const all = lastOutputs(record);
   if (!all) return undefined;

@@ -10,6 +10,9 @@ import { undeclared } from './context';
 
 /* Reads n8n's record of the running execution, and the records of the executions that called it. */
 
+/** The record of an execution. Code outside this folder only passes it on. */
+export type ExecutionRecord = IRunExecutionData;
+
 /** What an execution can be recognized by, also in a record that was read from n8n's database. */
 export interface ExecutionIdentity {
   /** A secret that n8n draws before the execution starts. n8n before 2.14 has none. */

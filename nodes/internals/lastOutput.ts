@@ -3,6 +3,7 @@ import type {
   IExecuteFunctions,
   INode,
   INodeExecutionData,
+  IPairedItemData,
   IRunExecutionData,
   ISourceData,
   ITaskData,
@@ -56,9 +57,8 @@ interface NodeRun {
   readonly task: ITaskData;
 }
 
-/** The index of the trigger's item that an item comes from, or `MIXED` if it comes from several or nobody knows. */
-type Origin = number;
-const MIXED = -1;
+/** The indexes of the trigger's items that an item may come from. */
+type Origins = ReadonlySet<number>;
 
 /** Undefined without `requestOutput`. */
 export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined {
@@ -76,14 +76,16 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
     const items = runs.filter(({ node }) => node === lastNodeExecuted).flatMap(finalItems);
     return starts.map((start) => ({ start, items }));
   }
-  const { origins, inputs } = traceOrigins(runs, plan.trigger);
+  const { origins, handled } = traceOrigins(runs, plan.trigger, new Set(starts.keys()));
   return starts.map((start, own) => {
     // The tasks of a batch may take different branches, so each has its own last node.
-    const reached = runs.filter((run) => inputs.get(run)?.has(own) || inputs.get(run)?.has(MIXED));
+    const reached = runs.filter((run) => handled.get(run)?.has(own));
     const last = reached.at(-1)?.node;
-    const items = reached.filter(({ node }) => node === last).flatMap(finalItems);
-    const isMixed = items.some((item) => origins.get(item) === MIXED);
-    return { start, items: isMixed ? undefined : items.filter((one) => origins.get(one) === own) };
+    const items = reached
+      .filter(({ node }) => node === last)
+      .flatMap(finalItems)
+      .filter((item) => origins.get(item)?.has(own));
+    return { start, items: items.every((one) => origins.get(one)?.size === 1) ? items : undefined };
   });
 }
 
@@ -110,41 +112,49 @@ function finalItemsOf(
     });
 }
 
-/** Follows paired items from the trigger on. @returns the origin of each output item, and those of each run's input */
-function traceOrigins(runs: readonly NodeRun[], trigger: string) {
-  const origins = new Map<INodeExecutionData, Origin>();
-  const inputs = new Map<NodeRun, ReadonlySet<Origin>>();
-  const byOutput = new Map<string, readonly Origin[]>();
+/** Follows paired items from the trigger on. @returns the origins of each output item, and all that each run handled */
+function traceOrigins(runs: readonly NodeRun[], trigger: string, everyone: Origins) {
+  const origins = new Map<INodeExecutionData, Origins>();
+  const handled = new Map<NodeRun, Origins>();
+  const byOutput = new Map<string, readonly Origins[]>();
+  const itemsFrom = (source: ISourceData | null | undefined) =>
+    source ? (byOutput.get(sourceId(source)) ?? [everyone]) : [];
   for (const run of runs) {
-    const outputs = run.task.data?.main ?? [];
-    const isTrigger = run.node === trigger;
-    const given = isTrigger
-      ? [(outputs[0] ?? []).map((_item, at) => at)]
-      : run.task.source.map((source) =>
-          source ? (byOutput.get(sourceId(source)) ?? [MIXED]) : [],
-        );
-    const all = new Set(given.flat());
-    inputs.set(run, all);
+    const { source, data } = run.task;
+    const outputs = data?.main ?? [];
+    const anyInput = union(source.flatMap(itemsFrom));
+    const unknown = anyInput.size > 0 ? anyInput : everyone;
     // n8n pairs the only item of a node that sets no pairing with its first input item, even if it summarizes all of them.
     const isSummary = outputs.length === 1 && outputs[0]?.length === 1;
-    const originOf = (item: INodeExecutionData, at: number): Origin => {
-      if (isTrigger) return at;
-      if (all.size === 1) return only(all);
+    const originsOf = (item: INodeExecutionData, at: number): Origins => {
+      if (run.node === trigger) return new Set([at]);
       const pairs = pairsOf(item);
-      if (isSummary && pairs.every((pair) => pair.item === 0 && !pair.input)) return MIXED;
-      return only(new Set(pairs.map(({ item: from, input = 0 }) => given[input]?.[from] ?? MIXED)));
+      if (pairs.length === 0) return unknown;
+      const traced = pairs.map(({ item: from, input = 0, sourceOverwrite }) => {
+        // Loop Over Items returns items of earlier inputs.
+        if (sourceOverwrite) return itemsFrom(sourceOverwrite)[from] ?? everyone;
+        const isGuess = isSummary && from === 0 && input === 0;
+        return isGuess ? unknown : (itemsFrom(source[input])[from] ?? unknown);
+      });
+      return union(traced);
     };
-    outputs.forEach((items, output) => {
-      const found = (items ?? []).map(originOf);
-      items?.forEach((item, at) => origins.set(item, found[at] ?? MIXED));
-      byOutput.set(outputId(run.node, run.index, output), found);
+    const found = outputs.map((items) => (items ?? []).map(originsOf));
+    found.forEach((each, output) => {
+      byOutput.set(outputId(run.node, run.index, output), each);
+      outputs[output]?.forEach((item, at) => origins.set(item, each[at] ?? unknown));
     });
+    handled.set(run, union([anyInput, ...found.flat()]));
   }
-  return { origins, inputs };
+  return { origins, handled };
 }
 
-const only = (origins: ReadonlySet<Origin>): Origin =>
-  origins.size === 1 ? ([...origins][0] ?? MIXED) : MIXED;
+/** Many items share one set, which is read once. */
+function union(sets: readonly Origins[]): Origins {
+  const [first, ...others] = new Set(sets);
+  return first && others.length === 0
+    ? first
+    : new Set([first ?? [], ...others].flatMap((one) => [...one]));
+}
 
-const pairsOf = ({ pairedItem = [] }: INodeExecutionData) =>
+const pairsOf = ({ pairedItem = [] }: INodeExecutionData): IPairedItemData[] =>
   [pairedItem].flat().map((pair) => (typeof pair === 'number' ? { item: pair } : pair));

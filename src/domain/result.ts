@@ -74,7 +74,7 @@ const stubSchema = z.object({
 
 export type ResultStub = z.infer<typeof stubSchema>;
 
-export const toStub = (stub: ResultStub): Json => ({ [STUB_KEY]: stub }) as Json;
+export const toStub = (stub: ResultStub): Json => ({ [STUB_KEY]: stub });
 
 export const omitted = (reason: OmissionReason): StoredResult => ({
   result: toStub({ omitted: reason }),

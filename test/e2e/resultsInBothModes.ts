@@ -167,6 +167,29 @@ export function testResults(mode: SharedMode): void {
     },
   );
 
+  test.concurrent(
+    'each task of a batch gets its own item from a loop over all of them',
+    async () => {
+      const nodes = [
+        builtIn('Loop', 'splitInBatches', 3, { options: {} }),
+        set('Name', '{ of: $json.task_id }'),
+      ];
+      const links = [
+        ...inTurn('Trigger', 'Loop'),
+        { from: 'Loop', to: 'Name', output: 1 },
+        ...inTurn('Name', 'Loop'),
+      ];
+      await worker('loop', nodes, {
+        trigger: { batching: { batchSize: 3, batchWaitMs: 60_000 } },
+        links,
+      });
+      const ids = ['a', 'b', 'c'];
+      for (const id of ids) await send('loop', id);
+      const ended = await Promise.all(ids.map((id) => taskIn('loop', id)));
+      expect(ended.map(({ result }) => result)).toEqual(ids.map((id) => ({ of: id })));
+    },
+  );
+
   test.concurrent.each([
     ['all', { result: { after: 'the wait' } }],
     ['none', { result: undefined, result_omitted: { reason: 'not_reported' } }],

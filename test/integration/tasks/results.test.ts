@@ -288,9 +288,9 @@ describe('in a Redis that is nearly full', () => {
       const { task } = await runTask((item) =>
         report(world, item, outcome).then(
           () => SUCCEEDED,
-          (error: Error): RunEnd => ({
+          (error: unknown): RunEnd => ({
             kind: 'failed',
-            error: { name: 'Error', message: error.message },
+            error: { name: 'Error', message: String(error) },
           }),
         ),
       );

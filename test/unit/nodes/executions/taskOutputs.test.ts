@@ -110,6 +110,12 @@ test.each<[string, Run[], unknown]>([
   expect(resultsOf(['a'], ...runs)).toEqual([result]);
 });
 
+/** An item that Loop Over Items has kept from an earlier input. */
+const kept = (json: IDataObject, at: number, previousNode: string, previousNodeRun = 0) => ({
+  json,
+  pairedItem: { item: at, sourceOverwrite: { previousNode, previousNodeRun } },
+});
+
 const UNPAIRED = ['not_paired', 'not_paired'];
 
 test.each<[string, Run[], unknown[]]>([
@@ -136,6 +142,17 @@ test.each<[string, Run[], unknown[]]>([
     [['Code', ['Trigger'], [item(ONE), item(TWO), item(TWO)]]],
     UNPAIRED,
   ],
+  [
+    'follow the items of a loop through its passes',
+    [
+      ['Loop', ['Trigger'], [], [item({}, 0)]],
+      ['Set', ['Loop', 1, 0], [item(ONE, 0)]],
+      ['Loop', ['Set', 0, 0], [], [kept({}, 1, 'Trigger')]],
+      ['Set', ['Loop', 1, 1], [item(TWO, 0)]],
+      ['Loop', ['Set', 0, 1], [kept(ONE, 0, 'Set', 0), kept(TWO, 0, 'Set', 1)], []],
+    ],
+    [ONE, TWO],
+  ],
   ['are omitted after Aggregate', [['Aggregate', ['Trigger'], [item(ONE, 0, 1)]]], UNPAIRED],
   [
     'are omitted after a summary that n8n paired with the first item',
@@ -152,6 +169,16 @@ test.each<[string, Run[], unknown[]]>([
   ],
 ])('the results of a batch %s', (_title, runs, results) => {
   expect(resultsOf(['a', 'b'], ...runs)).toEqual(results);
+});
+
+test('tasks that are merged in one branch do not affect the result of a task in an earlier branch', () => {
+  const runs: Run[] = [
+    ['If', ['Trigger'], [item({}, 0)], [item({}, 1), item({}, 2)]],
+    ['True', ['If', 0], [item(ONE, 0)]],
+    ['Aggregate', ['If', 1], [item({}, 0, 1)]],
+    ['Set', ['Aggregate'], [item(TWO, 0)]],
+  ];
+  expect(resultsOf(['a', 'b', 'c'], ...runs)).toEqual([ONE, ...UNPAIRED]);
 });
 
 test('an execution whose trigger did not ask for its output has no results', () => {
