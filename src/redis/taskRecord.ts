@@ -96,6 +96,14 @@ const FIELDS = {
   batchSize: counter('tasks'),
   /** Without a heartbeat by then, the process that runs the execution counts as lost. */
   heartbeatUntil: number('heard_until'),
+  /** Until when the heartbeat of an execution that waited in place is valid, and the fence of its attempt. */
+  inPlace: {
+    names: ['in_place'],
+    decode(stored: Stored): { readonly fence: number; readonly until: number } | undefined {
+      const [fence, until] = stored.in_place?.split(' ').map(Number) ?? [];
+      return fence === undefined || until === undefined ? undefined : { fence, until };
+    },
+  },
   /** Start of the last attempt, unless it was the first. */
   lastStartedAt: number('last_started'),
   /** Fences of attempts whose execution may succeed without having completed the task; space-separated. */

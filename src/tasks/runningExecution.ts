@@ -6,6 +6,7 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import type { ExecutionEnd } from '../domain/outcome';
 import type { LiveToken } from '../domain/task';
+import { InPlaceWait } from './inPlaceWait';
 import { reportExecutionEnd } from './reportOutcome';
 
 export interface FollowedExecution {
@@ -46,15 +47,25 @@ export async function followExecution(
   const renew = () =>
     withRedis((redis) => Promise.all(kept.map((token) => extend(redis, token, leaseMs))));
   const renewing = setInterval(() => void renew().catch(() => undefined), leaseMs / 3).unref();
+  const onBegin = () => clearTimeout(timeout);
+  const inPlace = new InPlaceWait(withRedis, kept, { execution, leaseMs, onBegin });
   const record = async (end: ExecutionEnd): Promise<void> => {
-    if (!end.outputs) clearInterval(renewing);
+    const stopRenewing = () => {
+      clearInterval(renewing);
+      inPlace.stop();
+    };
+    // Storing a result may take long, and the task must not be taken over meanwhile.
+    if (!end.outputs) stopRenewing();
     const recording = retryWhileUnavailable(
-      () => withRedis((redis) => recordEnd(redis, kept, end)),
+      () =>
+        withRedis((redis) =>
+          inPlace.hasBegun ? inPlace.recordEnd(redis, end) : recordEnd(redis, kept, end),
+        ),
       { limitMs: REPORT_WAIT_MS },
     );
     const waitMs = end.outputs ? REPORT_WAIT_MS : REDIS_WAIT_MS;
     await withTimeout(waitMs, recording, late).catch(() => undefined);
-    clearInterval(renewing);
+    stopRenewing();
   };
   const message = `the execution did not end within ${taskTimeoutMs / 1000} s`;
   const timeout = setTimeout(

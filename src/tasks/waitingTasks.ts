@@ -6,8 +6,8 @@ import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript, takeDueScript } from '../redis/dueSet';
 import { readTask } from '../redis/taskRecord';
 import type { ExecutionEnd } from '../domain/outcome';
+import { reportEndAfterWait } from './inPlaceWait';
 import { tokenOf } from './token';
-import { recordOutcome, reportExecutionEnd } from './reportOutcome';
 
 interface WaitingTasksOptions {
   readonly redis: RedisClient;
@@ -35,14 +35,30 @@ const MAX_BACKOFF_MS = 3_600_000;
 /** A task that has waited for a time is checked again after this part of it. */
 const BACKOFF_FACTOR = 0.2;
 
-const WAIT_FIELDS = ['state', 'fence', 'fingerprint', 'execution', 'retryAt', 'batchSize'] as const;
+const WAIT_FIELDS = [
+  'state',
+  'fence',
+  'fingerprint',
+  'execution',
+  'retryAt',
+  'batchSize',
+  'inPlace',
+] as const;
+
+const VANISHED: ExecutionEnd = {
+  kind: 'failed',
+  error: { name: 'Error', message: 'its n8n process vanished while the execution waited in place' },
+};
 
 /**
  * Finds out how executions ended after a Wait node. n8n reports that end to no trigger, but its record of the execution
  * has it. The longer a task waits, the less often it is checked, so that thousands of tasks that wait for days cost
- * little.
+ * little. An execution that waits in place reports its own end, so only its heartbeat is checked.
  */
 export class WaitingTasks extends Sweeper {
+  /** By task key, the overdue heartbeat that the last check found. */
+  private readonly overdue = new Map<string, number>();
+
   constructor(private readonly options: WaitingTasksOptions) {
     super(options.everyMs, () => this.checkDue(), options.onUnavailable);
   }
@@ -55,6 +71,7 @@ export class WaitingTasks extends Sweeper {
   /** Its end is known. */
   async remove(key: string): Promise<void> {
     const { redis, queueId } = this.options;
+    this.overdue.delete(key);
     await redis.ask((client) => client.zrem(redis.keys.waits(queueId), key));
   }
 
@@ -77,17 +94,24 @@ export class WaitingTasks extends Sweeper {
       execution,
       retryAt = 0,
       batchSize,
+      inPlace,
     } = await readTask(redis, { queueId, key }, ...WAIT_FIELDS);
     // A task is added before its wait is recorded. If it were removed in between, nobody would ask for its end.
     if (state === 'running') return await this.checkIn(key, MIN_BACKOFF_MS);
     if (state === 'waiting' && fence !== undefined && fingerprint) {
-      const end = execution
+      const heartbeat = inPlace?.fence === fence ? inPlace.until : undefined;
+      const aliveMs = heartbeat === undefined ? 0 : this.aliveFor(key, heartbeat);
+      if (aliveMs > 0) return await this.checkIn(key, aliveMs);
+      const saved = execution
         ? await host.endOf?.(execution).catch((error: unknown): ExecutionEnd => {
             unreadable(execution, error);
             // n8n's database may be unavailable, so it is checked again, ever less often.
             return { kind: 'waiting' };
           })
         : undefined;
+      // After a crash the record looks like that of a running execution. That of a suspended one has a date.
+      const isUnfinished = !saved || (saved.kind === 'waiting' && saved.untilMs === undefined);
+      const end = heartbeat !== undefined && isUnfinished ? VANISHED : saved;
       const waitedMs = currentTime() - (retryAt - waitLimitMs);
       if (end && end.kind !== 'waiting' && execution && (await this.isForeign(execution, key))) {
         return await this.checkIn(key, nextCheck(waitedMs, undefined));
@@ -97,20 +121,8 @@ export class WaitingTasks extends Sweeper {
         return;
       }
       const token = tokenOf(queueId, { key, fence }, fingerprint);
-      if (!end) {
-        endUnknown(key, execution);
-      } else if (end.kind === 'failed' && batchSize > 1) {
-        // The failure of an execution with several tasks does not show which of them caused it. Each runs again, alone.
-        const { message } = end.error;
-        await recordOutcome(redis, token, {
-          kind: 'retry_later',
-          afterMs: 0,
-          counts: false,
-          message,
-        });
-      } else {
-        await reportExecutionEnd(redis, token, end);
-      }
+      if (!end) endUnknown(key, execution);
+      else await reportEndAfterWait(redis, token, end, batchSize);
     }
     await this.remove(key);
   }
@@ -118,6 +130,22 @@ export class WaitingTasks extends Sweeper {
   /** Installations that start from copies of one database consume the same queues, and their execution IDs collide. */
   private async isForeign(execution: string, key: string): Promise<boolean> {
     return (await this.options.host.isForeign?.(execution, key).catch(() => true)) ?? false;
+  }
+
+  /**
+   * An overdue heartbeat gets one more lease: after a Redis outage this check may come before the next heartbeat.
+   *
+   * @returns ms until the next check; 0 when the heartbeat has stopped
+   */
+  private aliveFor(key: string, heartbeatUntil: number): number {
+    const leftMs = heartbeatUntil - currentTime();
+    if (leftMs > 0) {
+      this.overdue.delete(key);
+      return Math.ceil(leftMs);
+    }
+    if (this.overdue.get(key) === heartbeatUntil) return 0;
+    this.overdue.set(key, heartbeatUntil);
+    return Math.ceil(3 * this.options.everyMs);
   }
 
   private async checkIn(key: string, ms: number): Promise<void> {

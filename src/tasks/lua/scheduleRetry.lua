@@ -7,13 +7,19 @@
 --   envelope (the task as JSON, '' for none), the outcome that this settles (`ended` for the end of an execution).
 -- Reply: retry_scheduled, or an answer of shared/endRun.
 -- include tasks/endRun
+-- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName
 local key, fence, new_state, from, retry_id, fingerprint = KEYS[1], ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[8]
 local delay_ms, ttl, envelope = tonumber(ARGV[5]), tonumber(ARGV[9]), ARGV[11]
 local task = read_fields(key, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'call', 'answers',
-  'callbacks')
+  'callbacks', 'outcome_data')
 if task.state == new_state and task.retry_id == retry_id then return 'retry_scheduled' end
+-- An execution that waits in place may end before the start of that wait is settled. Its end must not be discarded.
+local has_ended = task.outcome == 'ended' and not string.find(task.outcome_data or '', '"end":{[^{}]*"kind":"waiting"')
+if new_state == 'waiting' and has_ended and task.state == 'running' and task.fence == fence and not is_other_content(task, fingerprint) then
+  return 'outcome_pending'
+end
 local other = end_run(key, task, fence, fingerprint, ARGV[12], ttl)
 if other then return other end
 redis.call('HSET', key, 'state', new_state, 'fence', fence, 'from', from, 'retry_id', retry_id, 'retry_at', int(now_ms + delay_ms), 'published', 0,

@@ -20,7 +20,9 @@ export async function complete(simulation: Simulation, ends: readonly RunEnd[]):
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     await makeAllCalls(simulation);
     const [run] = simulation.liveRuns;
-    if (run) {
+    if (run?.inPlace) {
+      await simulation.endInPlace(run, ends[ended++ % ends.length] as RunEnd);
+    } else if (run) {
       simulation.endRun(run, ends[ended++ % ends.length] as RunEnd);
     } else if (broker.ready.length > 0) {
       simulation.process(round).take(0);

@@ -139,6 +139,19 @@ const endRun = event(
   },
 );
 
+const waitInPlace = event(
+  'a run begins to wait in place',
+  ifRunning,
+  { run: index, isHeard: fc.boolean(), steps },
+  async (simulation, { run: back, isHeard, steps }) => {
+    const run = simulation.run(back, simulation.liveRuns);
+    await simulation.waitInPlace(run);
+    await simulation.notify(isHeard);
+    await settled();
+    await run.process.steps(steps);
+  },
+);
+
 const failOver = event(
   'fail a run; a failover of Redis loses the record of its retry',
   ifRunning,
@@ -403,6 +416,7 @@ export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 4, arbitrary: crashWithMessage },
   { weight: 12, arbitrary: call },
   { weight: 14, arbitrary: endRun },
+  { weight: 6, arbitrary: waitInPlace },
   { weight: 4, arbitrary: failOver },
   { weight: 9, arbitrary: report },
   { weight: 6, arbitrary: succeedWithOutput },

@@ -23,6 +23,7 @@ type Field =
   | 'retry_at'
   | 'retry_id'
   | 'outcome'
+  | 'outcome_data'
   | 'dead_id'
   | 'published'
   | 'past'
@@ -227,6 +228,13 @@ function brokenInvariants(transition: Transition): string[] {
       'only a new lease has a new fence',
     ],
     [!isLeased || before.fence === after.fence, 'a lease that has not expired is not taken away'],
+    [
+      before.state !== 'running' ||
+        after.state !== 'waiting' ||
+        before.outcome !== 'ended' ||
+        String(before.outcome_data).includes('"kind":"waiting"'),
+      'a task whose execution has ended does not begin to wait',
+    ],
     [!settlesAnother || isUnchanged, 'a recorded outcome decides'],
     [
       !isOfOtherContent || isSame(withPast, { past: '', ...after }),

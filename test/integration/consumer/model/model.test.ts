@@ -97,6 +97,16 @@ describe('a task ends once although', () => {
     await simulation.notify(false);
   }
 
+  test('its execution ends while the start of its wait in place is being settled', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      await simulation.waitInPlace(simulation.run());
+      await simulation.notify(true);
+      await simulation.end(SUCCEEDED, 9);
+      expect(await simulation.hashOf('a')).toMatchObject({ state: 'done' });
+    });
+  });
+
   test('no process heard that a run reported Retry Later and then Complete', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);

@@ -13,6 +13,7 @@ import {
   reportExecutionEnd,
   reportOutcome,
 } from '../../../../src/tasks/reportOutcome';
+import { InPlaceWait } from '../../../../src/tasks/inPlaceWait';
 import { readToken } from '../../../../src/tasks/token';
 import type { TaskOutput } from '../../../../src/domain/result';
 import type { LiveToken } from '../../../../src/domain/task';
@@ -58,6 +59,7 @@ export interface SimulatedRun {
   completed: boolean;
   /** Its Task Timeout passed long ago, so that it no longer extends its lease. */
   isOverdue?: boolean;
+  inPlace?: InPlaceWait;
 }
 
 /** Processes with the real consumer code, a simulated RabbitMQ, and a real Redis under a queue id of its own. */
@@ -120,7 +122,8 @@ export class Simulation {
 
   /** A run ends, and its process makes some steps. */
   async end(end: RunEnd, steps: number, run = this.run()): Promise<void> {
-    this.endRun(run, end);
+    if (run.inPlace) await this.endInPlace(run, end);
+    else this.endRun(run, end);
     await settled();
     await run.process.steps(steps);
   }
@@ -129,6 +132,21 @@ export class Simulation {
     run.end?.(end);
     run.end = undefined;
     run.succeeded = end.kind === 'succeeded';
+  }
+
+  /** The execution begins to wait in place, and keeps running. */
+  async waitInPlace(run: SimulatedRun): Promise<void> {
+    // The simulation sends no further heartbeats.
+    const options = { execution: randomUUID(), leaseMs: 2 ** 31, onBegin: () => undefined };
+    run.inPlace ??= new InPlaceWait((operation) => operation(this.redis), [run.token], options);
+    await run.inPlace.begin();
+  }
+
+  /** An execution that has waited in place reports its end itself. */
+  async endInPlace(run: SimulatedRun, end: RunEnd): Promise<void> {
+    run.inPlace?.stop();
+    await run.inPlace?.recordEnd(this.redis, end);
+    this.endRun(run, end);
   }
 
   /** A node of the run reports an outcome. */

@@ -1,0 +1,11 @@
+-- The heartbeat of an execution that keeps running while its task is in the state `waiting`.
+--
+-- KEYS: the task hash. ARGV: fence; ms until the next heartbeat is overdue, 0 when the execution was suspended and sends no more.
+-- Reply: 1, or 0 when the run no longer owns the task.
+-- include redis/clock
+-- include redis/fields
+local key, fence, ms = KEYS[1], ARGV[1], tonumber(ARGV[2])
+local task = read_fields(key, 'state', 'fence')
+if (task.state ~= 'running' and task.state ~= 'waiting') or task.fence ~= fence then return 0 end
+if ms == 0 then redis.call('HDEL', key, 'in_place') else redis.call('HSET', key, 'in_place', fence .. ' ' .. int(now_ms + ms)) end
+return 1

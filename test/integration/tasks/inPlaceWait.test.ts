@@ -1,0 +1,90 @@
+import { randomUUID } from 'node:crypto';
+
+import type { RunEnd } from '../../../src/domain/outcome';
+import { withRedisOf } from '../../../src/redis/client';
+import { readTask } from '../../../src/redis/taskRecord';
+import { beginInPlaceWait } from '../../../src/tasks/inPlaceWait';
+import { followExecution } from '../../../src/tasks/runningExecution';
+import { liveToken, SUCCEEDED } from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { TestHost, type TriggerOptions, worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+const QUEUE = 'plans';
+const LEASE_MS = 3000;
+const FAILURE: RunEnd = { kind: 'failed', error: { name: 'Error', message: 'no' } };
+
+/** Starts an execution that waits in place. n8n's record shows it as running, and its trigger never hears of its end. */
+async function startWaiting(options: TriggerOptions = {}, taskTimeoutMs = 60_000) {
+  const { batchSize: tasks = 1 } = options;
+  const endOf = jest.fn(() => Promise.resolve<RunEnd>({ kind: 'waiting' }));
+  const host = Object.assign(new TestHost(() => undefined), { endOf });
+  const trigger = await world.consume({ queue: QUEUE, leaseMs: LEASE_MS, ...options }, host);
+  for (let index = 0; index < tasks; index += 1) {
+    await world.plain.publish(QUEUE, { task_id: `plan-${index}`, intent: 'x', tenant: 'acme' });
+  }
+  await host.started(1);
+  const tokens = host.runs[0]?.items.map(liveToken) ?? [];
+  const withRedis = withRedisOf(world.redis);
+  const process = { isAlive: true };
+  const execution = randomUUID();
+  const followed = await followExecution(
+    (operation) => (process.isAlive ? withRedis(operation) : Promise.reject(new Error('killed'))),
+    tokens,
+    { execution, leaseMs: 600, taskTimeoutMs },
+  );
+  ends.push(async () => {
+    process.isAlive = false;
+    await followed.ended(SUCCEEDED);
+  });
+  await beginInPlaceWait(execution);
+  await trigger.settled(tasks);
+  const task = () =>
+    withRedis((redis) => readTask(redis, tokens[0] as never, 'state', 'inPlace', 'retryId'));
+  return { host, trigger, followed, execution, process, task, endOf };
+}
+
+const ends: (() => Promise<void>)[] = [];
+afterEach(() => Promise.all(ends.splice(0).map((end) => end())));
+
+test('a task that waits in place leaves its slot and its tenant permit to the next task, and ends with its execution', async () => {
+  const { host, trigger, followed, task } = await startWaiting({ prefetch: 1, tenantAtOnce: 1 });
+  await world.plain.publish(QUEUE, { task_id: 'child', intent: 'x', tenant: 'acme' });
+  await host.started(2);
+  await followed.ended(SUCCEEDED);
+  await trigger.event('settled', ({ result }) => result.kind === 'done');
+  expect(await task()).toMatchObject({ state: 'done' });
+});
+
+test('the Task Timeout does not apply, and a second wait of the execution publishes no further message', async () => {
+  const { execution, task, trigger } = await startWaiting({}, 1500);
+  const { retryId, inPlace } = await task();
+  await beginInPlaceWait(execution);
+  await until('Heartbeats beyond the Task Timeout', async () => {
+    return Number((await task()).inPlace?.until) > Number(inPlace?.until) + 2000;
+  });
+  expect(await task()).toMatchObject({ state: 'waiting', retryId });
+  expect(await trigger.settled(1)).toHaveLength(1);
+});
+
+test('after a failure each task of the batch runs again, alone and without losing an attempt', async () => {
+  const { host, followed } = await startWaiting({ batchSize: 2, batchWaitMs: 10_000 });
+  await followed.ended(FAILURE);
+  await host.started(3);
+  const attempts = host.runs.slice(1).map(({ items }) => items.map(({ swarm }) => swarm.attempt));
+  expect(attempts).toEqual([[1], [1]]);
+});
+
+test('the task is retried when the process of its execution dies', async () => {
+  const { host, process } = await startWaiting();
+  process.isAlive = false;
+  await host.started(2);
+  expect(host.runs[1]?.items[0]?.swarm.attempt).toBe(2);
+});
+
+test('an execution that is suspended after it waited in place needs no heartbeat', async () => {
+  const { followed, task, endOf } = await startWaiting();
+  await followed.ended({ kind: 'waiting' });
+  await until('Two reads of its record', async () => endOf.mock.calls.length >= 2);
+  expect(await task()).toMatchObject({ state: 'waiting', inPlace: undefined });
+});
