@@ -61,7 +61,7 @@ export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
 export type * from './domain/rateLimits';
-export { sleep } from './core/retryWhileUnavailable';
+export { REPORT_WAIT_MS, retryWhileUnavailable, sleep } from './core/retryWhileUnavailable';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -107,11 +107,13 @@ export { replay, type ReplayOptions } from './deadLetters/replay';
 export type { DispatchResult } from './dispatch/dispatch';
 export { type DispatchRequest, MAX_ROUNDS, type Origin } from './dispatch/request';
 export { isValidIntent, isValidRef } from './dispatch/request';
+export { awaitGroup } from './groups/awaitGroup';
 export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
 export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
 export type { Continuation, FanOutWork } from './groups/fanOut';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
+export { FullWorker } from './groups/fullWorkers';
 export { handOff, type HandOffWork } from './groups/handOff';
 export {
   type MissingInternal,
@@ -176,6 +178,7 @@ export {
   reportOutcomeWithRetry,
   stopTask,
 } from './tasks/reportOutcome';
+export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/queues';
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';

@@ -4,26 +4,51 @@ import { batchesOf } from '../AgentSwarm/actions/task/fanOut.operation';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { followResumed } from '../executions/executionEnd';
+import { readCallChain } from '../internals/callChain';
 import { checkNode } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
 import { form } from './description';
 import { failedItems, outputWhileSuspended } from './failures';
 import { resultsOf } from './output';
 import { sender } from './send';
+import { StopGuard } from './stopGuard';
 import { staysSuspended, takeOrSuspend } from './suspend';
 import type { SentGroup } from './types';
+import { type InPlace, prepareInPlace } from './waitInPlace';
 
 /**
- * Sends the tasks and lets the execution wait, without a slot. When they have ended the node runs again with the same
- * items, finds its groups, and returns their children. So does the next attempt of the execution's own task.
+ * Sends the tasks, waits until they have ended, and returns an item for each. Normally the execution is suspended meanwhile:
+ * the node then runs again with the same items and finds its groups, as does the next attempt of the execution's own task. If
+ * a caller needs the output of the last node, the execution waits in place instead.
  */
 export async function runInParallel(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   refuseEngine2(context);
   checkNode(context);
   followResumed(context, () => requireRedis(context));
   if (await staysSuspended(context)) return outputWhileSuspended(context);
+  const chain = await readCallChain(context);
+  const guard = new StopGuard(context, chain);
+  let inPlace: InPlace | undefined;
+  try {
+    inPlace = await prepareInPlace(context, chain, guard);
+    return await sendAndCollect(context, guard, inPlace);
+  } catch (error) {
+    if (!context.continueOnFail()) throw error;
+    // n8n would pass the input on as if it were the results.
+    return failedItems(context, error, [...context.getInputData().keys()]);
+  } finally {
+    inPlace?.release();
+    guard.close();
+  }
+}
+
+async function sendAndCollect(
+  context: IExecuteFunctions,
+  guard: StopGuard,
+  inPlace: InPlace | undefined,
+): Promise<INodeExecutionData[]> {
   const run = new Run(context, form);
-  const send = sender(run);
+  const send = sender(run, guard);
   const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>
     operation().catch((error: unknown) => failedItems(context, error, items));
   const groups: (SentGroup | INodeExecutionData[])[] = [];
@@ -31,6 +56,8 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
     groups.push('json' in batch ? [batch] : await orError(batch.items, () => send(batch)));
   }
   const sent = groups.filter((group): group is SentGroup => !Array.isArray(group));
+  guard.signal.throwIfAborted();
+  await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
   if (!plans) return outputWhileSuspended(context);
   const results: INodeExecutionData[][] = [];

@@ -8,10 +8,12 @@ import { isTest } from '../internals/execution';
 import { brokerOf } from '../shared/credentials';
 import { form } from './description';
 import { samples } from './output';
+import type { StopGuard } from './stopGuard';
 import type { ParallelRun, SentGroup } from './types';
 
 export function sender(
   run: ParallelRun,
+  guard: StopGuard,
 ): (batch: Batch) => Promise<SentGroup | INodeExecutionData[]> {
   const { context, values } = run;
   const read = groupReader(run, form);
@@ -31,11 +33,20 @@ export function sender(
     const asked = [origin.name, sha256(JSON.stringify(content))];
     // When all tasks were sent, the results are there without RabbitMQ.
     const publisher = publisherOf(await brokerOf(context));
+    // A sub-workflow that is called again has other groups.
+    const isRetried =
+      work.parent !== undefined && !work.parent.isLast && context.getMode() !== 'integrated';
+    guard.signal.throwIfAborted();
     const { group_id: id } = await fanOutAndContinue(
       { ...work, publisher, origin, place: `${place} ${nth}` },
-      { installation: context.getInstanceId(), asked },
+      {
+        installation: context.getInstanceId(),
+        asked,
+        registered: (group) => guard.add(group, isRetried),
+      },
     );
     warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
-    return { id, items, peers: batch.peers, children, asked };
+    const { deadlineMs } = work.settings;
+    return { id, items, peers: batch.peers, children, asked, deadlineMs };
   };
 }

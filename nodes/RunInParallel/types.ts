@@ -13,6 +13,8 @@ export interface SentGroup {
   readonly children: readonly ChildRequest[];
   /** Names of what was asked for: this execution, and the content. */
   readonly asked: readonly string[];
+  /** The group is closed after this time at the latest, ms. */
+  readonly deadlineMs: number;
 }
 
 /** What a group was asked for when it was sent first. */

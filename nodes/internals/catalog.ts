@@ -67,6 +67,15 @@ export const INTERNALS = {
     effect:
       'A stopped task keeps running in nodes with On Error: Continue or Retry On Fail, and a budget binds only the node that declares it.',
   },
+  caller_workflow: {
+    problem: 'the workflow of a calling execution cannot be read',
+    effect:
+      'Run in Parallel waits in place in every sub-workflow, and does not notice when its caller is stopped.',
+  },
+  worker_count: {
+    problem: 'the job queue of a worker cannot be read',
+    effect: 'Run in Parallel never waits in place in the last free slot of a worker.',
+  },
   cancellation_errors: {
     problem: 'the cancellation errors have other names',
     effect: 'An execution that a user stops is retried.',

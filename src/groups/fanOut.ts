@@ -79,6 +79,8 @@ export interface Continuation {
    * that planned others.
    */
   readonly asked: readonly string[];
+  /** Called when the group exists, before its children are published. */
+  registered?(group: string): void;
 }
 
 export interface FannedOut extends PublishedChildren {
@@ -186,6 +188,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
         );
       },
     });
+    continuation?.registered?.(group);
     if (parent) {
       // The join of a group that existed already names only the recipients of that time.
       const passed = messages ? callbacks : [];

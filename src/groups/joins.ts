@@ -101,6 +101,6 @@ export class JoinDispatcher extends DueSet {
   }
 }
 
-const closeGroupScript = luaScript(__dirname, 'closeGroup');
+export const closeGroupScript = luaScript(__dirname, 'closeGroup');
 
 const markJoinedScript = luaScript(__dirname, 'markJoined');

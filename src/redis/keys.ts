@@ -105,6 +105,9 @@ export class Keys {
   readonly suspended = (installationId: string) => `${this.ofQueue(installationId)}:suspended`;
   /** Channel: groups whose join is due. */
   readonly joinsDue = (queueId: string) => `${this.ofQueue(queueId)}:joins-due`;
+  /** Sorted set: workers whose slots are all held by executions that wait in place, by the expiry of their report. */
+  readonly fullWorkers = (installation: string) =>
+    `${this.base}:{workers|${short(installation)}}:full-workers`;
   /** Sorted set: pending callbacks. `shared/callbackIndex.lua` describes the scores. */
   readonly callbacks = (queueId: string) => `${this.ofQueue(queueId)}:callbacks`;
   /** Channel: a callback is due. `scheduleCallbacks.lua` derives both names itself. */

@@ -1,0 +1,152 @@
+import { getChildNodes, type IDataObject, type INode } from 'n8n-workflow';
+
+import type { ChainLink } from '../internals/callChain';
+
+/*
+ * Who would get a wrong result if the execution were suspended. n8n treats a suspension as the end of the execution: it
+ * answers an HTTP request with the input of the waiting node, and it resumes a calling workflow only once, with the output
+ * of one call. docs/swarms.md lists the callers.
+ */
+
+/** A caller that needs the execution to run to its end without a suspension. */
+export interface WaitingCaller {
+  /** The subject of a sentence. */
+  readonly name: string;
+  /** The change after which the execution can be suspended, as an imperative clause. */
+  readonly remedy?: string;
+}
+
+export interface Surroundings {
+  /** The name of the node that started the outermost execution, where n8n tells it. */
+  readonly trigger?: string | undefined;
+  /** When a worker suspends an execution, a request that waits for Respond to Webhook gets an empty response (seen in 2.40). */
+  readonly isWorker: boolean;
+}
+
+/**
+ * @param chain the running execution and its callers, the nearest first
+ * @returns undefined when suspending gives every caller the right result
+ */
+export function findWaitingCaller(
+  chain: readonly ChainLink[],
+  { trigger, isWorker }: Surroundings,
+): WaitingCaller | undefined {
+  for (const [at, link] of chain.entries()) {
+    const entry = lastResumedWait(link) ?? requestedTrigger(link, trigger);
+    const losesResponse = (node: INode) => isWorker && !hasResponded(link, node, chain[at - 1]);
+    const caller =
+      (entry && requestTo(entry, losesResponse(entry), isWorker)) ??
+      (link.mode === 'integrated'
+        ? callerOfSubWorkflow(link, chain[at + 1])
+        : BY_MODE[link.mode ?? '']);
+    if (caller) return caller;
+  }
+  return undefined;
+}
+
+const BY_MODE: Readonly<Record<string, WaitingCaller | undefined>> = {
+  chat: { name: "n8n's Chat Hub" },
+  evaluation: { name: 'The evaluation' },
+  cli: { name: 'The command "n8n execute"' },
+};
+
+const isType = ({ type, disabled }: INode, name: string): boolean =>
+  !disabled && type.endsWith(`.${name}`);
+
+const isExpression = (value: unknown): boolean =>
+  typeof value === 'string' && value.startsWith('=');
+
+/** The request that resumed such a node has replaced all earlier ones, which n8n answered at the suspension. */
+function lastResumedWait({ nodes, ran }: ChainLink): INode | undefined {
+  const waits = nodes.filter(
+    (node) =>
+      isType(node, 'wait') && ['webhook', 'form'].includes(node.parameters.resume as string),
+  );
+  const last = [...ran].reverse().find((name) => waits.some((node) => node.name === name));
+  return waits.find(({ name }) => name === last);
+}
+
+/** The trigger of an execution that an HTTP request may have started. */
+function requestedTrigger({ mode, nodes, ran }: ChainLink, trigger = ran[0]): INode | undefined {
+  if (mode !== 'webhook' && mode !== 'manual') return undefined;
+  return nodes.find(({ name }) => name === trigger);
+}
+
+/**
+ * Whether Respond to Webhook has answered the request to `entry`. The record of a caller lacks the nodes that ran, so there
+ * the connections decide.
+ *
+ * @param called the sub-workflow that this execution waits for
+ */
+function hasResponded(link: ChainLink, entry: INode, called: ChainLink | undefined): boolean {
+  const { nodes, ran, connections } = link;
+  const responders = nodes
+    .filter((node) => isType(node, 'respondToWebhook'))
+    .map(({ name }) => name);
+  if (!called)
+    return responders.some((name) => ran.lastIndexOf(name) > ran.lastIndexOf(entry.name));
+  const precedes = (one: string, other: string) => getChildNodes(connections, one).includes(other);
+  return callingNodes(link, called).every(
+    ({ name: call }) =>
+      responders.some((name) => precedes(name, call)) &&
+      !responders.some((name) => precedes(call, name)),
+  );
+}
+
+/** The HTTP request to a Chat Trigger, Webhook, Form Trigger or Wait node, if a suspension would answer it. */
+function requestTo(
+  node: INode,
+  losesResponse: boolean,
+  isWorker: boolean,
+): WaitingCaller | undefined {
+  const isChat = isType(node, 'chatTrigger');
+  const { options, responseMode } = node.parameters;
+  const mode = isChat
+    ? ((options as IDataObject | undefined)?.responseMode ?? 'lastNode')
+    : responseMode;
+  const waitsForEnd = mode === 'lastNode' || mode === 'streaming' || isExpression(mode);
+  if (!waitsForEnd && !(mode === 'responseNode' && losesResponse)) return undefined;
+  const isForm = isType(node, 'formTrigger') || node.parameters.resume === 'form';
+  const orNode = isWorker || isForm ? '' : " or Using 'Respond to Webhook' Node";
+  const change = isChat
+    ? 'the option Response Mode to Using Response Nodes'
+    : isForm
+      ? 'Respond When to Form Is Submitted'
+      : 'Respond to Immediately';
+  return {
+    name: `The request to "${node.name}"`,
+    remedy: `set ${change}${orNode} in "${node.name}"`,
+  };
+}
+
+function callerOfSubWorkflow(
+  link: ChainLink,
+  parent: ChainLink | undefined,
+): WaitingCaller | undefined {
+  if (link.isDetached) return undefined;
+  const calling = parent ? callingNodes(parent, link) : [];
+  if (calling.length === 0) return { name: 'The caller of this sub-workflow' };
+  const node = calling.find((one) => !canBeResumed(one));
+  if (!node) return undefined;
+  const name = `The node "${node.name}" of the calling workflow`;
+  return isType(node, 'executeWorkflow')
+    ? { name, remedy: `set Mode to "Run once with all items" in "${node.name}"` }
+    : { name };
+}
+
+const CALLING_TYPES = ['executeWorkflow', 'toolWorkflow', 'retrieverWorkflow'];
+
+/** n8n does not tell which node of the parent is calling, so every node that may call the workflow counts. */
+function callingNodes(parent: ChainLink, { workflowId }: ChainLink): INode[] {
+  return parent.nodes.filter((node) => {
+    if (!CALLING_TYPES.some((type) => isType(node, type))) return false;
+    const { source = 'database', workflowId: locator, options } = node.parameters;
+    if ((options as IDataObject | undefined)?.waitForSubWorkflow === false) return false;
+    const id = typeof locator === 'object' ? (locator as IDataObject | null)?.value : locator;
+    return source !== 'database' || isExpression(id) || id === workflowId;
+  });
+}
+
+/** An AI Agent may call a tool several times in one step, and then gets only one result (seen with version 3 in n8n 2.40). */
+const canBeResumed = (node: INode): boolean =>
+  isType(node, 'executeWorkflow') && (node.parameters.mode ?? 'once') === 'once';

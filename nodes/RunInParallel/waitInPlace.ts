@@ -1,0 +1,85 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { awaitGroup, beginInPlaceWait, retryWhileUnavailable } from '../../src';
+import { requireRedis } from '../AgentSwarm/credentials';
+import type { ChainLink } from '../internals/callChain';
+import { type ConcurrencyLimit, concurrencyLimit } from '../internals/concurrency';
+import { nodeError } from '../shared/errors';
+import { isVersion3 } from '../shared/versions';
+import { findWaitingCaller, type WaitingCaller } from './callers';
+import { holdSlot } from './slots';
+import type { StopGuard } from './stopGuard';
+import type { SentGroup } from './types';
+
+export interface InPlace {
+  /** Resolves when all groups have closed. @throws the reason of the guard's signal when it aborts */
+  wait(groups: readonly SentGroup[]): Promise<void>;
+  /** To be called once, also without a wait. */
+  release(): void;
+}
+
+/**
+ * Decides, before anything is sent, whether the execution waits in place.
+ *
+ * @returns undefined when it is to be suspended
+ * @throws NodeOperationError from version 3 on, when a caller needs the result and the wait would starve the children
+ */
+export async function prepareInPlace(
+  context: IExecuteFunctions,
+  chain: readonly ChainLink[],
+  guard: StopGuard,
+): Promise<InPlace | undefined> {
+  const limit = concurrencyLimit();
+  const trigger = context.getExecutionContext?.()?.triggerNode?.name;
+  const caller = findWaitingCaller(chain, { trigger, isWorker: limit?.of === 'worker' });
+  const root = chain.at(-1);
+  if (!caller || !root) return undefined;
+  const slot = await holdSlot(context, root, limit);
+  const starvation = () => describeStarvation(caller, limit as ConcurrencyLimit);
+  if (!slot) {
+    refuseOrWarn(context, caller, starvation());
+    return undefined;
+  }
+  void slot.starved.then(() =>
+    guard.abort(nodeError(context.getNode(), { message: starvation() })),
+  );
+  return {
+    release: slot.release,
+    async wait(groups) {
+      if (groups.length === 0) return;
+      const { signal } = guard;
+      const withRedis = await requireRedis(context);
+      try {
+        const limitMs = Math.max(...groups.map(({ deadlineMs }) => deadlineMs));
+        await retryWhileUnavailable(() => beginInPlaceWait(root.id), { signal, limitMs });
+        for (const { id, deadlineMs } of groups) {
+          await awaitGroup(withRedis, id, { deadlineMs, signal });
+        }
+      } finally {
+        signal.throwIfAborted();
+      }
+    },
+  };
+}
+
+/** One text with the remedy, because a calling workflow shows only the message of an error. */
+function describeStarvation({ name, remedy }: WaitingCaller, limit: ConcurrencyLimit): string {
+  const { of, slots, setting } = limit;
+  const where = of === 'worker' ? ' on any worker' : '';
+  const more = of === 'worker' ? `Add a worker, or raise ${setting}` : `Raise ${setting}`;
+  return `n8n's concurrency limit leaves no slot for the tasks${where}. ${name} needs their results, so this execution would keep its own slot while it waits. ${more} (now ${slots}) above the number of executions that wait at the same time${remedy ? `, or ${remedy}` : ''}.`;
+}
+
+/** Earlier versions suspend the execution, as they always did. */
+function refuseOrWarn(context: IExecuteFunctions, caller: WaitingCaller, problem: string): void {
+  const node = context.getNode();
+  if (isVersion3(context)) {
+    throw nodeError(node, { message: problem, description: 'No task was sent.' });
+  }
+  const message = `${caller.name} does not get the results of "${node.name}", because the execution is suspended instead. ${problem}`;
+  context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
+  context.logger?.warn(`Agent Swarm: ${message}`, {
+    workflowId: context.getWorkflow().id,
+    executionId: context.getExecutionId(),
+  });
+}

@@ -1,0 +1,54 @@
+import { type Environment, n8nSetting } from './environment';
+import { type ReportContext, reportMissing } from './report';
+import { n8nService } from './services';
+
+/** How many executions n8n runs at once in this process. */
+export interface ConcurrencyLimit {
+  /** A worker counts all its jobs. In regular mode only executions of triggers, webhooks and chats count. */
+  readonly of: 'worker' | 'regular mode';
+  readonly slots: number;
+  /** The variable or flag that sets the limit. */
+  readonly setting: string;
+}
+
+const VARIABLE = 'N8N_CONCURRENCY_PRODUCTION_LIMIT';
+const DEFAULT_WORKER_SLOTS = 10;
+
+/** @returns undefined when this process has no limit */
+export function concurrencyLimit(
+  args: readonly string[] = process.argv.slice(2),
+  env: Environment = process.env,
+): ConcurrencyLimit | undefined {
+  const slots = Number(n8nSetting(VARIABLE, env));
+  if (args[0] !== 'worker') {
+    const isLimited = slots > 0 && n8nSetting('EXECUTIONS_MODE', env) !== 'queue';
+    return isLimited ? { of: 'regular mode', slots, setting: VARIABLE } : undefined;
+  }
+  // The variable overrides the flag.
+  if (slots > 0) return { of: 'worker', slots, setting: VARIABLE };
+  const flag = /--concurrency[= ](\d+)/.exec(args.join(' '))?.[1];
+  return { of: 'worker', slots: Number(flag ?? DEFAULT_WORKER_SLOTS), setting: '--concurrency' };
+}
+
+/** The Bull queue from which a worker takes its jobs. */
+interface JobQueue {
+  readonly client?: { readonly options?: { readonly db?: number } };
+  /** From CLIENT LIST, which covers all databases of the server. */
+  getWorkers?(): Promise<readonly { readonly db?: string }[] | undefined>;
+}
+
+/** How many workers share the job queue of this worker, itself included. Undefined when n8n's Redis does not tell. */
+export async function countWorkers(context: ReportContext): Promise<number | undefined> {
+  const scaling = n8nService<Record<'defaultQueue' | 'queue', JobQueue>>(
+    '../dist/scaling/scaling.service',
+    'ScalingService',
+  );
+  const queue = scaling?.defaultQueue ?? scaling?.queue;
+  if (!queue?.getWorkers) {
+    reportMissing(context, 'worker_count');
+    return undefined;
+  }
+  const database = String(queue.client?.options?.db ?? 0);
+  const clients = await queue.getWorkers().catch(() => undefined);
+  return clients?.filter(({ db = database }) => db === database).length || undefined;
+}

@@ -1,0 +1,50 @@
+import { Alarm } from '../core/alarm';
+import { ClosedError, REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import type { RedisClient, WithRedis } from '../redis/client';
+import { closeGroupScript } from './joins';
+
+/** The first poll comes early, because the group may close before the subscription is active, ms. */
+const FIRST_POLL_MS = 250;
+const MAX_POLL_MS = 5000;
+
+/**
+ * Resolves when a group is closed or gone, and closes it at its deadline. Needs no trigger. A Redis outage is waited out until
+ * five minutes after the deadline.
+ *
+ * @param deadlineMs the longest time that the group can still be open
+ * @throws ClosedError when the signal aborts
+ * @throws UnavailableError after such an outage
+ */
+export async function awaitGroup(
+  withRedis: WithRedis,
+  group: string,
+  { deadlineMs, signal }: { readonly deadlineMs: number; readonly signal: AbortSignal },
+): Promise<void> {
+  await retryWhileUnavailable(() => withRedis((redis) => watch(redis, group, signal)), {
+    signal,
+    limitMs: deadlineMs + REPORT_WAIT_MS,
+  });
+}
+
+async function watch(redis: RedisClient, group: string, signal: AbortSignal): Promise<void> {
+  const keys = redis.keys.group(group);
+  const queueId = await redis.ask((client) => client.hget(keys[0] ?? '', 'queue_id'));
+  if (queueId === null) return;
+  const alarm = new Alarm();
+  const wake = () => alarm.wake();
+  const stopListening = redis.listen(redis.keys.joinsDue(queueId), (due) => {
+    if (due === group) wake();
+  });
+  signal.addEventListener('abort', wake);
+  try {
+    for (let pollMs = FIRST_POLL_MS; !signal.aborted; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
+      const [kind, leftMs] = (await redis.run(closeGroupScript, keys, ['state'])) as string[];
+      if (kind !== 'wait') return;
+      await alarm.woken(performance.now() + Math.min(pollMs, Number(leftMs) + 1));
+    }
+    throw new ClosedError('closed');
+  } finally {
+    signal.removeEventListener('abort', wake);
+    stopListening();
+  }
+}

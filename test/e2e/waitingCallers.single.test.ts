@@ -1,0 +1,3 @@
+import { testWaitingCallers } from './waitingCallers';
+
+testWaitingCallers('single');

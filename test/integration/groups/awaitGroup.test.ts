@@ -1,0 +1,88 @@
+import { ClosedError } from '../../../src/core/retryWhileUnavailable';
+import { awaitGroup } from '../../../src/groups/awaitGroup';
+import { FullWorker } from '../../../src/groups/fullWorkers';
+import { UnavailableError } from '../../../src/core/errors';
+import { withRedisOf, type WithRedis } from '../../../src/redis/client';
+import { CHILDREN, fanOutFrom, groupOf, inGroupWorlds } from '../../support/groupWorld';
+import { until } from '../../support/until';
+import type { World } from '../../support/world';
+
+let world: World;
+inGroupWorlds((fresh) => {
+  world = fresh;
+});
+
+/** A group that no trigger watches. */
+async function send(deadlineMs = 60_000): Promise<string> {
+  const more = { queueId: 'nobody' };
+  return (await fanOutFrom(world, undefined, { settings: { deadlineMs }, more })).group_id;
+}
+
+const wait = (group: string, withRedis = withRedisOf(world.redis), stop = new AbortController()) =>
+  awaitGroup(withRedis, group, { deadlineMs: 60_000, signal: stop.signal });
+
+test('the end of the last child wakes the wait long before its next poll', async () => {
+  const group = await send();
+  let polls = 0;
+  const counting: WithRedis = (operation) =>
+    withRedisOf(world.redis)((redis) => {
+      const run: typeof redis.run = (...call) => ((polls += 1), redis.run(...call));
+      const listen = redis.listen.bind(redis);
+      return operation(Object.assign(Object.create(redis) as typeof redis, { run, listen }));
+    });
+  const waiting = wait(group, counting);
+  // The next poll is then 4 s away.
+  await until('Five polls', async () => polls >= 5);
+  const trigger = await world.consume({ queue: CHILDREN });
+  await waiting;
+  await trigger.settled(3);
+  const { closed_at: closedAt } = await groupOf(world, group);
+  expect(Date.now() - Date.parse(String(closedAt))).toBeLessThan(1500);
+});
+
+test('the wait closes the group at its deadline, without any trigger', async () => {
+  const group = await send(1000);
+  await wait(group);
+  expect(await groupOf(world, group)).toMatchObject({ closed_by: 'deadline', open: 3 });
+});
+
+test('the wait outlasts a Redis outage during which the group closes', async () => {
+  const group = await send();
+  let isDown = true;
+  const flaky: WithRedis = (operation) =>
+    isDown
+      ? Promise.reject(new UnavailableError('unreachable', 'Redis is down.', ''))
+      : withRedisOf(world.redis)(operation);
+  const waiting = wait(group, flaky);
+  await (await world.consume({ queue: CHILDREN })).settled(3);
+  isDown = false;
+  await waiting;
+  expect(await groupOf(world, group)).toMatchObject({ closed_by: 'all' });
+});
+
+test('the wait ends when its signal aborts, and when the group does not exist', async () => {
+  const stop = new AbortController();
+  const waiting = wait(await send(), undefined, stop);
+  await wait('unknown');
+  stop.abort();
+  await expect(waiting).rejects.toThrow(ClosedError);
+});
+
+describe('workers whose slots are all held by waiting executions', () => {
+  const worker = (name: string, ttlMs = 60_000) =>
+    new FullWorker(withRedisOf(world.redis), 'this n8n', ttlMs, name);
+
+  test('of three that ask at once, one stays free until another leaves', async () => {
+    const workers = ['a', 'b', 'c'].map((name) => worker(name));
+    const granted = await Promise.all(workers.map((one) => one.register(3)));
+    expect(granted.filter(Boolean)).toHaveLength(2);
+    await workers[granted.indexOf(true)]?.unregister();
+    expect(await workers[granted.indexOf(false)]?.register(3)).toBe(true);
+  });
+
+  test('a renewal reports that the free worker is gone, and a dead worker expires', async () => {
+    expect(await worker('a', 300).register(2)).toBe(true);
+    expect(await worker('a', 300).renew(1)).toBe(false);
+    await until('The expiry', () => worker('b').register(2));
+  });
+});

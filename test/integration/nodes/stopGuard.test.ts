@@ -1,0 +1,74 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { StopGuard } from '../../../nodes/RunInParallel/stopGuard';
+import { fanOut } from '../../../src/groups/fanOut';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/redis/client';
+import { CHILDREN, child, groupOf, inGroupWorlds } from '../../support/groupWorld';
+import { redisForm } from '../../support/redisAddress';
+import { until } from '../../support/until';
+import type { World } from '../../support/world';
+
+let world: World;
+inGroupWorlds((fresh) => {
+  world = fresh;
+});
+
+function guarded(executionTimeoutTimestamp?: number) {
+  const execution = new AbortController();
+  const context = {
+    additionalData: { executionTimeoutTimestamp },
+    getExecutionCancelSignal: () => execution.signal,
+    getMode: () => 'trigger',
+    getNode: () => ({ name: 'Parallel', credentials: { agentSwarmRedisApi: { id: '1' } } }),
+    getCredentials: () => Promise.resolve(redisForm(world.redis)),
+  } as unknown as IExecuteFunctions;
+  return { guard: new StopGuard(context, []), execution };
+}
+
+/** @param beforePublish awaited before each child is published */
+async function send(
+  guard: StopGuard,
+  isRetried: boolean,
+  beforePublish: (group: string) => Promise<unknown> = () => Promise.resolve(),
+): Promise<string> {
+  let id = '';
+  const registered = (group: string) => guard.add((id = group), isRetried);
+  await withPublisher(world.broker, (real) => {
+    const publisher = Object.assign(Object.create(real) as typeof real, {
+      publish: async (message: Parameters<typeof real.publish>[0]) => {
+        await beforePublish(id);
+        await real.publish(message);
+      },
+    });
+    const work = { count: 3, request: child, withRedis: withRedisOf(world.redis), place: '' };
+    return fanOut({ ...work, publisher }, { installation: 'n8n', asked: [], registered });
+  });
+  return id;
+}
+
+const canceled = (group: string) =>
+  until('The cancel', async () => (await groupOf(world, group)).closed_by === 'canceled');
+
+test('a stop while the node is still sending cancels the group at once, and no child runs', async () => {
+  const { guard, execution } = guarded();
+  await send(guard, true, (group) => (execution.abort(), canceled(group)));
+  const trigger = await world.consume({ queue: CHILDREN });
+  await trigger.settled(3);
+  expect(trigger.host.runs).toEqual([]);
+});
+
+test('a group that is registered after the stop is canceled too', async () => {
+  const { guard, execution } = guarded();
+  execution.abort();
+  await canceled(await send(guard, false));
+  expect(() => guard.signal.throwIfAborted()).toThrow('The execution was canceled');
+});
+
+test('a workflow timeout cancels only the groups that no further attempt would take', async () => {
+  const { guard, execution } = guarded(Date.now());
+  const [retried, last] = [await send(guard, true), await send(guard, false)];
+  execution.abort();
+  await canceled(last);
+  expect((await groupOf(world, retried)).state).toBe('open');
+});

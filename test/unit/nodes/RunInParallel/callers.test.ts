@@ -1,0 +1,94 @@
+import type { INode } from 'n8n-workflow';
+
+import type { ChainLink } from '../../../../nodes/internals/callChain';
+import { findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
+
+const node = (type: string, parameters: object = {}, more: Partial<INode> = {}) =>
+  ({ name: type, type: `n8n.${type}`, typeVersion: 2, parameters, ...more }) as INode;
+
+/** An execution in which all these nodes have run, in their order. */
+const link = (mode: ChainLink['mode'], nodes: INode[], more: Partial<ChainLink> = {}) => ({
+  ...{ id: '1', status: undefined, workflowId: 'sub', connections: {}, isDetached: false },
+  ...{ mode, nodes, ran: nodes.map(({ name }) => name), ...more },
+});
+
+const hook = (responseMode?: string) => node('webhook', { responseMode });
+const chat = (responseMode?: string) => node('chatTrigger', { options: { responseMode } });
+const wait = (resume: string, responseMode?: string) => node('wait', { resume, responseMode });
+const call = (parameters: object = {}, more?: Partial<INode>) =>
+  node('executeWorkflow', { workflowId: { value: 'sub' }, ...parameters }, more);
+const each = (parameters: object = {}, more?: Partial<INode>) =>
+  call({ mode: 'each', ...parameters }, { name: 'Each', ...more });
+const SUB = link('integrated', []);
+const request = (...nodes: INode[]) => [link('webhook', nodes)];
+const calledBy = (...nodes: INode[]) => [SUB, link('trigger', nodes)];
+
+test.each<[string, ChainLink[], string]>([
+  ['a chat with its defaults', request(chat()), 'chatTrigger'],
+  ['a streaming webhook', request(hook('streaming')), 'webhook'],
+  ['a response mode from an expression', request(hook('={{ $vars.mode }}')), 'webhook'],
+  ['a form', request(node('formTrigger', { responseMode: 'lastNode' })), 'formTrigger'],
+  ['a chat after a timed wait', request(chat(), wait('timeInterval')), 'chatTrigger'],
+  [
+    'a chat before a disabled Wait node',
+    request(chat(), { ...wait('webhook'), disabled: true }),
+    'chatTrigger',
+  ],
+  ['a resumed form', [link('trigger', [node('cron'), wait('form', 'lastNode')])], '"wait"'],
+  ['Chat Hub', [link('chat', [])], 'Chat Hub'],
+  ['an evaluation', [link('evaluation', [])], 'evaluation'],
+  ['a call for each item', calledBy(call(), each()), 'Each'],
+  ['such a call by an expression', calledBy(call(), each({ workflowId: '={{ 1 }}' })), 'Each'],
+  [
+    'such a call two levels up',
+    [SUB, link('integrated', [call()]), link('trigger', [each()])],
+    'Each',
+  ],
+  ['a chat above a single call', [SUB, ...request(chat(), call())], 'chatTrigger'],
+  ['a tool', calledBy(call(), node('toolWorkflow', { workflowId: 'sub' })), 'toolWorkflow'],
+  ['an unknown caller', [SUB], 'The caller'],
+])('%s needs the execution to wait in place', (_name, chain, caller) => {
+  expect(findWaitingCaller(chain, { isWorker: false })?.name).toContain(caller);
+});
+
+test.each<[string, ChainLink[]]>([
+  ['a webhook that responds immediately', request(hook())],
+  ['Respond to Webhook', request(hook('responseNode'))],
+  ['a chat with response nodes', request(chat('responseNodes'))],
+  ['a chat that did not start the execution', request(hook(), chat())],
+  ['a chat that was answered at a Wait node', request(chat(), wait('webhook'))],
+  ['a manual retry of a chat', [link('retry', [chat()])]],
+  ['a single call', calledBy(call())],
+  [
+    'a single call beside a loop over another workflow',
+    calledBy(call(), each({ workflowId: 'x' })),
+  ],
+  ['a single call beside a disabled loop', calledBy(call(), each({}, { disabled: true }))],
+  ['a call that does not wait', [link('integrated', [], { isDetached: true })]],
+])('%s lets the execution be suspended', (_name, chain) => {
+  expect(findWaitingCaller(chain, { isWorker: false })).toBeUndefined();
+});
+
+describe('on a worker, a request that waits for Respond to Webhook', () => {
+  const [start, respond] = [hook('responseNode'), node('respondToWebhook')];
+  const waits = (chain: ChainLink[]) => findWaitingCaller(chain, { isWorker: true }) !== undefined;
+  const connected = (from: string, to: string) => ({
+    ran: ['webhook'],
+    connections: { [from]: { main: [[{ node: to, type: 'main' as const, index: 0 }]] } },
+  });
+
+  test('needs the execution to wait in place until that node has run', () => {
+    expect(waits([link('webhook', [start, respond], { ran: ['webhook'] })])).toBe(true);
+    expect(waits(request(start, respond))).toBe(false);
+    expect(waits(request(start, respond, wait('webhook', 'responseNode')))).toBe(true);
+  });
+
+  test('needs a sub-workflow to wait in place unless that node comes before the call', () => {
+    const chain = (from: string, to: string) => [
+      SUB,
+      link('webhook', [start, respond, call()], connected(from, to)),
+    ];
+    expect(waits(chain('executeWorkflow', 'respondToWebhook'))).toBe(true);
+    expect(waits(chain('respondToWebhook', 'executeWorkflow'))).toBe(false);
+  });
+});

@@ -1,0 +1,70 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import type { ChainLink } from '../../../../nodes/internals/callChain';
+import { concurrencyLimit } from '../../../../nodes/internals/concurrency';
+import { holdSlot } from '../../../../nodes/RunInParallel/slots';
+import { FullWorker } from '../../../../src';
+
+jest.mock('../../../../nodes/AgentSwarm/credentials');
+jest.mock('../../../../nodes/internals/services', () => ({
+  n8nService: () => ({ queue: { getWorkers: () => Promise.resolve([{}, {}]) } }),
+}));
+
+const LIMIT = 'N8N_CONCURRENCY_PRODUCTION_LIMIT';
+
+test.each([
+  ['start', {}, undefined],
+  ['start', { [LIMIT]: '-1' }, undefined],
+  ['', { [LIMIT]: '"4"' }, 4],
+  ['start', { [LIMIT]: '4', EXECUTIONS_MODE: 'queue' }, undefined],
+  ['worker', {}, 10],
+  ['worker --concurrency=5', { [LIMIT]: '-1' }, 5],
+  ['worker --concurrency 7', {}, 7],
+  ['worker --concurrency=5', { [LIMIT]: '2' }, 2],
+])('"n8n %s" with %j has the limit %s', (command, env, slots) => {
+  expect(concurrencyLimit(command.split(' '), env)?.slots).toBe(slots);
+});
+
+test('in regular mode, waiting executions always leave one slot to their children', async () => {
+  const limit = concurrencyLimit([], { [LIMIT]: '3' });
+  const hold = (id: string, mode = 'webhook') =>
+    holdSlot({} as IExecuteFunctions, { id, mode } as ChainLink, limit);
+  const [first, second, third] = await Promise.all([hold('1'), hold('2'), hold('3')]);
+  expect([first, second, third].map(Boolean)).toEqual([true, true, false]);
+  // Parallel tool calls share the slot of their execution, and a test uses none.
+  const sameExecution = await hold('1');
+  expect([sameExecution, await hold('4', 'manual')].map(Boolean)).toEqual([true, true]);
+  first?.release();
+  expect(await hold('5')).toBeUndefined();
+  sameExecution?.release();
+  const fifth = await hold('5');
+  expect(fifth).toBeDefined();
+  for (const slot of [second, fifth]) slot?.release();
+});
+
+test('a full worker gives up after a minute without a free worker, but not during a shorter restart', async () => {
+  jest.useFakeTimers();
+  jest.spyOn(FullWorker.prototype, 'register').mockResolvedValue(true);
+  const renew = jest.spyOn(FullWorker.prototype, 'renew');
+  const unregister = jest.spyOn(FullWorker.prototype, 'unregister').mockResolvedValue();
+  const slot = await holdSlot(
+    { getInstanceId: () => 'n8n' } as IExecuteFunctions,
+    { id: '1', mode: 'webhook' } as ChainLink,
+    concurrencyLimit(['worker', '--concurrency=1'], {}),
+  );
+  const starved = jest.fn();
+  void slot?.starved.then(starved);
+  const pass = async (ms: number, hasFreeWorker: boolean) => {
+    renew.mockResolvedValue(hasFreeWorker);
+    await jest.advanceTimersByTimeAsync(ms);
+  };
+  await pass(50_000, false);
+  await pass(10_000, true);
+  await pass(50_000, false);
+  expect(starved).not.toHaveBeenCalled();
+  await pass(10_000, false);
+  expect(starved).toHaveBeenCalled();
+  slot?.release();
+  expect(unregister).toHaveBeenCalledTimes(1);
+  jest.useRealTimers();
+});
