@@ -11,6 +11,9 @@ import { holdSlot } from './slots';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 
+/** Without the word "canceled": n8n would take it for a stop, and a worker would not report the end. */
+const ABANDONED = 'The task of this execution was stopped while it waited for its children';
+
 export interface InPlace {
   /** Resolves when all groups have closed. @throws the reason of the guard's signal when it aborts */
   wait(groups: readonly SentGroup[]): Promise<void>;
@@ -53,7 +56,8 @@ export async function prepareInPlace(
         const limitMs = Math.max(...groups.map(({ deadlineMs }) => deadlineMs));
         await retryWhileUnavailable(() => beginInPlaceWait(root.id), { signal, limitMs });
         for (const { id, deadlineMs } of groups) {
-          await awaitGroup(withRedis, id, { deadlineMs, signal });
+          const end = await awaitGroup(withRedis, id, { deadlineMs, signal });
+          if (end === 'abandoned') throw nodeError(context.getNode(), { message: ABANDONED });
         }
       } finally {
         signal.throwIfAborted();

@@ -7,6 +7,9 @@ import { closeGroupScript } from './joins';
 const FIRST_POLL_MS = 250;
 const MAX_POLL_MS = 5000;
 
+/** `abandoned`: the task that started the group was canceled, so nobody may continue with its results. */
+export type GroupEnd = 'closed' | 'abandoned';
+
 /**
  * Resolves when a group is closed or gone, and closes it at its deadline. Needs no trigger. A Redis outage is waited out until
  * five minutes after the deadline.
@@ -19,17 +22,19 @@ export async function awaitGroup(
   withRedis: WithRedis,
   group: string,
   { deadlineMs, signal }: { readonly deadlineMs: number; readonly signal: AbortSignal },
-): Promise<void> {
-  await retryWhileUnavailable(() => withRedis((redis) => watch(redis, group, signal)), {
+): Promise<GroupEnd> {
+  return await retryWhileUnavailable(() => withRedis((redis) => watch(redis, group, signal)), {
     signal,
     limitMs: deadlineMs + REPORT_WAIT_MS,
   });
 }
 
-async function watch(redis: RedisClient, group: string, signal: AbortSignal): Promise<void> {
+async function watch(redis: RedisClient, group: string, signal: AbortSignal): Promise<GroupEnd> {
   const keys = redis.keys.group(group);
-  const queueId = await redis.ask((client) => client.hget(keys[0] ?? '', 'queue_id'));
-  if (queueId === null) return;
+  const read = (field: string) => redis.ask((client) => client.hget(keys[0] ?? '', field));
+  const end = async () => ((await read('abandoned')) ? 'abandoned' : 'closed');
+  const queueId = await read('queue_id');
+  if (queueId === null) return await end();
   const alarm = new Alarm();
   const wake = () => alarm.wake();
   const stopListening = redis.listen(redis.keys.joinsDue(queueId), (due) => {
@@ -39,7 +44,7 @@ async function watch(redis: RedisClient, group: string, signal: AbortSignal): Pr
   try {
     for (let pollMs = FIRST_POLL_MS; !signal.aborted; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
       const [kind, leftMs] = (await redis.run(closeGroupScript, keys, ['state'])) as string[];
-      if (kind !== 'wait') return;
+      if (kind !== 'wait') return await end();
       await alarm.woken(performance.now() + Math.min(pollMs, Number(leftMs) + 1));
     }
     throw new ClosedError('closed');

@@ -3,6 +3,7 @@ import { awaitGroup } from '../../../src/groups/awaitGroup';
 import { FullWorker } from '../../../src/groups/fullWorkers';
 import { UnavailableError } from '../../../src/core/errors';
 import { withRedisOf, type WithRedis } from '../../../src/redis/client';
+import { abandonGroups, cancelGroup } from '../../../src/tasks/cancelSwarm';
 import { CHILDREN, fanOutFrom, groupOf, inGroupWorlds } from '../../support/groupWorld';
 import { until } from '../../support/until';
 import type { World } from '../../support/world';
@@ -66,6 +67,16 @@ test('the wait ends when its signal aborts, and when the group does not exist', 
   await wait('unknown');
   stop.abort();
   await expect(waiting).rejects.toThrow(ClosedError);
+});
+
+test('the wait tells a canceled group, whose results count, from the group of a canceled task', async () => {
+  const [canceled, abandoned] = [await send(), await send()];
+  const ends = Promise.all([wait(canceled), wait(abandoned)]);
+  await withRedisOf(world.redis)(async (redis) => {
+    await cancelGroup(redis, canceled, { stop: true });
+    await abandonGroups(redis, [abandoned], { stop: true });
+  });
+  expect(await ends).toEqual(['closed', 'abandoned']);
 });
 
 describe('workers whose slots are all held by waiting executions', () => {
