@@ -32,10 +32,6 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   try {
     inPlace = await prepareInPlace(context, chain, guard);
     return await sendAndCollect(context, guard, inPlace);
-  } catch (error) {
-    if (!context.continueOnFail()) throw error;
-    // n8n would pass the input on as if it were the results.
-    return failedItems(context, error, [...context.getInputData().keys()]);
   } finally {
     inPlace?.release();
     guard.close();
@@ -60,6 +56,7 @@ async function sendAndCollect(
   await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
   if (!plans) return outputWhileSuspended(context);
+  if ([...plans.values()].some(({ isAbandoned }) => isAbandoned)) throw guard.abandoned();
   const results: INodeExecutionData[][] = [];
   for (const group of groups) {
     const isError = Array.isArray(group);

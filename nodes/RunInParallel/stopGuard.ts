@@ -14,6 +14,8 @@ const ENDED = ['canceled', 'crashed', 'error', 'deleted'];
 
 /** n8n gives an execution the status `canceled` if its error has this word. */
 const STOPPED = 'The execution was canceled while Run in Parallel was sending or waiting';
+/** Without that word: a worker would not report the end. */
+const ABANDONED = 'The task or execution that started this swarm was stopped';
 
 /**
  * Cancels the groups of a node whose execution ends while the node sends or waits in place. n8n aborts the signal of the
@@ -58,6 +60,13 @@ export class StopGuard {
     if (this.signal.aborted || this.closed.signal.aborted) return;
     this.stopped.abort(error);
     this.cancelGroups();
+  }
+
+  /** Ends the execution, because whoever started its groups was stopped. @returns the error that the node must throw */
+  abandoned(): Error {
+    const error = nodeError(this.context.getNode(), { message: ABANDONED });
+    failBeforeNextNode(this.context, error);
+    return error;
   }
 
   close(): void {

@@ -1,6 +1,13 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { checkWakeUp, type HostTimer, planWakeUp, takeGroup, UnavailableError } from '../../src';
+import {
+  checkWakeUp,
+  type HostTimer,
+  planWakeUp,
+  takeGroup,
+  UnavailableError,
+  watchForStoppedExecution,
+} from '../../src';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { executionDeadline } from '../internals/execution';
 import { waitingExecution } from '../internals/executionRecord';
@@ -56,6 +63,9 @@ export async function takeOrSuspend(
   for (const group of [...groups].reverse()) {
     const plan = await withRedis((redis) => takeGroup(redis, group.id, waiting));
     if (!plan) {
+      const others = groups.filter((other) => other !== group && !plans.has(other));
+      const open = [group, ...others].map(({ id }) => id);
+      await withRedis((redis) => watchForStoppedExecution(redis, context.getInstanceId(), open));
       const timer = timerOf(context);
       const { wakeInMs, leftMs } = await withRedis((redis) => planWakeUp(redis, group.id, timer));
       const now = Date.now();

@@ -11,9 +11,6 @@ import { holdSlot } from './slots';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
 
-/** Without the word "canceled": n8n would take it for a stop, and a worker would not report the end. */
-const ABANDONED = 'The task of this execution was stopped while it waited for its children';
-
 export interface InPlace {
   /** Resolves when all groups have closed. @throws the reason of the guard's signal when it aborts */
   wait(groups: readonly SentGroup[]): Promise<void>;
@@ -57,7 +54,7 @@ export async function prepareInPlace(
         await retryWhileUnavailable(() => beginInPlaceWait(root.id), { signal, limitMs });
         for (const { id, deadlineMs } of groups) {
           const end = await awaitGroup(withRedis, id, { deadlineMs, signal });
-          if (end === 'abandoned') throw nodeError(context.getNode(), { message: ABANDONED });
+          if (end === 'abandoned') throw guard.abandoned();
         }
       } finally {
         signal.throwIfAborted();

@@ -9,6 +9,7 @@ import type { RedisClient } from '../redis/client';
 import type { TaskLeases } from '../tasks/leases';
 import { PendingOutcomes } from '../tasks/pendingOutcomes';
 import { subscribeToOutcomes } from '../tasks/reportOutcome';
+import { stoppedExecutionCheck } from '../tasks/stoppedExecutions';
 import type { DeliveriesContext } from './deliveries';
 import type { SettlementPart } from './settlement/createSettlement';
 
@@ -97,7 +98,10 @@ export function dispatchJoins(
           : recordResumeSuccess(redis, group)
         ).catch(() => undefined),
     });
-    dispatchers.push(sharedDispatcher({ ...common, queueId: installationId(instance), deliver }));
+    const checkSuspended = stoppedExecutionCheck(redis, host);
+    dispatchers.push(
+      sharedDispatcher({ ...common, queueId: installationId(instance), deliver, checkSuspended }),
+    );
   }
   return {
     request: () => dispatchers.forEach((dispatcher) => dispatcher.request()),

@@ -1,8 +1,10 @@
 import { Sweeper } from '../core/sweeper';
+import { GROUP_TTL_MS } from '../domain/groups';
 import type { WaitingExecution } from '../domain/host';
 import type { JoinSpec } from '../messages/encode';
 import { recordResumer, RESUMER_HEARTBEAT_MS } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
+import { DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { JoinDispatcher, type JoinDispatcherOptions } from './joins';
 
@@ -14,6 +16,11 @@ export { executionResumer } from './resumer';
  */
 export const installationId = (installation: string): string => `installation|${installation}`;
 
+export interface TakenGroup extends Pick<JoinSpec, 'asked'> {
+  /** Whoever started it was stopped, so nobody may continue with its results. */
+  readonly isAbandoned?: boolean;
+}
+
 /**
  * Takes a group that has closed or is past its deadline, and keeps it for the next attempt in case a later node fails.
  * An open group remembers the execution, which is resumed when the group closes.
@@ -24,22 +31,33 @@ export async function takeGroup(
   redis: RedisClient,
   group: string,
   waiting: WaitingExecution,
-): Promise<{ readonly asked?: readonly string[] | undefined } | undefined> {
-  const [plan, installation] = (await redis.run(takeGroupScript, redis.keys.group(group), [
-    JSON.stringify(waiting),
-  ])) as [string, string?];
+): Promise<TakenGroup | undefined> {
+  const [plan, installation, abandoned] = (await redis.run(
+    takeGroupScript,
+    redis.keys.group(group),
+    [JSON.stringify(waiting)],
+  )) as [string, string?, string?];
   if (plan === '') return undefined;
   // In an installation without a trigger nothing else would remove it.
   if (installation) await redis.ask((client) => client.zrem(redis.keys.joins(installation), group));
-  return JSON.parse(plan) as JoinSpec;
+  return { ...(JSON.parse(plan) as JoinSpec), ...(abandoned && { isAbandoned: true }) };
 }
 
 const takeGroupScript = luaScript(__dirname, 'takeGroup');
 
+interface SharedDispatcherOptions extends JoinDispatcherOptions {
+  /** Handles the members of `Keys.suspended`. */
+  readonly checkSuspended?: DueSetOptions['handle'];
+}
+
+/** Independent of the trigger's own lease, because a stop must be noticed within a minute, ms. */
+const SUSPENDED_LEASE_MS = 15_000;
+
 interface SharedDispatcher {
   readonly dispatcher: JoinDispatcher;
-  readonly heartbeat: Sweeper;
-  readonly triggers: Set<JoinDispatcherOptions>;
+  /** What runs as long as it does. */
+  readonly sweepers: readonly Sweeper[];
+  readonly triggers: Set<SharedDispatcherOptions>;
 }
 
 const shared = new WeakMap<RedisClient, Map<string, SharedDispatcher>>();
@@ -49,27 +67,26 @@ const shared = new WeakMap<RedisClient, Map<string, SharedDispatcher>>();
  * wake hundreds otherwise. The oldest of these triggers does the work for all.
  */
 export function sharedDispatcher(
-  options: JoinDispatcherOptions,
+  options: SharedDispatcherOptions,
 ): Pick<JoinDispatcher, 'request' | 'stop'> {
   const { redis, queueId } = options;
   const all = shared.get(redis) ?? new Map<string, SharedDispatcher>();
   shared.set(redis, all);
   const one = all.get(queueId) ?? newDispatcher(options);
   all.set(queueId, one);
-  const { dispatcher, heartbeat, triggers } = one;
+  const { dispatcher, sweepers, triggers } = one;
   triggers.add(options);
   return {
     request: () => dispatcher.request(),
     stop() {
       if (!triggers.delete(options) || triggers.size > 0) return;
-      dispatcher.stop();
-      heartbeat.stop();
+      for (const part of [dispatcher, ...sweepers]) part.stop();
       all.delete(queueId);
     },
   };
 }
 
-function newDispatcher(options: JoinDispatcherOptions): SharedDispatcher {
+function newDispatcher(options: SharedDispatcherOptions): SharedDispatcher {
   const triggers = new Set([options]);
   const oldest = () => [...triggers][0] ?? options;
   const dispatcher = new JoinDispatcher({
@@ -81,5 +98,15 @@ function newDispatcher(options: JoinDispatcherOptions): SharedDispatcher {
   // The dispatcher reports an unavailable Redis.
   const heartbeat = new Sweeper(RESUMER_HEARTBEAT_MS, beat, () => undefined);
   heartbeat.request();
-  return { dispatcher, heartbeat, triggers };
+  const set = options.redis.keys.suspended(options.queueId);
+  const suspended = new DueSet({
+    redis: options.redis,
+    set,
+    channel: set,
+    ttlMs: GROUP_TTL_MS,
+    leaseMs: SUSPENDED_LEASE_MS,
+    handle: async (...due) => await oldest().checkSuspended?.(...due),
+    onUnavailable: () => undefined,
+  });
+  return { dispatcher, sweepers: [heartbeat, suspended], triggers };
 }

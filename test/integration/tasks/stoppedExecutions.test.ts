@@ -1,0 +1,87 @@
+import { takeGroup, watchForStoppedExecution } from '../../../src';
+import type { RunHost, WaitingExecution } from '../../../src/domain/host';
+import { fanOut } from '../../../src/groups/fanOut';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
+import { type RedisClient, withRedis, withRedisOf } from '../../../src/redis/client';
+import { stoppedExecutionCheck } from '../../../src/tasks/stoppedExecutions';
+import {
+  CHILDREN,
+  child,
+  consumeWith,
+  groupOf,
+  inGroupWorlds,
+  SUCCEEDED,
+} from '../../support/groupWorld';
+import { until } from '../../support/until';
+import { TestHost, type World } from '../../support/world';
+
+const HERE = 'this n8n';
+const WAITING: WaitingExecution = { execution: '17', node: 'a1', secret: 'f00d' };
+
+let world: World;
+inGroupWorlds((fresh) => {
+  world = fresh;
+});
+
+const inRedis = <T>(operation: (redis: RedisClient) => Promise<T>) =>
+  withRedis(world.redis, operation);
+
+/** Fans out a group for each place, and suspends the execution for the first. */
+async function suspend(...places: string[]): Promise<string[]> {
+  const groups: string[] = [];
+  for (const place of places) {
+    const work = { count: 2, request: child, withRedis: withRedisOf(world.redis), place };
+    const { group_id: id } = await withPublisher(world.broker, (publisher) =>
+      fanOut({ ...work, publisher }, { installation: HERE, asked: [] }),
+    );
+    groups.push(id);
+  }
+  await inRedis((redis) => takeGroup(redis, groups[0] ?? '', WAITING));
+  await inRedis((redis) => watchForStoppedExecution(redis, HERE, groups));
+  return groups;
+}
+
+const hostThatSays = (wasStopped: NonNullable<RunHost['wasStopped']>) =>
+  Object.assign(new TestHost(), { resume: () => Promise.resolve(), wasStopped });
+
+const check = (groups: string[], wasStopped: NonNullable<RunHost['wasStopped']>) =>
+  inRedis((redis) =>
+    stoppedExecutionCheck(redis, { wasStopped })(
+      JSON.stringify(groups),
+      new AbortController().signal,
+    ),
+  );
+
+test('all groups of a stopped execution are canceled, but not by another installation with the same ID', async () => {
+  const groups = await suspend('item 1', 'item 2');
+  expect(await check(groups, () => Promise.resolve(undefined))).toEqual({
+    declineMs: expect.any(Number),
+  });
+  expect(await check(groups, () => Promise.resolve(true))).toBeUndefined();
+  const closedBy = await Promise.all(
+    groups.map(async (id) => (await groupOf(world, id)).closed_by),
+  );
+  expect(closedBy).toEqual(['canceled', 'canceled']);
+  expect(await inRedis((redis) => takeGroup(redis, groups[0] ?? '', WAITING))).toMatchObject({
+    isAbandoned: true,
+  });
+});
+
+test('a trigger finds the stop by itself', async () => {
+  const [group = ''] = await suspend('item 1');
+  await world.consume(
+    { queue: 'a' },
+    hostThatSays(() => Promise.resolve(true)),
+    { instance: HERE },
+  );
+  await until('the cancel', async () => (await groupOf(world, group)).closed_by === 'canceled');
+});
+
+test("an execution is checked again while it waits or n8n's database is unavailable, and no longer once its group has closed", async () => {
+  const groups = await suspend('item 1');
+  expect(await check(groups, () => Promise.resolve(false))).toBeGreaterThan(0);
+  expect(await check(groups, () => Promise.reject(new Error('no database')))).toBeGreaterThan(0);
+  await (await consumeWith(world, CHILDREN, () => Promise.resolve(SUCCEEDED))).settled(2);
+  expect(await check(groups, () => Promise.resolve(true))).toBeUndefined();
+  expect(await groupOf(world, groups[0] ?? '')).toMatchObject({ closed_by: 'all', done: 2 });
+});
