@@ -101,6 +101,8 @@ function lostTask({ key }: Parent, state = ''): ValidationError {
   return new ValidationError(
     'Delivery',
     `does not own task "${key}" any more${now}: nothing was sent`,
-    'Fan out before Complete, and within the Task Timeout of the trigger. If the task is retried, its next run fans out.',
+    state === 'canceled'
+      ? 'The task was canceled together with its children, so this execution ends here.'
+      : 'Fan out before Complete, and within the Task Timeout of the trigger. If the task is retried, its next run fans out.',
   );
 }

@@ -195,12 +195,12 @@ export function testSwarmUnit(mode: SharedMode): void {
       await world.n8n.api.executionEnd(execution, 120_000);
       await untilRunning(name, 2);
       await world.n8n.api.stopExecution(execution);
-      const [failed] = await world.n8n.api.recorded(
+      const [ended] = await world.n8n.api.recorded(
         1,
-        { workflowId: called.id, status: 'error' },
+        { workflowId: called.id, status: 'canceled' },
         120_000,
       );
-      expect(failed?.data?.resultData.error?.message).toContain('was stopped');
+      expect(ended?.data?.resultData.runData.Report).toBeUndefined();
       await expectStopped(name, 2);
     },
   );
