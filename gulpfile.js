@@ -1,5 +1,6 @@
 const { execFile } = require('node:child_process');
 const { chmod, cp, rm } = require('node:fs/promises');
+const { Transform } = require('node:stream');
 const { finished } = require('node:stream/promises');
 const { promisify } = require('node:util');
 const { dest, src } = require('gulp');
@@ -21,16 +22,34 @@ const OUTPUT_SCHEMAS = 'nodes/AgentSwarm/__schema__';
  */
 const copyOutputSchemas = async () => {
   const { VERSIONS } = tsx.require('./nodes/shared/versions.ts', __filename);
+  const first = `dist/${OUTPUT_SCHEMAS}/v1.0.0`;
   for (const version of VERSIONS) {
     const [major, minor = 0] = String(version).split('.');
     const target = `dist/${OUTPUT_SCHEMAS}/v${major}.${minor}.0`;
-    await cp(`${OUTPUT_SCHEMAS}/v1.0.0`, target, { recursive: true });
+    if (target !== first) await cp(first, target, { recursive: true });
   }
 };
 
+/** Comments and JSON indentation are left out, as the compiler leaves out comments. `-- include` is a directive. */
+const COMPACT = {
+  '.lua': (text) => text.replace(/^[ \t]*--(?! include ).*$/gm, ''),
+  '.json': (text) => JSON.stringify(JSON.parse(text)),
+};
+
+const compact = () =>
+  new Transform({
+    objectMode: true,
+    transform(file, _encoding, done) {
+      const change = COMPACT[file.extname];
+      if (change) file.contents = Buffer.from(change(file.contents.toString()));
+      done(null, file);
+    },
+  });
+
 // As bytes: read as text, a png is broken.
 const assets = async () => {
-  await finished(src(ASSETS, { base: '.', encoding: false }).pipe(dest('dist')).resume());
+  const files = src(ASSETS, { base: '.', encoding: false });
+  await finished(files.pipe(compact()).pipe(dest('dist')).resume());
   await copyOutputSchemas();
 };
 
