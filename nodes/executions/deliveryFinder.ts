@@ -12,6 +12,7 @@ import { isTest, isTool } from '../internals/execution';
 import {
   type Caller,
   callersOf,
+  firstCallerOf,
   firstNodeName,
   inputCount,
   type NodeOutput,
@@ -94,9 +95,7 @@ export class DeliveryFinder {
 
   /** The first run that led to this one, for a sub-workflow. */
   async firstCaller(): Promise<Caller | undefined> {
-    let first: Caller | undefined;
-    for await (const caller of callersOf(this.context)) first = caller;
-    return first;
+    return await firstCallerOf(this.context);
   }
 
   /** The items that this run began with. */

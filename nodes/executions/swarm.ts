@@ -2,9 +2,9 @@ import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import { BUDGET_LABELS, DOLLAR } from '../../src';
 import { executionKey } from '../internals/execution';
+import { firstCallerOf } from '../internals/executionRecord';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { readDollars, requireValue } from '../shared/dollars';
-import { DeliveryFinder } from './deliveryFinder';
 import { nameOfCaller, nameOfExecution } from './origin';
 
 /** By execution. Finding a caller reads n8n's database. */
@@ -19,7 +19,7 @@ export function rootExecutionOf(context: IExecuteFunctions): Promise<string> {
 }
 
 async function findRoot(context: IExecuteFunctions): Promise<string> {
-  const caller = await new DeliveryFinder(context).firstCaller();
+  const caller = await firstCallerOf(context);
   return caller ? nameOfCaller(caller) : nameOfExecution(context).name;
 }
 

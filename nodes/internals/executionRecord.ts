@@ -143,6 +143,15 @@ export async function* callersOf(
   }
 }
 
+/** The outermost of these. */
+export async function firstCallerOf(
+  context: Parameters<typeof callersOf>[0],
+): Promise<Caller | undefined> {
+  let first: Caller | undefined;
+  for await (const caller of callersOf(context)) first = caller;
+  return first;
+}
+
 export function callerIn(id: string, record: IRunExecutionData): Caller {
   return {
     id,
