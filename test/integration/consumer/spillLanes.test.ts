@@ -178,7 +178,10 @@ describe("a tenant's backlog", () => {
     host.runs[0]?.end(failure());
     await host.ran('t', 3);
     // Two run. The head of the lane and the retry wait.
-    await until('the retry is back', async () => (await unacked()) === 4);
+    // The count alone is also reached before the failed delivery is acknowledged.
+    const isWaiting = async () =>
+      (await world.keys.keys()).some((key) => key.endsWith(':tenant-wait:t/0'));
+    await until('the retry is back', async () => (await isWaiting()) && (await unacked()) === 4);
     const ran = await host.release().ran('t', 101);
     expect(ran.slice(0, 5)).toEqual(['t/0', 't/1', 't/2', 't/0', 't/3']);
   });
