@@ -11,6 +11,8 @@ import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { startServer, type Server, type ServerOptions } from '../../../src/server/server';
 import { reportProgress } from '../../../src/tasks/taskProgress';
 import { freePort } from '../../support/freePort';
+import { payFor } from '../../support/costs';
+import { CHILDREN, declareQueue, groupOf, PARENTS, startParents } from '../../support/groupWorld';
 import { until } from '../../support/until';
 import { newWorld, NO_RETRY, TestHost, type World } from '../../support/world';
 import { DEAD, makeDeadLetters, QUEUE } from '../../support/deadLetterWorld';
@@ -535,4 +537,25 @@ test('ten requests for the overview share one request to the servers', async () 
   expect(pages[0]).toContain('HTTP 404: no.');
   const looks = pages.map((page) => /Seen (\S+Z)/.exec(page)?.[1]);
   expect(new Set(looks)).toEqual(new Set([expect.stringMatching(/Z$/)]));
+});
+
+test('a task that has ended at Fan Out shows the cost of its swarm, and a person cancels that swarm', async () => {
+  await declareQueue(world, CHILDREN);
+  const parents = await startParents(world);
+  const group = await parents.group;
+  await parents.settled(1);
+  const { host } = await world.consume(
+    { queue: CHILDREN, prefetch: 1 },
+    new TestHost(() => undefined),
+  );
+  await host.started(1);
+  const task = readToken(host.runs[0]?.items[0]?.swarm.delivery) as LiveToken;
+  await payFor(world.redis, { task, tenant: '', cost: 0.25 });
+  const { read, send } = await start();
+  expect(await read(`task?queue=${PARENTS}&key=master`)).toMatch(
+    /Cancel swarm.*Whole swarm: cost \$0.25/,
+  );
+  const page = await send('cancel', { queue: PARENTS, key: 'master', stop: 'on' });
+  expect(await read(page)).not.toContain('Cancel swarm');
+  expect(await groupOf(world, group)).toMatchObject({ closed_by: 'canceled', canceled: 3 });
 });
