@@ -40,7 +40,7 @@ export class StopGuard {
     };
     if (own?.aborted) canceled();
     own?.addEventListener('abort', canceled, { signal: this.closed.signal });
-    if (chain.some(({ status }) => status === 'canceled')) this.end(STOPPED);
+    if (chain.some(({ status }) => status === 'canceled')) this.end(ABANDONED);
     if (context.getMode() === 'integrated') void this.watch(chain);
   }
 

@@ -97,7 +97,8 @@ export async function childGroupsOf(
 }
 
 function lostTask({ key }: Parent, state = ''): ValidationError {
-  const now = state && ` (${state})`;
+  // With the word "canceled" in its error, n8n's main process would never learn that the execution has ended.
+  const now = state && ` (${state === 'canceled' ? 'stopped' : state})`;
   return new ValidationError(
     'Delivery',
     `does not own task "${key}" any more${now}: nothing was sent`,

@@ -162,9 +162,8 @@ export function testSwarmUnit(mode: SharedMode): void {
         [operation('task', 'cancel', { task: 'key', queue: name, key: 'parent' })],
         inTurn('Start', 'Act'),
       );
-      const hasEnded = async () =>
-        !['waiting', 'running', 'new'].includes((await world.n8n.api.execution(execution)).status);
-      await until("the end of the parent's execution", hasEnded, 120_000);
+      const [ended] = await world.n8n.api.recorded(1, { workflowId: id, status: 'error' }, 120_000);
+      expect(ended?.id).toBe(execution);
       await expectStopped(name, 2);
       expect((await taskOf(name)).state).toBe('canceled');
     },
@@ -197,9 +196,10 @@ export function testSwarmUnit(mode: SharedMode): void {
       await world.n8n.api.stopExecution(execution);
       const [ended] = await world.n8n.api.recorded(
         1,
-        { workflowId: called.id, status: 'canceled' },
+        { workflowId: called.id, status: 'error' },
         120_000,
       );
+      expect(ended?.data?.resultData.error?.message).toContain('was stopped');
       expect(ended?.data?.resultData.runData.Report).toBeUndefined();
       await expectStopped(name, 2);
     },
