@@ -5,6 +5,7 @@ const { finished } = require('node:stream/promises');
 const { promisify } = require('node:util');
 const { dest, src } = require('gulp');
 const tsx = require('tsx/cjs/api');
+const ts = require('typescript');
 
 /**
  * Files beside the compiled ones: icons, the codex files that place a node in n8n's panel, the fields of outputs that the editor offers before
@@ -36,11 +37,27 @@ const COMPACT = {
   '.json': (text) => JSON.stringify(JSON.parse(text)),
 };
 
-const compact = () =>
+/** The compiler indents with four spaces, a seventh of the package. Template literals keep their text. */
+function indentWithTabs(text) {
+  const literals = [];
+  const visit = (node) => {
+    if (ts.isTemplateLiteralToken(node)) literals.push([node.getStart(file), node.end]);
+    ts.forEachChild(node, visit);
+  };
+  const file = ts.createSourceFile('compiled.js', text, ts.ScriptTarget.Latest);
+  visit(file);
+  return text.replace(/^(?: {4})+/gm, (spaces, at) =>
+    literals.some(([start, end]) => start < at && at < end)
+      ? spaces
+      : '\t'.repeat(spaces.length / 4),
+  );
+}
+
+const compact = (changes) =>
   new Transform({
     objectMode: true,
     transform(file, _encoding, done) {
-      const change = COMPACT[file.extname];
+      const change = changes[file.extname];
       if (change) file.contents = Buffer.from(change(file.contents.toString()));
       done(null, file);
     },
@@ -49,8 +66,13 @@ const compact = () =>
 // As bytes: read as text, a png is broken.
 const assets = async () => {
   const files = src(ASSETS, { base: '.', encoding: false });
-  await finished(files.pipe(compact()).pipe(dest('dist')).resume());
+  await finished(files.pipe(compact(COMPACT)).pipe(dest('dist')).resume());
   await copyOutputSchemas();
+};
+
+const indent = () => {
+  const files = src('dist/**/*.js').pipe(compact({ '.js': indentWithTabs }));
+  return finished(files.pipe(dest('dist')).resume());
 };
 
 /** What an older build left behind would be packed and loaded. */
@@ -70,4 +92,4 @@ const descriptions = async () => {
 /** npm does it for those who install; in a clone npx starts the file itself. */
 const program = () => chmod('dist/src/cli/main.js', 0o755);
 
-module.exports = { assets, clean, descriptions, program };
+module.exports = { assets, clean, descriptions, indent, program };

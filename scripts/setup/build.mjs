@@ -8,7 +8,7 @@ export const buildCommands = (repository) => {
   return [
     [tool('gulp/bin/gulp.js'), 'clean'],
     [tool('typescript/bin/tsc'), '-p', 'tsconfig.build.json'],
-    [tool('gulp/bin/gulp.js'), '--series', 'assets', 'descriptions', 'program'],
+    [tool('gulp/bin/gulp.js'), '--series', 'indent', 'assets', 'descriptions', 'program'],
   ];
 };
 
