@@ -1,6 +1,7 @@
 import { n8nCommunityNodesPlugin } from '@n8n/eslint-plugin-community-nodes';
 import { defineConfig, globalIgnores } from 'eslint/config';
 import n8nNodesBase from 'eslint-plugin-n8n-nodes-base';
+import regexp from 'eslint-plugin-regexp';
 import tseslint from 'typescript-eslint';
 
 const community = n8nCommunityNodesPlugin.configs.recommendedWithoutN8nCloudSupport;
@@ -94,6 +95,15 @@ export default defineConfig(
       '@typescript-eslint/unbound-method': 'off',
       // Off: `async` without `await` turns a throw into a rejection, which is what a caller of a promise expects.
       '@typescript-eslint/require-await': 'off',
+    },
+  },
+  {
+    // The package runs on n8n's main thread, where one slow match stops every task and every lease renewal.
+    files: ['{src,nodes,credentials}/**/*.{ts,tsx,js}'],
+    plugins: { regexp },
+    rules: {
+      'regexp/no-super-linear-backtracking': ['error', { report: 'potential' }],
+      'regexp/no-super-linear-move': ['error', { report: 'potential' }],
     },
   },
   {
