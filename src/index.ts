@@ -166,6 +166,7 @@ export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests'
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { checkToken, readToken } from './tasks/token';
 export { errorTypeOf, type RunError } from './domain/outcome';
+export { reviewSchema } from './domain/dataSchema';
 export { fittingResult } from './tasks/result';
 export { extendLease, followExecution, MAX_LEASE_MS } from './tasks/runningExecution';
 export type * from './tasks/runningExecution';

@@ -1,5 +1,6 @@
 import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src';
-import { dataSchemaFields, type Field, field, propertiesOf, type Property } from '../shared/fields';
+import { type Field, field, propertiesOf, type Property } from '../shared/fields';
+import { dataSchemaFields } from '../shared/schemas';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
 import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';
 

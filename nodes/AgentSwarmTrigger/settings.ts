@@ -2,7 +2,8 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { parseJson, triggerSchema, type TriggerSettings, ValidationError } from '../../src';
 import { n8nSetting } from '../internals/environment';
-import { dataSchemaOf, propertiesOf, type Take, toSettings } from '../shared/fields';
+import { propertiesOf, type Take, toSettings } from '../shared/fields';
+import { readDataSchema } from '../shared/schemas';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, splitList, toFraction } from '../shared/parameters';
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
@@ -52,7 +53,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
         }
       : undefined,
     dataSchema: take('dataSchema', (schema, label) =>
-      dataSchemaOf(readJson(schema, label), options.cleanData),
+      readDataSchema(context, readJson(schema, label), options.cleanData),
     ),
     prefetch: take('prefetch'),
     batchSize: take('batchSize'),

@@ -149,24 +149,6 @@ export function shownIf<F extends Omit<INodeProperties, 'name'>>(show: Shown, fi
   };
 }
 
-/** A JSON Schema, for the settings that `dataSchemaOf` reads. @param refused what happens to data that does not fit */
-export const dataSchemaFields = (refused: string) => ({
-  dataSchema: field.json(
-    'Data Schema',
-    `JSON Schema for data. ${refused}, naming the field. References to other documents are not loaded.`,
-    { placeholder: 'e.g. {"type": "object", "required": ["city"]}' },
-  ),
-  cleanData: field.flag(
-    'Clean Data',
-    'Whether to first fill in the defaults of Data Schema, convert types, such as "3" to 3, and remove fields that it does not name',
-  ),
-});
-
-/** As the engine has it. `{}`, with which the field starts, is no schema. */
-export function dataSchemaOf(schema: unknown = {}, clean: unknown) {
-  return JSON.stringify(schema) === '{}' ? undefined : { schema, clean };
-}
-
 /**
  * Reads all fields of a form together, each by its type. What is empty, not shown or not added is undefined; a flag is
  * false then.

@@ -46,7 +46,7 @@ export function prepare(
 /** The fingerprint is computed after the data was cleaned. */
 function withValidData(request: ReadRequest, dataSchema: DataSchema): ReadRequest {
   const { reference } = request;
-  const checked = checkData(reference.data, dataSchema);
+  const checked = checkData(reference.data ?? {}, dataSchema);
   if (checked.kind === 'valid') {
     return { ...request, reference: { ...reference, data: checked.data } };
   }

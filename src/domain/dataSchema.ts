@@ -1,12 +1,12 @@
-import type { default as AjvClass, Options, ValidateFunction } from 'ajv';
-import { canonicalize } from 'json-canonicalize';
-import type { RE2JS as RE2JSClass } from 're2js';
 import { z } from 'zod/v4';
 
-import { messageOf } from '../core/errors';
+import { formatError, messageOf, ValidationError } from '../core/errors';
 import { isObject, type Json, type JsonObject } from '../core/json';
+import type * as Compiler from './jsonSchema/compile';
+import { ASSERT_FORMATS } from './jsonSchema/keywords';
+import { SchemaError } from './jsonSchema/problem';
 
-/** What the `data` of a task must be like. */
+/** The rules for the `data` of a task. */
 export const dataSchema = z
   .object({
     /** A JSON Schema, draft 7 or 2020-12. References to other documents are not loaded. */
@@ -16,10 +16,9 @@ export const dataSchema = z
   })
   .check(({ value, issues }) => {
     try {
-      validatorOf(value);
+      compiled(value.schema, '');
     } catch (error) {
-      const problem = messageOf(error).replace(/^schema is invalid: /, '');
-      issues.push({ code: 'custom', message: `is not valid: ${problem}`, input: value });
+      issues.push({ code: 'custom', message: formatError(error).trim(), input: value });
     }
   });
 
@@ -30,108 +29,83 @@ export type CheckDataResult =
   /** `problem` begins with the path of the field, such as `"address.city" is missing`. */
   | { readonly kind: 'invalid'; readonly problem: string };
 
-/** Never changes `given`: n8n uses the same object in other nodes. */
+/** Never changes `given`: n8n uses the same object in other nodes. Absent data counts as `{}`. */
 export function checkData(given: unknown, settings: DataSchema): CheckDataResult {
-  // As JSON, because that is what is sent: a date is a text there.
-  const data = JSON.parse(JSON.stringify(given ?? {})) as JsonObject;
-  const validate = validatorOf(settings);
-  return validate(data)
-    ? { kind: 'valid', data }
-    : { kind: 'invalid', problem: describe(validate.errors?.[0]) };
+  const schema = compiled(settings.schema, 'Data Schema');
+  try {
+    // As JSON, because that is what is sent: a date is a string there.
+    const sent = JSON.parse(JSON.stringify(given) ?? '{}') as Json;
+    const data = settings.clean ? schema.clean(sent) : sent;
+    const problem = schema.problemOf(data);
+    return problem === undefined
+      ? { kind: 'valid', data: data as JsonObject }
+      : { kind: 'invalid', problem };
+  } catch (error) {
+    if (!isStackOverflow(error)) throw error;
+    return { kind: 'invalid', problem: 'is nested too deeply' };
+  }
 }
 
-function describe(error: NonNullable<ValidateFunction['errors']>[number] | undefined): string {
-  const { instancePath = '', keyword, params = {}, message = 'does not fit' } = error ?? {};
-  const { missingProperty, additionalProperty, allowedValues } = params as Record<string, unknown>;
-  const last = missingProperty ?? additionalProperty;
-  const names = instancePath.split('/').slice(1);
-  const path = [...names, ...(typeof last === 'string' ? [last] : [])].join('.');
-  const problems: Record<string, string> = {
-    required: 'is missing',
-    additionalProperties: 'is not in the schema',
-    enum: `must be one of ${JSON.stringify(allowedValues)?.slice(0, 200)}`,
-  };
-  return `${path && `"${path}" `}${problems[keyword ?? ''] ?? message}`;
+export interface SchemaReview {
+  /** Rejects a schema with a mistake, and enables all formats unless the schema itself turns them off. */
+  readonly isStrict: boolean;
+  /** Receives each other finding, with its remedy. */
+  warn?(text: string): void;
 }
 
-/** Compiled schemas, the least recently used first. */
-const validators = new Map<string, ValidateFunction>();
-const MAX_VALIDATORS = 50;
-
-/** @throws Error when the schema is not valid, refers to another document, or has a pattern that cannot be bounded */
-function validatorOf({ schema, clean }: DataSchema): ValidateFunction {
-  const key = JSON.stringify([clean, schema]);
-  const validator = validators.get(key) ?? compile(schema, clean);
-  validators.delete(key);
-  validators.set(key, validator);
-  const [oldest] = validators.keys();
-  if (validators.size > MAX_VALIDATORS && oldest !== undefined) validators.delete(oldest);
-  return validator;
-}
-
-function compile(schema: JsonObject, clean: boolean): ValidateFunction {
-  const { $schema: draft, $async: _async, ...rules } = schema;
-  const is2020 = typeof draft === 'string' && /2019-09|2020-12/.test(draft);
-  // Loaded with the first schema: most processes have none, and it takes a tenth of a second.
-  /* eslint-disable @typescript-eslint/no-require-imports */
-  const { RE2JS } = require('re2js') as { RE2JS: typeof RE2JSClass };
-  const { default: Ajv } = (is2020 ? require('ajv/dist/2020') : require('ajv')) as {
-    default: typeof AjvClass;
-  };
-  /* eslint-enable @typescript-eslint/no-require-imports */
-  // Takes linear time, whatever the pattern. One that JavaScript tries for hours would stop all of n8n.
-  const regExp = (pattern: string) => {
-    const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern));
-    return { test: (text: string) => compiled.matcher(text).find() };
-  };
-  const options: Options = {
-    strict: false,
-    logger: false,
-    formats: FORMATS,
-    useDefaults: clean,
-    coerceTypes: clean,
-    removeAdditional: clean,
-    code: { regExp: Object.assign(regExp, { code: 'RegExp' }) },
-  };
-  const ajv = new Ajv(options).removeKeyword('uniqueItems').addKeyword({
-    keyword: 'uniqueItems',
-    type: 'array',
-    // Ajv compares each item with each other one: minutes for a list of 1 MiB.
-    validate: (isSet: boolean, items: Json[]) =>
-      !isSet || new Set(items.map((item) => canonicalize(item))).size === items.length,
-    error: { message: 'must not have equal items' },
-  });
-  return ajv.compile(clean ? (closed(rules) as JsonObject) : rules);
-}
-
-const fits = (type: z.ZodType) => (text: string) => type.safeParse(text).success;
-
-/** Other formats are not checked. */
-const FORMATS = {
-  'date-time': fits(z.iso.datetime({ offset: true })),
-  date: fits(z.iso.date()),
-  email: fits(z.email()),
-  uri: (text: string) => URL.canParse(text),
-  uuid: fits(z.uuid()),
-};
-
-const COMBINING = ['allOf', 'anyOf', 'oneOf', 'if', '$ref', 'unevaluatedProperties'];
+/** More would bury the rest of the log or the output pane. */
+const MAX_WARNINGS = 3;
 
 /**
- * Forbids fields that the schema does not name, so that they are removed. Not where schemas are combined: each of them
- * knows only a part of the fields.
+ * Looks for parts of a user's schema that check less than expected, such as an example in place of a schema.
+ *
+ * @returns the schema to validate with
+ * @throws ValidationError naming the field, when the schema is not valid
  */
-function closed(schema: Json): Json {
-  if (!isObject(schema) || COMBINING.some((keyword) => keyword in schema)) return schema;
-  const { properties, items, additionalProperties = false } = schema;
-  return {
-    ...schema,
-    ...(isObject(properties) && {
-      additionalProperties,
-      properties: Object.fromEntries(
-        Object.entries(properties).map(([name, value]) => [name, closed(value)]),
-      ),
-    }),
-    ...(isObject(items) && { items: closed(items) }),
-  };
+export function reviewSchema(
+  field: string,
+  given: unknown,
+  { isStrict, warn }: SchemaReview,
+): JsonObject {
+  if (!isObject(given)) {
+    const hint = 'Enter a JSON Schema, such as {"type": "object", "required": ["city"]}.';
+    throw new ValidationError(field, 'is not a JSON object', hint);
+  }
+  const schema = isStrict ? { [ASSERT_FORMATS]: true, ...given } : given;
+  const { findings } = compiled(schema, field);
+  for (const { problem, hint, isMistake } of findings.slice(0, MAX_WARNINGS)) {
+    if (isStrict && isMistake) throw new ValidationError(field, problem, hint);
+    warn?.(`${field} ${problem}. ${hint}`);
+  }
+  return schema;
 }
+
+/** Compiled schemas by their JSON, the least recently used first. */
+const cache = new Map<string, Compiler.CompiledSchema>();
+const MAX_CACHED = 50;
+
+/** @throws ValidationError naming the field, when the schema is not valid */
+function compiled(schema: JsonObject, field: string): Compiler.CompiledSchema {
+  try {
+    const json = JSON.stringify(schema);
+    const result = cache.get(json) ?? compile(JSON.parse(json) as JsonObject);
+    cache.delete(json);
+    cache.set(json, result);
+    const [oldest] = cache.keys();
+    if (cache.size > MAX_CACHED && oldest !== undefined) cache.delete(oldest);
+    return result;
+  } catch (error) {
+    const cause = isStackOverflow(error) ? 'it is nested too deeply' : messageOf(error);
+    const hint = error instanceof SchemaError ? error.hint : 'Correct the JSON Schema.';
+    throw new ValidationError(field, `is not valid: ${cause}`, hint);
+  }
+}
+
+function compile(schema: JsonObject): Compiler.CompiledSchema {
+  // Loaded with the first schema: most processes have none, and Ajv and RE2 take a tenth of a second to load.
+  // eslint-disable-next-line @typescript-eslint/no-require-imports
+  const { compileSchema } = require('./jsonSchema/compile') as typeof Compiler;
+  return compileSchema(schema);
+}
+
+const isStackOverflow = (error: unknown): boolean => messageOf(error).includes('call stack size');

@@ -93,7 +93,7 @@ export function checkLoaded(
 ): LoadPayloadResult {
   if (!dataSchema) return loaded;
   const { reference } = loaded;
-  const checked = checkData(reference.data, dataSchema);
+  const checked = checkData(reference.data ?? {}, dataSchema);
   if (checked.kind === 'valid') {
     return { ...loaded, reference: { ...reference, data: checked.data } };
   }

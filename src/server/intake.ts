@@ -5,7 +5,7 @@ import { z } from 'zod/v4';
 
 import { type Allowlists, hasAllowlist } from '../callbacks/allowlist';
 import { readCallbackUrl, recipientOf } from '../callbacks/urls';
-import { checkData, dataSchema } from '../domain/dataSchema';
+import { checkData, dataSchema, reviewSchema } from '../domain/dataSchema';
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
 import { MAX_TEXT } from '../domain/message';
 import { sleep } from '../core/retryWhileUnavailable';
@@ -97,6 +97,16 @@ export const intakeSchema = only({
 });
 
 export type IntakeSettings = z.output<typeof intakeSchema>;
+
+/** Reports the schemas that check less than they seem to. `{}` is the way to accept any data. */
+export function warnOfSchemas({ queues }: IntakeSettings, warn: (text: string) => void): void {
+  for (const [queue, { intents = {} }] of Object.entries(queues)) {
+    for (const [intent, { schema }] of Object.entries(intents)) {
+      if (Object.keys(schema).length === 0) continue;
+      reviewSchema(`queues.${queue}.intents.${intent}`, schema, { isStrict: false, warn });
+    }
+  }
+}
 
 /** Tasks in one request. More would keep other requests waiting. */
 export const MAX_TASKS = 1000;

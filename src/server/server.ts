@@ -9,7 +9,7 @@ import { readFields } from '../core/validation';
 import { metricsText, type Price, unusedPrices } from '../monitoring/metrics';
 import { collectSnapshot } from '../monitoring/snapshot';
 import { ApiKeys } from './apiKeys';
-import { Intake, intakeSchema } from './intake';
+import { Intake, intakeSchema, warnOfSchemas } from './intake';
 import { intakeRoutes } from './intakeRoutes';
 import { LargeRequests } from './largeRequests';
 import type { DashboardSettings } from './dashboard/layout';
@@ -71,6 +71,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
         () => 'An example is in docs/http.md of the repository of this package.',
         '--intake',
       );
+      warnOfSchemas(settings, log);
       const keys = await ApiKeys.read(settings, env, log);
       const intake = await Intake.open(settings.queues, broker, redis);
       closing.push(() => intake.close());

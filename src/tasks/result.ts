@@ -1,5 +1,5 @@
 import { ValidationError } from '../core/errors';
-import { checkData, dataSchema } from '../domain/dataSchema';
+import { checkData, reviewSchema } from '../domain/dataSchema';
 
 /**
  * @param readings of what was given as a result, the likeliest first: `42` may be a number or a text
@@ -8,12 +8,8 @@ import { checkData, dataSchema } from '../domain/dataSchema';
  * @throws ValidationError naming the place in the result, and what was expected there; or when the schema is not valid
  */
 export function fittingResult(readings: readonly unknown[], schema: unknown): unknown {
-  const { error, data } = dataSchema.safeParse({ schema });
-  if (error) {
-    const problem = error.issues[0]?.message ?? 'is not valid';
-    throw new ValidationError('Result Schema', problem, 'Correct the JSON Schema.');
-  }
-  const checks = readings.map((reading) => checkData(reading, data));
+  const reviewed = reviewSchema('Result Schema', schema, { isStrict: false });
+  const checks = readings.map((reading) => checkData(reading, { schema: reviewed, clean: false }));
   const fitting = checks.findIndex(({ kind }) => kind === 'valid');
   if (fitting !== -1) return readings[fitting];
   const [first] = checks;

@@ -57,7 +57,7 @@ test.each([
 );
 
 test.each([
-  [{ type: 'text' }, /is not valid: data\/type must be/],
+  [{ type: 'text' }, /is not valid: .*type.* is .*text.*, but must be one of/],
   [{ $ref: 'https://example.com/order.json' }, /can't resolve reference/],
   [{ properties: { a: { pattern: '(?=a)' } } }, /invalid or unsupported/],
 ])('the Data Schema %j is refused when it is entered', (schema, problem) => {

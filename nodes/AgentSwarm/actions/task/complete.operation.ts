@@ -5,6 +5,7 @@ import { tokenIn } from '../../../executions/deliveryFinder';
 import { refuseResult } from '../../../executions/refusedResults';
 import { withoutDelivery } from '../../../executions/taskOutputs';
 import { field } from '../../../shared/fields';
+import { readSchema } from '../../../shared/schemas';
 import { isVersion3 } from '../../../shared/versions';
 import { fileWatcher } from '../../files';
 import { fromAi } from '../../tools';
@@ -57,7 +58,8 @@ export const completeOperation = outcomeOperation({
     };
     const read = (index: number, delivery: string) =>
       unlessEmpty(clean(readGiven(index), delivery));
-    const readFitting = (index: number, delivery: string, schema: unknown) => {
+    const readFitting = (index: number, delivery: string, given: unknown) => {
+      const schema = readSchema(context, options.resultSchema.displayName, given);
       const result = read(index, delivery);
       const isText = typeof result !== 'object' && result !== undefined;
       return fittingResult(isText ? [result, clean(text(index), delivery)] : [result], schema);

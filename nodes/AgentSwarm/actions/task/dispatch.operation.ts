@@ -11,8 +11,6 @@ import {
 } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
 import {
-  dataSchemaFields,
-  dataSchemaOf,
   field,
   type FormValues,
   propertiesOf,
@@ -20,6 +18,7 @@ import {
   readFields,
   toSettings,
 } from '../../../shared/fields';
+import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
 import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
@@ -230,7 +229,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
 function readNodeOptions(parameters: Parameters, context: IExecuteFunctions): DispatchSettings {
   const given = readFields(parameters, nodeOptions, 'options.')(0);
   return toSettings(dispatchSchema, propertiesOf(nodeOptions), given, (take) => ({
-    dataSchema: take('dataSchema', (schema) => dataSchemaOf(schema, given.cleanData)),
+    dataSchema: take('dataSchema', (schema) => readDataSchema(context, schema, given.cleanData)),
     offloadAboveBytes: take('offloadAboveKib', KIB),
     payload: { ttlMs: take('ttlHours', HOUR_MS) },
     maxQueueLength: take('maxQueueLength'),

@@ -13,8 +13,6 @@ import {
 import { brokerOf } from '../../../shared/credentials';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import {
-  dataSchemaFields,
-  dataSchemaOf,
   type Field,
   field,
   type Form,
@@ -24,6 +22,7 @@ import {
   toSettings,
   shownIf,
 } from '../../../shared/fields';
+import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS, splitList } from '../../../shared/parameters';
 import { hintOnce } from '../../../shared/hints';
@@ -183,7 +182,7 @@ function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
       maxDepth: take('maxDepth'),
     })),
     dispatch: toSettings(dispatchSchema, propertiesOf(form), values, (take) => ({
-      dataSchema: take('dataSchema', (schema) => dataSchemaOf(schema, cleanData)),
+      dataSchema: take('dataSchema', (schema) => readDataSchema(context, schema, cleanData)),
       maxRounds: take('maxRounds', (given) => maxRoundsOf(context, given)),
     })),
     join: join as NonNullable<FanOutWork['join']>,

@@ -14,6 +14,7 @@ import { propertiesOf } from '../../../../nodes/shared/fields';
 
 const form = (parameters: IDataObject): ITriggerFunctions =>
   ({
+    getNode: () => ({ typeVersion: 2.1 }),
     getNodeParameter: (name: string, otherwise: unknown) => parameters[name] ?? otherwise,
   }) as never;
 const read = (parameters: IDataObject = {}) =>

@@ -1,0 +1,95 @@
+import type { ErrorObject } from 'ajv';
+
+import type { Json } from '../../core/json';
+import { isLongInteger } from './convert';
+import { type Path, splitPointer, valueAt } from './keywords';
+import { SchemaError, show, showPath } from './problem';
+
+type Params = Readonly<Record<string, Json | undefined>>;
+
+/** The path of the value, or of the field that is missing or not allowed. */
+function pathOf({ instancePath, params }: ErrorObject): Path {
+  const { missingProperty, additionalProperty, unevaluatedProperty, propertyName } =
+    params as Params;
+  const name = missingProperty ?? additionalProperty ?? unevaluatedProperty ?? propertyName;
+  return [...splitPointer(instancePath), ...(typeof name === 'string' ? [name] : [])];
+}
+
+/**
+ * Picks the error to report. Ajv stops at the first failed keyword, so several errors are those of the alternatives of
+ * `anyOf` or `oneOf`, followed by the error of that keyword. The alternative that fails deepest in the data is probably
+ * the intended one, unless it fails on a constant, which usually tells the alternatives apart.
+ */
+export function mostSpecific(errors: readonly ErrorObject[]): ErrorObject {
+  const last = errors.at(-1) as ErrorObject;
+  if (!['anyOf', 'oneOf'].includes(last.keyword) || last.params.passingSchemas) return last;
+  const rank = (error: ErrorObject) =>
+    2 * pathOf(error).length - (['const', 'enum'].includes(error.keyword) ? 1 : 0);
+  const best = errors.reduce((one, other) => (rank(other) > rank(one) ? other : one));
+  if (best.keyword !== 'type') return best;
+  const types = errors
+    .filter(({ keyword, instancePath }) => keyword === 'type' && instancePath === best.instancePath)
+    .flatMap(({ params }) => params.type as string | string[]);
+  return { ...best, params: { type: [...new Set(types)] } };
+}
+
+/** Why data is invalid, such as `"address.city" is missing`. */
+export function describeData(errors: readonly ErrorObject[], data: Json): string {
+  const error = mostSpecific(errors);
+  const path = pathOf(error);
+  return `${path.length > 0 ? `${showPath(path)} ` : ''}${problemOf(error, valueAt(data, path))}`;
+}
+
+function problemOf(error: ErrorObject, value: Json | undefined): string {
+  const params = error.params as Params;
+  switch (error.keyword) {
+    case 'required':
+      return 'is missing';
+    case 'dependencies':
+    case 'dependentRequired':
+      return `is missing, and is required together with ${show(params.property)}`;
+    case 'additionalProperties':
+    case 'unevaluatedProperties':
+      return 'is not in the schema';
+    case 'propertyNames':
+      return 'is not an allowed field name';
+    case 'false schema':
+      return 'is not allowed';
+    case 'enum':
+      return `must be one of ${JSON.stringify(params.allowedValues).slice(0, 200)}`;
+    case 'const':
+      return `must be ${show(params.allowedValue)}`;
+    case 'type': {
+      const types = [params.type].flat() as string[];
+      return isLongInteger(value) && types.some((type) => type === 'integer' || type === 'number')
+        ? 'has too many digits for a JavaScript number and is kept as text: give it the type ["integer", "string"]'
+        : `must be ${types.join(' or ')}`;
+    }
+    default:
+      return error.message ?? 'does not fit';
+  }
+}
+
+/** @param errors of the meta-schema. @param path where the schema was written */
+export function describeSchema(errors: readonly ErrorObject[], schema: Json, path: Path): Error {
+  const error = mostSpecific(errors);
+  const below = splitPointer(error.instancePath);
+  const value = valueAt(schema, below);
+  const found = `${showPath([...path, ...below])} is ${show(value)}`;
+  const types = [error.params.type as unknown].flat();
+  if (types.includes('object') && types.includes('boolean')) {
+    return new SchemaError(
+      `${found}, not a schema`,
+      'Describe the value instead of giving an example, as in {"type": "string"}.',
+    );
+  }
+  if (below.at(-1) === 'required' && !Array.isArray(value)) {
+    return new SchemaError(
+      `${found}, not a list of names`,
+      'List the required fields beside "properties", as in "required": ["city"].',
+    );
+  }
+  const typeError = errors.find(({ keyword }) => keyword === 'enum');
+  const problem = problemOf(below.includes('type') ? (typeError ?? error) : error, null);
+  return new SchemaError(`${found}, but ${problem}`, 'Correct the JSON Schema.');
+}

@@ -1,0 +1,64 @@
+import { RE2JS } from 're2js';
+
+import { messageOf } from '../../core/errors';
+import { SchemaError, show } from './problem';
+
+/** JavaScript's `\s`, and its complement. RE2's has only ASCII characters. */
+const SPACE = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
+const NOT_SPACE = String.raw`\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
+const NOT_LINE_END = String.raw`[^\n\r\x{2028}\x{2029}]`;
+
+/** RE2 knows general categories by their short names only. */
+const CATEGORIES = new Map(
+  Object.entries({
+    ...{ Letter: 'L', Lowercase_Letter: 'Ll', Uppercase_Letter: 'Lu', Mark: 'M', Number: 'N' },
+    ...{ Decimal_Number: 'Nd', digit: 'Nd', Punctuation: 'P', Symbol: 'S', Separator: 'Z' },
+  }),
+);
+
+const TOKEN =
+  /\\[pP]\{[\w=]{1,60}\}|\\u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|\\[^]|\[:\^?[a-z]{1,6}:\]|[[\].]/g;
+
+/** Rewrites what RE2 would read differently from JavaScript, whose syntax JSON Schema prescribes. */
+function translate(pattern: string): string {
+  const dotMatchesAll = /\(\?[imU]{0,3}s/.test(pattern);
+  let isInClass = false;
+  const asClass = (ranges: string) => (isInClass ? ranges : `[${ranges}]`);
+  const translated = pattern.replace(TOKEN, (token) => {
+    if (token === '[' || token === ']') isInClass = token === '[';
+    if (token === '.' && !isInClass && !dotMatchesAll) return NOT_LINE_END;
+    if (token === '\\s') return asClass(SPACE);
+    if (token === '\\S') return asClass(NOT_SPACE);
+    if (token === '\\b' && isInClass) return '\\x08';
+    // RE2 would match it as the letter k.
+    if (token === '\\k') throw new Error('backreferences are not supported');
+    if (/^\\u./.test(token)) return JSON.parse(`"${token}"`) as string;
+    if (!/^\\[pP]\{/.test(token)) return token;
+    const name = token.slice(3, -1).replace(/^(?:Script|sc|General_Category|gc)=/, '');
+    return `${token.slice(0, 3)}${CATEGORIES.get(name) ?? name}}`;
+  });
+  return RE2JS.translateRegExp(translated);
+}
+
+/**
+ * Compiles a pattern with RE2, which takes linear time. JavaScript's engine can take hours for one match, and would stop
+ * all of n8n.
+ *
+ * @throws SchemaError when the pattern is not valid, or needs backtracking
+ */
+export function compilePattern(pattern: string): {
+  test(text: string): boolean;
+  toString(): string;
+} {
+  try {
+    const compiled = RE2JS.compile(translate(pattern));
+    // Ajv caches patterns by `toString()`: without it, all patterns of a schema would be the first one.
+    return { test: (text) => compiled.matcher(text).find(), toString: () => pattern };
+  } catch (error) {
+    const cause = messageOf(error).replace('error parsing regexp: ', '').slice(0, 120);
+    throw new SchemaError(
+      `the pattern ${show(pattern)} is invalid or unsupported (${cause})`,
+      'Patterns have no lookaround, no backreferences and no counts above 1000. Use "not", "allOf" or "maxLength" instead.',
+    );
+  }
+}

@@ -1,0 +1,122 @@
+import { reviewSchema } from '../../../../src/domain/dataSchema';
+import { DRAFT_2020, DRAFT_7, verdict } from './verdict';
+
+const TEXT = { type: 'string' };
+
+test.each([
+  [
+    { dependentRequired: { card: ['address'] } },
+    { card: 1 },
+    '"address" is missing, and is required together with "card"',
+  ],
+  [{ dependentSchemas: { card: { required: ['cvc'] } } }, { card: 1 }, '"cvc" is missing'],
+  [{ prefixItems: [TEXT], items: false }, [1], '"0" must be string'],
+  [{ prefixItems: [TEXT], items: false }, ['a'], 'valid'],
+  [{ contains: TEXT, minContains: 2 }, ['a'], 'must contain at least 2 valid item(s)'],
+  [
+    { allOf: [{ properties: { a: {} } }], unevaluatedProperties: false },
+    { a: 1, b: 1 },
+    '"b" is not in the schema',
+  ],
+  [
+    { if: { properties: { a: TEXT } }, unevaluatedProperties: false },
+    { a: 'evaluated by if' },
+    'valid',
+  ],
+  [{ items: [TEXT], additionalItems: false }, ['a', 1], 'must NOT have more than 1 items'],
+  [{ items: [TEXT], minContains: 2, contains: {} }, [1, 2], '"0" must be string'],
+  [{ items: [] }, [1], 'valid'],
+  [{ minimum: 0, exclusiveMinimum: true }, 0, 'must be > 0'],
+  [{ maximum: 0, exclusiveMaximum: false }, 0, 'valid'],
+  [{ ...TEXT, nullable: true }, null, 'valid'],
+  [{ $schema: DRAFT_7, dependentRequired: { card: ['address'] } }, { card: 1 }, 'valid'],
+])('the keywords of every draft apply: %j gives %j the verdict %s', (schema, data, expected) => {
+  expect(verdict(schema, data)).toBe(expected);
+});
+
+test.each([
+  ['$defs', { $ref: '#/$defs/a', $defs: { a: TEXT } }],
+  ['an escaped pointer', { $ref: '#/definitions/a~1b%20c', definitions: { 'a/b c': TEXT } }],
+  [
+    "OpenAPI's components",
+    { $ref: '#/components/schemas/A', components: { schemas: { A: TEXT } } },
+  ],
+  ['a tuple of draft 7', { $ref: '#/items/0', items: [TEXT] }],
+  ['$anchor', { $ref: '#text', $defs: { a: { $anchor: 'text', ...TEXT } } }],
+  ['an anchor of draft 7', { $ref: '#text', definitions: { a: { $id: '#text', ...TEXT } } }],
+  ['a URN', { $id: 'urn:shop:order', $ref: 'urn:shop:order#/$defs/a', $defs: { a: TEXT } }],
+  ['a relative $id', { $ref: 'Text', $defs: { a: { $id: 'Text', ...TEXT } } }],
+  [
+    'a pointer inside another $id',
+    {
+      $id: 'https://example.com/order.json',
+      $ref: 'name.json',
+      $defs: { a: false, name: { $id: 'name.json', $ref: '#/$defs/a', $defs: { a: TEXT } } },
+    },
+  ],
+])('a reference to %s is resolved', (_name, schema) => {
+  expect([verdict(schema, 'a'), verdict(schema, 1)]).toEqual(['valid', 'must be string']);
+});
+
+test.each([DRAFT_7, DRAFT_2020])('a reference to the meta-schema %s is resolved', ($ref) => {
+  expect(verdict({ $ref }, { minLength: 1 })).toBe('valid');
+  expect(verdict({ $ref }, { minLength: -1 })).toBe('"minLength" must be >= 0');
+});
+
+test('a recursive schema checks every level', () => {
+  const tree = { properties: { name: TEXT, children: { items: { $ref: '#' } } } };
+  const withLeaf = (name: unknown) => ({ children: [{}, { children: [{ name }] }] });
+  expect(verdict(tree, withLeaf('a'))).toBe('valid');
+  expect(verdict(tree, withLeaf(1))).toBe('"children.1.children.0.name" must be string');
+});
+
+test('$dynamicRef leads to the outermost anchor on each way to it', () => {
+  const listOf = (type: string) => ({
+    $id: type,
+    $ref: 'list',
+    $defs: { item: { $dynamicAnchor: 'item', type } },
+  });
+  const list = {
+    $id: 'list',
+    items: { $dynamicRef: '#item' },
+    $defs: { a: { $dynamicAnchor: 'item' } },
+  };
+  const schema = {
+    properties: { names: listOf('string'), ages: listOf('number') },
+    $defs: { list },
+  };
+  expect(verdict(schema, { names: ['a'], ages: [1] })).toBe('valid');
+  expect(verdict(schema, { names: [1] })).toBe('"names.0" must be string');
+  expect(verdict(schema, { ages: ['a'] })).toBe('"ages.0" must be number');
+});
+
+const deep = (depth: number): object =>
+  JSON.parse(`${'{"not":'.repeat(depth)}{}${'}'.repeat(depth)}`) as object;
+
+test.each([
+  ['a reference to the root', { $ref: '#' }, 'its root refers to itself in an endless loop'],
+  ['a loop through anyOf', { anyOf: [TEXT, { $ref: '#' }] }, 'its root refers to itself'],
+  [
+    'a loop through $dynamicRef',
+    { $dynamicAnchor: 'a', not: { $dynamicRef: '#a' } },
+    'its root refers',
+  ],
+  [
+    'a loop of two definitions',
+    {
+      properties: { x: { $ref: '#/$defs/a' } },
+      $defs: { a: { $ref: '#/$defs/b' }, b: { allOf: [{ $ref: '#/$defs/a' }] } },
+    },
+    '"$defs.a" refers to itself in an endless loop',
+  ],
+  [
+    'a missing target',
+    { items: { $ref: '#/$defs/a' } },
+    `"items.$ref" can't resolve reference "#/$defs/a"`,
+  ],
+  ['20,000 levels', deep(20_000), 'it is nested too deeply'],
+])('a schema with %s is rejected, naming the field and the place', (_name, schema, problem) => {
+  expect(() => reviewSchema('Result Schema', schema, { isStrict: false })).toThrow(
+    `Result Schema is not valid: ${problem}`,
+  );
+});

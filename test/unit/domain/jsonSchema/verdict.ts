@@ -1,0 +1,34 @@
+import { checkData, dataSchema } from '../../../../src/domain/dataSchema';
+
+export const DRAFT_7 = 'http://json-schema.org/draft-07/schema#';
+export const DRAFT_2020 = 'https://json-schema.org/draft/2020-12/schema';
+
+/** "valid", or the problem. */
+export function verdict(schema: object, data: unknown): string {
+  const checked = checkData(data, dataSchema.parse({ schema }));
+  return checked.kind === 'valid' ? 'valid' : checked.problem;
+}
+
+/** The cleaned data, or the problem. */
+export function cleaned(schema: object, data: unknown): unknown {
+  const checked = checkData(data, dataSchema.parse({ schema, clean: true }));
+  return checked.kind === 'valid' ? checked.data : checked.problem;
+}
+
+export function cpuMs(run: () => void): number {
+  const began = process.cpuUsage();
+  run();
+  return process.cpuUsage(began).user / 1000;
+}
+
+const branch = (operator: string) => ({
+  type: 'object',
+  properties: { left: { $ref: '#' }, operator: { const: operator } },
+  required: ['operator'],
+});
+
+/** Each alternative descends into `left` before it looks at the operator. */
+export const EXPRESSION = { oneOf: [branch('and'), branch('or'), { type: 'number' }] };
+
+export const nested = (depth: number, leaf: unknown): unknown =>
+  depth === 0 ? leaf : { left: nested(depth - 1, leaf), operator: 'or' };

@@ -1,0 +1,46 @@
+import { readDataSchema } from '../../../../nodes/shared/schemas';
+import { checkData, dataSchema } from '../../../../src/domain/dataSchema';
+
+function node(typeVersion: number, hasOutputPane = true) {
+  const told: string[] = [];
+  const context = {
+    getNode: () => ({ name: 'Trigger', typeVersion }),
+    logger: { warn: (text: string) => told.push(`log: ${text}`) },
+    ...(hasOutputPane && {
+      addExecutionHints: ({ message }: { message: string }) => told.push(`hint: ${message}`),
+    }),
+  };
+  return { told, read: (schema: unknown) => readDataSchema(context as never, schema, false) };
+}
+
+const EXAMPLE = { city: 'Berlin' };
+
+test('version 3 rejects an example as Data Schema', () => {
+  expect(() => node(3).read(EXAMPLE)).toThrow(/^Data Schema checks nothing/);
+});
+
+test.each([1, 2, 2.1])('version %d accepts an example, with one hint for all items', (version) => {
+  const { read, told } = node(version);
+  expect([read(EXAMPLE), read(EXAMPLE)]).toEqual(Array(2).fill({ schema: EXAMPLE, clean: false }));
+  expect(told).toEqual([expect.stringMatching(/^hint: Data Schema checks nothing/)]);
+});
+
+test('an active trigger logs the warning', () => {
+  const { read, told } = node(2.1, false);
+  read(EXAMPLE);
+  expect(told).toEqual([expect.stringMatching(/^log: .*"Trigger": Data Schema checks nothing/)]);
+});
+
+test.each([undefined, {}])('the default %j is no schema, in version 3 too', (schema) => {
+  expect(node(3).read(schema)).toBeUndefined();
+});
+
+test.each([
+  [2.1, undefined, 'valid'],
+  [2.1, true, 'invalid'],
+  [3, undefined, 'invalid'],
+  [3, false, 'valid'],
+])('in version %d with x-assert-formats %s, a wrong IPv4 address is %s', (version, flag, kind) => {
+  const schema = { format: 'ipv4', ...(flag !== undefined && { 'x-assert-formats': flag }) };
+  expect(checkData('no address', dataSchema.parse(node(version).read(schema))).kind).toBe(kind);
+});
