@@ -359,6 +359,12 @@ test('every answer matches the OpenAPI description', async () => {
   }
 });
 
+test('the server warns at its start of a schema that checks nothing, but not of {}', async () => {
+  const intents = { weather: { city: 'Berlin' }, any: {} };
+  await start({ ...SETTINGS, queues: { work: { intents } } });
+  expect(logged).toEqual([expect.stringMatching(/^queues.work.intents.weather checks nothing/)]);
+});
+
 test('the OpenAPI description has the schema of each intent, and the metrics count requests', async () => {
   await world.plain.declare('work');
   const { url, metricsUrl = '' } = await start();
