@@ -1,7 +1,7 @@
-import { readTextFile } from '../messages/body';
-import { messageOf, ValidationError } from '../core/errors';
+import { ValidationError } from '../core/errors';
 import { sha256 } from '../core/json';
 import { type IntakeSettings, keyPrefix } from './intake';
+import { CREATE_KEY, KeyFile, MIN_KEY_LENGTH } from './keyFile';
 
 export interface Client {
   readonly name: string;
@@ -12,108 +12,171 @@ export interface Client {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-const MIN_KEY_LENGTH = 16;
-/** How long keys from files count before they are read again, ms. */
+/** A client with the sources of its keys. */
+interface Account {
+  readonly client: Client;
+  /** The hash of the key in `key_env`. */
+  readonly fixed: string | undefined;
+  readonly file: KeyFile | undefined;
+  /** The problem of its file that was logged last. */
+  logged?: string | undefined;
+}
+
+/** How long keys from files are used before the files are read again, ms. */
 const FRESH_MS = 1000;
 
-/** Finds clients by their API key. Keys in files can change while the server runs. */
+/**
+ * Finds clients by their API key. Keys in files can change while the server runs.
+ *
+ * A key is valid while its owner lists it. The owner is the client that has the key in `key_env`, or else the first whose
+ * file had it. A copy in another client's file never changes the owner, so it neither takes the key over nor keeps it
+ * valid after its owner has revoked it. A key that appears in several files at once has no owner until one is left.
+ *
+ * A client whose file has no keys stays their owner, so that restoring the file restores its access. A key moves to
+ * another client only when it leaves a file that keeps other keys.
+ */
 export class ApiKeys {
-  private readAt = performance.now();
+  private readAt = -Infinity;
   private reading: Promise<void> | undefined;
+  /** By the hash of the key, so that no comparison depends on how much of a key is right. */
+  private owners: ReadonlyMap<string, Account> = new Map();
+  /** The clients that listed each key at the last read. */
+  private listers: ReadonlyMap<string, readonly Account[]> = new Map();
 
   private constructor(
-    private readonly settings: IntakeSettings,
-    private readonly env: Environment,
+    private readonly accounts: readonly Account[],
     private readonly log: (text: string) => void,
-    /** By the hash of the key, so that no comparison depends on how much of a key is right. */
-    private clients: ReadonlyMap<string, Client>,
   ) {}
 
   /**
-   * @param log receives why changed files cannot be used; the earlier keys stay
-   * @throws ValidationError when a key is missing, too short or that of two clients, or a client names an unknown queue
+   * @param log receives each problem of a key file once, and its end. Such a problem never prevents the start
+   * @throws ValidationError when the key in a variable is missing, too short or that of two clients, or a client names an
+   * unknown queue
    */
   static async read(
     settings: IntakeSettings,
     env: Environment,
     log: (text: string) => void,
   ): Promise<ApiKeys> {
-    return new ApiKeys(settings, env, log, await readClients(settings, env));
+    const keys = new ApiKeys(readAccounts(settings, env), log);
+    await keys.readFiles();
+    return keys;
   }
 
   /** @param authorization the header of a request */
   async clientOf(authorization = ''): Promise<Client | undefined> {
-    if (performance.now() - this.readAt > FRESH_MS) await (this.reading ??= this.readAgain());
     const [, key = ''] = /^Bearer +(\S+)$/i.exec(authorization) ?? [];
-    return this.clients.get(sha256(key));
+    const hash = sha256(key);
+    if (performance.now() - this.readAt > FRESH_MS) this.reading ??= this.readFiles();
+    // A valid key waits only for its own file, so that a slow file delays no other client.
+    const known = this.owners.get(hash);
+    if (known?.fixed !== hash) await known?.file?.reading;
+    if (known && lists(known, hash)) return known.client;
+    await this.reading;
+    const owner = this.owners.get(hash);
+    return owner && lists(owner, hash) ? owner.client : undefined;
   }
 
-  private async readAgain(): Promise<void> {
-    try {
-      this.clients = await readClients(this.settings, this.env);
-    } catch (error) {
-      this.log(`The API keys stay as they were. ${messageOf(error)}`);
-    }
+  private async readFiles(): Promise<void> {
     this.readAt = performance.now();
+    await Promise.all(this.accounts.flatMap(({ file }) => file?.refresh() ?? []));
     this.reading = undefined;
+    this.assignOwners();
+    for (const account of this.accounts) this.report(account);
+  }
+
+  private assignOwners(): void {
+    const listers = new Map<string, Account[]>();
+    for (const account of this.accounts) {
+      for (const hash of hashesOf(account))
+        listers.set(hash, [...(listers.get(hash) ?? []), account]);
+    }
+    const owners = new Map(
+      [...this.owners].filter(([, { file }]) => file?.content.hashes.size === 0),
+    );
+    for (const [hash, all] of listers) {
+      const isKept = this.listers.get(hash)?.some((account) => all.includes(account));
+      const owner =
+        all.find(({ fixed }) => fixed === hash) ??
+        (isKept ? this.owners.get(hash) : owners.get(hash)) ??
+        (all.length === 1 ? all[0] : undefined);
+      if (owner) owners.set(hash, owner);
+    }
+    this.owners = owners;
+    this.listers = listers;
+  }
+
+  private report(account: Account): void {
+    const { client, fixed, file } = account;
+    if (!file) return;
+    const { hashes, problem } = file.content;
+    const foreign = [...hashes].filter((hash) => this.owners.get(hash) !== account);
+    const problems = [problem, foreign[0] && `${file.field} ${this.conflict(foreign[0], account)}`];
+    const found = problems.filter(Boolean).join(' ');
+    const name = JSON.stringify(client.name);
+    let effect = `The other keys of ${name} stay valid.`;
+    if (foreign.length === hashes.size) {
+      effect = fixed
+        ? `Only the key in key_env is valid for ${name}.`
+        : `The API client ${name} is locked out until the file has a valid key.`;
+    }
+    const text = found === '' ? undefined : `${found} ${effect}`;
+    if (text !== account.logged) this.log(text ?? `${file.field} is valid again.`);
+    account.logged = text;
+  }
+
+  private conflict(hash: string, account: Account): string {
+    const other = this.owners.get(hash) ?? this.listers.get(hash)?.find((one) => one !== account);
+    return `has the API key of "${other?.client.name}", which is ignored there. ${OWN_KEY}`;
   }
 }
 
-async function readClients(
-  { clients, queues }: IntakeSettings,
-  env: Environment,
-): Promise<ReadonlyMap<string, Client>> {
+const OWN_KEY = 'Give each client a key of its own.';
+
+const lists = ({ fixed, file }: Account, hash: string): boolean =>
+  fixed === hash || !!file?.content.hashes.has(hash);
+
+const hashesOf = ({ fixed, file }: Account): ReadonlySet<string> =>
+  new Set([...(fixed ? [fixed] : []), ...(file?.content.hashes ?? [])]);
+
+function readAccounts({ clients, queues }: IntakeSettings, env: Environment): Account[] {
   const all = Object.keys(queues);
-  const found = new Map<string, Client>();
-  const names = new Map<string, string>();
-  for (const [name, { queues: own = all, tenant, ...sources }] of Object.entries(clients)) {
+  const byPrefix = new Map<string, string>();
+  const byKey = new Map<string | undefined, string>();
+  return Object.entries(clients).map(([name, settings]) => {
+    const { queues: own = all, tenant, key_env: variable, key_file: path } = settings;
+    const field = `clients.${name}`;
     const unknown = own.find((queue) => !all.includes(queue));
     if (unknown !== undefined) {
       const hint = 'Add it to queues, or correct the name.';
-      throw new ValidationError(
-        `clients.${name}.queues`,
-        `names an unknown queue: "${unknown}"`,
-        hint,
-      );
+      throw new ValidationError(`${field}.queues`, `names an unknown queue: "${unknown}"`, hint);
     }
-    const same = names.get(keyPrefix(name));
+    const same = byPrefix.get(keyPrefix(name));
     if (same !== undefined) {
       const problem = `would share its tasks with "${same}"`;
-      throw new ValidationError(`clients.${name}`, problem, 'Rename one of them.');
+      throw new ValidationError(field, problem, 'Rename one of them.');
     }
-    names.set(keyPrefix(name), name);
-    for (const [source, key] of await readKeys(name, sources, env)) {
-      if (key.length < MIN_KEY_LENGTH) {
-        const hint = 'Create a key with: openssl rand -hex 24';
-        throw new ValidationError(source, `has fewer than ${MIN_KEY_LENGTH} characters`, hint);
-      }
-      const other = found.get(sha256(key));
-      if (other && other.name !== name) {
-        const problem = `has the API key of "${other.name}", too`;
-        throw new ValidationError(source, problem, 'Give each client a key of its own.');
-      }
-      found.set(sha256(key), { name, queues: own, tenant });
+    byPrefix.set(keyPrefix(name), name);
+    const fixed = variable && sha256(readVariable(env, variable, `${field}.key_env`));
+    if (variable && byKey.has(fixed)) {
+      throw new ValidationError(variable, `has the API key of "${byKey.get(fixed)}", too`, OWN_KEY);
     }
-  }
-  return found;
+    byKey.set(fixed, name);
+    const file = path === undefined ? undefined : new KeyFile(path, `${field}.key_file`);
+    return { client: { name, queues: own, tenant }, fixed, file };
+  });
 }
 
-/** @returns each key with the variable or file that has it */
-async function readKeys(
-  client: string,
-  { key_env: variable, key_file: file }: Omit<IntakeSettings['clients'][string], 'queues'>,
-  env: Environment,
-): Promise<(readonly [source: string, key: string])[]> {
-  if (variable !== undefined && env[variable] === undefined) {
+function readVariable(env: Environment, variable: string, field: string): string {
+  // A secret that was created from a file often ends with a line break, which no header can contain.
+  const key = env[variable]?.trim();
+  if (key === undefined) {
     // It may be the key itself, which must not be shown.
     const shown = /^[A-Z][A-Z\d_]*$/.test(variable) ? ` (${variable})` : '';
     const problem = `names no environment variable that is set${shown}`;
     const hint = 'Write the name of a variable that contains the key.';
-    throw new ValidationError(`clients.${client}.key_env`, problem, hint);
+    throw new ValidationError(field, problem, hint);
   }
-  const keys: [string, string][] = variable === undefined ? [] : [[variable, env[variable] ?? '']];
-  if (file === undefined) return keys;
-  const text = await readTextFile(file, 'key_file');
-  const found = text.trim().split(/\s+/);
-  return [...keys, ...found.map((key) => [file, key] as const)];
+  if (key.length >= MIN_KEY_LENGTH) return key;
+  throw new ValidationError(variable, `has fewer than ${MIN_KEY_LENGTH} characters`, CREATE_KEY);
 }

@@ -78,11 +78,7 @@ export function intakeRoutes(
     async (context, next) => {
       const queue = context.req.param('queue');
       const client = await keys.clientOf(context.req.header('authorization'));
-      if (!client) {
-        context.header('www-authenticate', 'Bearer');
-        const message = 'Send your API key as Authorization: Bearer <key>.';
-        return context.json({ error: 'authentication_failed', message }, 401);
-      }
+      if (!client) return unauthorized(context);
       if (!Object.hasOwn(settings.queues, queue)) {
         return context.json({ error: 'not_found', message: 'There is no such queue.' }, 404);
       }
@@ -110,12 +106,16 @@ export function intakeRoutes(
       onError: (context) => send(context, tooLarge(TOO_MANY_BYTES)),
     }),
     async (context) => {
+      const body = await context.req.arrayBuffer();
       const { name: client, tenant } = context.get('client');
+      // The key may have been revoked during a slow upload.
+      const current = await keys.clientOf(context.req.header('authorization'));
+      if (current?.name !== client) return unauthorized(context);
       const request = {
         queue: context.req.param('queue'),
         client,
         tenant,
-        body: await context.req.arrayBuffer(),
+        body,
         contentType: context.req.header('content-type'),
         key: context.req.header('idempotency-key'),
         traceparent: context.req.header('traceparent'),
@@ -155,4 +155,10 @@ export function intakeRoutes(
       return page.text;
     },
   };
+}
+
+function unauthorized(context: Context): Response {
+  context.header('www-authenticate', 'Bearer');
+  const message = 'Send your API key as Authorization: Bearer <key>.';
+  return context.json({ error: 'authentication_failed', message }, 401);
 }

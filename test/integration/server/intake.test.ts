@@ -397,18 +397,12 @@ test('a client can change its key without a restart, and two clients cannot have
   const send = async (key: string) => (await post(SUMMARIZE, { key })).status;
   try {
     await writeFile(file, `${old}\n${DESK_KEY}\n`);
-    await expect(start({ ...SETTINGS, clients })).rejects.toThrow('has the API key of "shop"');
-    await writeFile(file, `${old}\n`);
     await start({ ...SETTINGS, clients });
+    expect(logged).toEqual([expect.stringContaining('has the API key of "desk"')]);
     expect([await send(old), await send(next)]).toEqual([202, 401]);
     await writeFile(file, `${old}\n${next}\n`);
     await until('the new key counts', async () => (await send(next)) === 202);
     expect(await send(old)).toBe(202);
-    await writeFile(file, '');
-    await until('an empty file is told, and the keys stay', async () => {
-      expect(await send(next)).toBe(202);
-      return logged.join().includes('stay as they were');
-    });
     await writeFile(file, next);
     await until('the old key has ended', async () => (await send(old)) === 401);
   } finally {
