@@ -36,7 +36,8 @@ export async function agentSwarm(given: Terminal): Promise<number> {
     .configureOutput({ writeOut: terminal.out, writeErr: terminal.error })
     .version(packageVersion(), '--version')
     // All of the help would push the error off the screen.
-    .showHelpAfterError('Add --help to see how it is used.');
+    .showHelpAfterError('Add --help to see how it is used.')
+    .hook('preAction', (_program, command) => refuseFlagsAsValues(command, terminal.argv));
   addTaskCommand(program, terminal, exit);
   addDeadLettersCommand(program, terminal, exit);
   addDoctorCommand(program, terminal, exit);
@@ -56,6 +57,20 @@ export async function agentSwarm(given: Terminal): Promise<number> {
   } finally {
     // Idle connections would keep the process running.
     await Promise.all([closeIdlePublishers(), closeIdleRedisClients()]);
+  }
+}
+
+/**
+ * An empty shell variable without quotes makes the next flag the value of an option: `--by $NAME --dry-run` would really
+ * discard. Such a value can still be given as `--by=--dry-run`.
+ */
+function refuseFlagsAsValues(command: Command, argv: readonly string[]): void {
+  const optionOf = (word = '') => command.options.find(({ long }) => long === word);
+  for (const [at, word] of argv.entries()) {
+    const next = optionOf(argv[at + 1]?.split('=')[0]);
+    if (next && optionOf(word)?.required) {
+      command.error(`error: option '${word}' has no value before '${next.long}'`);
+    }
   }
 }
 

@@ -13,6 +13,7 @@ import { Intake, intakeSchema, warnOfSchemas } from './intake';
 import { intakeRoutes } from './intakeRoutes';
 import { LargeRequests } from './largeRequests';
 import type { DashboardSettings } from './dashboard/layout';
+import { trustsEverybody } from './dashboard/proxies';
 import { type DashboardOptions, dashboardRoutes } from './dashboard/routes';
 import type { Passwords } from './dashboard/session';
 
@@ -84,6 +85,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
     let token: string | undefined;
     if (options.page) {
       const passwords = readPasswords(env, options.listen);
+      warnOfOpenAccess(passwords, options.page, log);
       const { host, port } = options.listen;
       const ownHost = port === 0 ? undefined : `${host}:${port}`;
       const routes = dashboardRoutes({ ...options.page, broker, redis, passwords, ownHost });
@@ -115,17 +117,33 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   }
 }
 
-const LOOPBACK = /^(localhost|127\..*|::1)$/;
+const LOOPBACK = /^(localhost|127\.[\d.]+|::1)$/;
 
 /** @throws ValidationError when others can reach the page and it has no password */
 function readPasswords(env: ServerOptions['env'], { host }: ListenAddress): Passwords {
-  const { AGENT_SWARM_PASSWORD: full, AGENT_SWARM_VIEWER_PASSWORD: viewer } = env;
-  if (full || LOOPBACK.test(host)) return { full: full || undefined, viewer: viewer || undefined };
+  // A password field cannot contain the line break with which a secret from a file often ends.
+  const [full, viewer] = [env.AGENT_SWARM_PASSWORD, env.AGENT_SWARM_VIEWER_PASSWORD].map((text) =>
+    text?.trim() ? text.replace(/\r?\n$|\r$/, '') : undefined,
+  );
+  if (full || LOOPBACK.test(host)) return { full, viewer };
   throw new ValidationError(
     'AGENT_SWARM_PASSWORD',
     `is not set, and others can reach the page at ${host}`,
     'Set a password, listen on 127.0.0.1, or leave the page out with --no-page.',
   );
+}
+
+function warnOfOpenAccess(
+  { full, viewer }: Passwords,
+  { signIn }: Pick<DashboardOptions, 'signIn'>,
+  log: ServerOptions['log'],
+): void {
+  if (full !== undefined && full === viewer) {
+    log('AGENT_SWARM_VIEWER_PASSWORD equals AGENT_SWARM_PASSWORD, so viewers have full access.');
+  }
+  if (signIn && trustsEverybody(signIn)) {
+    log('--proxy trusts every address: whoever reaches this server can sign in under any name.');
+  }
 }
 
 const REPEAT_MS = 60_000;

@@ -38,7 +38,8 @@ import {
 } from './deadLetters';
 import { Layout, type DashboardSettings } from './layout';
 import { Overview } from './overview';
-import { type Passwords, type User, Sessions, type SignIn } from './session';
+import type { SignIn } from './proxies';
+import { type Passwords, type User, Sessions } from './session';
 import { ChooseTask, findTasks, scopeOf, TaskPage } from './task';
 import { Watcher } from './watcher';
 

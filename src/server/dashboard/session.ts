@@ -1,12 +1,12 @@
-import { BlockList, isIP } from 'node:net';
+import type { BlockList } from 'node:net';
 import { randomBytes, scryptSync, timingSafeEqual } from 'node:crypto';
 
 import { getConnInfo } from '@hono/node-server/conninfo';
 import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
-import { ValidationError } from '../../core/errors';
 import { sha256 } from '../../core/json';
+import { familyOf, readProxies, type SignIn } from './proxies';
 
 /** Somebody who has logged in. */
 export interface User {
@@ -15,14 +15,6 @@ export interface User {
   readonly mayAct: boolean;
   /** True when a proxy has signed the person in. */
   readonly isFromProxy?: boolean;
-}
-
-/** A proxy that signs people in. */
-export interface SignIn {
-  /** The header in which it names the person, such as `X-Forwarded-User`. */
-  readonly header: string;
-  /** IP addresses and networks such as `10.0.0.0/8`. From all others the header means nothing. */
-  readonly proxies: readonly string[];
 }
 
 export interface Passwords {
@@ -62,7 +54,7 @@ interface Failures {
  */
 export class Sessions {
   private readonly secret: string;
-  private readonly proxies: BlockList;
+  private readonly proxies: BlockList | undefined;
   /** Browsers send cookies to all ports and paths of a host, so each server has a name of its own. */
   private readonly cookie: string;
   private readonly linkUntil = Date.now() + LINK_MS;
@@ -80,7 +72,7 @@ export class Sessions {
     address: string | undefined,
     private readonly signIn?: SignIn,
   ) {
-    this.proxies = readNetworks(signIn?.proxies ?? []);
+    this.proxies = signIn && readProxies(signIn);
     const { full, viewer = '' } = passwords;
     this.token = full === undefined ? randomBytes(24).toString('base64url') : undefined;
     const source = full === undefined ? randomBytes(32) : `${full}\n${viewer}`;
@@ -150,7 +142,7 @@ export class Sessions {
   signedIn(context: Context): User | undefined {
     const { address = '' } = getConnInfo(context).remote;
     const given = this.signIn && context.req.header(this.signIn.header);
-    if (!given || !this.proxies.check(address, isIP(address) === 6 ? 'ipv6' : 'ipv4')) return;
+    if (!given || !this.proxies?.check(address, familyOf(address))) return;
     // Node reads headers as Latin-1.
     const name = Buffer.from(given, 'latin1').toString().trim().slice(0, MAX_NAME);
     return name === '' ? undefined : { name, mayAct: true, isFromProxy: true };
@@ -164,22 +156,6 @@ export class Sessions {
     const [user, until] = JSON.parse(cookie) as [User, number];
     return Date.now() < until ? user : undefined;
   }
-}
-
-/** @throws ValidationError for anything but IP addresses and networks */
-function readNetworks(texts: readonly string[]): BlockList {
-  const networks = new BlockList();
-  for (const text of texts) {
-    const [address = '', bits] = text.split('/');
-    const family = isIP(address) === 6 ? 'ipv6' : 'ipv4';
-    try {
-      networks.addSubnet(address, Number(bits ?? (family === 'ipv6' ? 128 : 32)), family);
-    } catch {
-      const hint = 'Use one such as 10.0.0.2 or 10.0.0.0/8.';
-      throw new ValidationError('--proxy', `"${text}" is not an IP address or network`, hint);
-    }
-  }
-  return networks;
 }
 
 function isSame(given: string, right: string | undefined): boolean {

@@ -1,0 +1,61 @@
+import { BlockList, isIP } from 'node:net';
+
+import { ValidationError } from '../../core/errors';
+
+/** A proxy that signs people in. */
+export interface SignIn {
+  /** The header in which it names the person, such as `X-Forwarded-User`. */
+  readonly header: string;
+  /** IP addresses and networks such as `10.0.0.0/8`. From all others the header means nothing. */
+  readonly proxies: readonly string[];
+}
+
+/** The only spellings that may trust every address: any other is more likely a mistake. */
+const EVERYBODY = ['0.0.0.0/0', '::/0'];
+const HINT = 'Use an IP address or network such as 10.0.0.2 or 10.0.0.0/8.';
+
+const entriesOf = ({ proxies }: SignIn): string[] =>
+  proxies.flatMap((text) => text.match(/[^\s,;]+/g) ?? []);
+
+export const trustsEverybody = (signIn: SignIn): boolean =>
+  entriesOf(signIn).some((entry) => EVERYBODY.includes(entry));
+
+export const familyOf = (address: string) => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
+
+/**
+ * The addresses from which the user header is trusted.
+ *
+ * @throws ValidationError for an invalid header name, and for anything but IP addresses and networks
+ */
+export function readProxies(signIn: SignIn): BlockList {
+  if (!/^[\w!#$%&'*+.^`|~-]+$/.test(signIn.header)) {
+    const problem = `${JSON.stringify(signIn.header)} is not the name of a header`;
+    throw new ValidationError('--user-header', problem, 'Use a name such as X-Forwarded-User.');
+  }
+  const entries = entriesOf(signIn);
+  if (entries.length === 0) throw new ValidationError('--proxy', 'is empty', HINT);
+  const networks = new BlockList();
+  for (const entry of entries) networks.addSubnet(...readNetwork(entry));
+  return networks;
+}
+
+function readNetwork(entry: string): Parameters<BlockList['addSubnet']> {
+  const refuse = (problem: string) =>
+    new ValidationError('--proxy', `${JSON.stringify(entry)} ${problem}`, HINT);
+  const [address = '', ...rest] = entry.split('/');
+  if (isIP(address) === 0) throw refuse('is not an IP address or network');
+  const family = familyOf(address);
+  const maxBits = family === 'ipv6' ? 128 : 32;
+  const bits = rest.length === 0 ? String(maxBits) : rest.join('/');
+  if (!/^\d+$/.test(bits) || Number(bits) > maxBits) {
+    throw refuse(`needs a prefix length from 1 to ${maxBits} after the slash`);
+  }
+  // Some IPv6 networks, such as ::ffff:10.0.0.0/8 and ::1/64, contain the whole IPv4 range.
+  const network = new BlockList();
+  network.addSubnet(address, Number(bits), family);
+  const isEverybody = ['::ffff:0.0.0.0', '::ffff:255.255.255.255'].every((end) =>
+    network.check(end, 'ipv6'),
+  );
+  if (isEverybody && !EVERYBODY.includes(entry)) throw refuse('would trust every IPv4 address');
+  return [address, Number(bits), family];
+}

@@ -1,0 +1,96 @@
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type IncomingMessage, request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import { redisOf, runCli } from '../../support/cli';
+import { until } from '../../support/until';
+import { worldForEachTest } from '../../support/world';
+import { login } from './dashboardVisitor';
+
+const [SHOP, DESK] = ['s'.repeat(32), 'd'.repeat(32)];
+const TASK = '{"intent":"a"}';
+
+const world = worldForEachTest();
+
+/** Runs `agent-swarm serve` until `use` has ended. */
+async function serve(
+  args: readonly string[],
+  env: Record<string, string> = {},
+  use: (url: string) => Promise<void> = () => Promise.resolve(),
+) {
+  const stopping = new AbortController();
+  let using: Promise<void> | undefined;
+  const ended = await runCli(['serve', '--listen', '127.0.0.1:0', ...redisOf(world), ...args], {
+    env: { RABBITMQ_URL: world.vhostUrl, ...env },
+    out: (text) => void (using ??= use(text.trim()).finally(() => stopping.abort())),
+    stop: () => stopping.signal,
+  });
+  await using;
+  return ended;
+}
+
+test('an emptied key file ends an upload in progress and survives a restart, while other clients go on', async () => {
+  await world.plain.declare('work');
+  const folder = await mkdtemp(join(tmpdir(), 'access-'));
+  const [intake = '', shop = '', desk = ''] = ['intake', 'shop', 'desk'].map((name) =>
+    join(folder, name),
+  );
+  const clients = { shop: { key_file: shop }, desk: { key_file: desk } };
+  await writeFile(intake, JSON.stringify({ queues: { work: {} }, clients }));
+  await Promise.all([writeFile(shop, SHOP), writeFile(desk, DESK)]);
+  const post = async (url: string, key: string) => {
+    const headers = { authorization: `Bearer ${key}` };
+    return (await fetch(`${url}/tasks/work`, { method: 'POST', headers, body: TASK })).status;
+  };
+  try {
+    await serve(['--intake', intake], {}, async (url) => {
+      const headers = { authorization: `Bearer ${SHOP}`, 'content-length': TASK.length };
+      const upload = request(`${url}/tasks/work`, { method: 'POST', headers });
+      const response = once(upload, 'response') as Promise<[IncomingMessage]>;
+      await new Promise((resolve) => upload.write(TASK.slice(0, 5), resolve));
+      expect(await post(url, SHOP)).toBe(202);
+      await writeFile(shop, '');
+      await until('the key is revoked', async () => (await post(url, SHOP)) === 401);
+      upload.end(TASK.slice(5));
+      expect((await response)[0].resume().statusCode).toBe(401);
+      expect(await post(url, DESK)).toBe(202);
+    });
+    const restarted = await serve(['--intake', intake], {}, async (url) => {
+      expect([await post(url, SHOP), await post(url, DESK)]).toEqual([401, 202]);
+    });
+    expect(restarted).toMatchObject({
+      code: 0,
+      error:
+        'clients.shop.key_file contains no key. The API client "shop" is locked out until the file has a valid key.\n',
+    });
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+});
+
+test('serve refuses what an empty shell variable leaves of its guards, and warns of open access', async () => {
+  const signIn = (proxy: string, header = 'X-User') => ['--user-header', header, '--proxy', proxy];
+  const same = { AGENT_SWARM_PASSWORD: 'secret', AGENT_SWARM_VIEWER_PASSWORD: 'secret' };
+  const cases = [
+    [signIn('10.0.0.2/'), {}, 1, '--proxy "10.0.0.2/" needs a prefix length'],
+    [signIn(''), {}, 1, '--proxy is empty'],
+    [signIn('10.0.0.2', ''), {}, 1, '--user-header "" is not the name of a header'],
+    [['--name', '--read-only'], {}, 2, "'--name' has no value"],
+    [['--listen', ''], {}, 2, 'Use an address such as'],
+    [signIn('0.0.0.0/0'), {}, 0, '--proxy trusts every address'],
+    [[], same, 0, 'viewers have full access'],
+  ] as const;
+  for (const [args, env, code, text] of cases) {
+    expect(await serve(args, env)).toMatchObject({ code, error: expect.stringContaining(text) });
+  }
+});
+
+test('a blank password is none, and the line break at the end of a password is not part of it', async () => {
+  const env = { AGENT_SWARM_PASSWORD: ' ', AGENT_SWARM_VIEWER_PASSWORD: 'viewer\n' };
+  await serve([], env, async (url) => {
+    expect(await (await login(url, ' ')).read('log')).toContain('Your name');
+    expect(await (await login(url, 'viewer')).read('log')).toContain('Who replayed');
+  });
+});
