@@ -1,7 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
 
-import { ValidationError } from '../core/errors';
-
 /*
  * Which callback URLs a sender may use. URLs are compared as they are requested: with the host in lower case, and without
  * default ports and dot segments.
@@ -26,10 +24,15 @@ export interface Allowlists {
 }
 
 /**
- * - `other_origin`, `other_path`: no entry of the sender's allowlist covers the URL
+ * - `other_…`: no entry of the sender's allowlist covers the URL, and this part differs from the closest entry
+ * - `ambiguous_path`: the path begins with that of an entry, but a server might resolve it to another
  * - `reserved`: an entry covers it, but it belongs to another API client
  */
-export type Verdict = 'allowed' | 'other_origin' | 'other_path' | 'reserved';
+export type Verdict =
+  | 'allowed'
+  | `other_${'host' | 'scheme' | 'port' | 'path' | 'query'}`
+  | 'ambiguous_path'
+  | 'reserved';
 
 /** Whether any sender can get callbacks. */
 export const hasAllowlist = ({ addresses, clients = [] }: Allowlists): boolean =>
@@ -42,72 +45,65 @@ export function parseUrl(text: string): URL | undefined {
   return isPlain ? url : undefined;
 }
 
-/**
- * @param field names the setting
- * @throws ValidationError for an entry that could never match
- */
-export function checkEntry(entry: string, field: string): void {
-  const url = parseUrl(entry);
-  // The entry is logged, and may have a password or token.
-  const shown = JSON.stringify(entry.replace(/[^/]*@|(?<=\?).*/g, '***'));
-  if (!url) {
-    const hint = 'Write URLs such as https://hooks.example.com/, separated by commas.';
-    const problem = `contains ${shown}, which is not an HTTP URL without credentials`;
-    throw new ValidationError(field, problem, hint);
-  }
-  if (`${url.hostname.replace(/^\*\.(?=[^.]+\.[^.])/, '')}${pathOf(url)}`.includes('*')) {
-    const hint = 'Use * only for subdomains, as in https://*.example.com/.';
-    throw new ValidationError(field, `contains ${shown}, which has an unsupported wildcard`, hint);
-  }
-}
-
 /** @param client the API client that gave the URL; undefined for other senders */
 export function judge(url: URL, { addresses, clients = [] }: Allowlists, client?: string): Verdict {
   const own = clients.filter(({ name }) => name === client);
-  const entries = entriesAt(url, own.length > 0 ? own.flatMap(({ urls }) => urls) : addresses);
-  if (entries.length === 0) return 'other_origin';
+  const entries = entriesAtHost(url, own.length > 0 ? own.flatMap(({ urls }) => urls) : addresses);
   const covering = entries.filter((entry) => covers(entry, url));
-  if (covering.length === 0) return 'other_path';
+  if (covering.length === 0) return mismatchOf(url, entries);
   if (client === undefined) return 'allowed';
   // Where the allowlists of two clients overlap, the narrower entry wins, and equal entries are shared.
   const isOverruled = (rival: URL) =>
-    own.length > 0 && covering.some((entry) => isAtOrigin(rival, entry) && covers(rival, entry));
+    own.length > 0 && covering.some((entry) => covers(rival, entry));
   const others = clients.flatMap(({ name, urls }) => (name === client ? [] : urls));
-  const isReserved = entriesAt(url, others).some(
-    (rival) => mayReach(rival, url) && !isOverruled(rival),
+  const isReserved = entriesAtHost(url, others).some(
+    (rival) => isAtOrigin(rival, url) && mayReach(rival, url) && !isOverruled(rival),
   );
   return isReserved ? 'reserved' : 'allowed';
+}
+
+/** @param entries those for the URL's host, none of which covers it */
+function mismatchOf(url: URL, entries: readonly URL[]): Verdict {
+  if (entries.length === 0) return 'other_host';
+  if (entries.every(({ protocol }) => protocol !== url.protocol)) return 'other_scheme';
+  const near = entries.filter((entry) => isAtOrigin(entry, url));
+  if (near.length === 0) return 'other_port';
+  if (near.some((entry) => entry.search !== '' && pathOf(entry) === pathOf(url)))
+    return 'other_query';
+  const isBelowOne = near.some((entry) => !entry.search && isBelow(url.pathname, pathOf(entry)));
+  return isBelowOne ? 'ambiguous_path' : 'other_path';
 }
 
 /** Parsed entries. A request may have 1,000 URLs, each of which is compared with the entries of all clients. */
 const parsedEntries = new Map<string, URL | undefined>();
 
-function entriesAt(url: URL, entries: readonly string[]): URL[] {
+function entriesAtHost(url: URL, entries: readonly string[]): URL[] {
   return entries.flatMap((text) => {
     if (!parsedEntries.has(text)) parsedEntries.set(text, parseUrl(text));
     const entry = parsedEntries.get(text);
-    return entry && isAtOrigin(entry, url) ? [entry] : [];
+    return entry && isAtHost(entry, url) ? [entry] : [];
   });
 }
 
-function isAtOrigin({ protocol, hostname, port }: URL, url: URL): boolean {
-  const isAtHost = hostname.startsWith('*.')
-    ? url.hostname.endsWith(hostname.slice(1))
-    : url.hostname === hostname;
-  return isAtHost && url.protocol === protocol && url.port === port;
-}
+const isAtHost = ({ hostname }: URL, url: URL): boolean =>
+  hostname.startsWith('*.') ? url.hostname.endsWith(hostname.slice(1)) : url.hostname === hostname;
 
-const pathOf = ({ pathname }: URL): string => pathname.replace(/\/\*?$/, '');
+const isAtOrigin = (entry: URL, url: URL): boolean =>
+  isAtHost(entry, url) && url.protocol === entry.protocol && url.port === entry.port;
+
+export const pathOf = ({ pathname }: URL): string => pathname.replace(/\/\*?$/, '');
 const isBelow = (path: string, base: string): boolean => `${path}/`.startsWith(`${base}/`);
 
 /** Some servers decode these sequences, and then leave the path. */
-const mayLeavePath = ({ pathname }: URL): boolean => /%2e|%2f|%5c|%25|\.\./i.test(pathname);
+const mayLeave = (path: string): boolean => /%2e|%2f|%5c|%25|\.\./i.test(path);
 
-/** Whether a URL at the entry's origin is certainly within the entry. */
+/** Whether a URL is certainly within the entry. */
 function covers(entry: URL, url: URL): boolean {
+  if (!isAtOrigin(entry, url)) return false;
   const path = pathOf(entry);
+  const { pathname } = url;
   if (entry.search === '')
-    return path === '' || (!mayLeavePath(url) && isBelow(url.pathname, path));
+    return path === '' || (isBelow(pathname, path) && !mayLeave(pathname.slice(path.length)));
   const hasOnly = (name: string) =>
     url.searchParams.has(name) && isDeepStrictEqual(valuesOf(url, name), valuesOf(entry, name));
   return pathOf(url) === path && [...entry.searchParams.keys()].every(hasOnly);
@@ -116,7 +112,7 @@ function covers(entry: URL, url: URL): boolean {
 /** Whether any server might route a URL at the entry's origin to the entry, however leniently it reads URLs. */
 function mayReach(entry: URL, url: URL): boolean {
   const hasValue = ([name, value]: [string, string]) => valuesOf(url, name).includes(value);
-  const isAtPath = mayLeavePath(url) || isBelow(lenientPath(url), lenientPath(entry));
+  const isAtPath = mayLeave(url.pathname) || isBelow(lenientPath(url), lenientPath(entry));
   return isAtPath && [...entry.searchParams].every(hasValue);
 }
 
@@ -127,11 +123,11 @@ function lenientPath(url: URL): string {
   return decoded
     .toLowerCase()
     .replace(/;[^/]*/g, '')
-    .replace(/\/+(?=\/|$)/g, '');
+    .replace(/\/(?=\/|$)/g, '');
 }
 
 /** The values of a query parameter under all its spellings: PHP reads `a.b` and `a_b[]` as `a_b`. */
 function valuesOf({ searchParams }: URL, name: string): string[] {
-  const plain = (text: string) => text.toLowerCase().replace(/\[[^\]]*\]|[^\p{L}\d]/gu, '');
+  const plain = (text: string) => text.toLowerCase().replace(/\[[^[\]]*\]|[^\p{L}\d]/gu, '');
   return [...searchParams].flatMap(([key, value]) => (plain(key) === plain(name) ? [value] : []));
 }

@@ -5,7 +5,8 @@ import { formatError, ValidationError } from '../core/errors';
 import { isObject, type Json } from '../core/json';
 import { readFields } from '../core/validation';
 import { decodeFile, notJson, parseBody } from '../messages/body';
-import { checkEntry, type ClientAllowlist } from './allowlist';
+import type { ClientAllowlist } from './allowlist';
+import { checkEntry, entriesIn, isValidEntry } from './entries';
 
 /* Reads the parts of the callback settings. No error quotes a secret, because errors are logged and stored in tasks. */
 
@@ -48,10 +49,6 @@ function readFile(file: string, field: string): Buffer {
     throw new ValidationError(field, problem, 'Give the path of a file that n8n may read.');
   }
 }
-
-/** A list, or text with commas or whitespace between its entries. */
-const entriesIn = (given: string | readonly string[]): string[] =>
-  [given].flat().flatMap((text) => text.split(/[\s,]+/).filter(Boolean));
 
 /** @throws ValidationError for an invalid entry */
 export function readAllowlist(given: string | readonly string[], field: string): string[] {
@@ -106,7 +103,8 @@ function readClient(name: string, given: Json): ClientCallbacks {
       () => CLIENTS_HINT,
       'the entry',
     );
-    urls = readAllowlist(listed.urls, 'urls');
+    urls = entriesIn(listed.urls).filter(isValidEntry);
+    readAllowlist(listed.urls, 'urls');
     const { secret } = readFields(clientSchema, given, () => CLIENTS_HINT, 'the entry');
     return {
       name,

@@ -85,12 +85,33 @@ export function readCallbackUrl(
   switch (judge(url, { addresses, clients }, client)) {
     case 'allowed':
       return url.href;
-    case 'other_origin':
-      throw refuse(`is at ${origin}, which is not in the allowlist`, add(`${origin}/`));
+    case 'other_host':
+      throw refuse(`is at ${origin}, whose host is not in the allowlist`, add(`${origin}/`));
+    case 'other_scheme':
+      throw refuse(
+        `is at ${origin}, but the allowlist has another scheme for this host`,
+        `Use ${url.protocol === 'http:' ? 'https' : 'http'}://. ${add(origin + pathname)}`,
+      );
+    case 'other_port':
+      throw refuse(
+        `is at ${origin}, but the allowlist has another port for this host`,
+        `Correct the port. ${add(origin + pathname)}`,
+      );
     case 'other_path':
       throw refuse(
-        `has a path or query that the allowlist does not cover at ${origin}: ${pathname}`,
-        `Correct the URL. ${add(origin + pathname)}`,
+        `has a path that the allowlist does not cover at ${origin}: ${pathname}`,
+        `Correct the URL. ${add(pathname === '/' ? 'it' : origin + pathname)}`,
+      );
+    case 'ambiguous_path':
+      throw refuse(
+        `has a path that a server could resolve to one outside the allowlist: ${pathname}`,
+        'Remove "..", %2E, %2F, %5C and %25 from the path, or move that value to the query.',
+      );
+    // Neither query is quoted, because both may contain a token.
+    case 'other_query':
+      throw refuse(
+        `has a query that the allowlist does not cover at ${origin}${pathname}`,
+        `Send each parameter of the allowlist entry once, with its value. ${add('the URL with its query')}`,
       );
     case 'reserved':
       throw refuse(
@@ -116,7 +137,9 @@ export function readRecipient(
   recipient: string,
   whole = false,
 ): [address: string, task: string, client: string | undefined] {
-  const [, url = '', client, task = ''] = /^(\S*?)(?:#<(\S*)>)? (.*)$/s.exec(recipient) ?? [];
+  const [, target = '', task = ''] = /^(\S*) (.*)$/s.exec(recipient) ?? [];
+  const at = target.endsWith('>') ? target.indexOf('#<') : -1;
+  const [url, client] = at < 0 ? [target] : [target.slice(0, at), target.slice(at + 2, -1)];
   return [whole ? url : (url.split('?')[0] ?? ''), task, client && decodeURIComponent(client)];
 }
 

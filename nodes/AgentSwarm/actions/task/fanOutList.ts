@@ -168,7 +168,10 @@ function checkPermissions(
   allowed: ListPermissions,
 ): void {
   if (queue != null && !allowed.queues.includes(queue)) {
-    throw notAllowed(at, `names the queue ${JSON.stringify(queue)}`, childQueues.displayName);
+    // Shows how the option was read: another separator makes one name of the whole list.
+    const listed = allowed.queues.map((name) => JSON.stringify(name)).join(', ');
+    const option = `${childQueues.displayName}${listed && `, whose comma-separated names are ${listed}`}`;
+    throw notAllowed(at, `names the queue ${JSON.stringify(queue)}`, option);
   }
   const denied = Object.entries({ tenant, priority }).find(
     ([name, value]) => value != null && !allowed.fields.includes(name),

@@ -1,0 +1,9 @@
+import { childrenOfList } from '../../../../nodes/AgentSwarm/actions/task/fanOutList';
+import { splitList } from '../../../../nodes/shared/parameters';
+
+test('the refusal of a queue shows how Queues Children May Name was read', () => {
+  const allowed = { fields: [], queues: splitList('research; review') };
+  const read = () => childrenOfList([{ ref: 'a', queue: 'review' }], {} as never, allowed);
+  const hint = expect.stringContaining('comma-separated names are "research; review"');
+  expect(read).toThrow(expect.objectContaining({ hint }));
+});
