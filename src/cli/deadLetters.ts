@@ -25,6 +25,7 @@ import {
   formatJson,
   formatLines,
   formatTable,
+  hasServer,
   parseCount,
   parseDuration,
   parseList,
@@ -81,15 +82,18 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     return signal;
   };
 
-  /** The page shows these entries. What somebody does goes on without them. */
+  let isLogFailing = false;
+  /** Writes to the audit log. The action goes ahead even if that fails. */
   const log = async (queue: string, flags: Flags, operation: string, details: object) => {
-    const { withRedis } = sourceOf(queue, flags);
-    if (flags.dryRun || !withRedis) return;
-    const by = operatorOf(flags, terminal.env);
+    const { env } = terminal;
+    // With --json, scripts parse the error output of a discard that has only RabbitMQ.
+    if (flags.dryRun || (flags.json && !hasServer('redis', flags, env))) return;
+    const act = { act: operation, by: operatorOf(flags, env), queue, ...details };
     try {
-      await withRedis((redis) => logAct(redis, { act: operation, by, queue, ...details }));
+      await withRedisOf(redisSettings(flags, env))((redis) => logAct(redis, act));
     } catch (error) {
-      terminal.error(`This is not in the log of the page: ${formatError(error)}\n`);
+      if (!isLogFailing) terminal.error(`This is not in the audit log: ${formatError(error)}\n`);
+      isLogFailing = true;
     }
   };
 

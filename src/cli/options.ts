@@ -107,7 +107,7 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
 
 /** Who does something, for the log of the page. */
 export const operatorOf = ({ by }: { readonly by?: string }, env: Environment): string | null =>
-  by ?? env.SUDO_USER ?? env.USER ?? null;
+  by || env.SUDO_USER || env.USER || null;
 
 /** Adds the options for both servers. */
 export const withServerFlags = (command: Command): Command =>
@@ -123,6 +123,12 @@ const urlsIn = (flags: ServerFlags, env: Environment): ServerUrls => ({
   rabbitmq: flags.rabbitmq ?? env.RABBITMQ_URL,
   redis: flags.redis ?? env.REDIS_URL,
 });
+
+/** Whether a command knows where a server is: its URL is given, or none is and both servers are on this machine. */
+export function hasServer(server: keyof ServerUrls, flags: ServerFlags, env: Environment): boolean {
+  const urls = urlsIn(flags, env);
+  return Boolean(urls[server]) || !(urls.rabbitmq || urls.redis);
+}
 
 interface UrlFormat {
   readonly server: keyof ServerUrls;

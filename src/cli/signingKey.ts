@@ -15,6 +15,7 @@ import {
   type Cell,
   formatLines,
   formatTable,
+  hasServer,
   parseDuration,
   redisSettings,
   type ServerFlags,
@@ -52,7 +53,7 @@ export function addSigningKeyCommand(program: Command, terminal: Terminal): void
     .action(async ({ accept: given, yes, ...flags }: Flags, command: Command) => {
       const isChosen = command.getOptionValueSource('accept') !== 'default';
       const { env } = terminal;
-      const hasBroker = Boolean(flags.rabbitmq ?? env.RABBITMQ_URL);
+      const hasBroker = hasServer('rabbitmq', flags, env);
       const broker = hasBroker ? brokerSettings(flags, env) : undefined;
       await withRedis(redisSettings(flags, env), async (redis) => {
         const queues = await registeredQueues(redis);

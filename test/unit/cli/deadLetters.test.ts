@@ -1,0 +1,55 @@
+import { logAct } from '../../../src/deadLetters/auditLog';
+import { discard } from '../../../src/deadLetters/discard';
+import { replay } from '../../../src/deadLetters/replay';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
+import { type RedisClient, withRedisOf } from '../../../src/redis/client';
+import { runCli } from '../../support/cli';
+
+// The default addresses may be those of a developer's own servers, so nothing here connects.
+jest.mock('../../../src/deadLetters/auditLog');
+jest.mock('../../../src/deadLetters/discard');
+jest.mock('../../../src/deadLetters/replay');
+jest.mock('../../../src/rabbitmq/publisher');
+jest.mock('../../../src/redis/client');
+
+beforeEach(() => {
+  jest.resetAllMocks();
+  const result = { groups: { causes: [] } } as never;
+  jest.mocked(discard).mockResolvedValue(result);
+  jest.mocked(replay).mockResolvedValue(result);
+  jest.mocked(withPublisher).mockImplementation((_broker, use) => use({} as never));
+  jest
+    .mocked(withRedisOf)
+    .mockImplementation((settings) => (use) => use(settings as unknown as RedisClient));
+});
+
+test.each(['replay', 'discard'])(
+  'a %s on the default servers is in the audit log of the local Redis',
+  async (act) => {
+    const args = ['dead-letters', act, 'work', '--all', '--by', ''];
+    expect(await runCli(args, { env: { USER: 'bob' } })).toMatchObject({ code: 0 });
+    expect(jest.mocked(logAct).mock.calls).toMatchObject([
+      [
+        { host: 'localhost', port: 6379 },
+        { act, by: 'bob', queue: 'work' },
+      ],
+      [{ host: 'localhost' }, { act: `${act} ended` }],
+    ]);
+  },
+);
+
+test('a discard that has only RabbitMQ says once that it is not in the audit log', async () => {
+  const env = { RABBITMQ_URL: 'amqp://rabbit.invalid' };
+  const { code, error } = await runCli(['dead-letters', 'discard', 'work', '--all'], { env });
+  expect([code, error.match(/not in the audit log: --redis is missing/g)?.length]).toEqual([0, 1]);
+  expect(logAct).not.toHaveBeenCalled();
+});
+
+test.each([
+  ['--by', '--dry-run'],
+  ['--prefix', '--limit=1'],
+])('%s without a value does not swallow %s, and nothing is discarded', async (option, flag) => {
+  const { code, error } = await runCli(['dead-letters', 'discard', 'work', '--all', option, flag]);
+  expect([code, error]).toEqual([2, expect.stringContaining(`'${option}' has no value`)]);
+  expect(discard).not.toHaveBeenCalled();
+});
