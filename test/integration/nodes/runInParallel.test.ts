@@ -98,7 +98,7 @@ test('what was planned first stays: another plan for the same task gets the resu
   ];
   expect(await attempt('first', ['Ada', 'Ben'])).toEqual(first);
   expect(await attempt('second', ['Ada', 'Ben'])).toEqual(first);
-  expect(await attempt('third', ['Ben', 'Eve'])).toEqual([
+  expect(await attempt('third', ['Ben', 'Eve', 'Ida', 'Joe'])).toEqual([
     [undefined, { hello: 'Ada' }, [{ item: 0 }, { item: 1 }]],
     [undefined, { hello: 'Ben' }, [{ item: 0 }, { item: 1 }]],
   ]);
