@@ -73,7 +73,8 @@ export async function startServer(options: ServerOptions): Promise<Server> {
         '--intake',
       );
       warnOfSchemas(settings, log);
-      const keys = await ApiKeys.read(settings, env, log);
+      // Unfiltered, because it logs only changes: without the last one the log would show the wrong state.
+      const keys = await ApiKeys.read(settings, env, options.log);
       const intake = await Intake.open(settings.queues, broker, redis);
       closing.push(() => intake.close());
       const largeRequests = new LargeRequests({ queues: settings.queues, broker, redis }, log);

@@ -59,11 +59,16 @@ test('an emptied key file ends an upload in progress and survives a restart, whi
     });
     const restarted = await serve(['--intake', intake], {}, async (url) => {
       expect([await post(url, SHOP), await post(url, DESK)]).toEqual([401, 202]);
+      await writeFile(shop, SHOP);
+      await until('the key is restored', async () => (await post(url, SHOP)) === 202);
+      await writeFile(shop, '');
+      await until('the key is revoked again', async () => (await post(url, SHOP)) === 401);
     });
+    const lockedOut =
+      'clients.shop.key_file contains no key. The API client "shop" is locked out until the file has a valid key.\n';
     expect(restarted).toMatchObject({
       code: 0,
-      error:
-        'clients.shop.key_file contains no key. The API client "shop" is locked out until the file has a valid key.\n',
+      error: `${lockedOut}clients.shop.key_file is valid again.\n${lockedOut}`,
     });
   } finally {
     await rm(folder, { recursive: true });
