@@ -16,6 +16,9 @@ function publishWorker(queue: string, typeVersion: number, messages: object, nex
   return publish(world.n8n, draft(queue, nodes, inTurn('Trigger', next.name)));
 }
 
+const failureOf = (headers: Record<string, unknown> = {}) =>
+  (JSON.parse(String(headers['x-swarm-failure'])) as { message: string }).message;
+
 const send = (queue: string, id: string, data: object) =>
   world.plain.publish(queue, { task_id: id, intent: 'work', data });
 
@@ -40,7 +43,7 @@ test.concurrent(
       { zip: '10115', country: 'DE', amount: 19.99 },
     ]);
     const dead = await world.plain.take('orders.dead', 3);
-    const fields = dead.map(({ headers }) => /\\"(\w+)\\" must/.exec(JSON.stringify(headers))?.[1]);
+    const fields = dead.map(({ headers }) => /"(\w+)" must/.exec(failureOf(headers))?.[1]);
     expect(fields.sort()).toEqual(['amount', 'country', 'host']);
   },
 );
@@ -59,7 +62,7 @@ test.concurrent('version 3 rejects an example in place of a schema, with the rem
   await publishWorker('strict', NEWEST_VERSION, {}, complete());
   await send('strict', 'a', {});
   const [dead] = await world.plain.take('strict.dead', 1, 60_000);
-  expect(JSON.stringify(dead?.headers)).toContain('Result Schema checks nothing');
+  expect(failureOf(dead?.headers)).toContain('Result Schema checks nothing');
 });
 
 test.concurrent('version 2.1 runs with an example in place of a schema, and warns', async () => {
@@ -67,8 +70,7 @@ test.concurrent('version 2.1 runs with an example in place of a schema, and warn
   await send('lenient', 'a', {});
   await world.tasks.named('|lenient}:task:a', 'done', 60_000);
   const [execution] = await world.n8n.api.recorded(1, { workflowId: id, status: 'success' });
-  const { runData } = await world.n8n.api.execution(execution?.id ?? '');
-  expect(runData.Complete?.[0]?.hints).toMatchObject([
+  expect(execution?.data?.resultData.runData.Complete?.[0]?.hints).toMatchObject([
     { type: 'warning', message: expect.stringMatching(/^Result Schema checks nothing/) },
   ]);
   expect(world.n8n.logs()).toContain('node "Trigger": Data Schema checks nothing');

@@ -3,9 +3,12 @@ import { RE2JS } from 're2js';
 import { messageOf } from '../../core/errors';
 import { SchemaError, show } from './problem';
 
-/** JavaScript's `\s`, and its complement. RE2's has only ASCII characters. */
-const SPACE = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
-const NOT_SPACE = String.raw`\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
+/**
+ * JavaScript's `\s`, and its complement. RE2's has only ASCII characters. Both end with a class, so that a following
+ * hyphen does not start a range.
+ */
+const SPACE = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}\s`;
+const NOT_SPACE = String.raw`\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}\d`;
 const NOT_LINE_END = String.raw`[^\n\r\x{2028}\x{2029}]`;
 
 /** RE2 knows general categories by their short names only. */

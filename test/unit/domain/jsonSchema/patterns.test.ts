@@ -13,6 +13,7 @@ test.each([
   // RE2's own syntax.
   ['(?is)^a.b$', 'A\nB'],
   ['^[[:alpha:].]+$', 'a.b'],
+  ['^[a\\s-_]+$', 'a -_'],
 ])('the pattern %s matches %j', (pattern, text) => {
   expect(compilePattern(pattern).test(text)).toBe(true);
   expect(compilePattern(pattern).test('12')).toBe(false);
