@@ -1,4 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../core/json';
+import { avoidAjvDefects } from './ajvWorkarounds';
 import {
   AFTER_DRAFT_7,
   ANNOTATIONS,
@@ -21,6 +22,8 @@ export interface NormalizedSchema {
   readonly definitions: ReadonlyMap<string, Definition>;
   /** The subschemas in use, as they were written. */
   readonly sources: ReadonlyMap<JsonObject, Path>;
+  /** Whether it uses `unevaluatedProperties` or `unevaluatedItems`. */
+  readonly tracksEvaluated: boolean;
 }
 
 export interface Definition {
@@ -53,8 +56,7 @@ interface Target {
 export function normalize(document: JsonObject): NormalizedSchema {
   const references = new References(document);
   const ignored = isDraft7OrOlder(document) ? AFTER_DRAFT_7 : [];
-  // Ajv tracks the evaluated fields and items only through its own `$ref`.
-  const canMemoize = !/"unevaluated(?:Properties|Items)":/.test(JSON.stringify(document));
+  const tracksEvaluated = /"unevaluated(?:Properties|Items)":/.test(JSON.stringify(document));
   const targets = new Map<string, Target>();
   const sources = new Map<JsonObject, Path>();
 
@@ -86,15 +88,14 @@ export function normalize(document: JsonObject): NormalizedSchema {
       } else {
         const target = targetOf(references.resolve(keyword, at, scope), scope);
         if (isInPlace) owner.inPlace.add(target);
-        const isMemoized = canMemoize && target.index <= owner.index;
+        // Ajv tracks the evaluated fields and items only through its own `$ref`.
+        const isMemoized = !tracksEvaluated && target.index <= owner.index;
         referred.push({ [isMemoized ? MEMOIZED_REF : '$ref']: nameOf(target) });
       }
     }
-    // Ajv loses the fields that `if` evaluated unless `then` is there and has a keyword.
-    if (!canMemoize && 'if' in rewritten) rewritten.then ??= { minProperties: 0 };
     const [first, ...more] = referred;
     if (more.length > 0) rewritten.allOf = [rewritten.allOf ?? [], more].flat();
-    return { ...asDraft2020(rewritten), ...first };
+    return avoidAjvDefects({ ...asDraft2020(rewritten), ...first }, tracksEvaluated);
   }
 
   const definitions = new Map<string, Definition>();
@@ -106,7 +107,7 @@ export function normalize(document: JsonObject): NormalizedSchema {
     definitions.set(nameOf(target), { schema, path: located.path });
   }
   refuseLoops(targets.values());
-  return { definitions, sources };
+  return { definitions, sources, tracksEvaluated };
 }
 
 const nameOf = ({ index }: Target): string => `schema${index}`;

@@ -19,7 +19,7 @@ export class Validator {
   private readonly memo = new Map<string, Map<unknown, ErrorObject | null>>();
 
   /** @throws SchemaError when a keyword has a wrong value */
-  constructor({ definitions }: NormalizedSchema, checksAllFormats: boolean) {
+  constructor({ definitions, tracksEvaluated }: NormalizedSchema, checksAllFormats: boolean) {
     this.ajv = new Ajv({
       strict: false,
       logger: false,
@@ -29,6 +29,8 @@ export class Validator {
       formats: checksAllFormats ? ALL_FORMATS : BASIC_FORMATS,
       code: { regExp: Object.assign((text: string) => compilePattern(text), { code: 'RegExp' }) },
     });
+    // The constructor always turns the tracking on. It is slow, and has defects: see `avoidAjvDefects`.
+    this.ajv.opts.unevaluated = tracksEvaluated;
     this.ajv.addMetaSchema(draft7, undefined, false);
     this.addKeywords();
     for (const [name, { schema, path }] of definitions) {

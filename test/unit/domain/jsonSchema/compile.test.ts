@@ -4,6 +4,7 @@ import fc from 'fast-check';
 
 import type { Json, JsonObject } from '../../../../src/core/json';
 import { compileSchema } from '../../../../src/domain/jsonSchema/compile';
+import { IN_PLACE } from '../../../../src/domain/jsonSchema/keywords';
 import { DRAFT_2020, DRAFT_7 } from './verdict';
 
 const RUNS = Number(process.env.AGENT_SWARM_SCHEMA_RUNS ?? 250);
@@ -27,6 +28,12 @@ const { data } = fc.letrec<{ data: Json }>((tie) => ({
     fc.dictionary(name, tie('data'), { maxKeys: 3, noNullPrototype: true }),
   ),
 }));
+
+/** Plain Ajv is wrong about these, or throws: see `avoidAjvDefects`. */
+const meetsAjvDefect = (schema: JsonObject) =>
+  ((Array.isArray(schema.items) || 'prefixItems' in schema) &&
+    ('contains' in schema || 'uniqueItems' in schema)) ||
+  ('patternProperties' in schema && [...IN_PLACE, '$ref'].some((keyword) => keyword in schema));
 
 /** References to the root and to the definition occur only below a field or an item, so no schema loops. */
 function schemas(is2020: boolean, depth: number, isBelow = false): fc.Arbitrary<JsonObject> {
@@ -68,7 +75,8 @@ function schemas(is2020: boolean, depth: number, isBelow = false): fc.Arbitrary<
   }));
   return fc
     .array(fc.oneof(...entries), { minLength: 1, maxLength: 3 })
-    .map((all) => Object.fromEntries(all));
+    .map((all) => Object.fromEntries(all))
+    .filter((schema) => !meetsAjvDefect(schema));
 }
 
 const cases = (is2020: boolean) =>

@@ -2,6 +2,10 @@ import { reviewSchema } from '../../../../src/domain/dataSchema';
 import { DRAFT_2020, DRAFT_7, verdict } from './verdict';
 
 const TEXT = { type: 'string' };
+const PATTERN_BESIDE_ANY_OF = {
+  patternProperties: { '^a': TEXT },
+  anyOf: [{ minProperties: 1 }, { properties: { b: TEXT }, required: ['b'] }],
+};
 
 test.each([
   [
@@ -26,6 +30,11 @@ test.each([
   [{ items: [TEXT], additionalItems: false }, ['a', 1], 'must NOT have more than 1 items'],
   [{ items: [TEXT], minContains: 2, contains: {} }, [1, 2], '"0" must be string'],
   [{ items: [] }, [1], 'valid'],
+  [{ prefixItems: [TEXT], contains: TEXT }, [], 'must contain at least 1 valid item(s)'],
+  [{ items: [{}, {}, TEXT], uniqueItems: true }, [1, 1], 'must not have equal items'],
+  [PATTERN_BESIDE_ANY_OF, { a: 'x' }, 'valid'],
+  [{ ...PATTERN_BESIDE_ANY_OF, unevaluatedProperties: false }, { a: 'x' }, 'valid'],
+  [{ ...PATTERN_BESIDE_ANY_OF, unevaluatedProperties: false }, { a: 1 }, '"a" must be string'],
   [{ minimum: 0, exclusiveMinimum: true }, 0, 'must be > 0'],
   [{ maximum: 0, exclusiveMaximum: false }, 0, 'valid'],
   [{ ...TEXT, nullable: true }, null, 'valid'],
