@@ -8,14 +8,21 @@ import { IN_PLACE } from './keywords';
  * @param tracksEvaluated whether the document uses `unevaluatedProperties` or `unevaluatedItems`
  */
 export function avoidAjvDefects(given: JsonObject, tracksEvaluated: boolean): JsonObject {
+  // For an empty array, `contains` repeats its verdict on the previous array of a list.
+  const needsItem = 'contains' in given && given.minContains !== 0 && !given.minItems;
+  const bounded = needsItem ? { ...given, minItems: 1 } : given;
   // After a tuple, Ajv skips these keywords if the array is too short for the tuple's first rule.
   const schema =
     'prefixItems' in given
-      ? moveToAllOf(given, ['contains', 'minContains', 'maxContains', 'uniqueItems'])
-      : given;
+      ? moveToAllOf(bounded, ['contains', 'minContains', 'maxContains', 'uniqueItems'])
+      : bounded;
   if (!tracksEvaluated) return schema;
-  // Ajv loses the fields that `if` evaluated unless `then` has a keyword.
-  const withThen = 'if' in schema ? { then: { minProperties: 0 }, ...schema } : schema;
+  // Ajv counts the fields of an `if` as evaluated also when it fails, and not at all without `then`.
+  const { if: condition, then = true } = schema;
+  const withThen =
+    condition === undefined
+      ? schema
+      : { ...schema, if: { not: { not: condition } }, then: { allOf: [condition, then] } };
   // `patternProperties` throws a TypeError when the subschemas beside it evaluated no field.
   const isCombined = [...IN_PLACE, '$ref'].some((keyword) => keyword in schema);
   return isCombined && 'patternProperties' in schema

@@ -76,6 +76,7 @@ function schemas(is2020: boolean, depth: number, isBelow = false): fc.Arbitrary<
   return fc
     .array(fc.oneof(...entries), { minLength: 1, maxLength: 3 })
     .map((all) => Object.fromEntries(all))
+    .map((schema) => ('contains' in schema ? { ...schema, minItems: 1 } : schema))
     .filter((schema) => !meetsAjvDefect(schema));
 }
 
