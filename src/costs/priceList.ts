@@ -1,6 +1,7 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
 import { firstIn } from './fields';
+import { listPattern } from './listPattern';
 
 /*
  * Price lists in the format of genai-prices. The library supplies the bundled data only: its own calculation uses one
@@ -85,7 +86,7 @@ export function priceListOf(date: string, providers: readonly ListedProvider[]):
       }
       return url === undefined
         ? providers.find((each) => matches(each.model_match, modelId))
-        : providers.find((each) => new RegExp(`^(?:${each.api_pattern})`).test(url));
+        : providers.find((each) => listPattern(each.api_pattern)(url)?.start === 0);
     },
   };
 }
@@ -183,8 +184,8 @@ function remainderAfter(match: Match, name: string): string | undefined {
     return remainders.sort((one, other) => one.length - other.length)[0];
   }
   if ('regex' in match) {
-    const found = new RegExp(match.regex).exec(name);
-    return found ? name.slice(found.index + found[0].length) : undefined;
+    const found = listPattern(match.regex)(name);
+    return found && name.slice(found.end);
   }
   const part = ('contains' in match ? match.contains : match.starts_with).toLowerCase();
   const at = name.indexOf(part);

@@ -2,6 +2,7 @@ import { z } from 'zod/v4';
 
 import { ValidationError } from '../core/errors';
 import { fieldsIn, listIn } from './fields';
+import { listPattern } from './listPattern';
 import type { ListedProvider, Match } from './priceList';
 
 export const PRICE_LIST_URL =
@@ -9,11 +10,11 @@ export const PRICE_LIST_URL =
 
 const pattern = z.string().refine((source) => {
   try {
-    return Boolean(new RegExp(source));
+    return Boolean(listPattern(source));
   } catch {
     return false;
   }
-}, 'not a regular expression');
+}, 'not a regular expression that RE2 supports');
 
 const text = z.string().min(1);
 

@@ -1,0 +1,48 @@
+import { listPattern } from '../../../src/costs/listPattern';
+import { bundledProviders, findEntry, priceListOf } from '../../../src/costs/priceList';
+import { parsePriceList } from '../../../src/costs/priceListFile';
+
+const listWith = (apiPattern: string, regex: string) =>
+  JSON.stringify([
+    {
+      id: 'acme',
+      api_pattern: apiPattern,
+      models: [{ id: 'a', match: { regex }, prices: { input_mtok: 1 } }],
+    },
+  ]);
+
+test('the patterns of the bundled list, and other exclusions, match what they match in JavaScript', async () => {
+  const providers = await bundledProviders();
+  const sources = new Set(['^(?!gpt)[a-z]+|mini', String.raw`^(?![(]|\(|(o|g))\w`]);
+  JSON.stringify(providers, (name, value: unknown) => {
+    if (name === 'regex' || name === 'api_pattern') sources.add(String(value));
+    return value;
+  });
+  const texts = [
+    ...['gpt-5-mini-2025-08-07', 'o3', 'gemini-2.5-tts', 'gemini-tts-2', 'gemini-2.5', '(a', ''],
+    ...['mistral-large', 'mistralai/mixtral', 'https://a.openai.azure.com/v1', 'https://api.x.ai'],
+  ];
+  for (const source of sources) {
+    const expected = texts.map((text) => {
+      const match = new RegExp(source).exec(text);
+      return match ? { start: match.index, end: match.index + match[0].length } : undefined;
+    });
+    expect([source, texts.map(listPattern(source))]).toEqual([source, expected]);
+  }
+});
+
+test('a list with patterns that take exponential time in JavaScript is searched quickly', () => {
+  const list = priceListOf('2027-01-01', parsePriceList(listWith('(a+)+$', '^(a+)+$'), 'file'));
+  const text = `${'a'.repeat(28)}!`;
+  const began = process.cpuUsage();
+  expect(findEntry([list], { provider: 'acme' }, text)).toBeUndefined();
+  expect(list.findProvider({ providerApiUrl: text })).toBeUndefined();
+  expect(process.cpuUsage(began).user).toBeLessThan(500_000);
+});
+
+test.each(['a(?=b)', String.raw`(a)\1`, '^(?!a'])(
+  'a list with the pattern %s, which RE2 cannot run, is rejected with its place',
+  (regex) => {
+    expect(() => parsePriceList(listWith('x', regex), 'file')).toThrow('acme > models > a > match');
+  },
+);
