@@ -91,16 +91,16 @@ const MAX_BODY = 64 * 1024;
 
 /** The error and its causes, outer ones first. */
 function layersOf(error: Fields): Fields[] {
-  const layers = [error];
-  for (let at = 0; at < layers.length && layers.length < MAX_LAYERS; at += 1) {
-    const layer = layers[at] as Fields;
+  const layers = new Set([error]);
+  for (const layer of layers) {
+    if (layers.size >= MAX_LAYERS) break;
     const bodies = originalMessages(layer).map(quotedBody);
     const inner = [...CAUSES.map((name) => layer[name]), fieldsOf(layer.context)?.data, ...bodies];
     for (const cause of inner.flat().map(fieldsOf)) {
-      if (cause && !layers.includes(cause)) layers.push(cause);
+      if (cause) layers.add(cause);
     }
   }
-  return layers;
+  return [...layers];
 }
 
 /** n8n's HTTP Request keeps an answer only as text: status, a dash, and the body as a JSON string. */
@@ -141,6 +141,8 @@ function originalMessages({ messages }: Fields): string[] {
 function readMessage(layers: readonly Fields[]): string {
   const [message, ...others] = layers.flatMap((layer) => textOf(layer.message) ?? []);
   if (message === undefined) return 'the execution failed';
+  // Nothing more would fit, and searching a long message for each further text takes quadratic time.
+  if (message.length >= MAX_MESSAGE) return message.slice(0, MAX_MESSAGE);
   const description = firstOf(layers, (layer) => textOf(layer.description));
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;

@@ -77,6 +77,7 @@ function candidatesIn(text: string): Candidate[] {
   const tokens = new RegExp(TOKEN, 'gi');
   let found: Candidate[] = [];
   let answerStart = skipSpace(text, 0);
+  let firstLineEnd = -1;
   for (let token = tokens.exec(text); token; token = tokens.exec(text)) {
     const { slash, tag, fence, language = '' } = token.groups ?? {};
     if (tag !== undefined) {
@@ -87,8 +88,7 @@ function candidatesIn(text: string): Candidate[] {
     } else if (fence !== undefined) {
       const start = skipSpace(text, tokens.lastIndex);
       const isValue = /[[{]/.test(text.charAt(start));
-      const close = text.indexOf(fence, isValue ? endOfValue(text, start) : start);
-      const end = close < 0 ? text.length : close;
+      const end = closingFence(text, fence, isValue ? endOfValue(text, start) : start);
       const source = text.slice(start, end).trim();
       // A block in another language, such as TOML, may start with a bracket too.
       const isJson = isValue && (language === '' || tryParse(source) !== undefined);
@@ -97,21 +97,37 @@ function candidatesIn(text: string): Candidate[] {
     } else {
       tokens.lastIndex = endOfValue(text, token.index);
       const source = text.slice(token.index, tokens.lastIndex);
-      const position = positionOf(text, answerStart, token.index, tokens.lastIndex);
+      if (firstLineEnd < answerStart) firstLineEnd = endOfLine(text, answerStart);
+      const position = positionOf(text, answerStart, firstLineEnd, token.index, tokens.lastIndex);
       if (position) found.push({ source, position });
     }
   }
   return found;
 }
 
+/** The index of the fence, or the end of the text. `indexOf` takes quadratic time when the fence is very long. */
+function closingFence(text: string, fence: string, from: number): number {
+  for (const { 0: run, index } of text.slice(from).matchAll(/`+|~+/g)) {
+    if (run.startsWith(fence)) return from + index;
+  }
+  return text.length;
+}
+
 function endOfReasoning(text: string, tag: string, from: number): number {
-  const closing = new RegExp(`</${tag}>`, 'gi');
+  const closing = new RegExp(`</(${REASONING})>`, 'gi');
   closing.lastIndex = from;
-  if (closing.test(text)) return closing.lastIndex;
+  for (let found = closing.exec(text); found; found = closing.exec(text)) {
+    if (found[1]?.toLowerCase() === tag.toLowerCase()) return closing.lastIndex;
+  }
   throw invalidPlan(
     `is not a list: the response ends inside its <${tag}> block`,
     "If it was truncated, raise the model's token limit.",
   );
+}
+
+function endOfLine(text: string, from: number): number {
+  const end = text.indexOf('\n', from);
+  return end < 0 ? text.length : end;
 }
 
 function skipSpace(text: string, from: number): number {
@@ -145,6 +161,7 @@ const PROSE_BRACKETS = /^\[(?![^]*["'“[{])/;
 function positionOf(
   text: string,
   answerStart: number,
+  firstLineEnd: number,
   start: number,
   end: number,
 ): Candidate['position'] | undefined {
@@ -162,6 +179,5 @@ function positionOf(
   }
   if (startsLine) return 'block';
   // On a later line, a colon more likely belongs to a plan in YAML or Markdown, such as `tags: ["a"]`.
-  const isFirstLine = isAnnounced && !text.slice(answerStart, start).includes('\n');
-  return isFirstLine ? 'announced' : 'inline';
+  return isAnnounced && start <= firstLineEnd ? 'announced' : 'inline';
 }

@@ -1,6 +1,7 @@
 import { NodeApiError, type INode } from 'n8n-workflow';
 
 import { readRunError } from '../../../../nodes/executions/runError';
+import { expectLinearTime } from '../../../support/linearTime';
 import { answerOf, REFUSALS } from '../../../support/refusals';
 
 const NOW = Date.parse('2026-01-01T00:00:00Z');
@@ -133,4 +134,32 @@ test('a refusal is also read from what HTTP Request and error outputs keep', () 
   expect(read({ message: 'x', httpCode: '403', messages }).refusal).toBe('rate_limited');
   expect(read('OpenAI: Rate limit reached').refusal).toBe('rate_limited');
   expect(read('The table of rate limits is missing').refusal).toBeUndefined();
+});
+
+test.each<[string, number, (length: number) => object]>([
+  [
+    'a long list of causes',
+    30_000,
+    (length) => ({
+      errors: [...Array.from({ length }, () => ({})), ...Array<object>(10 * length).fill({})],
+    }),
+  ],
+  [
+    'a description that is almost a part of its long message',
+    200_000,
+    (length) => ({
+      message: 'a'.repeat(length),
+      description: `${'a'.repeat(length / 4)}b${'a'.repeat(length / 4)}`,
+    }),
+  ],
+  [
+    'a text that repeats the start of a known message',
+    200_000,
+    (length) => ({ message: 'rate limit "'.repeat(length / 12) }),
+  ],
+])('an error with %s is read in linear time', (_name, length, errorOf) => {
+  expectLinearTime(length, (size) => {
+    const error = errorOf(size);
+    return () => read(error);
+  });
 });
