@@ -54,7 +54,7 @@ export function resumeUrl(
   env: Environment = process.env,
 ): { readonly url: URL; readonly isOwn: boolean } {
   const isOwn = servesWaitingExecutions(env) || publicUrl === undefined;
-  const base = isOwn ? ownUrl(env) : publicUrl.replace(/\/+$/, '');
+  const base = isOwn ? ownUrl(env) : publicUrl.replace(/(?<!\/)\/+$/, '');
   const path = [execution, node].map(encodeURIComponent).join('/');
   const url = new URL(`${base}/${path}`);
   if (secret !== undefined) url.searchParams.set('signature', secret);

@@ -251,7 +251,7 @@ function readTls(take: Take) {
   };
 }
 
-const PEM = /-----BEGIN ([A-Z0-9 ]+)-----([\s\S]*?)-----END \1-----/g;
+const PEM = /-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----BEGIN )[\s\S])*?)-----END \1-----/g;
 const PEM_LINE = /.{1,64}/g;
 
 /**

@@ -83,7 +83,8 @@ export function shortCut(raw: unknown): ShortCut | undefined {
   if (typeof raw !== 'string' || !raw.startsWith('=') || raw.includes('\\')) return undefined;
   const text = raw.slice(1);
   const paths = [...text.matchAll(HOLE)].map(([, path = '']) => pathOf(path));
-  const literals = text.split(new RegExp(HOLE.source.replace('(', '(?:'), 'g'));
+  // Every second part is the path that HOLE captures.
+  const literals = text.split(HOLE).filter((_, at) => at % 2 === 0);
   const [only] = paths;
   // Remaining braces belong to expressions that do more than name a field.
   if (!only || literals.some((literal) => /\{\{|\}\}/.test(literal))) return undefined;

@@ -58,7 +58,7 @@ export function brokerSettings(flags: ServerFlags, env: Environment): BrokerSett
     variable: 'RABBITMQ_URL',
     local: 'amqp://guest:guest@localhost/',
     scheme: 'amqp',
-    path: /.*/,
+    path: /^/,
     example: 'amqp://user:password@host:5672/vhost',
   });
   const managementUrl = flags.management ?? env.RABBITMQ_MANAGEMENT_URL;
@@ -201,7 +201,7 @@ export const priceOption = () =>
 /** Called for each text, with the prices before it. */
 function parsePrice(text: string, before: Prices = new Map()): Prices {
   // The name of a rate limit may have a comma.
-  const prices = text.split(/(?<=\/[\d.]+),/).map((one) => {
+  const prices = text.split(/,(?<=\/[\d.]+,)/).map((one) => {
     const [, rateLimit = '', input, output] =
       /^(.+)=(\d+(?:\.\d+)?)\/(\d+(?:\.\d+)?)$/.exec(one) ?? [];
     if (rateLimit === '') throw new InvalidArgumentError('Use <rate limit>=<input>/<output>.');

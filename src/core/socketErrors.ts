@@ -11,10 +11,15 @@ type TemporaryCode = 'unreachable' | 'disconnected' | 'timeout';
 /** @param found the last group that `seen` captured, or its whole match when it has no groups */
 type Text<Context> = string | ((context: Context, found: string) => string);
 
+/** A RegExp, or anything that returns a match and its groups in the same form. */
+export interface Matcher {
+  exec(text: string): readonly string[] | null;
+}
+
 /** What an error means to the person who filled in the form. */
 export interface KnownError<Context> {
   /** Matches the text of the error. */
-  readonly seen: RegExp;
+  readonly seen: Matcher;
   /** `unreachable`, `disconnected` and `timeout` make an UnavailableError, all others a RejectedError. */
   readonly code: TemporaryCode | RejectedCode;
   readonly problem: Text<Context>;
@@ -133,7 +138,7 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
   },
   {
     // Later than `connect` it ends a connection that was established: see below.
-    seen: /connect\b.*\b(ETIMEDOUT)\b/s,
+    seen: /connect\b(?:(?!connect\b).)*?\b(ETIMEDOUT)\b/s,
     code: 'unreachable',
     problem: noResponse,
     hint: ({ hostField, tls, ports = '' }) =>

@@ -48,7 +48,8 @@ export class Gateway {
     address: string,
     isFresh = false,
   ): Promise<Gateway> {
-    const key = redis.keys.gateway(sha256(address.replace(/(\/v1)?\/*$/, '')).slice(0, 32));
+    const base = address.replace(/(?:\/v1\/*|(?<!\/)\/+)$/, '');
+    const key = redis.keys.gateway(sha256(base).slice(0, 32));
     if (isFresh) cache.expire(redis, key);
     const models = await cache.get(redis, key, async (known = new Map<string, Observation>()) => {
       const stored = await redis.ask((client) => client.hgetall(key));

@@ -16,7 +16,7 @@ const FETCHING_TOOLS = /^(mcp|web_fetch|url_?context)/i;
 const SEARCH_MODELS = /-search-(preview|api)/;
 
 /** xAI applies the maximum to visible tokens only. */
-const REASONING_BEYOND_MAXIMUM = /(^|\/)grok-(?!2|3(?!-mini)|.*non-reasoning)/;
+const REASONING_BEYOND_MAXIMUM = /(^|\/)grok-(?!2|3(?!-mini)|.{0,200}non-reasoning)/;
 
 /**
  * Reads what affects the cost from the body of a request to any of the common APIs.

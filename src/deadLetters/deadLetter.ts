@@ -154,7 +154,7 @@ export function readDeadLetter(message: DeadLetterMessage): DeadLetterSummary {
 /** Longest cause, in characters. */
 const MAX_CAUSE = 300;
 
-const URL_OR_EMAIL = /[\w+.%-]+(:\/\/|@)[!#-&*+./\w:=?@~-]+/g;
+const URL_OR_EMAIL = /(?<![\w+.%-])[\w+.%-]+(:\/\/|@)[!#-&*+./\w:=?@~-]+/g;
 
 /** JSON without blanks, and languages that write none, say more than the address in the same word. */
 function withoutUrlsOrEmails(word: string): string {

@@ -92,8 +92,8 @@ interface Alternative {
 }
 
 /** Includes the typographic quotes that word processors and phones substitute. */
-const QUOTED = /'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)"|`([^`$]*)`|‘([^’]*)’|“([^”]*)”/.source;
-const WORD = /(?!\$json)[^\s.[\](){}?|&+=,;'"`]+/.source;
+const QUOTED = String.raw`'((?:\\.|[^'\\])*)'|"((?:\\.|[^"\\])*)"|\`([^\`$]*)\`|‘([^’]*)’|“([^”]*)”`;
+const WORD = String.raw`(?!\$json)[^\s.[\](){}?|&+=,;'"\`]+`;
 const NAME = `${WORD}(?: ${WORD})*`;
 const NODE = String.raw`(?:\$input|\$\((?:${QUOTED})\))\??\.(?:item|first\(\)|last\(\))`;
 
@@ -102,7 +102,7 @@ const ROOT = new RegExp(`^(${NAME})`);
 const STEP = new RegExp(String.raw`^\s*(?:\??\.(${NAME})|(?:\??\.)?\[\s*(?:(\d+)|${QUOTED})\s*\])`);
 const OR = /^\s*(?:\|\||\?\?)\s*/;
 /** Expressions often end with `|| ''`, which changes nothing here. */
-const EMPTY_DEFAULT = /\s*(?:\|\||\?\?)\s*(?:''|"")$/;
+const EMPTY_DEFAULT = /(?<!\s)\s*(?:\|\||\?\?)\s*(?:''|"")$/;
 
 /** Undefined when the text does not parse. */
 function alternativesIn(text: string): Alternative[] | undefined {

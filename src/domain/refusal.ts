@@ -40,14 +40,13 @@ export interface RefusalRule {
 
 /** What an account pays with. The budget of tokens that a request grants for thinking is not meant. */
 const MONEY =
-  'credits?|balance|funds|invoices|free (quota|tier)|(?<!thinking |reasoning |token )budget|(spend|spending|billing|credit|usage) (limit|cap)s?';
+  'credits?|balance|funds|invoices|free[ _](quota|tier)|(?<!(thinking|reasoning|token)[ _])budget|(spend|spending|billing|credit|usage)[ _](limit|cap)s?';
 const GONE =
-  'exceed(ed|s)?|exhausted|depleted|used up|insufficient|not enough|too low|out of|reach(ed|ing)|overdue|unpaid';
+  'exceed(ed|s)?|exhausted|depleted|used[ _]up|insufficient|not[ _]enough|too[ _]low|out[ _]of|reach(ed|ing)|overdue|unpaid';
+const GAP = String.raw`([ _][^\s_]+){0,5}[ _]`;
 /** Either before the other, as words or as a code. Names of tools and fields are in quotes. */
 const NO_MONEY = new RegExp(
-  [`(${MONEY})( [^\\s_]+){0,5} (${GONE})`, `(${GONE})( [^\\s_]+){0,5} (${MONEY})`]
-    .map((words) => `(?<![\\w'"])${words}\\b`.replaceAll(' ', '[ _]'))
-    .join('|'),
+  String.raw`(?<![\w'"])((${MONEY})${GAP}(${GONE})|(${GONE})${GAP}(${MONEY}))\b`,
   'i',
 );
 const BUSY =
@@ -64,7 +63,7 @@ const BUSY =
 export const REFUSAL_RULES: readonly RefusalRule[] = [
   {
     refusal: 'closed',
-    text: /rate limit ".*" is (closed until a call succeeds|paused by a person)/i,
+    text: /rate limit ".{0,512}" is (closed until a call succeeds|paused by a person)/i,
     example: 'Rate-Limited Chat Model, while its rate limit is closed or paused',
   },
   {

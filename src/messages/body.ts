@@ -126,7 +126,7 @@ function positionOfError(text: string): number | undefined {
     if (position !== undefined) return Number(position);
     // Else it quotes the ten characters before the place, and those behind it.
     const [, before, quoted = '', after] =
-      /^.*?, (\.\.\.)?"([^]*)"(\.\.\.)? is not valid JSON$/.exec(message) ?? [];
+      /^.*?, (\.\.\.)?"([^]{0,100})"(\.\.\.)? is not valid JSON$/.exec(message) ?? [];
     if (before) return text.indexOf(quoted) + 10;
     return after === undefined ? undefined : 0;
   }

@@ -60,8 +60,8 @@ function mergeInto(text: string, edit: JsonObject): string {
       'Load the payload, dispatch a new task with the changed data, and discard the dead letter.',
     );
   }
-  const edited = JSON.stringify(merge(before, edit));
-  return edited.replace(new RegExp(`"${mark}([^"]+)"`, 'g'), '$1');
+  const parts = JSON.stringify(merge(before, edit)).split(`"${mark}`);
+  return parts.map((part, at) => (at === 0 ? part : part.replace('"', ''))).join('');
 }
 
 /** Builds the result from entries, so that a field named `__proto__` is one like any other. */

@@ -25,6 +25,8 @@ const MARK = '\0';
 
 /** The `swarm` object ends within this many characters after its token, unless it has many hops. */
 const MAX_SWARM_LENGTH = 20_000;
+/** A token at the start of a text: base64url, optionally followed by a signature. */
+const TOKEN = /^[\w-]+(?:\.[\w-]+\.[\w-]{43})?/;
 /** The name in front of a token, in JSON that may be indented or nested in a JSON string. */
 const DELIVERY_FIELD = /"delivery\\*": ?\\*"$/;
 /** The fields of `swarm` that change with each attempt. All others are compared. */
@@ -43,7 +45,8 @@ const TIME =
 export class AttemptValues {
   /** Masked values that may serve as identifiers. A response that quotes one is of no use to another attempt. */
   readonly identifiers = new Set<string>();
-  private readonly tokenPattern: RegExp;
+  /** What all tokens of this task start with. */
+  private readonly tokenPrefix: string;
   private readonly startedAt: number;
   private zoneOffset: string | undefined;
 
@@ -54,8 +57,7 @@ export class AttemptValues {
   ) {
     const { queueId, key, fence } = attempt.token;
     // The last characters of the base64 text also depend on the fields that follow in a token.
-    const prefix = encodeToken([WIRE_VERSION, queueId, key]).slice(0, -4);
-    this.tokenPattern = new RegExp(`${prefix}[\\w-]*(?:\\.[\\w-]+\\.[\\w-]{43})?`, 'g');
+    this.tokenPrefix = encodeToken([WIRE_VERSION, queueId, key]).slice(0, -4);
     // A fence is the time of its lease in µs, by the clock of Redis, which may be ahead of the host's.
     this.startedAt = Math.min(Math.floor(fence / 1000), attempt.startedAt ?? Infinity);
   }
@@ -65,7 +67,7 @@ export class AttemptValues {
     const escaped = text.replaceAll(MARK, MARK + MARK);
     const parts: string[] = [];
     let from = 0;
-    for (const { index, 0: token } of escaped.matchAll(this.tokenPattern)) {
+    for (const { index, token } of tokensIn(escaped, this.tokenPrefix)) {
       if (!this.isOwn(token)) continue;
       this.identifiers.add(token);
       parts.push(escaped.slice(from, index));
@@ -115,8 +117,16 @@ export class AttemptValues {
     const { timeZone = 'UTC' } = this.attempt;
     this.zoneOffset ??= new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' })
       .format(this.now)
-      .replace(/.*GMT/, '');
+      .replace(/^.*GMT/, '');
     return this.zoneOffset || 'Z';
+  }
+}
+
+function* tokensIn(text: string, prefix: string): Generator<{ index: number; token: string }> {
+  for (let index = text.indexOf(prefix); index >= 0;) {
+    const [token = prefix] = TOKEN.exec(text.slice(index)) ?? [];
+    yield { index, token };
+    index = text.indexOf(prefix, index + token.length);
   }
 }
 

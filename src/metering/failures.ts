@@ -35,7 +35,7 @@ const REJECTED = [400, 401, 402, 403, 404, 413, 422];
 /** A proxy stopped waiting, while the provider behind it may have gone on. 524 is Cloudflare's. */
 const TIMEOUTS = [408, 504, 524];
 const NEVER_REACHED =
-  /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|\w*CERT\w*|UNABLE_TO_VERIFY_LEAF_SIGNATURE)$/;
+  /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT|(?=\w*CERT)\w+|UNABLE_TO_VERIFY_LEAF_SIGNATURE)$/;
 /** For refusals without a stated end, such as a lack of credit. Single requests probe, and the first success ends it. */
 const CLOSED_MS = DAY_MS;
 

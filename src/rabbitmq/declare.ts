@@ -142,9 +142,8 @@ function explainRefusal(error: unknown, declaration: Declaration, broker: Broker
  * Reads "inequivalent arg 'x' for queue 'q' in vhost '/': received 'a' but current is 'b'"; `none` stands for no value.
  */
 function conflictingArgument(text: string) {
-  const [, argument, wanted = '', current = ''] = CONFLICT.exec(text) ?? [];
-  return argument === undefined ? undefined : { argument, wanted, current };
+  const [, argument] = /inequivalent arg '([^']+)'/.exec(text) ?? [];
+  const [, wanted] = /^.*received (?:the value )?(none|'[^']*')/s.exec(text) ?? [];
+  const [, current] = /^.*but current is (?:the value )?(none|'[^']*')/s.exec(text) ?? [];
+  return argument && wanted && current ? { argument, wanted, current } : undefined;
 }
-
-const CONFLICT =
-  /inequivalent arg '([^']+)'.*received (?:the value )?(none|'[^']*').*but current is (?:the value )?(none|'[^']*')/s;

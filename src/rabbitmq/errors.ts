@@ -7,7 +7,7 @@ import {
 } from '../core/errors';
 import type { Outgoing } from '../domain/message';
 import type { BrokerSettings } from '../domain/settings';
-import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
+import { explain, explainSocketError, type KnownError, type Matcher } from '../core/socketErrors';
 
 const PORTS = 'RabbitMQ takes AMQP on 5672, or on 5671 with TLS; 15672 is its management page.';
 const RETRIED = 'The connection is retried automatically.';
@@ -52,11 +52,19 @@ export function lossCause(error: unknown, settings: BrokerSettings): AgentSwarmE
 /**
  * Matches what amqplib reports when RabbitMQ closes a channel or connection with a reply code of AMQP 0-9-1, such as
  * `Channel closed by server: 404 (NOT-FOUND) with message "NOT_FOUND - no queue 'a' in vhost '/'"`. It captures the
- * reason.
+ * reason, and then the groups of `wanted`, which the reason must match.
  */
-function closedWith(codes: string, reason = '.*'): RegExp {
-  return new RegExp(`^[^"]*\\b(?:${codes}) \\(.*? with message "(?:[A-Z_]+ - )?(${reason})"$`, 's');
+function closedWith(codes: string, wanted = /^/): Matcher {
+  return {
+    exec(text) {
+      const [, code = '', reason = ''] = CLOSED.exec(text) ?? [];
+      const match = codes.split('|').includes(code) ? wanted.exec(reason) : null;
+      return match && [reason, ...match.slice(1)];
+    },
+  };
 }
+
+const CLOSED = /^[^"]*\b(\d{3}) \([^"(]* with message "(?:[A-Z_]+ - )?(.*)"$/s;
 
 const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: string }>[] = [
   {
@@ -70,14 +78,14 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
         : 'Check Username and Password.',
   },
   {
-    seen: closedWith('530', '.*consumers per channel.*'),
+    seen: closedWith('530', /consumers per channel/),
     code: 'disconnected',
     problem: ({ where }, reason) =>
       `RabbitMQ at ${where} closed the connection at its limit of consumers per channel: ${reason}`,
     hint: 'Raise consumer_max_per_channel in rabbitmq.conf, or in the configuration of your hosted broker.',
   },
   {
-    seen: closedWith('530', 'number of channels.*'),
+    seen: closedWith('530', /^number of channels/),
     code: 'disconnected',
     problem: ({ where }, reason) =>
       `RabbitMQ at ${where} closed the connection at a channel limit: ${reason}`,
@@ -91,21 +99,21 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
   },
   {
     // Temporary: it ends when another client disconnects.
-    seen: closedWith('530', '.*connection limit.*'),
+    seen: closedWith('530', /connection limit/),
     code: 'unreachable',
     problem: ({ where, username, vhost }, reason) =>
       `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}", because a limit of connections is reached: ${reason}`,
     hint: 'Close other connections, or raise the limit: max-connections of the virtual host or user (rabbitmqctl set_vhost_limits, set_user_limits), or connection_max in rabbitmq.conf.',
   },
   {
-    seen: closedWith('530', 'vhost .* not found'),
+    seen: closedWith('530', /^vhost .* not found$/s),
     code: 'vhost_not_found',
     problem: ({ where, vhost }) =>
       `The virtual host "${vhost}" does not exist on RabbitMQ at ${where}.`,
     hint: ({ vhost }) => `Correct Virtual Host, or create it: rabbitmqctl add_vhost "${vhost}".`,
   },
   {
-    seen: closedWith('530', "access to vhost '.*' refused for user '.*'"),
+    seen: closedWith('530', /^access to vhost '.*' refused for user '/s),
     code: 'vhost_not_found',
     problem: ({ where, username, vhost }) =>
       `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}": the user has no permissions in it.`,
@@ -119,7 +127,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     hint: `Look for this reason in RabbitMQ's log and limits. ${RETRIED}`,
   },
   {
-    seen: closedWith('403', '.*internal exchange.*'),
+    seen: closedWith('403', /internal exchange/),
     code: 'permission_denied',
     problem: (_, reason) =>
       `The exchange is internal: only other exchanges may send to it (${reason}).`,
@@ -133,14 +141,14 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     hint: 'Grant configure, write and read on the names shown.',
   },
   {
-    seen: closedWith('404', "no queue '(.*?)(?:\\.dead)?' in vhost '.*'"),
+    seen: closedWith('404', /^no queue '(.*?)(?:\.dead)?' in vhost '/s),
     code: 'not_found',
     problem: ({ vhost }, queue) =>
       `${publishFirst(queue)}: there is no such queue in virtual host "${vhost}".`,
     hint: CREATED,
   },
   {
-    seen: closedWith('404', "no exchange '(.*)' in vhost '.*'"),
+    seen: closedWith('404', /^no exchange '(.*)' in vhost '/s),
     code: 'not_found',
     problem: ({ vhost }, exchange) =>
       `There is no exchange "${exchange}" in virtual host "${vhost}".`,
@@ -153,7 +161,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     hint: 'Create it, or correct the name.',
   },
   {
-    seen: closedWith('406', '.*queue limit.*'),
+    seen: closedWith('406', /queue limit/),
     code: 'conflict',
     problem: (_, reason) => reason,
     hint: 'Delete unused queues, or raise max-queues of the virtual host (rabbitmqctl set_vhost_limits).',
@@ -172,7 +180,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     hint: RETRIED,
   },
   {
-    seen: /Frame size .* exceeds|Invalid frame|Expected ConnectionStart/,
+    seen: /Frame size \d+ exceeds|Invalid frame|Expected ConnectionStart/,
     code: 'disconnected',
     problem: ({ where }) => `The server at ${where} does not speak AMQP.`,
     hint: `Check the port. ${PORTS}`,

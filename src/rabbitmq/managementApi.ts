@@ -185,7 +185,7 @@ export class ManagementApi {
 }
 
 /** What a browser's address bar has behind the address itself. */
-const PAGE = /(\/api)?\/*$/;
+const PAGE = /(?:\/api\/*|(?<!\/)\/+)$/;
 
 /**
  * Reads the address of a management API, also as a browser shows its page: `http://rabbit-1:15672/#/queues`.

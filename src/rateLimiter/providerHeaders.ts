@@ -175,7 +175,7 @@ function isDaily(limit: number, remaining: number, resetMs: number): boolean {
  */
 
 const DURATION =
-  /(\d+(?:\.\d+)?)\s*(ms|milliseconds?|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?)(?![a-z])/gi;
+  /(?<!\d)(\d+(?:\.\d+)?)\s*(ms|milliseconds?|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?)(?![a-z])/gi;
 const ONLY_DURATIONS = new RegExp(`^\\s*(?:${DURATION.source}[\\s,]*(?:and\\s+)?)+$`, 'i');
 
 /** Numbers above are no durations but times since 1970: in ms, and in seconds. */

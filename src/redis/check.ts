@@ -160,7 +160,7 @@ async function readServerInfo(
 ): Promise<ServerInfo> {
   try {
     const text = await redis.ask(query);
-    const fields = text.matchAll(/^([^#:\r\n]+):(.*?)\r?$/gm);
+    const fields = text.matchAll(/^([^#:\r\n\u2028\u2029]+):(.*)/gm);
     return new Map([...fields].map(([, name = '', value = '']) => [name, value]));
   } catch (error) {
     if (error instanceof RejectedError && error.code === 'permission_denied') return new Map();
