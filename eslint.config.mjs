@@ -4,6 +4,8 @@ import n8nNodesBase from 'eslint-plugin-n8n-nodes-base';
 import regexp from 'eslint-plugin-regexp';
 import tseslint from 'typescript-eslint';
 
+import { linearRegExp } from './scripts/lint/linearRegExp.mjs';
+
 const community = n8nCommunityNodesPlugin.configs.recommendedWithoutN8nCloudSupport;
 
 /** eslint-plugin-n8n-nodes-base still ships configs of the old shape: only their rules can be taken over. */
@@ -100,10 +102,14 @@ export default defineConfig(
   {
     // The package runs on n8n's main thread, where one slow match stops every task and every lease renewal.
     files: ['{src,nodes,credentials}/**/*.{ts,tsx,js}'],
-    plugins: { regexp },
+    plugins: { regexp, local: { rules: { 'linear-regexp': linearRegExp } } },
     rules: {
       'regexp/no-super-linear-backtracking': ['error', { report: 'potential' }],
-      'regexp/no-super-linear-move': ['error', { report: 'potential' }],
+      'regexp/no-super-linear-move': [
+        'error',
+        { report: 'potential', ignoreSticky: false, ignorePartial: false },
+      ],
+      'local/linear-regexp': 'error',
     },
   },
   {
