@@ -89,7 +89,7 @@ const cases = (is2020: boolean) =>
     fc.boolean(),
   );
 
-describe.each([
+describe.each<[string, Pick<Ajv, 'compile'>]>([
   [DRAFT_7, new Ajv({ strict: false })],
   [DRAFT_2020, new Ajv2020({ strict: false })],
 ])('on generated schemas of %s', ($schema, ajv) => {
