@@ -1,0 +1,138 @@
+import { millisecondsIn } from '../time';
+import { invalidValue, isBlank, textIn } from './text';
+
+/** No number is written with more characters. */
+const MAX_LENGTH = 100;
+
+const PLAIN = /^(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+/** Groups of three digits with one separator, and optionally another one before the decimals. */
+const GROUPED = /^([1-9]\d{0,2}([,. _'’])\d{3}(?:\2\d{3})*)(?:(?!\2)[.,](\d+))?$/;
+const DECIMAL_COMMA = /^\d+,\d+$/;
+const EXPONENTS: Readonly<Record<string, string>> = { k: 'e3', K: 'e3', M: 'e6' };
+
+/** The order decides the two spellings that depend on the locale: `1.000` is one, and `1,000` a thousand. */
+function toPlain(digits: string): string | undefined {
+  if (PLAIN.test(digits)) return digits;
+  const [, whole, , decimals = ''] = GROUPED.exec(digits) ?? [];
+  if (whole !== undefined) return `${whole.replace(/\D/g, '')}.${decimals}`;
+  return DECIMAL_COMMA.test(digits) ? digits.replace(',', '.') : undefined;
+}
+
+/** The text to parse: empty for a value that cannot be a number. */
+function shortText(value: unknown): string {
+  const text = textIn(value) ?? '';
+  return text.length > MAX_LENGTH ? '' : text.replace(/\s+/g, ' ').replace(/^[−–]/, '-');
+}
+
+/** A finite number. Unlike `Number()`, it finds none in a blank text, a Boolean, a list or `0x10`. */
+export function numberIn(value: unknown): number | undefined {
+  if (typeof value === 'number') return Number.isFinite(value) ? value : undefined;
+  const text = shortText(value);
+  const exponent = EXPONENTS[text.slice(-1)] ?? '';
+  const sign = /^[+-]/.exec(text)?.[0] ?? '';
+  const plain = toPlain(text.slice(sign.length, exponent ? -1 : undefined).trimEnd());
+  return plain === undefined ? undefined : numberIn(Number(`${sign}${plain}${exponent}`));
+}
+
+/** For a schema: a text that is a number becomes one, and the schema judges everything else. */
+export const asNumber = (value: unknown): unknown => numberIn(value) ?? value;
+
+/** Makes a reader of a parser. */
+const reader =
+  (parse: (value: unknown) => number | undefined, cause: string, hint: string) =>
+  (value: unknown, field: string): number | undefined => {
+    const number = parse(value);
+    if (number !== undefined || isBlank(value)) return number;
+    throw invalidValue(field, cause, value, hint);
+  };
+
+export const readNumber = reader(
+  numberIn,
+  'is not a number',
+  'Enter a number such as 30000 or 0.5.',
+);
+
+/** ISO 8601 without years and months, whose length varies. */
+const ISO_DURATION = /^P(?=.)(?:\d+[WD])?(?:T(?:\d+H)?(?:\d+M)?(?:\d+(?:\.\d+)?S)?)?$/;
+
+/** A duration with units, such as `90s`, `1h 30min` or `PT15M`, in ms. */
+export function durationIn(value: unknown): number | undefined {
+  const written = shortText(value);
+  const text = ISO_DURATION.test(written) ? written.replace(/[PT]/g, '') : written;
+  // Amounts and units alternate, and nothing follows the last unit.
+  const parts = text.split(/([a-z]+)/i);
+  if (parts.pop() !== '' || parts.length === 0) return undefined;
+  let total = 0;
+  for (let at = 0; at < parts.length; at += 2) {
+    const amount = numberIn(parts[at]) ?? NaN;
+    if (amount < 0 && parts.length > 2) return undefined;
+    total += amount * (millisecondsIn(`1${parts[at + 1]}`) ?? NaN);
+  }
+  return numberIn(total);
+}
+
+/** Reads a duration as a multiple of `unitMs`, which is also the unit of a bare number. */
+export const durationReader = (unitMs: number) =>
+  reader(
+    (value) => {
+      const ms = typeof value === 'string' ? durationIn(value) : undefined;
+      return ms === undefined ? numberIn(value) : ms / unitMs;
+    },
+    'is not a number or a duration',
+    'Enter a number, or a duration such as 90s, 15m, 2h or 7d.',
+  );
+
+const SIZE_UNIT = /([km])(?:i?b)?$/i;
+
+export const readKibibytes = reader(
+  (value) => {
+    const text = shortText(value);
+    const amount = numberIn(text.replace(SIZE_UNIT, ''));
+    return amount && (SIZE_UNIT.exec(text)?.[1]?.toLowerCase() === 'm' ? amount * 1024 : amount);
+  },
+  'is not a number or a size',
+  'Enter a number, or a size such as 64 KiB or 2 MiB.',
+);
+
+const APPROXIMATELY = /^(?:[~≈]|about|around|roughly|approximately|approx\.?|ca\.)/i;
+const PERCENT_SIGN = /^%|(?:[%％]|percent)$/i;
+
+/** From 0 to 100 for a part of the whole; the range is not checked. */
+export function percentIn(value: unknown): number | undefined {
+  const text = shortText(value)
+    .replace(APPROXIMATELY, '')
+    .replace(/ (?:done|completed?)$/i, '');
+  const parts = text.split(/\/| (?:out )?of /i);
+  // `33,333` has decimals, because no percentage has thousands.
+  if (parts.length !== 2) return numberIn(text.replace(PERCENT_SIGN, '').replace(/,(?!000)/, '.'));
+  const [part = NaN, whole = NaN] = parts.map(numberIn);
+  return whole > 0 ? numberIn((100 * part) / whole) : undefined;
+}
+
+export const readPercentage = reader(
+  percentIn,
+  'is not a percentage',
+  'Enter a number from 0 to 100, such as 45.',
+);
+
+/** A larger amount has no exact number of billionths. */
+export const MAX_DOLLARS = 1_000_000;
+
+const DOLLAR_BEFORE = /^(?:US ?\$|\$|USD)/i;
+const DOLLAR_AFTER = /(?:US ?\$|\$|USD|(?:US )?dollars?)$/i;
+const CENTS = /(?:¢|cents?|ct)$/i;
+const OTHER_CURRENCY = /(?![$¢])\p{Sc}|^(?!US)[A-Z]{1,2}\$|EUR|euro|GBP|CHF|JPY|CNY|INR|CAD|AUD/u;
+
+/** US dollars, from 0 to `MAX_DOLLARS`. */
+export function readDollars(value: unknown, field: string): number | undefined {
+  if (isBlank(value)) return undefined;
+  const text = shortText(value);
+  const dollars = CENTS.test(text)
+    ? (numberIn(text.replace(CENTS, '')) ?? NaN) / 100
+    : (numberIn(text.replace(DOLLAR_BEFORE, '').replace(DOLLAR_AFTER, '')) ?? NaN);
+  if (dollars >= 0 && dollars <= MAX_DOLLARS) return dollars;
+  const [cause, hint] = OTHER_CURRENCY.test(text)
+    ? ['is not an amount of money in US dollars', 'Convert the amount to US dollars.']
+    : ['is not an amount of money', `Enter dollars from 0 to ${MAX_DOLLARS}, such as 5 or 0.50.`];
+  throw invalidValue(field, cause, value, hint);
+}
