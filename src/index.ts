@@ -85,6 +85,26 @@ export { watchForShutdown } from './core/shutdown';
 export { waitInFields, waitInHeaders, waitInText } from './rateLimiter/providerHeaders';
 export { isObject, type Json, type JsonObject, sha256 } from './core/json';
 export { currentTime } from './core/time';
+export { readTime } from './core/values/dates';
+export {
+  asNumber,
+  durationReader,
+  MAX_DOLLARS,
+  readDollars,
+  readKibibytes,
+  readNumber,
+  readPercentage,
+} from './core/values/numbers';
+export {
+  cleanText,
+  flagIn,
+  invalidValue,
+  isBlank,
+  readFlag,
+  splitList,
+  textIn,
+} from './core/values/text';
+export { withCounts } from './domain/reference';
 export type * from './domain/task';
 export type * from './domain/events';
 export type * from './domain/host';

@@ -11,13 +11,14 @@ import {
   type OutageState,
   registerTrigger,
   sleep,
+  splitList,
 } from '../../src';
 import { refuseEngine2 } from '../internals/engine';
 import { isCancellation } from '../internals/execution';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { toSettings } from '../shared/fields';
-import { MINUTE_MS, splitList, toFraction } from '../shared/parameters';
+import { MINUTE_MS, toFraction } from '../shared/parameters';
 import { monitorTriggerDescription } from './description';
 
 /** All fields of an item, so that a workflow can be built while there are no problems. */

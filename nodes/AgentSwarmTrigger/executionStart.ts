@@ -20,7 +20,7 @@ import { registerCaller } from '../executions/failExecution';
 import { takeOwnNodes } from '../internals/workflowNodes';
 import { keepConnections } from '../internals/savedExecution';
 import { isDetachedCall, requestOutput } from '../internals/lastOutput';
-import { MINUTE_MS, toMs } from '../shared/parameters';
+import { MINUTE_MS, readNumberField, toMs } from '../shared/parameters';
 import { isVersion3 } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { DEFAULTS, readOptions } from './options';
@@ -112,10 +112,12 @@ async function follow(
 ): Promise<FollowedExecution> {
   const tokens = items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
   const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
+  const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
+  const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');
   const settings = await redisOf(context);
   return await followExecution((operation) => withRedis(settings, operation), tokens, {
     execution: context.getExecutionId(),
-    leaseMs: toMs(options.leaseDurationSeconds, 1000) ?? DEFAULTS.leaseMs,
-    taskTimeoutMs: toMs(options.taskTimeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,
+    leaseMs: toMs(leaseSeconds, 1000) ?? DEFAULTS.leaseMs,
+    taskTimeoutMs: toMs(timeoutMinutes, MINUTE_MS) ?? DEFAULTS.taskTimeoutMs,
   });
 }

@@ -1,10 +1,20 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { parseJson, triggerSchema, type TriggerSettings, ValidationError } from '../../src';
+import {
+  asNumber,
+  cleanText,
+  isObject,
+  parseJson,
+  readNumber,
+  splitList,
+  triggerSchema,
+  type TriggerSettings,
+  ValidationError,
+} from '../../src';
 import { n8nSetting } from '../internals/environment';
 import { propertiesOf, type Take, toSettings } from '../shared/fields';
 import { readDataSchema } from '../shared/schemas';
-import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, splitList, toFraction } from '../shared/parameters';
+import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameters';
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
 import { triggerForm } from './description';
@@ -53,7 +63,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
         }
       : undefined,
     dataSchema: take('dataSchema', (schema, label) =>
-      readDataSchema(context, readJson(schema, label), options.cleanData),
+      readDataSchema(context, readJson(schema, label), take('cleanData')),
     ),
     prefetch: take('prefetch'),
     batchSize: take('batchSize'),
@@ -92,7 +102,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     lanes: take('fairQueues'),
     spillLanes: take('spillLanes'),
     priorities: take('priorities'),
-    weights: take('tenantWeights', readJson),
+    weights: take('tenantWeights', readWeights),
     tenantFrom: take('tenantFrom'),
     tenantAtOnce: take('tenantAtOnce', unlessBlank),
     tenantPerMinute: take('tenantPerMinute', unlessBlank),
@@ -133,8 +143,22 @@ function readExchange(take: Take) {
 }
 
 /** An emptied field is an empty list: then no status is final. */
-function readStatuses(list: unknown): number[] | undefined {
-  return list === undefined ? undefined : splitList(nameIn(list)).map(Number);
+function readStatuses(list: unknown, label: string): unknown[] | undefined {
+  if (list === undefined) return undefined;
+  const parts: unknown[] = typeof list === 'string' ? splitList(list, /[,;\s]/) : [list].flat();
+  return parts.flatMap((part) => readNumber(part, label) ?? []);
+}
+
+/** Of several spellings of a tenant, the clean one counts. */
+function readWeights(given: unknown, label: string): unknown {
+  const weights = readJson(given, label);
+  if (!isObject(weights)) return weights;
+  return Object.fromEntries(
+    Object.entries(weights).map(([written, weight]) => {
+      const tenant = cleanText(written);
+      return [tenant, asNumber(Object.hasOwn(weights, tenant) ? weights[tenant] : weight)];
+    }),
+  );
 }
 
 function readJson(given: unknown, field: string, parse: (text: string) => unknown = JSON.parse) {

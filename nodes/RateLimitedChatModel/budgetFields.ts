@@ -8,14 +8,15 @@ import {
   DOLLAR,
   labelIn,
   messageOf,
+  readDollars,
+  textIn,
   ValidationError,
 } from '../../src';
 import { executionKey } from '../internals/execution';
 import { type Fields, fieldsOf } from '../internals/langchain';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { field } from '../shared/fields';
-import { dollarsField, readDollars, requireValue } from '../shared/dollars';
-import { toText } from './settings';
+import { dollarsField, requireValue } from '../shared/dollars';
 
 const PERIODS = "in the workflow's time zone (before node version 3: in UTC)";
 
@@ -181,7 +182,7 @@ function readBudget(declaration: Declaration, fields: readonly BudgetField[]): B
 }
 
 const readName = (declaration: Declaration): string | undefined =>
-  toText(read(declaration, 'name', labelIn('Budget Name', declaration.node)));
+  textIn(read(declaration, 'name', labelIn('Budget Name', declaration.node)));
 
 const read = ({ raw, values }: Declaration, parameter: string, label: string): unknown =>
   checked(raw[parameter], values[parameter], label);

@@ -1,9 +1,9 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type OwnPrices, ValidationError } from '../../src';
+import { type OwnPrices, readDollars, ValidationError } from '../../src';
 import { fieldsOf } from '../internals/langchain';
 import { field } from '../shared/fields';
-import { dollarsField, readDollars, requireValue } from '../shared/dollars';
+import { dollarsField, requireValue } from '../shared/dollars';
 
 const PRICES = {
   input: dollarsField('Input Price', 'Dollars per million input tokens'),

@@ -1,7 +1,7 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type RateLimitLimits, ValidationError } from '../../src';
-import { MINUTE_MS } from '../shared/parameters';
+import { invalidValue, isBlank, type RateLimitLimits } from '../../src';
+import { MINUTE_MS, readNumberField } from '../shared/parameters';
 import { nameIn } from '../shared/queueFields';
 import { MAX_WAIT_MINUTES, readLimits } from '../shared/rateLimitFields';
 
@@ -47,24 +47,16 @@ export function readGateSettings(context: Context, itemIndex: number): GateSetti
     maxMs:
       read('ifFull') === 'fail'
         ? 0
-        : toNumber(read('maxWaitMinutes'), 'maxWaitMinutes', 'Max Wait') * MINUTE_MS,
+        : toNumber(read('maxWaitMinutes'), 'maxWaitMinutes', 'Max Wait (Minutes)') * MINUTE_MS,
     charsPerToken: toNumber(read('options.charsPerToken'), 'charsPerToken', 'Characters per Token'),
     maxOutputTokens,
-    unboundedOutput: isEmpty(output) ? undefined : maxOutputTokens,
+    unboundedOutput: isBlank(output) ? undefined : maxOutputTokens,
   };
 }
 
-const isEmpty = (value: unknown) => value === undefined || value === null || value === '';
-
 function toNumber(value: unknown, name: keyof typeof RANGES, label: string): number {
-  if (isEmpty(value)) return DEFAULTS[name];
   const [min, max] = RANGES[name];
-  const number = Number(value);
+  const number = readNumberField(value, label) ?? DEFAULTS[name];
   if (number >= min && number <= max) return number;
-  throw new ValidationError(label, 'is out of range', `Enter a number from ${min} to ${max}.`);
-}
-
-export function toText(value: unknown): string | undefined {
-  if (typeof value !== 'string' && typeof value !== 'number') return undefined;
-  return String(value).trim() || undefined;
+  throw invalidValue(label, 'is out of range', value, `Enter a number from ${min} to ${max}.`);
 }

@@ -1,5 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
+import { readFlagField } from '../shared/parameters';
 import { beginCall, rateLimiterFor, type RedisSettings, withRedis } from '../../src';
 import { redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
@@ -172,8 +173,7 @@ function callsOfTask(
   const [token, ...others] = tasks;
   if (!token) return undefined;
   const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
-  // An expression may give a text.
-  const isOn = reuse === true || reuse === 'true';
+  const isOn = readFlagField(context, reuse, 'Reuse Answers');
   const reusesResponses = isOn && others.length === 0 && canIntercept(model);
   const task = { token, model, isAlone, batch, reusesResponses };
   return new TaskCalls(

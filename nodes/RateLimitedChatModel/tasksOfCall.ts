@@ -1,5 +1,6 @@
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
+import { textIn } from '../../src';
 import type { LiveToken } from '../../src';
 import {
   DeliveryFinder,
@@ -12,7 +13,6 @@ import { canLookUpExecutions } from '../internals/checks';
 import { isTest } from '../internals/execution';
 import { isMissing, reportMissing } from '../internals/report';
 import { parentContext } from '../internals/subNode';
-import { toText } from './settings';
 
 /** The tasks for which a model is called. */
 export interface CallTasks {
@@ -61,7 +61,7 @@ async function findTasks(caller: IExecuteFunctions): Promise<CallTasks> {
     const deliveries = own === undefined ? begun : [own];
     const tasks = deliveries.flatMap((one) => liveTokenOf(one) ?? []);
     const [tenant, ...others] = new Set(
-      deliveries.map((one) => toText(items.get(one)?.json.tenant)),
+      deliveries.map((one) => textIn(items.get(one)?.json.tenant)),
     );
     return {
       tasks,

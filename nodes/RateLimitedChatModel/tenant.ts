@@ -1,7 +1,7 @@
 import type { INodeExecutionData, ISupplyDataFunctions } from 'n8n-workflow';
 
+import { textIn } from '../../src';
 import { requireValue } from '../shared/dollars';
-import { toText } from './settings';
 import type { CallTasks } from './tasksOfCall';
 
 type Context = Pick<ISupplyDataFunctions, 'getNode' | 'getNodeParameter' | 'evaluateExpression'>;
@@ -36,12 +36,12 @@ export function readTenants(
   const found = byModel.get(name);
   if (found) return found;
   const given = (index: number) =>
-    toText(context.getNodeParameter('options.tenant', index, null)) ?? tasks.tenant;
+    textIn(context.getNodeParameter('options.tenant', index, null)) ?? tasks.tenant;
   // An agent that is a tool has no items. Items are read directly, because an expression takes half a millisecond.
   const [first = '', ...others] = new Set(
     items.length === 0
-      ? [given(itemIndex) ?? toText(tenantOfItem(context, itemIndex))]
-      : items.map(({ json }, index) => given(index) ?? toText(json.tenant)),
+      ? [given(itemIndex) ?? textIn(tenantOfItem(context, itemIndex))]
+      : items.map(({ json }, index) => given(index) ?? textIn(json.tenant)),
   );
   // Of a batch, only the option or the items can tell that a request is for one tenant.
   const isNamed = items.length === 0 ? given(itemIndex) !== undefined : first !== '';

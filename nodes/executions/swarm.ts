@@ -1,10 +1,10 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { BUDGET_LABELS, DOLLAR } from '../../src';
+import { BUDGET_LABELS, DOLLAR, readDollars } from '../../src';
 import { executionKey } from '../internals/execution';
 import { firstCallerOf } from '../internals/executionRecord';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
-import { readDollars, requireValue } from '../shared/dollars';
+import { requireValue } from '../shared/dollars';
 import { nameOfCaller, nameOfExecution } from './origin';
 
 /** By execution. Finding a caller reads n8n's database. */

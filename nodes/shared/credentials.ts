@@ -16,14 +16,16 @@ import {
   checkBroker,
   checkManagement,
   checkRedis,
+  cleanText,
+  flagIn,
   formatError,
   readManagementUrl,
   redisSchema,
   type RedisSettings,
+  splitList,
   ValidationError,
 } from '../../src';
 import { type Take, toSettings } from './fields';
-import { splitList, toMs } from './parameters';
 
 export const rabbitMqCredential: INodeCredentialDescription = {
   name: 'agentSwarmRabbitMqApi',
@@ -111,9 +113,9 @@ export function readBrokerCredential(data: ICredentialDataDecryptedObject): Brok
       vhost: take('vhost', toText),
       username: take('username', toExactText),
       password: take('password', toExactText),
-      heartbeatSeconds: take('heartbeatSeconds', toNumber),
+      heartbeatSeconds: take('heartbeatSeconds'),
       connectionName: take('connectionName', toText),
-      connectTimeoutMs: take('connectTimeoutSeconds', secondsToMs),
+      connectTimeoutMs: take('connectTimeoutSeconds', 1000),
       managementUrl: take('managementUrl', (url, label) => readManagementUrl(label, toText(url))),
       tls,
     };
@@ -134,7 +136,7 @@ export function readRedisCredential(data: ICredentialDataDecryptedObject): Redis
     username: take('username', toText),
     password: take('password', toExactText),
     prefix: take('prefix', toText),
-    connectTimeoutMs: take('connectTimeoutSeconds', secondsToMs),
+    connectTimeoutMs: take('connectTimeoutSeconds', 1000),
     tls: readTls(take),
   }));
 }
@@ -142,7 +144,7 @@ export function readRedisCredential(data: ICredentialDataDecryptedObject): Redis
 /** Reads only the fields of the chosen Connection. Hidden fields of the others may still have values. */
 function readRedisAddress(type: string, take: Take) {
   const kind = take('type', () => type);
-  const database = take('database', toNumber);
+  const database = take('database');
   switch (type) {
     case 'sentinel':
       return {
@@ -156,7 +158,7 @@ function readRedisAddress(type: string, take: Take) {
     case 'cluster':
       return { kind, nodes: take('nodes', readHosts(REDIS_PORT)) };
     default: {
-      const port = take('port', toNumber) as number | undefined;
+      const port = take('port') as number | undefined;
       const host = take('host', readHost(port ?? REDIS_PORT)) as object | undefined;
       return { kind, port, ...host, database };
     }
@@ -176,25 +178,16 @@ function toExactText(value: unknown): string | undefined {
 
 const toText = (value: unknown) => toExactText(value)?.trim() || undefined;
 
-/** NaN for a text that is not a number, which the schema then rejects. */
-function toNumber(value: unknown): number | undefined {
-  const text = toText(value);
-  return text === undefined ? undefined : Number(text);
-}
-
-const secondsToMs = (value: unknown) => toMs(toNumber(value), 1000);
-
-function toFlag(value: unknown): boolean | undefined {
-  const text = toText(value);
-  return text === undefined ? undefined : text !== 'false' && text !== '0';
-}
+/** An unknown word, such as "required", means on: that is the safe side for both switches of TLS. */
+const toFlag = (value: unknown) =>
+  toText(value) === undefined ? undefined : flagIn(value) !== false;
 
 const BRACKETED_HOST = /^\[([^\]]+)\](?::(\d+))?$/;
 const HOST = /^([^\s:/@[\]]+)(?::(\d+))?$/;
 
 /** Reads `host, host:port, [::1]:5672`. Throws a ValidationError naming the part that cannot be read. */
 const readHosts = (defaultPort: number) => (hosts: unknown, label: string) =>
-  splitList(toText(hosts) ?? '').map((part) => {
+  splitList(toText(hosts) ?? '', /[,;\r\n]/).map((part) => {
     const [, host, port = defaultPort] = BRACKETED_HOST.exec(part) ?? HOST.exec(part) ?? [];
     if (host !== undefined) return { host, port: Number(port) };
     if (/[/@]/.test(part)) {
@@ -216,7 +209,7 @@ const readHosts = (defaultPort: number) => (hosts: unknown, label: string) =>
 
 /** A port behind the host wins over that of the field Port. */
 const readHost = (port: number) => (given: unknown, label: string) => {
-  const text = toText(given) ?? '';
+  const text = cleanText(toText(given) ?? '');
   if (isIPv6(text)) return { host: text, port };
   const [one, other] = readHosts(port)(text, label);
   if (!other) return one;

@@ -1,9 +1,9 @@
 import type { INodeProperties } from 'n8n-workflow';
 import type { z } from 'zod/v4';
 
-import { readSettings } from '../../src';
+import { readFlag, readSettings } from '../../src';
 import { type FieldLabels, firstOf, withLabel } from './errors';
-import { type Parameters, type Read, toMs } from './parameters';
+import { type Parameters, type Read, readNumberField, toMs } from './parameters';
 
 /** A field of a form. `holds` exists only as a type: what `readFields` finds in the field. */
 export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
@@ -194,7 +194,8 @@ function readField(parameters: Parameters, field: Property, path: string): Read<
 }
 
 /**
- * Takes a setting of the engine from the field of this name.
+ * Takes a setting of the engine from the field of this name. A number field is read first, also for `convert`; a switch
+ * is read unless `convert` does that.
  *
  * @param convert how many of the engine's units one unit of the field is, such as 1000 for seconds; or a function
  */
@@ -217,11 +218,13 @@ export function toSettings<S extends z.ZodType, V extends object>(
   values: V,
   settings: (take: Take<keyof V & string>) => object,
 ): z.output<S> {
-  const labelOf = (name: string) => findLabel(fields, name) ?? name;
+  const labelOf = (name: string) => findField(fields, name)?.displayName ?? name;
   const take: Take<keyof V & string> = (name, convert) => {
-    const value = values[name];
-    if (typeof convert === 'function') return convert(value, labelOf(name));
-    return convert === undefined ? value : toMs(value, convert);
+    const { type, displayName: label = name } = findField(fields, name) ?? {};
+    const value = type === 'number' ? readNumberField(values[name], label) : values[name];
+    if (typeof convert === 'function') return convert(value, label);
+    if (type === 'boolean') return readFlag(value, label);
+    return convert === undefined ? value : toMs(value as number | undefined, convert);
   };
   try {
     return readSettings(schema, settings(take));
@@ -230,10 +233,10 @@ export function toSettings<S extends z.ZodType, V extends object>(
   }
 }
 
-function findLabel(fields: readonly INodeProperties[], name: string): string | undefined {
+function findField(fields: readonly INodeProperties[], name: string): INodeProperties | undefined {
   return firstOf(fields, (field) => {
-    if (field.name === name) return field.displayName;
+    if (field.name === name) return field;
     const { options, values = options } = field as INodeProperties & { values?: typeof options };
-    return findLabel((values ?? []) as INodeProperties[], name);
+    return findField((values ?? []) as INodeProperties[], name);
   });
 }

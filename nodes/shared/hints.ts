@@ -4,7 +4,7 @@ const shown = new WeakMap<object, Set<string>>();
 
 /** Shows a message above the node's output once, however many items cause it. */
 export function hintOnce(
-  context: Pick<IExecuteFunctions, 'addExecutionHints'>,
+  context: Partial<Pick<IExecuteFunctions, 'addExecutionHints'>>,
   message: string,
   type: 'info' | 'warning' = 'info',
 ): void {

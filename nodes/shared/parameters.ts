@@ -5,7 +5,18 @@ import type {
   INodeParameters,
 } from 'n8n-workflow';
 
-import { messageOf, parseJson, ValidationError } from '../../src';
+import {
+  durationReader,
+  messageOf,
+  parseJson,
+  readFlag,
+  readKibibytes,
+  readNumber,
+  readPercentage,
+  ValidationError,
+} from '../../src';
+import { hintOnce } from './hints';
+import { isVersion3 } from './versions';
 
 /** Models write JSON as a block of Markdown. */
 const FENCED = /^\s*```\w*\s([^]*)```\s*$/;
@@ -15,11 +26,50 @@ export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;
 
+/** By the unit with which the label of a field ends. */
+const UNIT_READERS: Readonly<Record<string, typeof readNumber>> = {
+  Ms: durationReader(1),
+  Seconds: durationReader(1000),
+  Minutes: durationReader(MINUTE_MS),
+  Hours: durationReader(HOUR_MS),
+  Days: durationReader(DAY_MS),
+  KiB: readKibibytes,
+  Percent: readPercentage,
+};
+
 /**
- * A number of a form in the engine's unit; undefined when the option was not added. An expression may give it as text.
+ * The value of a number field, in the unit that its label names: `2h` in "Delay (Minutes)" is 120.
+ *
+ * @throws ValidationError when it is neither blank nor a number
  */
-export function toMs(value: unknown, factor: number): number | undefined {
-  return value === undefined ? undefined : Math.round(Number(value) * factor);
+export function readNumberField(value: unknown, label: string): number | undefined {
+  const unit = label.slice(label.lastIndexOf('(') + 1, -1);
+  return (UNIT_READERS[unit] ?? readNumber)(value, label);
+}
+
+/**
+ * The value of a switch in an execution.
+ *
+ * @throws ValidationError for an unknown word. Before node version 3 it means off, and causes a warning.
+ */
+export function readFlagField(
+  context: Pick<IExecuteFunctions, 'getNode'> &
+    Partial<Pick<IExecuteFunctions, 'addExecutionHints'>>,
+  value: unknown,
+  label: string,
+): boolean {
+  try {
+    return readFlag(value, label) ?? false;
+  } catch (error) {
+    if (isVersion3(context)) throw error;
+    hintOnce(context, `${messageOf(error)}. It counts as off.`, 'warning');
+    return false;
+  }
+}
+
+/** A number of a form in the engine's unit; undefined when the option was not added. */
+export function toMs(value: number | undefined, factor: number): number | undefined {
+  return value === undefined ? undefined : Math.round(value * factor);
 }
 
 /**
@@ -38,14 +88,6 @@ export function toTime(label: string, amount: number, unitMs: number, maxMs: num
 /** A percentage of a form as a fraction; undefined when the option was not added. */
 export function toFraction(percent: unknown): number | undefined {
   return percent === undefined ? undefined : Number(percent) / 100;
-}
-
-/** Splits a text at commas. Empty parts are left out. */
-export function splitList(text: string): string[] {
-  return text
-    .split(',')
-    .map((part) => part.trim())
-    .filter((part) => part !== '');
 }
 
 /** Whether a stored parameter contains an expression. */
@@ -154,9 +196,10 @@ export class Parameters {
   text(path: string, label: string): Read<string | undefined> {
     return this.field(path, label, (value) => {
       if (typeof value !== 'object') return String(value) || undefined;
-      if (value instanceof Date) return value.toISOString();
+      if (value instanceof Date)
+        return Number.isNaN(value.getTime()) ? String(value) : value.toISOString();
       const { toISO } = value as { toISO?: unknown };
-      if (typeof toISO === 'function') return String(toISO.call(value));
+      if (typeof toISO === 'function') return String(toISO.call(value) ?? 'Invalid DateTime');
       throw new ValidationError(
         label,
         'is an object or a list, not text',
@@ -165,26 +208,21 @@ export class Parameters {
     });
   }
 
-  /** The name in a resource locator. Workflows that were written by hand may have plain text instead. */
+  /** The trimmed name in a resource locator. Workflows that were written by hand may have plain text instead. */
   locator(path: string, label: string): Read<string | undefined> {
     const isText = typeof atPath(this.given, path.split('.')) === 'string';
-    return this.text(isText ? path : `${path}.value`, label);
+    const read = this.text(isText ? path : `${path}.value`, label);
+    return (index) => read(index)?.trim() || undefined;
   }
 
-  /** NaN for a text that is not a number, which the engine then rejects. */
+  /** See `readNumberField`. */
   number(path: string, label: string): Read<number | undefined> {
-    return this.field(path, label, (value) => {
-      if (typeof value === 'number') return value;
-      const text = typeof value === 'string' ? value.trim() : 'not a number';
-      return text === '' ? undefined : Number(text);
-    });
+    return this.field(path, label, (value) => readNumberField(value, label));
   }
 
-  /** Whether it is on. Sheets write TRUE, and Python writes True. */
+  /** Whether it is on. See `readFlagField`. */
   flag(path: string, label: string): Read<boolean> {
-    const read = this.field(path, label, (value) =>
-      typeof value === 'string' ? value.trim().toLowerCase() === 'true' : value === true,
-    );
+    const read = this.field(path, label, (value) => readFlagField(this.context, value, label));
     return (index) => read(index) ?? false;
   }
 

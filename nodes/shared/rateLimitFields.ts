@@ -1,6 +1,13 @@
 import type { ILoadOptionsFunctions, INodeListSearchResult } from 'n8n-workflow';
 
-import { rateLimiterFor, type RateLimitLimits, rateLimitSchema, ValidationError } from '../../src';
+import {
+  isBlank,
+  rateLimiterFor,
+  type RateLimitLimits,
+  rateLimitSchema,
+  readFlag,
+  ValidationError,
+} from '../../src';
 import { redisOf } from './credentials';
 import { field, propertiesOf, rare, toSettings } from './fields';
 import { toFraction } from './parameters';
@@ -98,31 +105,31 @@ export function readLimits(given: unknown): RateLimitLimits | undefined {
   );
   if (Object.keys(form).length === 0) return undefined;
   const fields = propertiesOf(limitFields);
-  // A field that was added is undefined only if its expression found nothing.
+  // A field that was added is blank only if its expression found nothing.
   const unset = fields.find(
-    ({ name, type }) => type === 'number' && name in form && form[name] === undefined,
+    ({ name, type }) => type === 'number' && name in form && isBlank(form[name]),
   );
   if (unset) {
     const remedy = 'Correct the expression, or make it return null for no limit.';
     throw new ValidationError(unset.displayName, 'has an expression without a value', remedy);
   }
-  // An expression may return a number as text.
-  const number = (value: unknown) => (value === undefined ? undefined : Number(value));
   return toSettings(rateLimitSchema, fields, form, (take) => {
     const amounts = (span: 'minute' | 'day') =>
       Object.fromEntries(
         AMOUNTS.filter(([, , each]) => each === span).map(
-          ([, name, , metric]) => [metric, take(name, number)] as const,
+          ([, name, , metric]) => [metric, take(name)] as const,
         ),
       );
     return {
       minute: amounts('minute'),
       day: amounts('day'),
-      calls: take('maxConcurrentCalls', number),
-      strict: take('strict', (strict) => (strict === undefined ? undefined : strict === true)),
+      calls: take('maxConcurrentCalls'),
+      strict: take('strict'),
       tenantShare: take('maxTenantSharePercent', toFraction),
       guardMs: take('safetyMarginSeconds', 1000),
-      adaptive: take('adaptiveConcurrency', (adaptive) => (adaptive === false ? null : undefined)),
+      adaptive: take('adaptiveConcurrency', (adaptive, label) =>
+        readFlag(adaptive, label) === false ? null : undefined,
+      ),
     };
   });
 }

@@ -220,9 +220,9 @@ function selectionOf(flags: Flags) {
   );
 }
 
-/** The id of a message of another program may have a comma. */
+/** The id of a message of another program may have a comma, or spaces around it. */
 const parseIds = (text: string, before: readonly string[] = []): readonly string[] =>
-  parseList(text, text.includes(',') ? [...before, text] : before);
+  parseList(text, text.includes(',') || text !== text.trim() ? [...before, text] : before);
 
 function parseEdit(text: string): JsonObject {
   try {

@@ -1,14 +1,15 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-import { ValidationError } from '../core/errors';
+import { messageOf, ValidationError } from '../core/errors';
 import {
   brokerSchema,
   type BrokerSettings,
   redisSchema,
   type RedisSettings,
 } from '../domain/settings';
-import { millisecondsIn } from '../core/time';
 import { readSettings } from '../core/validation';
+import { splitList } from '../core/values/text';
+import { durationIn, numberIn, readDollars } from '../core/values/numbers';
 import type { Price } from '../monitoring/metrics';
 import { readManagementUrl } from '../rabbitmq/managementApi';
 
@@ -61,7 +62,7 @@ export function brokerSettings(flags: ServerFlags, env: Environment): BrokerSett
     path: /^/,
     example: 'amqp://user:password@host:5672/vhost',
   });
-  const managementUrl = flags.management ?? env.RABBITMQ_MANAGEMENT_URL;
+  const managementUrl = unquoted(flags.management ?? env.RABBITMQ_MANAGEMENT_URL);
   return readSettings(brokerSchema, {
     hosts: hosts(tls ? 5671 : 5672),
     vhost: path || '/',
@@ -94,7 +95,7 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
     example: 'redis://user:password@host:6379/0',
   });
   const { cluster, sentinel: name, prefix } = flags;
-  const common = { ...login, prefix, tls };
+  const common = { ...login, prefix: prefix?.trim(), tls };
   if (cluster) return readSettings(redisSchema, { kind: 'cluster', nodes: hosts(6379), ...common });
   const database = Number(path);
   if (name !== undefined) {
@@ -119,9 +120,12 @@ export const serverSettings = (flags: ServerFlags, env: Environment) =>
 
 type ServerUrls = Pick<ServerFlags, 'rabbitmq' | 'redis'>;
 
+/** An environment file may leave quotes or a carriage return in a value. */
+const unquoted = (text: string | undefined) => text?.trim().replace(/^(["'])(.*)\1$/, '$2');
+
 const urlsIn = (flags: ServerFlags, env: Environment): ServerUrls => ({
-  rabbitmq: flags.rabbitmq ?? env.RABBITMQ_URL,
-  redis: flags.redis ?? env.REDIS_URL,
+  rabbitmq: unquoted(flags.rabbitmq ?? env.RABBITMQ_URL),
+  redis: unquoted(flags.redis ?? env.REDIS_URL),
 });
 
 /** Whether a command knows where a server is: its URL is given, or none is and both servers are on this machine. */
@@ -200,25 +204,41 @@ export const priceOption = () =>
 
 /** Called for each text, with the prices before it. */
 function parsePrice(text: string, before: Prices = new Map()): Prices {
-  // The name of a rate limit may have a comma.
-  const prices = text.split(/,(?<=\/[\d.]+,)/).map((one) => {
-    const [, rateLimit = '', input, output] =
-      /^(.+)=(\d+(?:\.\d+)?)\/(\d+(?:\.\d+)?)$/.exec(one) ?? [];
-    if (rateLimit === '') throw new InvalidArgumentError('Use <rate limit>=<input>/<output>.');
-    return [rateLimit, { input: Number(input), output: Number(output) }] as const;
+  // The name of a rate limit may have a comma, and so may an amount.
+  const prices = text.split(/(?<=\/[\d$., ]{1,20}),(?!\d+(?:,|$))/).map((one) => {
+    const at = one.lastIndexOf('=');
+    const rateLimit = one.slice(0, Math.max(at, 0)).trim();
+    const [input, output, ...more] = one
+      .slice(at + 1)
+      .split('/')
+      .map(parseDollars);
+    if (rateLimit === '' || input === undefined || output === undefined || more.length > 0) {
+      throw new InvalidArgumentError(PRICE_FORMAT);
+    }
+    return [rateLimit, { input, output }] as const;
   });
   return new Map([...before, ...prices]);
+}
+
+const PRICE_FORMAT = 'Use <rate limit>=<input>/<output>.';
+
+function parseDollars(text: string): number | undefined {
+  try {
+    return readDollars(text, 'The price');
+  } catch (error) {
+    throw new InvalidArgumentError(`${PRICE_FORMAT} ${messageOf(error)}.`);
+  }
 }
 
 /** An option that takes several values, separated by spaces or commas, or is given several times. */
 export const parseList = (text: string, before: readonly string[] = []): readonly string[] => [
   ...before,
-  ...text.split(',').filter((part) => part !== ''),
+  ...splitList(text),
 ];
 
 export function parseNumber(text: string): number {
-  const value = Number(text);
-  if (text.trim() !== '' && Number.isFinite(value)) return value;
+  const value = numberIn(text);
+  if (value !== undefined) return value;
   throw new InvalidArgumentError('Use a number.');
 }
 
@@ -230,7 +250,7 @@ export function parseCount(text: string): number {
 
 /** @returns ms */
 export function parseDuration(text: string): number {
-  const duration = millisecondsIn(text);
+  const duration = durationIn(text);
   if (duration !== undefined && duration >= 0) return Math.round(duration);
   throw new InvalidArgumentError('Use a number with a unit, such as 90s, 15m, 2h or 7d.');
 }

@@ -1,10 +1,11 @@
 import { readFile, stat } from 'node:fs/promises';
 
 import type { Command } from 'commander';
-import { z } from 'zod/v4';
 
 import { ValidationError } from '../core/errors';
 import { currentTime, DAY_MS } from '../core/time';
+import { invalidValue } from '../core/values/text';
+import { readDate } from '../core/values/dates';
 import { BUNDLED, bundledProviders, type ListedProvider } from '../costs/priceList';
 import { isPriceListOld, oldPriceListWarning } from '../costs/priceListAge';
 import { parsePriceList, PRICE_LIST_URL } from '../costs/priceListFile';
@@ -54,7 +55,7 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
     )
     .action(async (file: string, flags: ServerFlags & { readonly date?: string }) => {
       const { providers, changed } = await readList(file);
-      const date = flags.date ?? changed;
+      const date = flags.date === undefined ? changed : readDayFlag(flags.date);
       checkDate(date, flags.date === undefined ? `The date of ${file}` : '--date');
       if (flags.date === undefined) await checkLooksNewer(providers, file);
       await using(flags, (redis) => storePriceList(redis, date, providers));
@@ -121,14 +122,19 @@ async function readList(file: string): Promise<{ providers: ListedProvider[]; ch
   return { providers, changed: mtime.toISOString().slice(0, 10) };
 }
 
+const DATE_HINT = 'Give the day on which the list was downloaded, as in --date 2026-12-24.';
+
+function readDayFlag(text: string): string {
+  const { day, isMonth } = readDate(text, '--date', DATE_HINT);
+  if (isMonth) throw invalidValue('--date', 'is not a date', text, DATE_HINT);
+  return day;
+}
+
 /** @throws ValidationError */
 function checkDate(date: string, field: string): void {
-  const hint = 'Give the day on which the list was downloaded, as in --date 2026-12-24.';
-  if (!z.iso.date().safeParse(date).success)
-    throw new ValidationError(field, 'is not a date', hint);
   // Some time zones are a day ahead of UTC.
   if (Date.parse(date) > currentTime() + DAY_MS) {
-    throw new ValidationError(field, `is in the future (${date})`, hint);
+    throw new ValidationError(field, `is in the future (${date})`, DATE_HINT);
   }
   if (date < BUNDLED.date) {
     throw new ValidationError(

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 
 import { sleep } from '../core/retryWhileUnavailable';
+import { durationIn, numberIn } from '../core/values/numbers';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { describeResumeProblem } from '../monitoring/resumeHealth';
 import {
@@ -17,7 +18,6 @@ import {
   formatJson,
   formatLines,
   formatTable,
-  parseNumber,
   type ServerFlags,
   serverSettings,
   type Terminal,
@@ -55,7 +55,7 @@ export function addTopCommand(program: Command, terminal: Terminal): void {
 }
 
 function parseInterval(text: string): number {
-  const seconds = parseNumber(text);
+  const seconds = numberIn(text) ?? (durationIn(text) ?? NaN) / 1000;
   if (seconds >= 0.2 && seconds <= 3600) return seconds;
   throw new InvalidArgumentError('Use 0.2 to 3600 seconds.');
 }

@@ -1,5 +1,6 @@
 import { ValidationError } from '../core/errors';
 import { currentTime } from '../core/time';
+import { isSameName, textIn } from '../core/values/text';
 import type { KeyScope, TaskName, TaskQuery } from '../domain/task';
 import { conversationIdOf, type ConversationName } from '../messages/conversation';
 import type { RedisClient } from '../redis/client';
@@ -55,7 +56,7 @@ export async function findTarget(redis: RedisClient, name: TaskQuery): Promise<T
       return message && { conversation: message.conversation, message };
     }
     // The task hash under the chat ID may be another tenant's.
-    const unknown = { chat: key, tenant: tenant ?? '', client: client ?? '' };
+    const unknown = { chat: key, tenant: textIn(tenant) ?? '', client: client ?? '' };
     return { conversation: conversationIdOf(unknown) };
   }
   if (match === undefined && (await isKeyOfOther(redis, name, chats))) throw keyOrChat(key);
@@ -153,14 +154,17 @@ export async function findChats(
 ): Promise<Chat[]> {
   const index = redis.keys.chatIndex(queueId, key);
   const members = await redis.ask((client) => client.zrangebyscore(index, currentTime(), '+inf'));
-  return members
+  const chats = members
     .map((member) => JSON.parse(member) as [string, string, string])
     .map(([id, tenant, client]) => ({ id, tenant, client }))
     .filter((chat) => isWithin(chat, scope));
+  // An earlier release may have stored the same chat under several spellings of its tenant.
+  const exact = chats.filter(({ tenant }) => tenant === scope.tenant);
+  return exact.length > 0 ? exact : chats;
 }
 
 const isWithin = (chat: Chat, { tenant = chat.tenant, client = chat.client }: KeyScope): boolean =>
-  chat.tenant === tenant && chat.client === client;
+  isSameName(chat.tenant, tenant) && chat.client === client;
 
 /** Whether a chat ID is also the key of a task, or of a message in another conversation. */
 export async function isKeyOfOther(

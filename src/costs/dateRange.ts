@@ -1,4 +1,6 @@
 import { ValidationError } from '../core/errors';
+import { isBlank } from '../core/values/text';
+import { readDate } from '../core/values/dates';
 import { addDays, addMonths, dayIn, daysOfMonth, monthOf, UTC } from './periods';
 
 /** Both dates are included. */
@@ -48,39 +50,18 @@ export function rangeOf(period: CostPeriod, timeZone?: string): DateRange {
   }
 }
 
-const DATE = /^(\d{4})[-/](\d\d?)(?:[-/](\d\d?)(?:[T ](.*))?)?$/i;
-const ZONED_TIME = /^(\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d(?::?\d\d)?)(?:\[.*\])?$/i;
 /** The first or last moment of a day, as `startOf` and `endOf` of Luxon and `new Date('2026-11-01')` give it. */
 const DAY_BOUNDARY = /^(00:00(:00(\.0+)?)?|23:59:59(\.\d+)?)$/;
-const EPOCH_MS = /^\d{13}$/;
 
 /** A month is the range of its days. A timestamp at a day's boundary means that date, whatever its UTC offset. */
 function parseDate(field: string, given: string, timeZone: string | undefined): DateRange {
-  const text = given.trim();
-  if (EPOCH_MS.test(text)) return rangeOfDay(dayIn(timeZone ?? UTC, Number(text)));
-  const [, year, month = '', date, time = ''] = DATE.exec(text) ?? [];
-  const day = [year, month.padStart(2, '0'), (date ?? '1').padStart(2, '0')].join('-');
-  const [, clock, offset = ''] = ZONED_TIME.exec(time) ?? [];
-  const isInstant = timeZone !== undefined && clock !== undefined && !DAY_BOUNDARY.test(clock);
-  const zone = offset
-    .toUpperCase()
-    .replace(/^([+-]\d\d):?(\d\d)?$/, (_, hours, minutes = '00') => `${hours}:${minutes}`);
-  const instant = isInstant ? Date.parse(`${day}T${clock}${zone}`) : 0;
-  if (!isDate(day) || Number.isNaN(instant)) {
-    const example = field === 'Month' ? 'a month such as 2026-11' : 'a date such as 2026-12-24';
-    throw new ValidationError(
-      field,
-      text ? `is "${given.slice(0, 40)}"` : 'is empty',
-      `Use ${example}.`,
-    );
-  }
-  if (date === undefined) return rangeOfMonth(monthOf(day));
-  return rangeOfDay(isInstant ? dayIn(timeZone, instant) : day);
-}
-
-function isDate(day: string): boolean {
-  const time = Date.parse(day);
-  return !Number.isNaN(time) && new Date(time).toISOString().startsWith(day);
+  const hint = `Use ${field === 'Month' ? 'a month such as 2026-11' : 'a date such as 2026-12-24'}.`;
+  if (isBlank(given)) throw new ValidationError(field, 'is empty', hint);
+  const { day, isMonth, clock = '', offset, isEpoch } = readDate(given, field, hint);
+  if (isMonth) return rangeOfMonth(monthOf(day));
+  const isInstant = offset !== undefined && (isEpoch === true || !DAY_BOUNDARY.test(clock));
+  if (timeZone === undefined || !isInstant) return rangeOfDay(day);
+  return rangeOfDay(dayIn(timeZone, Date.parse(`${day}T${clock}${offset}`)));
 }
 
 /**

@@ -6,6 +6,7 @@ import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import { readSettings } from '../core/validation';
 import { conversationOfRun } from '../messages/conversation';
 import { currentTime } from '../core/time';
+import { isSameName } from '../core/values/text';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
 import {
   type DeadLetter,
@@ -268,8 +269,8 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
       (!ids || ids.has(id)) &&
       (!reasons || reasons.includes(reason)) &&
       (!cause || cause === deadLetter.cause) &&
-      (!filter.intent || filter.intent === intent) &&
-      (!filter.tenant || filter.tenant === tenant) &&
+      (!filter.intent || isSameName(filter.intent, intent)) &&
+      (!filter.tenant || isSameName(filter.tenant, tenant)) &&
       (!filter.key || filter.key === key || filter.key === chat) &&
       (!filter.task || filter.task === key || filter.task === deadLetter.task_id) &&
       (!ofTask || (key !== null && ofTask(key, deadLetter.queue, id))) &&

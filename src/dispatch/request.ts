@@ -8,6 +8,7 @@ import { currentTime } from '../core/time';
 import { describeIssue } from '../core/validation';
 import { fingerprint, type Identity, isTooEarly, type Reference } from '../domain/reference';
 import { isObject, type JsonObject, sha256 } from '../core/json';
+import { cleanText } from '../core/values/text';
 import { looksLikeClaim } from '../messages/claims';
 import { roundDelay } from '../rabbitmq/delayQueues';
 
@@ -106,7 +107,7 @@ export function readRequest(given: DispatchRequest): ReadRequest {
   const { to, intent, deduplicateBy, customKey, priority, traceparent } = request;
   return {
     exchange: to.kind === 'exchange' ? to.exchange : '',
-    routingKey: to.kind === 'queue' ? to.queue : (request.routingKey ?? intent),
+    routingKey: to.kind === 'queue' ? to.queue : (request.routingKey ?? cleanText(intent)),
     reference: {
       task_id: request.taskId ?? randomUUID(),
       intent,

@@ -6,7 +6,7 @@ import { checkData, type DataSchema } from '../domain/dataSchema';
 import { type TaskDetails, taskMessage } from '../messages/encode';
 import type { Outgoing, Publisher } from '../domain/message';
 import type { JsonObject } from '../core/json';
-import type { Reference } from '../domain/reference';
+import { type Reference, withCleanNames } from '../domain/reference';
 import { claimsIn } from '../messages/claims';
 import {
   deletePayload,
@@ -37,9 +37,10 @@ export function prepare(
   { offloadAboveBytes, dataSchema }: DispatchSettings,
   hasRedis = true,
 ): Prepared {
-  const request = dataSchema ? withValidData(read, dataSchema) : read;
-  const { reference } = request;
-  const fingerprint = fingerprintRequest(reference);
+  const valid = dataSchema ? withValidData(read, dataSchema) : read;
+  const fingerprint = fingerprintRequest(valid.reference);
+  const reference = withCleanNames(valid.reference);
+  const request = reference === valid.reference ? valid : { ...valid, reference };
   return { request, fingerprint, ...encodeBody(reference, offloadAboveBytes, hasRedis) };
 }
 

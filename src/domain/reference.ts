@@ -3,6 +3,9 @@ import { z } from 'zod/v4';
 
 import { type Json, type JsonObject, isObject, sha256 } from '../core/json';
 import { describeIssue } from '../core/validation';
+import { cleanText, isBlank, textIn } from '../core/values/text';
+import { asNumber } from '../core/values/numbers';
+import { secondsToMs, utcTimeIn } from '../core/values/dates';
 
 /** Not `z.record()`, which rejects objects with a field `constructor`. */
 const record = z.custom<JsonObject>(isObject, 'is not a JSON object');
@@ -94,39 +97,48 @@ export const TASK_FIELDS = Object.keys(fields.shape).filter((name) => name !== '
 
 const NAMES = ['task_id', 'intent', 'ref', 'tenant', 'group_id', 'idempotency_key'];
 
-/** Numbers as names become text, empty names count as missing, and times get the form of ISO 8601. */
+/** Numbers as names become text, empty names count as missing, counts become numbers, and times ISO 8601. */
 export function normalize(json: JsonObject): JsonObject {
-  const changed = NAMES.flatMap((name) => {
+  const changed: unknown[][] = NAMES.flatMap((name) => {
     const value = json[name];
     return typeof value === 'number' || value === '' ? [[name, String(value) || undefined]] : [];
   });
-  const deadline = json.deadline === '' ? undefined : toIsoTime(json.deadline);
+  const deadline = isBlank(json.deadline) ? undefined : toIsoTime(json.deadline);
+  if (isObject(json.estimate)) changed.push(['estimate', withCounts(json.estimate)]);
   return { ...json, ...Object.fromEntries(changed), deadline } as JsonObject;
 }
 
-const TIME =
-  /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:(Z)|([+-]\d\d):?(\d\d)?)?$/i;
-/** A larger number is in milliseconds. */
-const MAX_SECONDS = 1e11;
-const MAX_TIME_MS = 8.64e15;
+const COUNTS = ['requests', 'input_tokens', 'output_tokens'];
+
+/** An estimate with numbers for the counts that were written as text. */
+export function withCounts(estimate: unknown): unknown {
+  if (!isObject(estimate)) return estimate;
+  const texts = COUNTS.filter((name) => typeof estimate[name] === 'string');
+  return {
+    ...estimate,
+    ...Object.fromEntries(texts.map((name) => [name, asNumber(estimate[name])])),
+  };
+}
+
+/**
+ * The task without stray spaces in its tenant and intent; the same object if it has none. Compute the fingerprint first:
+ * releases up to 1.1 stored that of the names as they were sent, and another fingerprint would count as a reused key.
+ */
+export function withCleanNames(reference: Reference): Reference {
+  const intent = cleanText(reference.intent) || reference.intent;
+  const tenant = reference.tenant && textIn(reference.tenant);
+  if (intent === reference.intent && tenant === reference.tenant) return reference;
+  return { ...reference, intent, tenant };
+}
 
 /** Times without a zone are in UTC. Numbers are seconds or milliseconds since 1970. */
 function toIsoTime(time: Json | undefined): Json | undefined {
   if (typeof time === 'number') return new Date(secondsToMs(time) ?? NaN).toJSON() ?? time;
-  const parts = typeof time === 'string' && TIME.exec(time);
-  if (!parts) return time;
-  const [, day, clock = '', , hours, minutes = '00'] = parts;
-  return `${day}T${clock.replace(',', '.')}${hours === undefined ? 'Z' : `${hours}:${minutes}`}`;
+  return utcTimeIn(time) ?? time;
 }
 
 /** Whether a time is none that anybody means, such as a number of seconds from now that was read as a time of 1970. */
 export const isTooEarly = (time: string): boolean => Date.parse(time) < Date.UTC(2000);
-
-/** ms, from seconds or ms since 1970: some clients send ms where seconds belong. Undefined when it is no time. */
-export function secondsToMs(time: number): number | undefined {
-  const ms = time > MAX_SECONDS ? time : time * 1000;
-  return time > 0 && ms <= MAX_TIME_MS ? ms : undefined;
-}
 
 /** Two tasks are the same work when these fields are equal; `task_id`, deadline and estimate do not matter. */
 export type Identity = Pick<Reference, 'intent' | 'ref' | 'tenant' | 'group_id' | 'data'>;

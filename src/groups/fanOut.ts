@@ -16,6 +16,7 @@ import { checkRound, type Origin, readRequest } from '../dispatch/request';
 import { messageFor } from '../dispatch/sendTask';
 import type { JoinSpec } from '../messages/encode';
 import { type JsonObject, sha256 } from '../core/json';
+import { isBlank, textIn } from '../core/values/text';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import type { WithRedis } from '../redis/client';
 import { passedOn, type PassOn } from '../messages/grants';
@@ -116,7 +117,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   const readChildren = (group: string) =>
     Array.from({ length: count }, (_, index) => {
       const request = work.request(index);
-      const tenant = request.tenant ?? inherited?.name;
+      const tenant = isBlank(request.tenant) ? inherited?.name : request.tenant;
       return readChild(index, { ...request, tenant }, group, dispatchSettings);
     });
   if (work.dryRun) {
@@ -141,7 +142,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
     const children = readChildren(group);
-    const joinTenant = work.join?.tenant ?? inherited?.name;
+    const joinTenant = textIn(work.join?.tenant) ?? inherited?.name;
     const join: JoinSpec = {
       intent: settings.joinIntent,
       ...work.join,
@@ -204,7 +205,9 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
 }
 
 function inheritedTenant({ parent, tenant }: FanOutWork): TaskTenant | undefined {
-  return parent?.tenant ?? (tenant ? { name: tenant, isFixed: false } : undefined);
+  // The token of an earlier release may have the name with stray spaces.
+  const name = textIn(parent?.tenant?.name ?? tenant);
+  return name === undefined ? undefined : { name, isFixed: parent?.tenant?.isFixed ?? false };
 }
 
 /**

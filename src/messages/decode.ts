@@ -13,10 +13,11 @@ import {
   readHops,
   readReference,
   type Reference,
-  secondsToMs,
+  withCleanNames,
 } from '../domain/reference';
 import { firstProblem } from '../core/validation';
 import { isObject, type JsonObject, sha256 } from '../core/json';
+import { secondsToMs } from '../core/values/dates';
 
 type TenantFrom = ConsumerSettings['tenantFrom'];
 
@@ -42,10 +43,11 @@ export function decode(
   const { headers, properties, redelivered } = delivery;
   const { [HEADER.idempotencyKey]: key = '' } = headers;
   // Copied only when needed: a copy costs as much as parsing (measured).
-  const reference =
+  const sent =
     tenantFrom === 'message'
       ? data
       : { ...data, tenant: tenantOf(delivery, data.tenant, tenantFrom) };
+  const reference = withCleanNames(sent);
   if (typeof key !== 'string' && typeof key !== 'number') {
     const type = Array.isArray(key) ? 'a list' : typeof key;
     return invalidKey(`must be text or a number, not ${type}`);
@@ -59,12 +61,12 @@ export function decode(
   return {
     kind: 'decoded',
     task: {
-      delivery: isForeign(headers, message) ? withNames(delivery, reference) : delivery,
+      delivery: isForeign(headers, message) ? withNames(delivery, sent) : delivery,
       reference,
       // Its id is not the one with which its task was recorded.
       messageId: requeued ? '' : (properties.messageId ?? ''),
       key: key === '' ? (reference.idempotency_key ?? reference.task_id) : String(key),
-      fingerprint: fingerprintIn(headers) ?? fingerprint(reference),
+      fingerprint: fingerprintIn(headers) ?? fingerprint(sent),
       firstSeen: sentAt ?? now,
       sentAt,
       arrivedAt,

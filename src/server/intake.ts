@@ -16,9 +16,11 @@ import {
   type RedisSettings,
 } from '../domain/settings';
 import { integer, readFields, firstProblem, spellingsOf } from '../core/validation';
-import { millisecondsIn } from '../core/time';
 import { decodeToken, encodeToken } from '../messages/signature';
 import { isObject, type Json, type JsonObject } from '../core/json';
+import { cleanText, flagIn, isBlank, isSameName, textIn } from '../core/values/text';
+import { asNumber, durationReader, readNumber } from '../core/values/numbers';
+import { readTime } from '../core/values/dates';
 import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../domain/reference';
 import { countWaitingTasks } from '../dispatch/queueLength';
 import { readDelay, type ReadRequest } from '../dispatch/request';
@@ -50,12 +52,9 @@ function only<Shape extends z.ZodRawShape>(shape: Shape) {
   });
 }
 
-/** Names may be written as numbers. */
-const numberAsText = (name: unknown): unknown => (typeof name === 'number' ? String(name) : name);
-
 const queueSchema = only({
   /** Waiting tasks from which on new ones are refused, 1 to 100 million. */
-  max_length: integer(1, 100_000_000).default(1_000_000),
+  max_length: z.preprocess(asNumber, integer(1, 100_000_000)).default(1_000_000),
   /** JSON Schema of the data, by intent. By default every intent is accepted, with any data. */
   intents: z
     .record(
@@ -67,7 +66,7 @@ const queueSchema = only({
     )
     .optional(),
   /** Reads `not_before`, `delay` and `priority`, and refuses fields whose name is misspelt. */
-  strict: z.boolean().default(false),
+  strict: z.preprocess((value) => flagIn(value) ?? value, z.boolean()).default(false),
 });
 
 export type IntakeQueue = z.output<typeof queueSchema>;
@@ -89,7 +88,15 @@ export const intakeSchema = only({
       /** Queues to which the client may send, by default all. */
       queues: z.array(amqpName).optional(),
       /** The tenant of all tasks of the client, which replaces the one that it sends. */
-      tenant: z.preprocess(numberAsText, z.string().max(255).regex(/\S/, 'is empty')).optional(),
+      tenant: z
+        .preprocess(
+          (name) => textIn(name) ?? name,
+          z
+            .string()
+            .max(255)
+            .refine((name) => !isBlank(name), 'is empty'),
+        )
+        .optional(),
     }).refine((one) => one.key_env !== undefined || one.key_file !== undefined, {
       error: 'needs key_env or key_file',
     }),
@@ -402,15 +409,11 @@ function readTask(given: Json, options: TaskOptions): PreparedTask {
 const orNothing = (name: Json | undefined) => (name === '' ? undefined : name);
 
 const scheduleSchema = z.object({
-  not_before: z.iso
-    .datetime({ offset: true, error: 'is not a time such as 2030-01-31T12:00:00Z' })
-    .nullish(),
-  delay: z
-    .union([z.number(), z.string().transform((text) => (millisecondsIn(text) ?? NaN) / 1000)])
-    .pipe(z.number({ error: 'is neither seconds nor a time such as 15m' }).min(0, 'is below 0'))
-    .nullish(),
-  priority: z.int().min(0).max(255).nullish(),
+  not_before: z.string().optional(),
+  delay: z.number().min(0, 'is below 0').optional(),
+  priority: z.int().min(0).max(255).optional(),
 });
+const readSeconds = durationReader(1000);
 const SCHEDULE = Object.keys(scheduleSchema.shape);
 const meantBy = spellingsOf([...TASK_FIELDS, ...SCHEDULE, CALLBACK]);
 /** Warnings in one answer. */
@@ -428,7 +431,7 @@ function readExtras(given: JsonObject, { queue, settings, tenant }: TaskOptions)
     }
     if (warnings.length === MAX_WARNINGS) continue;
     if (tenant !== undefined && (meant ?? name) === 'tenant') {
-      const isSame = name === 'tenant' && numberAsText(given[name] ?? tenant) === tenant;
+      const isSame = name === 'tenant' && isSameName(given[name] ?? tenant, tenant);
       if (!isSame) warnings.push(`${JSON.stringify(name)} is ${ignoredTenant(tenant)}`);
     } else if (meant !== undefined) warnings.push(`${JSON.stringify(name)} is not "${meant}"`);
     else if (!isStrict && SCHEDULE.includes(name))
@@ -436,13 +439,18 @@ function readExtras(given: JsonObject, { queue, settings, tenant }: TaskOptions)
   }
   if (!isStrict) return { scheduled: { delayMs: 0, priority: undefined }, sent: given, warnings };
   const { not_before, delay, priority, ...sent } = given;
-  const read = readFields(scheduleSchema, { not_before, delay, priority }, () => SEE_OPENAPI);
+  const schedule = {
+    not_before: readTime(not_before, 'not_before'),
+    delay: readSeconds(delay, 'delay'),
+    priority: readNumber(priority, 'priority'),
+  };
+  const read = readFields(scheduleSchema, schedule, () => SEE_OPENAPI);
   const delayMs = readDelay({
     to: { kind: 'queue', queue },
     delayMs: (read.delay ?? 0) * 1000,
-    notBefore: read.not_before ?? undefined,
+    notBefore: read.not_before,
   });
-  return { scheduled: { delayMs, priority: read.priority ?? undefined }, sent, warnings };
+  return { scheduled: { delayMs, priority: read.priority }, sent, warnings };
 }
 
 /** Other spellings of the field are removed, so that a workflow cannot mistake them for the tenant. */
@@ -455,8 +463,9 @@ function withTenant(task: JsonObject, tenant: string): JsonObject {
 export const ignoredTenant = (tenant: string): string =>
   `ignored: the tenant of this client is ${JSON.stringify(tenant)}`;
 
-function checkIntent(intent: string, data: JsonObject, { intents }: IntakeQueue): void {
+function checkIntent(sent: string, data: JsonObject, { intents }: IntakeQueue): void {
   if (!intents) return;
+  const intent = Object.hasOwn(intents, sent) ? sent : cleanText(sent);
   if (!Object.hasOwn(intents, intent)) {
     const known = Object.keys(intents).join(', ');
     throw new ValidationError('intent', `is "${intent.slice(0, 80)}"`, `Use one of: ${known}.`);

@@ -1,5 +1,7 @@
 import { mask, ValidationError } from '../core/errors';
 import { isoTime } from '../core/time';
+import { isBlank } from '../core/values/text';
+import { percentIn } from '../core/values/numbers';
 import type { LiveToken } from '../domain/task';
 import { type WithRedis, withRedisIfFast } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -42,14 +44,15 @@ const cut = (text: string) =>
     : text;
 
 /**
- * A percentage as a person or a model writes it: `45`, `45 %`.
+ * A percentage as a person or a model writes it: `45`, `45 %`, `3 of 7`.
  *
  * @throws ValidationError when it is no number from 0 to 100
  */
 export function readPercent(text: string | undefined): number | undefined {
-  if (text === undefined || text.trim() === '') return undefined;
-  const percent = Number(text.replace(/\s*%\s*$/, ''));
-  if (percent >= 0 && percent <= 100) return Math.round(percent);
+  if (text === undefined || isBlank(text)) return undefined;
+  // Rounded first, because a sum of shares may end slightly outside the range.
+  const percent = Math.round(percentIn(text) ?? NaN);
+  if (percent >= 0 && percent <= 100) return Math.abs(percent);
   throw new ValidationError(
     'Percent',
     `is ${JSON.stringify(text.slice(0, 50))}, not a number from 0 to 100`,

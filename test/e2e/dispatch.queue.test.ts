@@ -93,3 +93,43 @@ test('a file that was uploaded to a webhook reaches the agent with its name', as
   await witness.waitFor(({ counts }) => counts().has('invoice'), 60_000);
   expect(JSON.parse(witness.bodies('invoice')[0] ?? '')).toEqual({ fileName, mimeType });
 });
+
+test('values that expressions take from a spreadsheet row are read as people typed them', async () => {
+  const { n8n, credentials, witness } = world;
+  const node = nodesOf(credentials, witness.url);
+  const seen = '={{ [$json.tenant, $json.intent, $json.deadline, $json.swarm.message.priority] }}';
+  const agent = [node.trigger('typed'), node.effect('typed', seen)];
+  await publish(n8n, draft('typed', agent, inTurn('Trigger', 'Effect')));
+  const dispatch = action('Dispatch', {
+    ...{ resource: 'task', operation: 'dispatch', data: '{}' },
+    queue: '={{ $json.body.queue }}',
+    intent: '={{ $json.body.intent }}',
+    options: {
+      tenant: '={{ $json.body.tenant }}',
+      delaySeconds: '={{ $json.body.delay }}',
+      priority: '={{ $json.body.priority }}',
+      deadline: '={{ $json.body.due }}',
+      notBefore: '= {{ $now.minus(1, "hour") }} ',
+    },
+  });
+  await publish(n8n, draft('row', [node.webhook('row'), dispatch], inTurn('Webhook', 'Dispatch')));
+  const row = {
+    queue: 'typed ',
+    intent: ' book',
+    tenant: 'acme\u00a0',
+    delay: '0,1 s',
+    priority: '7 ',
+  };
+  const body = JSON.stringify({ ...row, due: '31.01.2099 12:00 +01:00' });
+  const headers = { 'content-type': 'application/json' };
+  expect((await fetch(`${n8n.url}/webhook/row`, { method: 'POST', headers, body })).status).toBe(
+    200,
+  );
+  await witness.waitFor(({ counts }) => counts().has('typed'), 60_000);
+  expect(JSON.parse(witness.bodies('typed')[0] ?? '')).toEqual([
+    'acme',
+    'book',
+    '2099-01-31T12:00+01:00',
+    7,
+  ]);
+});

@@ -3,6 +3,7 @@ import { MAX_REFERENCE_BYTES } from '../../domain/names';
 import { Alarm } from '../../core/alarm';
 import type { ConsumerSettings } from '../../domain/settings';
 import { isObject, sha256 } from '../../core/json';
+import { textIn } from '../../core/values/text';
 import { normalize } from '../../domain/reference';
 import type { Task } from '../../domain/task';
 import { isUrgent } from '../../messages/backlogGroup';
@@ -236,13 +237,13 @@ export class LanePoller {
 export function costOf(delivery: Delivery, settings: LanePollerOptions['settings']): number {
   const { body } = delivery;
   const { tenant: declared, estimate } = body.length > MAX_REFERENCE_BYTES ? {} : looselyRead(body);
-  const tenant = tenantOf(delivery, declared, settings.tenantFrom);
+  const tenant = textIn(tenantOf(delivery, declared, settings.tenantFrom));
   const fallback = settings.rateLimit?.estimate;
   const input = count(estimate?.input_tokens) ?? fallback?.input ?? 0;
   const output = count(estimate?.output_tokens) ?? fallback?.output ?? 0;
   // A tenant may be called "constructor".
   const { weights } = settings;
-  const weight = typeof tenant === 'string' && Object.hasOwn(weights, tenant) && weights[tenant];
+  const weight = tenant !== undefined && Object.hasOwn(weights, tenant) && weights[tenant];
   return Math.min(input + output || DEFAULT_TOKENS, MAX_TOKENS) / (weight || 1);
 }
 

@@ -112,7 +112,7 @@ test.each<[problem: string, content: unknown, changed: string, ...flags: string[
   ['so it may be older', SMALL_LIST, TODAY],
   ['before the date of the bundled price list', SMALL_LIST, '2026-01-01'],
   ['before the date of the bundled price list', SMALL_LIST, TODAY, '--date', '2026-01-01'],
-  ['--date is not a date', SMALL_LIST, TODAY, '--date', '2027-02-30'],
+  ['--date is "2027-02-30", which does not exist', SMALL_LIST, TODAY, '--date', '2027-02-30'],
   ['--date is in the future', SMALL_LIST, TODAY, '--date', '2999-01-01'],
 ])('a list is rejected and nothing is stored: %s', async (problem, content, changed, ...flags) => {
   const result = await prices('load', await fileWith(content, changed), ...flags);

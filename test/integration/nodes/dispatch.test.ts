@@ -328,6 +328,25 @@ describe('Dispatch', () => {
     expect(large.error?.description).toContain('Agent Swarm Redis credential');
   });
 
+  it.each([
+    [2.1, 2],
+    [3, 1],
+  ])(
+    'of version %d sends "acme " as acme, and has %d keys for both spellings',
+    async (typeVersion, keys) => {
+      const parameters = {
+        ref: 'a',
+        runEqualItems: false,
+        options: { tenant: '={{ $json.tenant }}' },
+      };
+      const { items } = await dispatch(parameters, [{ tenant: 'acme ' }, { tenant: 'acme' }], {
+        typeVersion,
+      });
+      expect(new Set(items.map(({ json }) => json.key)).size).toBe(keys);
+      expect(await bodies('work', keys)).toMatchObject(Array(keys).fill({ tenant: 'acme' }));
+    },
+  );
+
   it('names an option that is out of range like the form', async () => {
     const { error } = await dispatch({ options: { offloadAboveKib: 100 } });
     expect(error?.message).toMatch(/^Offload Data Above \(KiB\) is above/);

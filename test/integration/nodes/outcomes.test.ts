@@ -391,9 +391,22 @@ describe('Report Progress', () => {
     expect(await shownOf(items)).toBeUndefined();
   });
 
+  it('reads a ratio, and warns only of a value that looks like a fraction of 1', async () => {
+    const { items } = await world.deliveries(1);
+    for (const [given, percent, hints] of [
+      ['3 of 7', 43, 0],
+      ['100.0001', 100, 0],
+      ['0.4 %', 0, 0],
+      ['={{ 0.4 }}', 0, 1],
+    ] as const) {
+      expect((await report(items, { percent: given })).hints).toHaveLength(hints);
+      expect(await shownOf(items)).toMatchObject({ percent });
+    }
+  });
+
   it.each([
     [{}, 'Message is empty'],
-    [{ percent: '3 of 7' }, 'Percent is "3 of 7", not a number from 0 to 100'],
+    [{ percent: '8 of 7' }, 'Percent is "8 of 7", not a number from 0 to 100'],
   ])('with %j is an error of the field', async (parameters, message) => {
     const { items } = await world.deliveries(1);
     expect((await report(items, parameters)).error?.message).toBe(message);

@@ -64,6 +64,8 @@ test.each<[string, IDataObject, Partial<Task>]>([
 test.each<[string, IDataObject, Partial<Task>, string]>([
   ['as a tool', {}, { asTool: true }, 'acme'],
   ['with the option Tenant', { options: { tenant: 'other' } }, {}, 'other'],
+  ['with a space after Tenant', { options: { tenant: 'other ' } }, {}, 'other'],
+  ['with a blank Tenant', { options: { tenant: ' ' } }, {}, 'acme'],
   ['with an empty expression in Tenant', { options: { tenant: '={{ "" }}' } }, {}, 'acme'],
 ])('the children and the join of Fan Out %s have the tenant', async (name, form, more, tenant) => {
   const { host, run, tenantsOfChildren } = await startParents(name, ['acme']);

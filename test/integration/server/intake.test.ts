@@ -270,11 +270,12 @@ test('a misspelt field is passed on with a warning, or rejected where the queue 
     [{ intent: 'a', delay: 'soon' }, 'delay'],
     [{ intent: 'a', not_before: '2130-01-31T08:00:00Z' }, 'not_before'],
     [{ intent: 'a', priority: 256 }, 'priority'],
+    [{ intent: 'a', priority: 'high' }, 'priority'],
   ];
   for (const [body, field] of refused) {
     expect(await post(body, strict)).toMatchObject({ status: 400, json: { field } });
   }
-  const later = { intent: 'a', delay: '100ms', priority: 5, colour: 'red' };
+  const later = { intent: 'a ', delay: '0,1 s', not_before: 1e9, priority: '5', colour: 'red' };
   const sentAt = Date.now();
   expect((await post(later, strict)).json).not.toHaveProperty('warnings');
   const [arrived] = await world.plain.take('other', 1);

@@ -1,4 +1,11 @@
-import { brokerSettings, parseList, redisSettings } from '../../../src/cli/options';
+import {
+  brokerSettings,
+  parseCount,
+  parseDuration,
+  parseList,
+  priceOption,
+  redisSettings,
+} from '../../../src/cli/options';
 
 const at = (host: string, port: number) => ({ host, port });
 
@@ -94,4 +101,25 @@ test('the address of the management API may be copied from a browser, without a 
 
 test('a list may be separated by commas, or given by several options', () => {
   expect(parseList('b,c', parseList('a'))).toEqual(['a', 'b', 'c']);
+});
+
+test('options read numbers, durations, lists and prices as the forms do', () => {
+  expect([parseCount('10k'), parseDuration('1h 30m'), parseList('a, b')]).toEqual([
+    10_000,
+    5_400_000,
+    ['a', 'b'],
+  ]);
+  expect(() => parseCount('0x10')).toThrow('Use a number');
+  const prices = (text: string) =>
+    Object.fromEntries(priceOption().parseArg?.(text, new Map()) ?? []) as object;
+  expect(prices('a,b=$0,25/1,5, 4o=1/2')).toEqual({
+    'a,b': { input: 0.25, output: 1.5 },
+    '4o': { input: 1, output: 2 },
+  });
+  expect(() => prices('a=1€/2€')).toThrow('in US dollars: "1€"');
+});
+
+test('a URL from an environment file may have quotes and a carriage return', () => {
+  const { vhost } = brokerSettings({}, { RABBITMQ_URL: '"amqp://one/jobs"\r' });
+  expect(vhost).toBe('jobs');
 });

@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 
 import { MAX_REFERENCE_BYTES } from '../../../src/domain/names';
+import { fingerprint } from '../../../src/domain/reference';
+import { dispatchSchema } from '../../../src/domain/settings';
 import { type DispatchRequest, readRequest } from '../../../src/dispatch/request';
-import { encodeBody, encodeWithoutData } from '../../../src/dispatch/sendTask';
+import { encodeBody, encodeWithoutData, prepare } from '../../../src/dispatch/sendTask';
 
 const request = (more: Partial<DispatchRequest> = {}) =>
   readRequest({ to: { kind: 'queue', queue: 'work' }, intent: 'extract', ...more });
@@ -30,4 +32,13 @@ test('a body has at most 64 KiB: above the threshold its data is stored in Redis
     }),
     { numRuns: 50 },
   );
+});
+
+test('a task is sent with clean names, and with the fingerprint that earlier releases gave it', () => {
+  const names = { intent: 'extract ', tenant: ' acme' };
+  const to = { kind: 'exchange', exchange: 'agents' } as const;
+  const prepared = prepare(request({ ...names, to }), dispatchSchema.parse({}));
+  expect(JSON.parse(prepared.body.toString())).toMatchObject({ intent: 'extract', tenant: 'acme' });
+  expect(prepared.request.routingKey).toBe('extract');
+  expect(prepared.fingerprint).toBe(fingerprint(names));
 });

@@ -1,5 +1,6 @@
 import { decode } from '../../../src/messages/decode';
 import type { Delivery, Headers } from '../../../src/domain/message';
+import { fingerprint } from '../../../src/domain/reference';
 import type { Task } from '../../../src/domain/task';
 import { requeuedMessage } from '../../../src/messages/encode';
 
@@ -31,5 +32,32 @@ describe('the expiration of a message that was delivered', () => {
   test('does not change the deadline of its task', () => {
     const deadline = new Date(NOW + 1000).toISOString();
     expect(taskOf(delivery('0', {}, { deadline })).deadline).toBe(NOW + 1000);
+  });
+});
+
+describe('values as other programs write them', () => {
+  const read = (body: object) => taskOf(delivery(undefined, {}, body));
+
+  test.each([
+    ['acme ', 'acme'],
+    ['\u200bAcme\u00a0Inc\r\n', 'Acme Inc'],
+    [' ', undefined],
+  ])('the tenant %j is %j, and the fingerprint stays that of the message', (sent, tenant) => {
+    const task = read({ intent: ' x', tenant: sent });
+    expect([task.reference.intent, task.reference.tenant]).toEqual(['x', tenant]);
+    expect(task.fingerprint).toBe(fingerprint({ intent: ' x', tenant: sent }));
+  });
+
+  test.each(['1896091200', ' 2030-01-31 12:00 ', 'Thu, 31 Jan 2030 12:00:00 GMT'])(
+    'the deadline %j is read',
+    (deadline) => {
+      expect(read({ deadline }).deadline).toBe(Date.UTC(2030, 0, 31, 12));
+    },
+  );
+
+  test('an ambiguous deadline is refused, and the counts of an estimate may be text', () => {
+    expect(() => read({ deadline: '01/02/2030 12:00' })).toThrow('deadline is not a time');
+    const { estimate } = read({ estimate: { input_tokens: '2,000', note: '1' } }).reference;
+    expect(estimate).toEqual({ input_tokens: 2000, note: '1' });
   });
 });

@@ -41,3 +41,14 @@ test('an API key that was entered instead of the name of its variable is not sho
   await expect(reading).rejects.toThrow('names no environment variable');
   await expect(reading).rejects.not.toThrow(key);
 });
+
+test('the intake settings may have numbers and switches as text, and a tenant with stray spaces', () => {
+  const settings = intakeSchema.parse({
+    queues: { documents: { max_length: '10k', strict: 'yes' } },
+    clients: { shop: { key_env: 'A', tenant: 'acme ' } },
+  });
+  expect(settings).toMatchObject({
+    queues: { documents: { max_length: 10_000, strict: true } },
+    clients: { shop: { tenant: 'acme' } },
+  });
+});

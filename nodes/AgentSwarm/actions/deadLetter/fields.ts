@@ -1,6 +1,6 @@
-import { type DeadLetterFilter, ValidationError } from '../../../../src';
+import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
-import { MINUTE_MS, splitList, toMs } from '../../../shared/parameters';
+import { MINUTE_MS, toMs } from '../../../shared/parameters';
 import { fromAi } from '../../tools';
 
 /** By their names in the form. RabbitMQ itself dead-letters for some of them. */

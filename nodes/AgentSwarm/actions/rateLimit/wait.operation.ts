@@ -1,6 +1,12 @@
 import { randomUUID } from 'node:crypto';
 
-import { askSchema, ValidationError, waitForReservation, writeReservation } from '../../../../src';
+import {
+  askSchema,
+  textIn,
+  ValidationError,
+  waitForReservation,
+  writeReservation,
+} from '../../../../src';
 import { field, type FormValues, propertiesOf, rare, toSettings } from '../../../shared/fields';
 import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../shared/parameters';
 import { refusalError } from '../../../shared/rateLimitErrors';
@@ -99,7 +105,9 @@ function requestOf(item: FormValues<typeof fields>) {
     input: take('inputTokens'),
     output: take('maxOutputTokens'),
     learn: take('estimateGroup'),
-    tenant: take('tenant'),
-    leaseMs: take('maxCallSeconds', (seconds = DEFAULT_CALL_SECONDS) => toMs(seconds, 1000)),
+    tenant: take('tenant', textIn),
+    leaseMs: take('maxCallSeconds', (seconds = DEFAULT_CALL_SECONDS) =>
+      toMs(seconds as number, 1000),
+    ),
   }));
 }

@@ -1,5 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
+import { isVersion3 } from '../../../shared/versions';
 import {
   dispatch,
   type DispatchRequest,
@@ -7,6 +8,9 @@ import {
   dispatchSchema,
   type DispatchSettings,
   KnownTasks,
+  readTime,
+  textIn,
+  withCounts,
   withPublisher,
 } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
@@ -188,7 +192,11 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       count: context.getInputData().length,
       request(index) {
         const item = values(index);
-        const request = requestOf(item, traceparent(index));
+        const typed = requestOf(item, traceparent(index));
+        // Earlier node versions deduplicate by the names as they were typed, so that stored keys stay valid.
+        const request = isVersion3(context)
+          ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
+          : typed;
         callbackUrls.set(index, item.options.callbackUrl);
         if (request.deduplicateBy === 'content') byContent.add(index);
         checkRef?.(request.ref);
@@ -251,6 +259,9 @@ function requestOf(
     customKey: item.customKey,
     taskId: more.taskId,
     delayMs: toMs(delaySeconds, 1000),
+    notBefore: readTime(more.notBefore, 'Not Before'),
+    deadline: readTime(more.deadline, 'Deadline'),
+    estimate: withCounts(more.estimate),
     traceparent,
   };
   return request as DispatchRequest;

@@ -8,6 +8,7 @@ import {
   type FanOutWork,
   groupSchema,
   queueIdOfQueue,
+  splitList,
   withPublisher,
 } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
@@ -24,7 +25,7 @@ import {
 } from '../../../shared/fields';
 import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
 import { failedItem } from '../../itemResults';
-import { MINUTE_MS, splitList } from '../../../shared/parameters';
+import { MINUTE_MS } from '../../../shared/parameters';
 import { hintOnce } from '../../../shared/hints';
 import { isVersion3 } from '../../../shared/versions';
 import { isTool } from '../../../internals/execution';

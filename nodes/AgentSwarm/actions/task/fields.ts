@@ -1,12 +1,13 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import {
+  isBlank,
   type KeyScope,
+  MAX_ROUNDS,
   queueIdOfQueue,
   type TaskQuery,
   ValidationError,
   type WithRedis,
-  MAX_ROUNDS,
 } from '../../../../src';
 import { deliveryOf, genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
@@ -43,7 +44,7 @@ export const destinationFields = (description: string, queue: string, exchange: 
 /** As the engine has it, which also reports what is wrong with it. */
 export function destinationOf(form: FormValues<ReturnType<typeof destinationFields>>): unknown {
   const { destination: kind, queue, exchange } = form;
-  return kind === 'exchange' ? { kind, exchange } : { kind, queue };
+  return kind === 'exchange' ? { kind, exchange: exchange?.trim() } : { kind, queue };
 }
 
 const DEFAULT_INTENT = 'process';
@@ -90,7 +91,11 @@ export function taskOf({
   ref,
   data,
 }: Readonly<Record<'intent' | 'ref' | 'data', unknown>>) {
-  return { intent: intent ?? DEFAULT_INTENT, ref, data: unlessEmpty(withoutDelivery(data)) };
+  return {
+    intent: isBlank(intent) ? DEFAULT_INTENT : intent,
+    ref,
+    data: unlessEmpty(withoutDelivery(data)),
+  };
 }
 
 /**

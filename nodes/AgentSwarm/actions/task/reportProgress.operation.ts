@@ -1,7 +1,13 @@
 import { readPercent, reportProgress, ValidationError } from '../../../../src';
 import { field } from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
 import { fromAi } from '../../tools';
 import { taskOperation } from './outcomeOperation';
+
+/** A bare number between 0 and 1. It stays a percentage, because the first of 250 steps is 0.4 % too. */
+const FRACTION = /^0?[.,]0*[1-9]\d*$/;
+const FRACTION_HINT =
+  'Percent is below 1, but counts to 100: 0.4 means 0.4 %. If the value is a fraction of 1, multiply it by 100.';
 
 export const reportProgressOperation = taskOperation({
   name: 'Report Progress',
@@ -32,10 +38,11 @@ export const reportProgressOperation = taskOperation({
     ),
   },
   read:
-    ({ values }) =>
+    ({ values, context }) =>
     (index) => {
       const { message, percent } = values(index);
       const progress = { message, percent: readPercent(percent) };
+      if (FRACTION.test(percent?.trim() ?? '')) hintOnce(context, FRACTION_HINT, 'warning');
       if (message !== undefined || progress.percent !== undefined) return progress;
       throw new ValidationError('Message', 'is empty', 'Enter a message, a percentage or both.');
     },

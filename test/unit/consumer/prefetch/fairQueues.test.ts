@@ -1,10 +1,12 @@
 import fc from 'fast-check';
 
 import {
+  costOf as costOfDelivery,
   PriorityScheduler,
   tenantRouterFor,
   WeightedRoundRobin,
 } from '../../../../src/consumer/prefetch/fairQueues';
+import type { Delivery } from '../../../../src/domain/message';
 import type { Task } from '../../../../src/domain/task';
 
 const QUANTUM = 100;
@@ -80,4 +82,10 @@ test('before RabbitMQ 4 urgent tasks of a tenant have a second lane beside its o
     expect(native?.laneOf(task(9, tenant))).toBe(lane);
     expect(old?.laneOf(task(9, tenant))).toBe(lane + 4);
   }
+});
+
+test('the weight of a tenant applies to a message that names it with stray spaces', () => {
+  const body = Buffer.from(JSON.stringify({ tenant: 'acme ', estimate: { input_tokens: 800 } }));
+  const settings = { weights: { acme: 4 }, tenantFrom: 'message' } as const;
+  expect(costOfDelivery({ body, headers: {} } as Delivery, settings)).toBe(200);
 });

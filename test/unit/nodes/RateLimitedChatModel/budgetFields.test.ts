@@ -45,6 +45,8 @@ test.each([
   [1e-7, 1e-7],
   [' 2.5 ', 2.5],
   ['$0.25', 0.25],
+  ['0,250', 0.25],
+  ['2,50', 2.5],
   ['1,200.50 USD', 1200.5],
 ])('the limit %j is $%d', (value, dollars) => {
   expect(limitOf(value)).toBe(Math.round(dollars * DOLLAR));
@@ -57,7 +59,7 @@ test('null and an empty field are no limit', () => {
   ]);
 });
 
-test.each([undefined, '', ' '])(
+test.each([undefined, '', ' ', '\u200b'])(
   'an expression that yields %j is an error that names the field',
   (value) => {
     expect(() => limitOf(value)).toThrow(
@@ -66,12 +68,9 @@ test.each([undefined, '', ' '])(
   },
 );
 
-test.each([NaN, -1, true, [], {}, '0,250', '2,50', '5 EUR', 2e6])(
-  'the limit %j is an error',
-  (value) => {
-    expect(() => limitOf(value)).toThrow('Max Cost per Day is not an amount of money');
-  },
-);
+test.each([NaN, -1, true, [], {}, '2,5,0', '5 EUR', 2e6])('the limit %j is an error', (value) => {
+  expect(() => limitOf(value)).toThrow('Max Cost per Day is not an amount of money');
+});
 
 test('a Budget Name whose expression has no value is an error', () => {
   expect(() => execution({ A: { name: '={{ team }}' } })('A')).toThrow(

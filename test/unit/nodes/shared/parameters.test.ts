@@ -7,7 +7,12 @@ import {
   type INodeParameters,
 } from 'n8n-workflow';
 
-import { Parameters, shortCut, type ParameterContext } from '../../../../nodes/shared/parameters';
+import {
+  type ParameterContext,
+  Parameters,
+  readFlagField,
+  shortCut,
+} from '../../../../nodes/shared/parameters';
 
 /** The context of a node. Notes which parameters n8n evaluates; `evaluate` replaces its expression engine. */
 function formOf(
@@ -137,9 +142,29 @@ test('an expression in a field of mode Fixed is an error from version 2.1 on, no
   expect(parameters.text('ref', 'Ref')(0)).toBe(form.ref);
 });
 
-test('a number may be text, and other texts are NaN', () => {
-  const read = returning(5, ' 7 ', 'many', [3]).number('field', 'Priority');
-  expect([0, 1, 2, 3].map(read)).toEqual([5, 7, NaN, NaN]);
+test('a number may be text, and any other value is refused with its field', () => {
+  const read = returning(5, ' 7 ', ' ', 'many', [3]).number('field', 'Priority');
+  expect([0, 1, 2].map(read)).toEqual([5, 7, undefined]);
+  expect(() => read(3)).toThrow('Priority is not a number: "many"');
+  expect(() => read(4)).toThrow('Priority is not a number: a list');
+});
+
+test('an unknown word in a switch is an error in version 3, and off with a warning before', () => {
+  const hints: unknown[] = [];
+  const contextOf = (typeVersion: number) => ({
+    getNode: () => ({ typeVersion }) as INode,
+    addExecutionHints: (hint: unknown) => hints.push(hint),
+  });
+  const message = 'Dry Run is not true or false: "maybe"';
+  expect(readFlagField(contextOf(1), 'yes', 'Dry Run')).toBe(true);
+  expect(() => readFlagField(contextOf(3), 'maybe', 'Dry Run')).toThrow(message);
+  expect(readFlagField(contextOf(2.1), 'maybe', 'Dry Run')).toBe(false);
+  expect(hints).toMatchObject([{ message: `${message}. It counts as off.`, type: 'warning' }]);
+});
+
+test('the name in a locator is trimmed, as the trigger trims it', () => {
+  const { parameters } = formOf({ queue: { __rl: true, mode: 'name', value: ' work\n' } }, [{}]);
+  expect(parameters.locator('queue', 'Queue')(0)).toBe('work');
 });
 
 test('a time may be text, a date or a DateTime of n8n', () => {
