@@ -1,11 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
 
 import {
+  asNumber,
   type ChildRequest,
+  isBlank,
   isObject,
   isValidIntent,
   isValidRef,
   type JsonObject,
+  textIn,
   ValidationError,
 } from '../../../../src';
 import { deliveryOf } from '../../../executions/deliveryFinder';
@@ -15,7 +18,7 @@ import type { Read } from '../../../shared/parameters';
 import type { Run } from '../../operation';
 import { unlessEmpty, withoutDelivery } from './fields';
 import { entriesOf, entriesOfItem, type Notify } from './planEntries';
-import { invalidPlan } from './planText';
+import { invalidPlan, tryParse } from './planText';
 
 const LABEL = 'Children';
 
@@ -69,7 +72,10 @@ export function planReader(
 }
 
 export interface ListReading {
-  /** Whether a plain entry is also `data.text`, as it is from node version 3 on. */
+  /**
+   * Whether the rules of node version 3 apply: a plain entry is also `data.text`, an entry that is a JSON object in a
+   * text counts as that object, and a blank task field is absent in a record too.
+   */
   readonly withText?: boolean;
   readonly notify?: Notify;
 }
@@ -86,8 +92,12 @@ export function childrenOfList(
   allowed: ListPermissions,
   { withText = false, notify = () => undefined }: ListReading = {},
 ): ChildRequest[] {
-  return entriesOf(given, notify).map((entry, at) => {
-    if (isObject(entry)) return childOfObject(entry, at, form, allowed, notify);
+  return entriesOf(given, notify).map((written, at) => {
+    const entry = decoded(written, withText, notify);
+    if (isObject(entry)) {
+      const filled = withText || !hasOwnFields(entry) ? withoutBlanks(entry) : entry;
+      return childOfObject(filled, at, form, allowed, notify);
+    }
     const text = asText(entry);
     if (typeof text !== 'string') {
       throw invalidPlan(`has neither an object nor a text as entry ${at}`);
@@ -111,6 +121,29 @@ const TASK_FIELDS = new Map<string, (value: unknown) => boolean>([
 /** Fields that take effect only if the node allows it. */
 const RESTRICTED = ['queue', 'tenant', 'priority'];
 
+const hasOwnFields = (entry: JsonObject): boolean =>
+  Object.keys(entry).some((name) => !TASK_FIELDS.has(name) && !RESTRICTED.includes(name));
+
+/** Models fill in every field of their schema, and write an empty text where they have no value. */
+function withoutBlanks(entry: JsonObject): JsonObject {
+  const isRecord = hasOwnFields(entry);
+  const isOfTask = (name: string) => TASK_FIELDS.has(name) || !isRecord;
+  return Object.fromEntries(
+    Object.entries(entry).filter(([name, value]) => !isOfTask(name) || !isBlank(value)),
+  );
+}
+
+/** Models that call a tool may encode each entry once more. Before node version 3, other JSON than a task is a ref. */
+function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unknown {
+  const json = typeof entry === 'string' && /^\s*\{/.test(entry) ? tryParse(entry) : undefined;
+  if (!isObject(json) || Object.keys(json).length === 0) return entry;
+  if (decodesRecords || !hasOwnFields(json)) return json;
+  notify(
+    'The plan has JSON objects as texts, and each is sent as a ref. To send their fields as data, parse them first, or use a node of version 3.',
+  );
+  return entry;
+}
+
 function childOfObject(
   entry: JsonObject,
   at: number,
@@ -118,9 +151,7 @@ function childOfObject(
   allowed: ListPermissions,
   notify: Notify,
 ): ChildRequest {
-  const hasOwnFields = Object.keys(entry).some(
-    (name) => !TASK_FIELDS.has(name) && !RESTRICTED.includes(name),
-  );
+  const isRecord = hasOwnFields(entry);
   const isOwn = ([name, value]: [string, unknown]): boolean => {
     if (!RESTRICTED.includes(name)) {
       const takes = TASK_FIELDS.get(name);
@@ -130,20 +161,21 @@ function childOfObject(
     if (value == null || isAllowed) return false;
     if (name === 'priority' && typeof value !== 'number') return true;
     // An entry that consists of task fields asks for the setting, and is refused. In a record it is one more column.
-    if (hasOwnFields) notify(hasNoEffect(name));
-    return hasOwnFields;
+    if (isRecord) notify(hasNoEffect(name));
+    return isRecord;
   };
   const own = Object.fromEntries(Object.entries(entry).filter(isOwn));
   const task = Object.fromEntries(Object.entries(entry).filter(([name]) => !(name in own)));
-  checkPermissions(task, at, allowed);
-  const { queue, intent, ref, data, tenant, priority, task_id: taskId } = task;
+  const { intent, ref, data, tenant, priority, task_id: taskId } = task;
+  const queue = textIn(task.queue) ?? (isBlank(task.queue) ? undefined : task.queue);
+  checkPermissions({ queue, tenant, priority }, at, allowed);
   // The order of these fields is part of the hash by which a retry recognizes its group.
   const filled = Object.entries({
     intent,
     ref: asText(ref),
     data: unlessEmpty(merged(withoutDelivery(own) as JsonObject, data as JsonObject | null, at)),
-    tenant: asText(tenant),
-    priority,
+    tenant: isBlank(tenant) ? undefined : asText(tenant),
+    priority: isBlank(priority) ? undefined : asNumber(priority),
     taskId: asText(taskId),
   }).filter(([, value]) => value != null);
   const to = queue == null ? form.to : { kind: 'queue', queue };
@@ -163,7 +195,7 @@ function merged(own: JsonObject, data: JsonObject | null | undefined, at: number
 }
 
 function checkPermissions(
-  { queue, tenant, priority }: JsonObject,
+  { queue, tenant, priority }: Readonly<Record<string, unknown>>,
   at: number,
   allowed: ListPermissions,
 ): void {

@@ -109,3 +109,38 @@ test('a plan that release 1.1 accepted serializes as it did, so that a retry rec
     '[{"to":{"kind":"queue","queue":"pages"},"intent":"extract","tenant":"vip","ref":"r","data":{"b":1,"a":2},"priority":1,"taskId":"t"}]',
   );
 });
+
+describe.each([false, true])('with the rules of version 3: %s', (withText) => {
+  const childOf = (entry: unknown) => childrenOfList([entry], form, ALL, { withText })[0];
+
+  test.each([
+    [
+      { ref: '', intent: ' ', task_id: '', queue: '', tenant: '', priority: '', data: { q: 1 } },
+      { data: { q: 1 } },
+    ],
+    ['{"ref": "a", "data": {"q": 1}}', { ref: 'a', data: { q: 1 } }],
+    [
+      { ref: 'a', priority: ' 9', queue: 'other ' },
+      { ref: 'a', priority: 9, to: { kind: 'queue', queue: 'other' } },
+    ],
+    [{ topic: 'a', tenant: ' ' }, { data: { topic: 'a' } }],
+  ])('the entry %j sets %j', (entry, fields) => {
+    expect(childOf(entry)).toEqual({ ...form, ...fields });
+  });
+
+  test('an entry in a text has no more permissions than an object', () => {
+    expect(() => childrenOfList(['{"tenant": "vip"}'], form, NONE, { withText })).toThrow(
+      'sets tenant in entry 0',
+    );
+  });
+
+  test('only version 3 decodes a record in a text, and drops the blank task fields of a record', () => {
+    const record = { ...form, data: { topic: 'a' } };
+    expect(childOf('{"topic": "a"}')).toEqual(
+      withText ? record : { ...form, ref: '{"topic": "a"}' },
+    );
+    expect(childOf({ topic: 'a', ref: '' })).toEqual(
+      withText ? record : { ...form, data: { topic: 'a', ref: '' } },
+    );
+  });
+});
