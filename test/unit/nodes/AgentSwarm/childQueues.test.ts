@@ -1,5 +1,5 @@
 import { childrenOfList } from '../../../../nodes/AgentSwarm/actions/task/fanOutList';
-import { splitList } from '../../../../nodes/shared/parameters';
+import { splitList } from '../../../../src';
 
 test('the refusal of a queue shows how Queues Children May Name was read', () => {
   const allowed = { fields: [], queues: splitList('research; review') };
