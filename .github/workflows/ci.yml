@@ -23,8 +23,10 @@ jobs:
     env:
       AGENT_SWARM_CACHE: /opt/agent-swarm
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/cache@v4
+      - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
+        with:
+          persist-credentials: false
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: /opt/agent-swarm
           key: n8n-${{ hashFiles('scripts/setup/n8n*', 'scripts/setup/sqlite.mjs', 'scripts/setup/node24.mjs') }}

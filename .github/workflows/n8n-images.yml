@@ -24,8 +24,10 @@ jobs:
     env:
       AGENT_SWARM_N8N_IMAGE: n8n-agent-swarm:${{ matrix.n8n }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 24
       - name: Add the packed file to n8n's image

@@ -4,10 +4,10 @@ ARG N8N_VERSION=2.40.7
 FROM node:24-alpine AS pack
 WORKDIR /clone
 COPY package.json package-lock.json .npmrc ./
-RUN npm ci
+RUN npm ci --ignore-scripts
 COPY . .
 RUN npm run package
-RUN npm install --prefix /nodes --legacy-peer-deps ./n8n-nodes-agent-swarm-*.tgz
+RUN npm install --ignore-scripts --prefix /nodes --legacy-peer-deps ./n8n-nodes-agent-swarm-*.tgz
 
 FROM n8nio/n8n:${N8N_VERSION}
 COPY --from=pack --chown=node:node /nodes /home/node/.n8n/nodes

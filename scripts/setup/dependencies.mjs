@@ -16,6 +16,6 @@ export async function dependencies(repository) {
   if (!isOutdated(repository)) return;
   await step('Installing dependencies (about 500 MB)', async () => {
     // Also with NODE_ENV=production.
-    await npm(['ci', '--include=dev'], { cwd: repository });
+    await npm(['ci', '--include=dev', '--ignore-scripts'], { cwd: repository });
   });
 }
