@@ -84,6 +84,8 @@ export { readRefusal, type Refusal } from './domain/refusal';
 export { watchForShutdown } from './core/shutdown';
 export { waitInFields, waitInHeaders, waitInText } from './rateLimiter/providerHeaders';
 export { isObject, type Json, type JsonObject, sha256 } from './core/json';
+export { mask } from './core/mask';
+export { truncate } from './core/text';
 export { currentTime } from './core/time';
 export { readTime } from './core/values/dates';
 export {
@@ -201,7 +203,12 @@ export {
 } from './tasks/reportOutcome';
 export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
-export { consumedQueues, howToMove, isConsumed, queueIdOfQueue } from './queues/queues';
+export {
+  consumedQueues,
+  howToMove,
+  isConsumed,
+  queueIdOfQueue,
+} from './queues/queues';
 export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
 export { cancelGroup } from './tasks/cancelSwarm';

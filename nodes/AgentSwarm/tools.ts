@@ -1,5 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
+import { truncate } from '../../src';
 import { isTool } from '../internals/execution';
 import { field, type Property, propertiesOf, shownIf } from '../shared/fields';
 import type { Operation } from './operation';
@@ -61,5 +62,5 @@ export function trimForTool(
 function cut(result: unknown): unknown {
   const text = typeof result === 'string' ? result : JSON.stringify(result);
   if (text.length <= MAX_CHARACTERS) return result;
-  return `${text.slice(0, MAX_CHARACTERS)}… (cut: ${text.length} characters in all)`;
+  return `${truncate(text, MAX_CHARACTERS)}… (cut: ${text.length} characters in all)`;
 }

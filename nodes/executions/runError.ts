@@ -1,7 +1,9 @@
 import {
   currentTime,
+  mask,
   readRefusal,
   type RunError,
+  truncate,
   waitInFields,
   waitInHeaders,
   waitInText,
@@ -53,11 +55,12 @@ export function readRunError(
     hasWait: retryAfterMs !== undefined,
     isModel: isModel ?? layers.some(({ node }) => MODEL.test(textOf(fieldsOf(node)?.type) ?? '')),
   };
+  const stack = firstOf(outer, (layer) => textOf(layer.stack));
   return {
     name: firstOf(outer, ({ name }) => textOf(name)) ?? 'Error',
     message: readMessage(layers),
     httpStatus,
-    stack: firstOf(outer, ({ stack }) => textOf(stack))?.slice(0, MAX_STACK),
+    stack: stack && cut(stack, MAX_STACK),
     node: firstOf(outer, ({ node }) =>
       textOf(typeof node === 'object' ? (node as Fields | null)?.name : node),
     ),
@@ -66,6 +69,9 @@ export function readRunError(
     retryAfterMs,
   };
 }
+
+/** Masks first, because the start of a secret is not recognised without the rest. */
+const cut = (text: string, max: number) => (text.length <= max ? text : truncate(mask(text), max));
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -146,7 +152,7 @@ function readMessage(layers: readonly Fields[]): string {
   const description = firstOf(layers, (layer) => textOf(layer.description));
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;
-  return whole.slice(0, MAX_MESSAGE);
+  return cut(whole, MAX_MESSAGE);
 }
 
 const STATUS_FIELDS = [

@@ -1,4 +1,4 @@
-import { mask } from '../core/errors';
+import { mask } from '../core/mask';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
 import type { Delivery, Headers } from '../domain/message';

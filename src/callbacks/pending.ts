@@ -1,4 +1,4 @@
-import { mask } from '../core/errors';
+import { mask } from '../core/mask';
 import type { RedisClient } from '../redis/client';
 import { MAX_SHARE, type Memory, readFullest } from '../redis/memory';
 import { luaScript } from '../redis/script';

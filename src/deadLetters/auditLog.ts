@@ -1,4 +1,5 @@
 import { isObject } from '../core/json';
+import { truncate } from '../core/text';
 import type { RedisClient } from '../redis/client';
 
 /** An action on dead letters: in the dashboard, in the CLI, or in a workflow. */
@@ -26,7 +27,7 @@ const MAX_LIST = 20;
 /** Adds an action to the audit log. If the connection is lost meanwhile, it may be there twice. */
 export async function logAct(redis: RedisClient, act: Act): Promise<void> {
   const text = JSON.stringify(act, (_name, value: unknown) => {
-    if (typeof value === 'string') return value.slice(0, MAX_TEXT);
+    if (typeof value === 'string') return truncate(value, MAX_TEXT);
     return Array.isArray(value) ? value.slice(0, MAX_LIST) : value;
   });
   await redis.ask((client) =>

@@ -9,6 +9,7 @@ import { describeIssue } from '../core/validation';
 import { fingerprint, type Identity, isTooEarly, type Reference } from '../domain/reference';
 import { isObject, type JsonObject, sha256 } from '../core/json';
 import { cleanText } from '../core/values/text';
+import { truncate } from '../core/text';
 import { looksLikeClaim } from '../messages/claims';
 import { roundDelay } from '../rabbitmq/delayQueues';
 
@@ -213,7 +214,7 @@ function readHeaders(given: JsonObject = {}): UserHeaders {
     if (problem) {
       throw new ValidationError(
         'Headers',
-        `contains "${name.slice(0, 80)}", which ${problem[0]}`,
+        `contains "${truncate(name, 80)}", which ${problem[0]}`,
         problem[1],
       );
     }

@@ -15,7 +15,7 @@
 
 import { z } from 'zod/v4';
 
-import { mask } from '../core/errors';
+import { mask } from '../core/mask';
 import { REFUSALS } from './refusal';
 import type { TaskOutput } from './result';
 import type { Json } from '../core/json';

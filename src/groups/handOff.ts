@@ -4,6 +4,7 @@ import { readSettings } from '../core/validation';
 import type { Hop } from '../domain/reference';
 import type { TaskName } from '../domain/task';
 import { type JsonObject, sha256 } from '../core/json';
+import { truncate } from '../core/text';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare, sendTask } from '../dispatch/sendTask';
@@ -67,7 +68,7 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
   const data = read.reference.data && withoutPayloads(read.reference.data);
   const reference = { ...work.unknown, ...read.reference, data };
   const prepared = prepare({ ...read, reference }, settings);
-  const note = here.note?.slice(0, MAX_NOTE);
+  const note = here.note && truncate(here.note, MAX_NOTE);
   const hops = [...work.hops, { ...here, note, at: new Date().toISOString() }];
   if (hops.length > MAX_HOPS) throw tooManyHops(hops.length);
   return await withRedis(async (redis) => {

@@ -10,6 +10,7 @@ import {
 } from '../core/retryWhileUnavailable';
 import type { UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
+import { truncate } from '../core/text';
 import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
@@ -93,7 +94,7 @@ export class GroupProgress {
     const { group, nonce, index } = child;
     const { usage, ...known } = ended;
     const { end, message } = known;
-    const completion = { ...known, message: message?.slice(0, MAX_MESSAGE) };
+    const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
     const failure = end === 'done' ? '' : JSON.stringify({ index, ...completion });
     const [, queueId = '', ttlMs = 0] = (await this.wait(() =>
       redis.run(endChildScript, redis.keys.group(group), [

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { ValidationError } from '../core/errors';
+import { truncate } from '../core/text';
 import type { Reference } from '../domain/reference';
 import { CLAIM_PREFIX, HEADER } from '../domain/names';
 
@@ -27,7 +28,7 @@ export function claimId(claim: string): string {
   if (id !== undefined) return id;
   throw new ValidationError(
     'Claim',
-    `${JSON.stringify(claim.slice(0, 80))} is not the name of a stored payload`,
+    `${JSON.stringify(truncate(claim, 80))} is not the name of a stored payload`,
     'Use the claim that Payload: Store returned, unchanged. It is claim: followed by a UUID in lower case.',
   );
 }

@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
 
-import { mask } from '../core/errors';
+import { mask } from '../core/mask';
 import { HEADER } from '../domain/names';
 import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
 import { currentTime } from '../core/time';
+import { truncate } from '../core/text';
 import {
   type AcquireLeaseResult,
   type SettleResult,
@@ -208,6 +209,6 @@ function endsAfter(before: Ends, result: RunResult): Ends {
   return {
     ...before,
     failures: before.failures + 1,
-    error: parts.join(': ').slice(0, MAX_ERROR),
+    error: truncate(parts.join(': '), MAX_ERROR),
   };
 }

@@ -19,9 +19,10 @@ import {
   type UsageOptions,
   usageSchema,
 } from '../domain/rateLimits';
-import { mask } from '../core/errors';
+import { mask } from '../core/mask';
 import type { ProviderLimits } from '../domain/reportedLimits';
 import { readSettings } from '../core/validation';
+import { truncate } from '../core/text';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
@@ -326,7 +327,7 @@ export class RateLimits {
     { reason = 'the provider asks to wait', overloaded = false }: BlockReason = {},
   ): Promise<number | undefined> {
     const wait = ms === undefined ? '' : Math.max(0, Math.ceil(ms));
-    const args = [wait, id, mask(reason).slice(0, MAX_REASON), overloaded ? 1 : ''];
+    const args = [wait, id, truncate(mask(reason), MAX_REASON), overloaded ? 1 : ''];
     const left = Number(await this.call(blockRateLimitScript, name, args));
     return left < 0 ? undefined : left;
   }

@@ -21,6 +21,7 @@ import { isObject, type Json, type JsonObject } from '../core/json';
 import { cleanText, flagIn, isBlank, isSameName, textIn } from '../core/values/text';
 import { asNumber, durationReader, readNumber } from '../core/values/numbers';
 import { readTime } from '../core/values/dates';
+import { truncate } from '../core/text';
 import { isTooEarly, MAX_KEY, readReference, TASK_FIELDS } from '../domain/reference';
 import { countWaitingTasks } from '../dispatch/queueLength';
 import { readDelay, type ReadRequest } from '../dispatch/request';
@@ -468,7 +469,7 @@ function checkIntent(sent: string, data: JsonObject, { intents }: IntakeQueue): 
   const intent = Object.hasOwn(intents, sent) ? sent : cleanText(sent);
   if (!Object.hasOwn(intents, intent)) {
     const known = Object.keys(intents).join(', ');
-    throw new ValidationError('intent', `is "${intent.slice(0, 80)}"`, `Use one of: ${known}.`);
+    throw new ValidationError('intent', `is "${truncate(intent, 80)}"`, `Use one of: ${known}.`);
   }
   const checked = checkData(data, intents[intent] as NonNullable<(typeof intents)[string]>);
   if (checked.kind === 'valid') return;

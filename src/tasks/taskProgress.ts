@@ -1,4 +1,6 @@
-import { mask, ValidationError } from '../core/errors';
+import { ValidationError } from '../core/errors';
+import { maskProse } from '../core/mask';
+import { shorten } from '../core/text';
 import { isoTime } from '../core/time';
 import { isBlank } from '../core/values/text';
 import { percentIn } from '../core/values/numbers';
@@ -30,18 +32,13 @@ export async function reportProgress(
   { queueId, key, fence }: LiveToken,
   { percent, message }: Pick<TaskProgress, 'percent' | 'message'>,
 ): Promise<boolean> {
-  const progress = JSON.stringify({ percent, message: message && cut(mask(message)) });
+  const shown = message && shorten(maskProse(message), MAX_MESSAGE);
+  const progress = JSON.stringify({ percent, message: shown });
   const recorded = await withRedisIfFast(withRedis, (redis) =>
     redis.run(reportProgressScript, [redis.keys.task(queueId, key)], [String(fence), progress]),
   );
   return recorded === 1;
 }
-
-/** Does not split a surrogate pair. */
-const cut = (text: string) =>
-  text.length > MAX_MESSAGE
-    ? `${text.slice(0, MAX_MESSAGE - 1).replace(/[\uD800-\uDBFF]$/, '')}…`
-    : text;
 
 /**
  * A percentage as a person or a model writes it: `45`, `45 %`, `3 of 7`.

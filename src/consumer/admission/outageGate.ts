@@ -1,7 +1,8 @@
-import { mask } from '../../core/errors';
+import { mask } from '../../core/mask';
 import { ClosedError, sleep } from '../../core/retryWhileUnavailable';
 import { type ConsumerSettings, maxBackoff } from '../../domain/settings';
 import { Sweeper } from '../../core/sweeper';
+import { truncate } from '../../core/text';
 import type { EmitEvent } from '../../domain/events';
 import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
@@ -89,7 +90,7 @@ export class OutageGate {
       emit('outage_ended', outage);
     } else {
       const { message = '', node } = (result && errorOf(result)) ?? {};
-      const error = mask(message).slice(0, MAX_ERROR) + (node ? ` (node "${node}")` : '');
+      const error = truncate(mask(message), MAX_ERROR) + (node ? ` (node "${node}")` : '');
       this.outage = { since: new Date().toISOString(), error };
       emit('outage_began', this.outage);
     }

@@ -1,10 +1,11 @@
 import { hostname } from 'node:os';
 
-import { mask } from '../../core/errors';
+import { mask } from '../../core/mask';
 import type { UsageReport } from '../../domain/usage';
 import type { Delivery } from '../../domain/message';
 import { HEADER, MAX_FAILURE_BYTES } from '../../domain/names';
 import { currentTime } from '../../core/time';
+import { shorten } from '../../core/text';
 import {
   type Attempt,
   attemptsOf,
@@ -48,28 +49,28 @@ const MAX_ATTEMPTS = 10;
 export function failureContext(source: FailureSource, now: number = currentTime()): string {
   const { delivery, task, error } = source;
   const failedAt = new Date(now).toISOString();
-  const message = cut(mask(source.message), MAX_MESSAGE);
+  const message = shorten(mask(source.message), MAX_MESSAGE);
   const context: FailureContext = {
     reason: source.reason,
     message,
-    error: error && cut(error.name, MAX_NAME),
+    error: error && shorten(error.name, MAX_NAME),
     http_status: error?.httpStatus,
-    node: error?.node && cut(error.node, MAX_NAME),
-    workflow: source.workflow && cut(source.workflow.name, MAX_NAME),
+    node: error?.node && shorten(error.node, MAX_NAME),
+    workflow: source.workflow && shorten(source.workflow.name, MAX_NAME),
     workflow_id: source.workflow?.id,
     execution: source.execution ?? error?.execution,
     host: hostname(),
     usage: source.usage,
     attempts: [
       ...attemptsOf(source.history),
-      ...(source.ran ? [{ at: failedAt, error: cut(message, MAX_ATTEMPT) }] : []),
+      ...(source.ran ? [{ at: failedAt, error: shorten(message, MAX_ATTEMPT) }] : []),
     ].slice(-MAX_ATTEMPTS),
     first_seen: new Date(task?.firstSeen ?? now).toISOString(),
     failed_at: failedAt,
     exchange: originOf(delivery, HEADER.originExchange, delivery.exchange),
     routing_key: originOf(delivery, HEADER.originKey, delivery.routingKey),
     queue: source.queue,
-    stack: error?.stack && cut(mask(error.stack), MAX_STACK),
+    stack: error?.stack && shorten(mask(error.stack), MAX_STACK),
   };
   return fit(context);
 }
@@ -84,7 +85,7 @@ export function attemptEntry(
   const at = new Date(now).toISOString();
   const entry: Attempt = {
     at,
-    error: cut(mask(message), MAX_ATTEMPT),
+    error: shorten(mask(message), MAX_ATTEMPT),
     delay_ms: delayMs,
     counts,
     execution,
@@ -104,11 +105,7 @@ function fit(context: FailureContext): string {
   return JSON.stringify({
     ...bare,
     node: undefined,
-    message: cut(context.message, 100),
+    message: shorten(context.message, 100),
     attempts: [],
   });
-}
-
-function cut(text: string, max: number): string {
-  return text.length <= max ? text : `${text.slice(0, max - 1)}…`;
 }

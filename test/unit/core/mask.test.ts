@@ -1,4 +1,4 @@
-import { mask } from '../../../src/core/errors';
+import { mask, MASK_RULES, maskProse } from '../../../src/core/mask';
 
 const hex = (length: number) => '0123456789abcdef'.repeat(8).slice(0, length);
 
@@ -33,12 +33,22 @@ test.each([
   ['a query', 'GET /x?a=1&access_token=abcdefgh&b=2', 'abcdefgh'],
   ['a URL, with @ and / in it', 'amqp://app:p@ss/word1@rabbit:5672 is away', 'ss/word1'],
   ['a URL without a user', 'redis://:hunter2hunter2@redis is away', 'hunter2'],
+  ['a header with a word as its token', 'Authorization: Token expired', 'expired'],
+  ['a bearer token of letters', 'sent Bearer abcdefghij', 'abcdefghij'],
+  ['a bearer token after its name', 'with token Bearer abc123def456', 'abc123'],
+  ['a login outside of its header', 'sent Basic YWJjOmRlZg', 'YWJj'],
+  ['a password that is a word', 'password: sunshine', 'sunshine'],
+  ['a password with spaces', '{"password": "correct horse battery"}', 'battery'],
+  ['a URL with an e-mail address as its user', 'smtp://ann@x.org:hunter2@mail', 'hunter2'],
+  ['a key that somebody chose', 'sk-my-master-key is wrong', 'master'],
+  ['Stripe', 'rk_live_abcdefghij', 'abcdefghij'],
   ['a key file', '-----BEGIN RSA PRIVATE KEY-----\nMIIE\n-----END RSA PRIVATE KEY-----', 'MIIE'],
-])('the secret of %s is masked in errors', (_what, text, secret) => {
+])('the secret of %s is masked in errors and in progress messages', (_what, text, secret) => {
   expect(text).toContain(secret);
   expect(mask(text)).not.toContain(secret);
   expect(mask(text)).toContain('***');
   expect(mask(mask(text))).toBe(mask(text));
+  expect(maskProse(text)).not.toContain(secret);
 });
 
 test('ordinary words, IDs, codes and paths are not masked', () => {
@@ -75,5 +85,72 @@ test.each(['a-', '1-', '://a:', 'eyJ-', 'a/', '\\', 'token ', 'cookie', 'AKIA', 
     };
     // Quadratic time would make it 100 times as long.
     expect(cpuOf(20_000)).toBeLessThan(10 * cpuOf(200) + 50_000);
+  },
+);
+
+const SENTENCES = [
+  'Collecting basic information about Acme',
+  'Writing the digest section 2 of 5',
+  'Reading quarterly-report-2026-q3-final-version-signed.pdf',
+  'token budget: 12000000',
+  'Basic authentication failed: token expired.',
+  'Invalid token: expired',
+  'password: required',
+  'Bearer token missing',
+  'duplicate key in pk_customer_orders, see npm_config_cache',
+];
+
+test.each(SENTENCES)('the error "%s" is not changed', (text) => expect(mask(text)).toBe(text));
+
+test.each([
+  ...SENTENCES,
+  `Checking out ${hex(40)}`,
+  `Pulling the image with digest sha256:${hex(64)}`,
+  'Reading QuarterlyReport2026FinalVersionSignedByAll.pdf',
+  'Reading sk-learn-notes.pdf',
+  'Writing the digest 2026-11-03',
+  'Counting token statistics, pass: second',
+  'Pass: 1200000 rows, secret: Santa-list',
+  'Baking the cookie: chocolate chip',
+  'Fetching https://social.example:8443/@ann/posts',
+  'Uploading src/components/Report2026/pages/overview',
+  'Prüfe die Basic Größenangaben 🙂',
+])('the progress message "%s" is not changed', (text) => expect(maskProse(text)).toBe(text));
+
+test.each(['amqp://app:hunter2hunter2@rabbit', 'AKIAIOSFODNN7EXAMPLE', `key ${hex(32)}`])(
+  'no part of the secret in "%s" is left wherever the length limit cuts it',
+  (secret) => {
+    for (let kept = 1; kept <= secret.length; kept += 1) {
+      // The long token shrinks, which moves the cut to the start of the result.
+      const text = `${'Bearer '.padEnd(19_999 - kept, 'a1')} ${secret} and more`;
+      expect(mask(text)).toMatch(/^Bearer \*\*\* (key )?…$/);
+    }
+  },
+);
+
+const STARTS = ['', '-----BEGIN PRIVATE KEY', '://a:', 'cookie:', 'authorization:', 'Basic ', '?'];
+STARTS.push('token', 'token:"', 'password: ', 'eyJ', 'sk-', 'AKIA', '12345678:', 'key ');
+const FILLERS = ['a', 'A', '1', 'a-', 'a.', 'a/', '_', ' ', '\\', ':', '"'];
+
+test.each(MASK_RULES.map((rule, index) => [index, rule] as const))(
+  'rule %i takes about as long on one long hostile text as on many short ones',
+  (_index, { pattern, decide }) => {
+    const cpuOf = (start: string, filler: string, length: number) => {
+      const text = `${start}${filler.repeat(length / filler.length)}!`;
+      const began = process.cpuUsage();
+      for (let total = 0; total < 20_000; total += length) {
+        for (const [, label = '', value = ''] of text.matchAll(pattern)) {
+          decide?.({ label, value, next: '.pdf', isProse: true });
+        }
+      }
+      return process.cpuUsage(began).user;
+    };
+    const slow = STARTS.flatMap((start) =>
+      [...FILLERS, start || 'aA1']
+        // Quadratic time would make it 20 times as long, and at least 200 ms.
+        .filter((filler) => cpuOf(start, filler, 20_000) > 4 * cpuOf(start, filler, 1000) + 80_000)
+        .map((filler) => start + filler),
+    );
+    expect(slow).toEqual([]);
   },
 );

@@ -1,0 +1,182 @@
+/**
+ * Masks secrets in text that is stored or shown, because more people can read it than can read credentials.
+ *
+ * An error quotes what a server or library was given, so `mask` hides whatever could be a secret. A progress message is
+ * written for people, so `maskProse` hides only what is recognisably a secret.
+ *
+ * A pattern that scans a long run of characters and then fails is retried from the next position, which takes quadratic
+ * time. So patterns match the whole run and a function decides. They are literals, which the lint rule can check.
+ */
+import { truncate } from './text';
+
+const MASK = '***';
+
+interface Match {
+  /** The text directly before the value, which stays. */
+  readonly label: string;
+  readonly value: string;
+  /** The next few characters. */
+  readonly next: string;
+  readonly isProse: boolean;
+}
+
+interface Rule {
+  /** Has two groups: the label and the value. */
+  readonly pattern: RegExp;
+  /** Whether the value is a secret, or the text that replaces it. By default every value is a secret. */
+  readonly decide?: (match: Match) => boolean | string;
+}
+
+/** Words that follow "token" or "password" in ordinary sentences. */
+const COMMON_WORDS = new Set(
+  `accepted authentication authorization budget cannot changed counts credentials denied endpoint exceeded exchange
+  expected expired expires failed format header identifier incorrect invalid length limits malformed mismatch missing
+  pending provided received refresh refreshed rejected request required response revoked scheme should signature supplied
+  tokens undefined unknown updated validation verification`.split(/\s+/),
+);
+
+/** Without the punctuation of the sentence around it. */
+const bare = (value: string) => value.replace(/[.:!?)]{1,3}$/, '');
+const isCommonWord = (value: string) => COMMON_WORDS.has(bare(value).toLowerCase());
+
+const NAME_PART = /^(?:\p{Lu}?\p{Ll}{0,20}|\p{Lu}{1,12}|[a-z]?\d{1,10}[a-z]?)$/u;
+
+/** Words and numbers, such as `information`, `2026-11-03` or `report-q3.pdf`. */
+const isName = (value: string) => value.split(/[-_./:]/).every((part) => NAME_PART.test(part));
+
+const EXTENSION = /^\.[a-z][a-z\d]{1,4}\b/;
+
+/** Random keys have about as many capitals as small letters; hashes have one case, and names few capitals. */
+function looksRandom(value: string): boolean {
+  const capitals = value.replace(/[^A-Z]/g, '').length;
+  return capitals >= value.length / 4 && /[a-z]/.test(value) && /\d/.test(value);
+}
+
+const hasLetterAndDigit = (value: string) => /\d/.test(value) && /[a-z]/i.test(value);
+
+function isCredentialOfScheme({ label, value, isProse }: Match): boolean {
+  const scheme = label.trim().toLowerCase();
+  if (scheme === 'basic' && /^[ -9;-~]*:[ -~]*$/.test(Buffer.from(value, 'base64').toString())) {
+    return true;
+  }
+  if (scheme === 'basic' || scheme === 'digest') return !isProse && !isName(value);
+  if (isCommonWord(value)) return false;
+  return !isProse || label.startsWith('Bearer') || !isName(value);
+}
+
+function isNamedSecret({ label, value, isProse }: Match): boolean {
+  if (value.startsWith(MASK)) return false;
+  // Only `name: value` also occurs in sentences.
+  if (!/^[\w -]+:\s/.test(label)) return true;
+  if (isCommonWord(value)) return false;
+  return !isProse || /^pass[wp]|^pwd|key/i.test(label) || !isName(bare(value));
+}
+
+/** Exported for the test that measures each pattern. */
+export const MASK_RULES: readonly Rule[] = [
+  {
+    pattern:
+      /()(-----BEGIN [A-Z ]{0,20}PRIVATE KEY[^]*?(?:-----END [A-Z ]{0,20}PRIVATE KEY(?: BLOCK)?-----|$))/g,
+  },
+  // The password in a URL. It may contain @ and /, so the last @ before a space ends it.
+  {
+    pattern: /((?:https?)?:\/\/[^\s:/]{0,256}:)([^\s"'<>]+)/g,
+    decide({ label, value, isProse }) {
+      const isPort = isProse && label.startsWith('http') && /^\d{2,5}[/?]/.test(value);
+      const end = value.lastIndexOf('@');
+      return end > 0 && !isPort && MASK + value.slice(end);
+    },
+  },
+  {
+    pattern: /(\bcookie["']?\s{0,20}[:=]\s{0,20}["']?)([^\s"'][^\r\n"']*)/gi,
+    decide: ({ value, isProse }) => !isProse || !value.split(/[ ,]/).every(isName),
+  },
+  {
+    pattern:
+      /(authorization[\\"']{0,8}\s{0,20}[:=]\s{0,20}[\\"']{0,8}(?:Bearer|Basic|Digest|Token|ApiKey)\s{1,20})([\w.~+/=:-]+)/gi,
+  },
+  {
+    pattern: /(\b(?:Bearer|Basic|Digest|Token|ApiKey)\s{1,20})(?!Bearer\s)([\w.~+/=:-]{6,})/gi,
+    decide: isCredentialOfScheme,
+  },
+  // Query parameters. In a sentence, "key" and "code" are ordinary words.
+  {
+    pattern:
+      /([?&](?:[\w-]{0,30}(?:token|secret|(?:api|access|secret|private|subscription)[-_]?key|pass(?:word|wd|phrase)|authorization|cookie|signature|credential)|auth|pass|pwd|sig|key|code)=)([^\s&"'<>]+)/gi,
+  },
+  // A named value in JSON, a header or a sentence, also within longer names such as MYSQL_PASSWORD, but not in "bypass".
+  {
+    pattern:
+      /((?:(?<![a-z\d])(?:authorization|(?:subscription|private)[-_]?key|pass|pwd)|pass(?:word|wd|phrase)|secret(?:[-_]?(?:access[-_]?)?key)?|api[-_ ]?key|token)\\{0,16}["']?\s{0,20}[:=]\s{0,20}(?:\\{0,16}["'])?)(?!(?:Bearer|Basic|Digest|Token|ApiKey) )((?<=")[^\s",;}][^\r\n"]{5,}|[^\s"',;&}]{6,})/gi,
+    decide: isNamedSecret,
+  },
+  // JSON Web Tokens.
+  { pattern: /()(\beyJ[\w-]+(?:\.[\w.-]{8,})?)/g, decide: ({ value }) => value.includes('.') },
+  // Known prefixes: OpenAI and compatible services, Anthropic, Stripe, Google, Hugging Face, Groq, xAI, Perplexity,
+  // Replicate, Fireworks, NVIDIA, Databricks, GitHub, GitLab, Slack, npm, SendGrid and AWS.
+  {
+    pattern:
+      /()(\b(?:(?:sk|pk|rk|whsec)[-_]|AIza|ya29\.|hf_|gsk_|xai-|pplx-|r8_|fw_|nvapi-|dapi|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|npm_|SG\.)[\w.-]{8,})/g,
+    // Names begin like some of them: pk_customer_id, npm_config_cache, sk-learn-notes.pdf.
+    decide: ({ value }) =>
+      !isName(value) ||
+      !/^(?:pk|rk|fw|hf|npm)[-_](?!live|test)[a-z]+[-_]|\.[a-z]{2,4}\.?$/.test(value),
+  },
+  { pattern: /()(\b(?:AKIA|ASIA)[A-Z\d]{12,128}\b)/g },
+  // Keys without a prefix (Telegram, Azure, Mistral, Cohere, Together, AWS) look like hashes and long IDs.
+  {
+    pattern: /()((?<!\d)\d{8,10}:[\w-]{30,})/g,
+    decide: ({ value }) => !isName(value),
+  },
+  {
+    pattern: /(\b(?:key|secret)(?: is|:)? )([\w/+-]{32,})/gi,
+    decide: ({ value }) => /^[a-z\d]+$/i.test(value) && hasLetterAndDigit(value),
+  },
+  {
+    pattern: /()(\b\w{32,})/g,
+    decide: ({ value, next, isProse }) =>
+      !value.includes('_') &&
+      (isProse ? looksRandom(value) && !EXTENSION.test(next) : hasLetterAndDigit(value)),
+  },
+  {
+    pattern: /()((?<![\w-])[\w-]{40,})/g,
+    decide: ({ value, next, isProse }) =>
+      !isProse && hasLetterAndDigit(value) && !(EXTENSION.test(next) && isName(value)),
+  },
+  {
+    pattern: /()((?<![\w/+])[\w/+]{40,})/g,
+    decide: ({ value, isProse }) =>
+      /^[a-z\d/+]{40}$/i.test(value) &&
+      (isProse ? looksRandom(value) : [/[a-z]/, /[A-Z]/, /\d/].every((one) => one.test(value))),
+  },
+];
+
+/** The rest of a longer text is dropped, so that a huge error cannot keep the process busy. */
+const MAX_CHARACTERS = 20_000;
+/** Longest start of a secret that no pattern recognises without its end, such as a password without its `@`. */
+const MAX_FRAGMENT = 1000;
+
+function applyRules(text: string, isProse: boolean): string {
+  const masked = MASK_RULES.reduce(
+    (before, { pattern, decide }) =>
+      before.replace(pattern, (whole: string, label: string, value: string, at: number) => {
+        const next = before.slice(at + whole.length, at + whole.length + 8);
+        const verdict = decide?.({ label, value, next, isProse }) ?? true;
+        return verdict === false ? whole : label + (verdict === true ? MASK : verdict);
+      }),
+    truncate(text, MAX_CHARACTERS),
+  );
+  if (text.length <= MAX_CHARACTERS) return masked;
+  // The cut may have split a secret, so the last word goes too.
+  const wordStart = Math.max(masked.lastIndexOf(' '), masked.lastIndexOf('\n')) + 1;
+  return `${truncate(masked, Math.max(wordStart, masked.length - MAX_FRAGMENT))}…`;
+}
+
+/**
+ * Masks keys, tokens, cookies and passwords in an error, and long IDs, which look the same. Shorten a text after masking
+ * it: the start of a secret is not recognised without the rest.
+ */
+export const mask = (text: string): string => applyRules(text, false);
+
+/** Masks recognisable secrets in a message for people. Words, numbers, hashes and file names stay. */
+export const maskProse = (text: string): string => applyRules(text, true);

@@ -1,0 +1,29 @@
+import { readRunError } from '../../../nodes/executions/runError';
+import { mask } from '../../../src/core/mask';
+import { shorten, truncate } from '../../../src/core/text';
+import { attemptEntry } from '../../../src/consumer/settlement/failureContext';
+
+test.each(['🙂', '👩🏽‍💻', '👨‍👩‍👧', '🇩🇪', 'e\u0301', '1️⃣', '𠮷'])(
+  'no limit splits the character %s',
+  (character) => {
+    const text = `a${character.repeat(3)}`;
+    for (let max = 1; max <= text.length; max += 1) {
+      const whole = Math.floor((max - 1) / character.length);
+      expect(truncate(text, max)).toBe(`a${character.repeat(whole)}`);
+    }
+  },
+);
+
+test('the ellipsis counts toward the limit, and a character longer than the limit is cut', () => {
+  expect([shorten('abcd', 4), shorten('abcde', 4)]).toEqual(['abcd', 'abc…']);
+  expect(truncate(`e${'\u0301'.repeat(9)}`, 3)).toHaveLength(3);
+});
+
+test('the shortened error of an attempt ends with a whole character', () => {
+  expect(attemptEntry({ message: '🙂'.repeat(200) }, 0, true)).toContain('🙂…"');
+});
+
+test('a password at the length limit of an execution error is masked', () => {
+  const message = `${'ab '.repeat(660)}amqp://app:hunter2hunter2@rabbit`;
+  expect(mask(readRunError({ message }).message)).not.toContain('hunter');
+});
