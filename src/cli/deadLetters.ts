@@ -2,8 +2,10 @@ import { type Command, InvalidArgumentError } from 'commander';
 
 import { parseJson } from '../messages/body';
 import { formatError, messageOf, ValidationError } from '../core/errors';
+import type { Delivery } from '../domain/message';
 import { deadQueueOf } from '../domain/names';
 import type { JsonObject } from '../core/json';
+import { escapeControls, shorten } from '../core/text';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { logAct } from '../deadLetters/auditLog';
 import {
@@ -14,6 +16,7 @@ import {
   getDeadLetter,
   type Groups,
 } from '../deadLetters/browse';
+import { formatDeadLetterJson, readOriginal } from '../deadLetters/copy';
 import type { DeadLetter, DeadLetterQueue, DeadLetterSummary } from '../deadLetters/deadLetter';
 import { discard, type Discarded } from '../deadLetters/discard';
 import { replay, type Replayed } from '../deadLetters/replay';
@@ -113,7 +116,9 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
       const source = sourceOf(queue, flags);
       const deadLetter = await getDeadLetter(source, id);
       if (deadLetter) {
-        terminal.out(flags.json ? formatJson(deadLetter, 2) : formatDeadLetter(deadLetter));
+        terminal.out(
+          flags.json ? formatDeadLetterJson(deadLetter, 2) : formatDeadLetter(deadLetter),
+        );
         return;
       }
       exit(1);
@@ -158,15 +163,48 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
   withSelection(command.command('discard'))
     .description('Delete dead letters. Prints each of them as a line of JSON.')
     .action(async (queue: string, flags: Flags) => {
-      const print = (deadLetter: DeadLetter) => terminal.out(formatJson(deadLetter));
       const source = sourceOf(queue, flags);
-      const control = { signal: stopSignal() };
+      const { print, sync } = copyPrinter(terminal, source);
+      const control = { signal: stopSignal(), beforeRemoval: sync };
       const selection = selectionOf(flags);
       await log(queue, flags, 'discard', selection.filter);
       const result = await discard(source, selection, print, control);
       await log(queue, flags, 'discard ended', { discarded: result.discarded });
       terminal.error(flags.json ? formatJson(result) : formatDiscarded(result, flags));
     });
+}
+
+/** Prints the copies of a discard. A copy that cannot be written ends the discard before anything is removed. */
+function copyPrinter({ archive, out, error }: Terminal, { withRedis }: DeadLetterQueue) {
+  const fail = (cause: unknown): never => {
+    throw new ValidationError(
+      'The output',
+      `cannot be written, so nothing was discarded: ${messageOf(cause)}`,
+      'Redirect it to a file on a disk with enough space.',
+    );
+  };
+  return {
+    async print(deadLetter: DeadLetter, message: Delivery) {
+      const copy = { ...deadLetter, original: await readOriginal(message, withRedis) };
+      const line = formatDeadLetterJson(copy);
+      if (archive) await archive.write(line).catch(fail);
+      else out(line);
+      for (const [claim, payload] of Object.entries(copy.original.payloads ?? {})) {
+        if (payload) continue;
+        const why = withRedis
+          ? 'it has expired, or the message is not signed for this Redis and --prefix'
+          : 'without --redis it stays in Redis until it expires';
+        error(formatLines([`The copy of ${deadLetter.id} lacks the payload ${claim}: ${why}.`]));
+      }
+    },
+    sync() {
+      try {
+        archive?.sync();
+      } catch (cause) {
+        fail(cause);
+      }
+    },
+  };
 }
 
 const withSource = (command: Command): Command =>
@@ -241,7 +279,7 @@ function formatList(browsed: Browsed<DeadLetterSummary>): string {
     id,
     key,
     reason,
-    shorten(message ?? ''),
+    brief(message ?? ''),
   ]);
   return formatLines([
     ...(rows.length > 0 ? formatTable(head, rows, head.length) : []),
@@ -252,8 +290,9 @@ function formatList(browsed: Browsed<DeadLetterSummary>): string {
 }
 
 function formatDeadLetter(deadLetter: DeadLetter): string {
-  const { attempts, body, body_is, headers, stack, usage, ...fields } = deadLetter;
-  const text = (value: unknown) => (typeof value === 'string' ? value : JSON.stringify(value));
+  const { attempts, body, body_is, body_json, headers, stack, usage, ...fields } = deadLetter;
+  const text = (value: unknown) =>
+    typeof value === 'string' ? value : escapeControls(JSON.stringify(value));
   return formatLines([
     ...Object.entries(fields).flatMap(([name, value]) =>
       value === null ? [] : [`${name.padEnd(12)} ${String(value)}`],
@@ -270,7 +309,7 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
     }),
     ...Object.entries(headers).map(([name, value]) => `${name}: ${text(value)}`),
     `body (${body_is})`,
-    ...text(body).split('\n'),
+    ...(body_json === undefined ? text(body) : escapeControls(body_json)).split('\n'),
   ]);
 }
 
@@ -306,7 +345,7 @@ const MAX_GROUP_VALUES = 8;
 function formatGroups({ causes, ...groups }: Groups): string[] {
   const counted = Object.entries<Counts>(groups).flatMap(([group, counts]) => {
     const values = Object.entries(counts).map(
-      ([value, count]) => `${count} ${shorten(value || '(none)')}`,
+      ([value, count]) => `${count} ${brief(value || '(none)')}`,
     );
     if (values.length === 0) return [];
     const more = values.length - MAX_GROUP_VALUES;
@@ -322,7 +361,4 @@ function formatGroups({ causes, ...groups }: Groups): string[] {
 
 const MAX_LENGTH = 100;
 
-function shorten(text: string): string {
-  const line = text.replace(/\s+/g, ' ');
-  return line.length <= MAX_LENGTH ? line : `${line.slice(0, MAX_LENGTH - 1)}…`;
-}
+const brief = (text: string): string => shorten(text.replace(/\s+/g, ' '), MAX_LENGTH);

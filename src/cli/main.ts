@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 import { agentSwarm } from './program';
+import { openStdout } from './stdout';
 
 /** The first Ctrl-C aborts the signal, the second one ends the process. */
 function stop(): AbortSignal {
@@ -8,16 +9,10 @@ function stop(): AbortSignal {
   return stopping.signal;
 }
 
-// Whoever reads the output may have seen enough, as `head` has.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error;
-  process.exit();
-});
-
 void agentSwarm({
   argv: process.argv,
   env: process.env,
-  out: (text) => process.stdout.write(text),
+  ...openStdout(),
   error: (text) => process.stderr.write(text),
   // Moves the cursor to the top, writes each line over the old one, and clears the rest of the screen.
   draw: process.stdout.isTTY

@@ -7,6 +7,7 @@ import {
   redisSchema,
   type RedisSettings,
 } from '../domain/settings';
+import { escapeControls } from '../core/text';
 import { readSettings } from '../core/validation';
 import { splitList } from '../core/values/text';
 import { durationIn, numberIn, readDollars } from '../core/values/numbers';
@@ -21,6 +22,12 @@ export interface Terminal {
   readonly env: Environment;
   out(text: string): void;
   error(text: string): void;
+  /** The same output as `out`, for data that is deleted afterwards. Both methods throw when the data may be lost. */
+  readonly archive?: {
+    write(text: string): Promise<void>;
+    /** Waits until a file is on disk. */
+    sync(): void;
+  };
   /** Replaces what it drew before. There is none when the output is not a terminal. */
   readonly draw?: ((text: string) => void) | undefined;
   /** For commands that run until Ctrl-C: a signal that aborts then. */
@@ -268,13 +275,9 @@ export function formatDuration(ms: number): string {
   return `${Math.round((ms / size) * 10) / 10}${unit}`;
 }
 
-/** JSON in which control characters beyond ASCII are escaped too, so that the terminal filter does not change it. */
+/** JSON that the terminal filter does not change. */
 export function formatJson(value: unknown, indent?: number): string {
-  const json = JSON.stringify(value, null, indent).replace(
-    /[\u007f-\u009f]/g,
-    (sign) => `\\u00${sign.charCodeAt(0).toString(16)}`,
-  );
-  return `${json}\n`;
+  return `${escapeControls(JSON.stringify(value, null, indent))}\n`;
 }
 
 export type Cell = string | number | null | undefined;

@@ -18,6 +18,7 @@ import {
 } from '../costs/storedPriceList';
 import { type RedisClient, withRedis } from '../redis/client';
 import {
+  formatJson,
   formatLines,
   redisSettings,
   type ServerFlags,
@@ -43,7 +44,7 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
     .option('--json', 'print JSON')
     .action(async (flags: ServerFlags & { readonly json?: boolean }) => {
       const status = await using(flags, readStatus);
-      terminal.out(formatLines(flags.json ? [JSON.stringify(status)] : describe(status)));
+      terminal.out(flags.json ? formatJson(status) : formatLines(describe(status)));
     });
 
   withRedisFlags(command.command('load'))

@@ -4,6 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { Command, CommanderError } from 'commander';
 
 import { formatError } from '../core/errors';
+import { replaceControls } from '../core/text';
 import { closeIdlePublishers } from '../rabbitmq/publisher';
 import { closeIdleRedisClients } from '../redis/client';
 import { addDeadLettersCommand } from './deadLetters';
@@ -87,12 +88,10 @@ function packageVersion(): string {
  * tabs and line ends stay.
  */
 function withoutControlCharacters(terminal: Terminal): Terminal {
-  const clean = (text: string) =>
-    text.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u202a-\u202e\u2066-\u2069]/g, '�');
   return {
     ...terminal,
-    out: (text) => terminal.out(clean(text)),
-    error: (text) => terminal.error(clean(text)),
-    draw: terminal.draw && ((text) => terminal.draw?.(clean(text))),
+    out: (text) => terminal.out(replaceControls(text)),
+    error: (text) => terminal.error(replaceControls(text)),
+    draw: terminal.draw && ((text) => terminal.draw?.(replaceControls(text))),
   };
 }

@@ -150,7 +150,7 @@ function formatTask(task: FoundTask): string {
     ...(usage ? [`  ${formatUsage(usage)}`] : []),
     ...(task.swarm_usage ? [`  swarm: ${formatUsage(task.swarm_usage)}`] : []),
     ...priceListWarning(task.swarm_usage ?? usage).map((warning) => `  ${warning}`),
-    ...(result === undefined ? [] : [`  result: ${JSON.stringify(result)}`]),
+    ...(result === undefined ? [] : [`  result: ${formatJson(result).trimEnd()}`]),
     ...(task.result_omitted
       ? [`  omitted from the result: ${formatOmission(task.result_omitted)}`]
       : []),

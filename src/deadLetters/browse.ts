@@ -6,8 +6,10 @@ import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import { readSettings } from '../core/validation';
 import { conversationOfRun } from '../messages/conversation';
 import { currentTime } from '../core/time';
+import { truncate } from '../core/text';
 import { isSameName } from '../core/values/text';
 import { readQueueSnapshots } from '../rabbitmq/brokerState';
+import { type DeadLetterCopy, readOriginal } from './copy';
 import {
   type DeadLetter,
   type DeadLetterQueue,
@@ -121,6 +123,20 @@ async function browseQueue(
   return await browseIn(inQueue(queue), options, (summary, delivery) =>
     readWholeDeadLetter(delivery, summary),
   );
+}
+
+/** Like `browseWhole`, with the original messages, which only the queue has. */
+export async function copyDeadLetters(
+  queue: DeadLetterQueue,
+  options: BrowseOptions,
+): Promise<DeadLetterCopy[]> {
+  const { deadLetters } = await browseIn(inQueue(queue), options, (_summary, message) => message);
+  const copies: DeadLetterCopy[] = [];
+  for (const message of deadLetters) {
+    const original = await readOriginal(message, queue.withRedis);
+    copies.push({ ...readWholeDeadLetter(message), original });
+  }
+  return copies;
 }
 
 /** Dead letters in the index, or in the queue with their messages. */
@@ -332,7 +348,7 @@ const counted = (counts: ReadonlyMap<string, unknown>, name: string): string =>
   counts.has(name) || counts.size < MAX_VALUES ? name : '(others)';
 
 function count(counts: Map<string, number>, value: string | null): void {
-  const name = counted(counts, (value || '(none)').slice(0, MAX_VALUE_LENGTH));
+  const name = counted(counts, truncate(value || '(none)', MAX_VALUE_LENGTH));
   counts.set(name, (counts.get(name) ?? 0) + 1);
 }
 

@@ -1,12 +1,14 @@
 import { z } from 'zod/v4';
 
-import { parseBody, readText } from '../messages/body';
+import { parseBody, quoteLongIds, readText, rewriteBody } from '../messages/body';
+import { maskCallbackHeader, maskCallbackUrls } from '../messages/callbackUrls';
 import { decode, readNames } from '../messages/decode';
 import type { Delivery } from '../domain/message';
 import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../domain/names';
 import { type BrokerSettings, messageSchema } from '../domain/settings';
 import { isDeep, MAX_KEY, normalize } from '../domain/reference';
 import { isObject, type Json, type JsonObject, sha256 } from '../core/json';
+import { truncate } from '../core/text';
 import type { WithRedis } from '../redis/client';
 
 export interface DeadLetterQueue {
@@ -29,7 +31,7 @@ const longText = textUpTo(2048);
 const MAX_UNPACKED = 1024 * 1024;
 
 /** Shown for a header that would overflow the stack of whoever writes the dead letter as JSON. */
-const DEEP = '(nested too deeply)';
+export const DEEP = '(nested too deeply)';
 
 const count = z.number().min(0);
 
@@ -114,6 +116,8 @@ export interface DeadLetter extends DeadLetterSummary {
   /** Parsed JSON, else text, else base64 when the body is not UTF-8 or unpacks to more than 1 MiB. */
   readonly body: Json;
   readonly body_is: 'json' | 'text' | 'base64';
+  /** `body` as JSON text. Only present if parsing changed the form or value of a number, such as `1.0` or `1e400`. */
+  readonly body_json?: string;
   readonly stack: string | null;
   readonly headers: JsonObject;
 }
@@ -178,7 +182,7 @@ export function causeOf(
     .replace(/[\w.:%+-]+/g, (word) => (/\d/.test(word) ? '…' : word));
   const parts = [node, status && `HTTP ${status}`, text].filter(Boolean).join(': ');
   // Control characters do not survive a form or an address.
-  const cause = parts.replace(/\p{C}/gu, '').slice(0, MAX_CAUSE);
+  const cause = truncate(parts.replace(/\p{C}/gu, ''), MAX_CAUSE);
   return cause && reason === 'execution_failed' ? cause : `${cause} (${reason})`.trim();
 }
 
@@ -204,26 +208,11 @@ export function readWholeDeadLetter(
 
 /** Hides the queries of callback URLs, which often have a token. The message itself keeps them for a replay. */
 export function withoutCallbackQueries(deadLetter: DeadLetter): DeadLetter {
-  const { [HEADER.callbacks]: recipients } = deadLetter.headers;
-  if (!Array.isArray(recipients)) return deadLetter;
-  const shown = recipients.map((one) =>
-    typeof one === 'string' ? one.replace(/^([^\s?]*\?)[^\s#]*/, '$1***') : one,
-  );
-  const headers = { ...deadLetter.headers, [HEADER.callbacks]: shown };
-  return { ...deadLetter, headers, body: withoutCallbackQuery(deadLetter.body) };
-}
-
-/** @param task a message, or the run of a conversation with its messages */
-function withoutCallbackQuery(task: Json): Json {
-  if (!isObject(task)) return task;
-  const { callback_url: url, data } = task;
+  const { headers, body } = deadLetter;
   return {
-    ...task,
-    ...(typeof url === 'string' && { callback_url: url.replace(/\?.*/s, '?***') }),
-    ...(isObject(data) &&
-      Array.isArray(data.messages) && {
-        data: { ...data, messages: data.messages.map(withoutCallbackQuery) },
-      }),
+    ...deadLetter,
+    headers: maskCallbackHeader(headers),
+    body: maskCallbackUrls(body, headers),
   };
 }
 
@@ -253,14 +242,17 @@ function readDeath({ headers }: DeadLetterMessage) {
 const readShownText = (delivery: DeadLetterMessage) =>
   readText(delivery, Math.max(delivery.body.length, MAX_UNPACKED));
 
-function readBody(delivery: DeadLetterMessage): Pick<DeadLetter, 'body' | 'body_is'> {
+function readBody(delivery: DeadLetterMessage): Pick<DeadLetter, 'body' | 'body_is' | 'body_json'> {
   const content = readShownText(delivery);
   if (content === undefined) {
     return { body: delivery.body.toString('base64'), body_is: 'base64' };
   }
   const json = parseBody(content);
   if (json === undefined || isDeep(json)) return { body: content, body_is: 'text' };
-  return { body: json, body_is: 'json' };
+  const shown = (body: Json = null) => maskCallbackUrls(body, delivery.headers);
+  const exact = rewriteBody(content, shown);
+  const isExact = quoteLongIds(exact) === JSON.stringify(shown(json));
+  return { body: json, body_is: 'json', ...(!isExact && { body_json: exact }) };
 }
 
 /** The failure context; an empty object when the value is not one that this pack writes. */

@@ -1,6 +1,7 @@
 import type { z } from 'zod/v4';
 
 import { readSettings } from '../core/validation';
+import type { Delivery } from '../domain/message';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
 import {
   type DeadLetter,
@@ -11,6 +12,11 @@ import {
 import { type ActControl, scanDeadLetters } from './scan';
 
 export type DiscardOptions = z.input<typeof selectionSchema>;
+
+interface DiscardControl extends ActControl<Omit<Discarded, 'groups'>> {
+  /** Called after the last `onDiscard`, before anything is removed. An error thrown here ends the discard. */
+  beforeRemoval?(): void;
+}
 
 export interface Discarded {
   readonly looked_at: number;
@@ -32,8 +38,8 @@ export interface Discarded {
 export async function discard(
   queue: DeadLetterQueue,
   options: DiscardOptions,
-  onDiscard: (deadLetter: DeadLetter) => void | Promise<void>,
-  { signal, onProgress }: ActControl<Omit<Discarded, 'groups'>> = {},
+  onDiscard: (deadLetter: DeadLetter, message: Delivery) => void | Promise<void>,
+  { signal, onProgress, beforeRemoval }: DiscardControl = {},
 ): Promise<Discarded> {
   const { filter, limit = Infinity, dryRun } = readSettings(selectionSchema, options);
   const matches = matcher(filter);
@@ -50,12 +56,13 @@ export async function discard(
       progress.matched += 1;
       counts.add(summary);
       if (!dryRun) {
-        await onDiscard(readWholeDeadLetter(delivery, summary));
+        await onDiscard(readWholeDeadLetter(delivery, summary), delivery);
         acks.push(ack);
       }
       return progress.matched < limit;
     },
     last() {
+      if (acks.length > 0) beforeRemoval?.();
       for (const ack of acks) ack();
       progress.discarded = acks.length;
     },

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { TextDecoder } from 'node:util';
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
@@ -156,12 +157,30 @@ const isLongId = (written: string) =>
  * @throws SyntaxError when the text is not JSON
  */
 export function parseJson(text: string): Json {
-  const exact = LONG_NUMBER.test(text)
-    ? replaceNumbers(text, (written) =>
-        isLongId(written) ? `"${written.replace(/\..*/, '')}"` : written,
-      )
-    : text;
-  return JSON.parse(exact) as Json;
+  return JSON.parse(quoteLongIds(text)) as Json;
+}
+
+export function quoteLongIds(json: string): string {
+  if (!LONG_NUMBER.test(json)) return json;
+  return replaceNumbers(json, (written) =>
+    isLongId(written) ? `"${written.replace(/\..*/, '')}"` : written,
+  );
+}
+
+/** Changes a body. Its numbers stay as they are written, also those that JavaScript would round. */
+export function rewriteBody(text: string, change: (body: Json | undefined) => Json): string {
+  const mark = randomUUID();
+  const marked = replaceNumbers(withoutOuterQuotes(text), (written) =>
+    isRounded(written) ? `"${mark}${written}"` : written,
+  );
+  const parts = JSON.stringify(change(parseBody(marked))).split(`"${mark}`);
+  return parts.map((part, at) => (at === 0 ? part : part.replace('"', ''))).join('');
+}
+
+/** Decodes JSON that was encoded twice, as `parseBody` does. */
+function withoutOuterQuotes(text: string): string {
+  const isTwice = /^\s*"/.test(text) && typeof parseBody(text) === 'object';
+  return isTwice ? (JSON.parse(text) as string) : text;
 }
 
 /** The same. JSON that was encoded twice is decoded twice. @returns undefined when the text is not JSON */

@@ -1,9 +1,8 @@
-import { randomUUID } from 'node:crypto';
-
 import { ValidationError } from '../core/errors';
 import { MAX_BODY_BYTES } from '../domain/names';
 import { messageSchema, type MessageSettings } from '../domain/settings';
-import { isRounded, parseBody, readText, replaceNumbers } from './body';
+import { parseBody, readText, rewriteBody } from './body';
+import { restoreCallbackUrls } from './callbackUrls';
 import { isForeign } from './decode';
 import type { Delivery } from '../domain/message';
 import { firstProblem } from '../core/validation';
@@ -20,7 +19,8 @@ export function patchBody(
   edit: JsonObject,
   reading: MessageSettings = messageSchema.parse({}),
 ): Buffer {
-  const edited = mergeInto(readText(delivery, MAX_BODY_BYTES) ?? '', edit);
+  const text = readText(delivery, MAX_BODY_BYTES) ?? '';
+  const edited = rewriteBody(text, (body) => mergeInto(body, edit));
   const result = readReference(parseBody(edited));
   if (!result.success && !isForeign(delivery.headers, reading)) {
     const { field, problem } = firstProblem(result.error);
@@ -45,12 +45,7 @@ export function hasDeadline(delivery: Delivery): boolean {
   return isObject(json) && json.deadline != null;
 }
 
-/** Numbers stay as they are written, also those that JavaScript would round. */
-function mergeInto(text: string, edit: JsonObject): string {
-  const mark = randomUUID();
-  const json = parseBody(
-    replaceNumbers(text, (written) => (isRounded(written) ? `"${mark}${written}"` : written)),
-  );
+function mergeInto(json: Json | undefined, edit: JsonObject): Json {
   const before = isObject(json) ? json : {};
   const claim = before.data_claim;
   if (claim != null && 'data' in edit && !('data_claim' in edit)) {
@@ -60,8 +55,7 @@ function mergeInto(text: string, edit: JsonObject): string {
       'Load the payload, dispatch a new task with the changed data, and discard the dead letter.',
     );
   }
-  const parts = JSON.stringify(merge(before, edit)).split(`"${mark}`);
-  return parts.map((part, at) => (at === 0 ? part : part.replace('"', ''))).join('');
+  return merge(before, restoreCallbackUrls(edit, before));
 }
 
 /** Builds the result from entries, so that a field named `__proto__` is one like any other. */

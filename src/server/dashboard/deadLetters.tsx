@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { truncate } from '../../core/text';
 import type { AuditEntry } from '../../deadLetters/auditLog';
 import type { Browsed, CauseCount } from '../../deadLetters/browse';
 import type { DeadLetter, DeadLetterSummary } from '../../deadLetters/deadLetter';
@@ -47,7 +48,7 @@ function wordsOf(deadLetter: AnyDeadLetter): string {
   // A message that names its task has its content in one of these.
   collect(deadLetter.task_id === null ? body : (data ?? ref));
   const text = words.join(', ').replace(/\s+/g, ' ').trim();
-  return text.length > MAX_WORDS ? `${text.slice(0, MAX_WORDS)}…` : text;
+  return text.length > MAX_WORDS ? `${truncate(text, MAX_WORDS)}…` : text;
 }
 
 /** What people know a task by: its ID, or its first words if that is a hash. */
@@ -140,6 +141,9 @@ export const DeadLetters: FC<DeadLettersProps> = (props) => {
 
 const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', discard: 'Discard' };
 
+/** Dead letters that can be downloaded at once. */
+export const MAX_DOWNLOAD = 10_000;
+
 interface ConfirmActionProps {
   readonly kind: ActionKind;
   readonly selection: Selection;
@@ -168,6 +172,8 @@ export const ConfirmAction: FC<ConfirmActionProps> = ({ kind, selection, count }
         <a href={selectionLink('download', selection)} download>
           Download them first
         </a>
+        {count > MAX_DOWNLOAD &&
+          ` (only the first ${figure(MAX_DOWNLOAD)}; agent-swarm dead-letters discard prints all)`}
       </p>
     )}
     <form method="post" action="act">

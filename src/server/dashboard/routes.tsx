@@ -11,9 +11,11 @@ import type { Child } from 'hono/jsx';
 import { secureHeaders } from 'hono/secure-headers';
 
 import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
+import { truncate } from '../../core/text';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readAuditLog } from '../../deadLetters/auditLog';
-import { browse, browseForDisplay, browseWhole } from '../../deadLetters/browse';
+import { browse, browseForDisplay, browseWhole, copyDeadLetters } from '../../deadLetters/browse';
+import { formatDeadLetterJson } from '../../deadLetters/copy';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
 import { cancelQueried } from '../../tasks/reportOutcome';
 import { withRedisOf } from '../../redis/client';
@@ -35,6 +37,7 @@ import {
   nameOf,
   selectionLink,
   shortened,
+  MAX_DOWNLOAD,
 } from './deadLetters';
 import { Layout, type DashboardSettings } from './layout';
 import { Overview } from './overview';
@@ -71,8 +74,6 @@ interface Env {
 const MAX_FORM_BYTES = 64 * 1024;
 /** Acts on the page of the log. */
 const MAX_LOGGED = 200;
-/** Dead letters that can be downloaded at once. */
-const MAX_DOWNLOAD = 10_000;
 
 // Read when the module is loaded: an upgrade of the package replaces its files while old code still runs.
 const STYLE = readFileSync(join(__dirname, 'style.css'), 'utf8');
@@ -239,12 +240,13 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
   app.get('/download', async (context) => {
     const selection = selectionOf(context.req.query());
     const source = await sourceOf(selection.queue);
-    const { deadLetters } = await browseWhole(source, {
-      filter: filterOf(selection),
-      limit: MAX_DOWNLOAD,
-    });
+    const all = { filter: filterOf(selection), limit: MAX_DOWNLOAD };
+    // The original messages have the tokens of callback URLs, so only those who may discard get them.
+    const deadLetters = mayAct(context)
+      ? await copyDeadLetters(source, all)
+      : (await browseWhole(source, all)).deadLetters;
     context.header('content-disposition', 'attachment; filename="dead-letters.ndjson"');
-    return context.text(deadLetters.map((one) => `${JSON.stringify(one)}\n`).join(''));
+    return context.text(deadLetters.map((one) => formatDeadLetterJson(one)).join(''));
   });
 
   app.get('/task', async (context) => {
@@ -389,7 +391,7 @@ async function readForm({ req }: Context): Promise<Record<string, string>> {
 function positive(field: string, text = ''): number {
   const value = Number(text);
   if (value > 0 && Number.isFinite(value)) return value;
-  throw new ValidationError(field, `is "${text.slice(0, 80)}", not a number above 0`, RELOAD);
+  throw new ValidationError(field, `is "${truncate(text, 80)}", not a number above 0`, RELOAD);
 }
 
 const actionKind = (given: string | undefined): ActionKind =>

@@ -169,7 +169,7 @@ export const TaskPage: FC<TaskPageProps> = (props) => {
       {report.result_omitted && (
         <p>Omitted from the result: {formatOmission(report.result_omitted)}</p>
       )}
-      {deadLetter && <Json title="Content" value={deadLetter.body} />}
+      {deadLetter && <Json title="Content" value={deadLetter.body_json ?? deadLetter.body} />}
       {deadLetter && <Json title="Headers" value={deadLetter.headers} />}
       {deadLetter?.stack && <Json title="Stack" value={deadLetter.stack} />}
     </>

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 
 import { readCallbackSettings } from '../../../src/callbacks/urls';
+import type { DeadLetterCopy } from '../../../src/deadLetters/copy';
 import { withRedisOf } from '../../../src/redis/client';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { getTask } from '../../../src/tasks/getTask';
@@ -204,7 +205,8 @@ test('a token in a callback URL is hidden in the dead letter, and still sent aft
   const { post } = await startApi(CLIENTS);
   await post('shop', task('7', 'shop?token=abc123'));
   await world.plain.waitForDepth('work.dead', 1);
-  await replayed(world, {});
+  // An edit that was made from the shown body.
+  await replayed(world, { edit: { ref: 'page:2', callback_url: at('shop?***') } });
   await receiver.waitFor(2);
   expect(received()).toEqual(Array(2).fill('/shop?token=abc123 7 shop shop'));
   await world.plain.waitForDepth('work.dead', 1);
@@ -212,6 +214,11 @@ test('a token in a callback URL is hidden in the dead letter, and still sent aft
   const { out } = await runCli(['dead-letters', 'discard', 'work', '--all', ...servers]);
   expect(JSON.parse(out)).toMatchObject({ body: { callback_url: at('shop?***') } });
   expect(out).not.toContain('abc123');
+  const { original } = JSON.parse(out) as DeadLetterCopy;
+  const [recipient] = original.headers['x-swarm-callbacks'] as [{ value: string }];
+  for (const base64 of [original.body_base64, recipient.value]) {
+    expect(Buffer.from(base64, 'base64').toString()).toContain(at('shop?token=abc123'));
+  }
 });
 
 test('no secret is in Redis or in a message while a callback is pending', async () => {

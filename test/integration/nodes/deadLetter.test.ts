@@ -97,7 +97,11 @@ describe('Dead Letter', () => {
     const dry = await jsons('discard', { ...chosen, options: { dryRun: true } });
     expect(dry).toMatchObject([{ matched: 2, discarded: 0, dead_letters: [] }]);
     expect(await jsons('discard', { ...chosen, options: { maxDeadLetters: 1 } })).toMatchObject([
-      { matched: 1, discarded: 1, dead_letters: [{ body: { task_id: 'a' } }] },
+      {
+        matched: 1,
+        discarded: 1,
+        dead_letters: [{ body: { task_id: 'a' }, original: { body_base64: expect.any(String) } }],
+      },
     ]);
     expect(await jsons('replay', { deadLetters: 'all', options: { dryRun: true } })).toMatchObject([
       { matched: 2, replayed: 0 },

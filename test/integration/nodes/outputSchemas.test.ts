@@ -15,7 +15,7 @@ const WRITE = Boolean(process.env.AGENT_SWARM_WRITE);
 const RATE_LIMIT = { rateLimit: { __rl: true, mode: 'name', value: 'openai' } };
 
 /** Fields whose names within come from tasks, not from the pack. */
-const VARYING = ['groups', 'headers', 'body'];
+const VARYING = ['groups', 'headers', 'body', 'properties'];
 
 interface Schema {
   readonly type: string;

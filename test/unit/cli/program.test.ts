@@ -23,7 +23,7 @@ test('--help lists the commands, and --version prints the version', async () => 
 test('an entry of the log is one line of JSON, whatever its names contain', () => {
   const entry = { act: 'discard', by: 'eve\n{"act":"replay"}\u009b2J\u2028' };
   const text = formatJson(entry);
-  expect(text).toMatch(/^[ -~\u2028]+\n$/);
+  expect(text).toMatch(/^[ -~]+\n$/);
   expect(JSON.parse(text)).toEqual(entry);
 });
 

@@ -1,4 +1,5 @@
-import { type DeadLetter, discard } from '../../../../src';
+import { type DeadLetter, discard, readOriginal } from '../../../../src';
+import { isTool } from '../../../internals/execution';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
 
@@ -16,7 +17,7 @@ export const discardOperation = deadQueueOperation({
     'Remove a failed task permanently. Only for a task that is no longer needed, such as a test.',
   fields: selectionFields,
   options: changeOptions('10,000 by default and at most.'),
-  async forItem(item, { queue, ofTask, isRepeat, log }) {
+  async forItem(item, { queue, ofTask, isRepeat, log }, context) {
     const { maxDeadLetters = MAX } = item.options;
     const filter = selectionOf(item);
     const options = {
@@ -26,8 +27,10 @@ export const discardOperation = deadQueueOperation({
     };
     if (isRepeat(options)) return [];
     const deadLetters: DeadLetter[] = [];
-    const { discarded, matched, groups } = await discard(queue, options, (deadLetter) => {
-      deadLetters.push(deadLetter);
+    const { discarded, matched, groups } = await discard(queue, options, async (shown, message) => {
+      // The original has the tokens of callback URLs, which an LLM must not get. Payloads stay in Redis.
+      const copy = isTool(context) ? shown : { ...shown, original: await readOriginal(message) };
+      deadLetters.push(copy);
     });
     if (discarded > 0) await log('discard', { ...filter, discarded });
     return [{ discarded, matched, groups, dead_letters: deadLetters }];

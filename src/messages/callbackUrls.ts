@@ -1,0 +1,70 @@
+/** Callback URLs in messages as people see them: without the query and login, which often hold a token. */
+import { isObject, type Json, type JsonObject } from '../core/json';
+import { maskProse } from '../core/mask';
+import type { Headers } from '../domain/message';
+import { HEADER } from '../domain/names';
+
+const maskUrl = (url: string): string =>
+  url.replace(/^([^/?]*\/\/)[^/?]*@/, '$1***@').replace(/^([^?]*\?)[^]+/, '$1***');
+
+/** A recipient is the URL, followed by the client and the task ID. */
+const maskRecipient = (recipient: Json): Json =>
+  typeof recipient === 'string' ? recipient.replace(/^[^\s#]+/, maskUrl) : recipient;
+
+export function maskCallbackHeader(headers: JsonObject): JsonObject {
+  const recipients = headers[HEADER.callbacks];
+  if (recipients === undefined) return headers;
+  const shown = Array.isArray(recipients)
+    ? recipients.map(maskRecipient)
+    : maskRecipient(recipients);
+  return { ...headers, [HEADER.callbacks]: shown };
+}
+
+/**
+ * Without callback recipients, `callback_url` is a field for the workflow, and only recognisable secrets are masked.
+ *
+ * @param body a task, a list of tasks, the run of a conversation, or a text that could not be parsed
+ */
+export function maskCallbackUrls(body: Json, headers: Readonly<Headers>): Json {
+  const hide = HEADER.callbacks in headers ? maskUrl : maskProse;
+  const inner = (task: Json) => maskCallbackUrls(task, headers);
+  if (typeof body === 'string') {
+    return body.replace(
+      /(callback_url[\\"']{0,8}\s{0,20}[:=]\s{0,20}[\\"']{0,8})([^\s"']+)/g,
+      (_whole, name: string, url: string) => name + hide(url),
+    );
+  }
+  if (Array.isArray(body)) return body.map(inner);
+  if (!isObject(body)) return body;
+  const { callback_url: url, data } = body;
+  return {
+    ...body,
+    ...(typeof url === 'string' && { callback_url: hide(url) }),
+    ...(isObject(data) &&
+      Array.isArray(data.messages) && {
+        data: { ...data, messages: data.messages.map(inner) },
+      }),
+  };
+}
+
+/** An edit that was made from the shown body repeats its masked URLs. They must not replace the real ones. */
+export function restoreCallbackUrls(edit: Json, before: Json | undefined): Json {
+  if (Array.isArray(edit) && Array.isArray(before)) {
+    // The edit may have removed or reordered the messages of a conversation.
+    const idOf = (entry: Json) => (isObject(entry) ? entry.task_id : undefined);
+    return edit.map((entry, at) => {
+      const same = [before[at] ?? null, ...before].find((one) => idOf(one) === idOf(entry));
+      return restoreCallbackUrls(entry, same);
+    });
+  }
+  if (!isObject(edit) || !isObject(before)) return edit;
+  const entries = Object.entries(edit).map(([name, value]): [string, Json] => {
+    const real = before[name];
+    const isMasked =
+      name === 'callback_url' &&
+      typeof real === 'string' &&
+      [maskUrl, maskProse].some((hide) => hide(real) === value);
+    return [name, isMasked ? real : restoreCallbackUrls(value, real)];
+  });
+  return Object.fromEntries(entries);
+}
