@@ -89,7 +89,7 @@ const descriptions = async () => {
   await rm('dist/methods', { recursive: true });
 };
 
-/** npm does it for those who install; in a clone npx starts the file itself. */
+/** npm does it for those who install; in a clone nothing else does. */
 const program = () => chmod('dist/src/cli/main.js', 0o755);
 
 module.exports = { assets, clean, descriptions, indent, program };

@@ -16,11 +16,11 @@ function readManifest(): Manifest {
 
 /**
  * The address of a page of the manual, in the version that is installed. The release enters the repository into
- * package.json. A package without it names its page on npm, which shows the README.
+ * package.json. Without it the link leads to n8n's own help: the page on npm could belong to someone else.
  */
 export function manualPage(page: string, manifest = readManifest()): string {
-  const { name, version, repository } = manifest;
-  if (!repository) return `https://www.npmjs.com/package/${name}`;
+  const { version, repository } = manifest;
+  if (!repository) return 'https://docs.n8n.io/credentials/';
   const address = repository.url.replace(/^git\+/, '').replace(/\.git$/, '');
   return `${address}/blob/v${version}/docs/${page}`;
 }

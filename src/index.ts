@@ -207,6 +207,7 @@ export { KnownTasks } from './tasks/knownTasks';
 export {
   consumedQueues,
   howToMove,
+  listDeadLettersCommand,
   isConsumed,
   queueIdOfQueue,
 } from './queues/queues';

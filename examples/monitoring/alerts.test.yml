@@ -172,7 +172,7 @@ tests:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
               summary: 'Tasks of q failed for good'
-              action: 'agent-swarm dead-letters list q'
+              action: "agent-swarm dead-letters list -- 'q'"
       - eval_time: 40m
         alertname: AgentSwarmDeadLetters
         exp_alerts: []

@@ -78,7 +78,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Tasks of {{ $labels.queue }} failed for good'
-          action: 'agent-swarm dead-letters list {{ $labels.queue }}'
+          action: >-
+            agent-swarm dead-letters list -- '{{ reReplaceAll "'" `'\''` $labels.queue }}'
       - alert: AgentSwarmCrashes
         expr: increase(agent_swarm_tasks_crashes_total[15m]) > 3
         labels: { severity: warning }

@@ -1,4 +1,4 @@
-# Scrapes `npx n8n-nodes-agent-swarm serve --metrics 127.0.0.1:9464` and loads the alerts beside it.
+# Scrapes `agent-swarm serve --metrics 127.0.0.1:9464` and loads the alerts beside it.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

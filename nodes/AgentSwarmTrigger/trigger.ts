@@ -15,6 +15,7 @@ import {
   type EventName,
   formatError,
   howToMove,
+  listDeadLettersCommand,
   previewJson,
   previewMessage,
   rateLimiterFor,
@@ -183,9 +184,7 @@ function describeLeft(left: ConsumerEvents['queue_left'], queue: string): string
     ...(isBound ? ['The earlier queue still gets messages: remove its bindings.'] : []),
     ...(waiting > 0 ? [`${waiting} tasks wait in it. ${howToMove(left.queue, queue)}`] : []),
     ...(deadLetters > 0
-      ? [
-          `It has ${deadLetters} dead letters: npx n8n-nodes-agent-swarm dead-letters list ${left.queue}`,
-        ]
+      ? [`It has ${deadLetters} dead letters: ${listDeadLettersCommand(left.queue)}`]
       : []),
   ].join(' ');
 }

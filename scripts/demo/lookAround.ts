@@ -1,3 +1,4 @@
+import { shellWord } from '../../src/core/commands';
 import type { ExecutionRecord } from '../../test/support/n8nApi';
 import { OWNER } from '../../test/support/n8nHttp';
 import type { DemoSettings } from './settings';
@@ -52,9 +53,9 @@ export function topCommand(
 ): string {
   return [
     'env -u RABBITMQ_MANAGEMENT_URL',
-    ...(places.rabbitmq.kind === 'own' ? [`RABBITMQ_URL=${servers.rabbitmq.url}`] : []),
-    ...(places.redis.kind === 'own' ? [`REDIS_URL=${servers.redis.url}`] : []),
-    'npx n8n-nodes-agent-swarm top',
+    ...(places.rabbitmq.kind === 'own' ? [`RABBITMQ_URL=${shellWord(servers.rabbitmq.url)}`] : []),
+    ...(places.redis.kind === 'own' ? [`REDIS_URL=${shellWord(servers.redis.url)}`] : []),
+    'node dist/src/cli/main.js top',
     ...(names.keyPrefix === 'swarm' ? [] : [`--prefix ${names.keyPrefix}`]),
   ].join(' ');
 }

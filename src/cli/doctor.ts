@@ -141,7 +141,7 @@ function n8nFindings(
   const found = new Findings(source);
   if (!Object.keys(env).some((name) => name.startsWith('N8N_') || name === 'EXECUTIONS_MODE')) {
     found.add('unknown', 'n8n_settings', 'There are no environment variables of n8n.', {
-      hint: 'Set the same variables as for n8n: run the doctor in its container (docker exec --workdir /home/node/.n8n/nodes n8n npx n8n-nodes-agent-swarm doctor ...), or pass a file with --n8n-env.',
+      hint: 'Set the same variables as for n8n: run the doctor in its container (docker exec n8n /home/node/.n8n/nodes/node_modules/.bin/agent-swarm doctor ...), or pass a file with --n8n-env.',
     });
     return found.all;
   }

@@ -1,5 +1,5 @@
 import { listNames } from '../queues/missingTopology';
-import { howToMove } from '../queues/queues';
+import { howToMove, listDeadLettersCommand } from '../queues/queues';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
 import {
   type AlertCheck,
@@ -190,7 +190,7 @@ function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext)
     limit: 1,
     hint:
       replacedBy === undefined
-        ? 'Check that n8n runs and that the workflow is published. npx n8n-nodes-agent-swarm doctor finds more causes.'
+        ? 'Check that n8n runs and that the workflow is published. agent-swarm doctor finds more causes.'
         : `Its trigger consumes "${replacedBy}" now. ${howToMove(queue, replacedBy)}`,
   };
   if (consumers === undefined) {
@@ -215,7 +215,7 @@ function missingTopology({ queue, missing }: QueueSnapshot, { snapshot }: RuleCo
     text: missing
       ? `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`
       : `No trigger of queue "${queue}" reports a missing queue or exchange.`,
-    hint: 'Create it: import the output of npx n8n-nodes-agent-swarm topology export, and exempt these queues from expiry policies. Tasks that need it wait until then.',
+    hint: 'Create it: import the output of agent-swarm topology export, and exempt these queues from expiry policies. Tasks that need it wait until then.',
   };
 }
 
@@ -269,7 +269,7 @@ function deadLetters(
 ): RuleResult {
   const { queue, deadQueue, deadLetters: level, counts } = seen;
   const text = `Dead letters in queue "${deadQueue}": ${level ?? 0}.`;
-  const hint = `Read them with Dead Letter: Get Many or npx n8n-nodes-agent-swarm dead-letters list ${queue}, fix the cause, and replay them.`;
+  const hint = `Use Dead Letter: Get Many or ${listDeadLettersCommand(queue, deadQueue)} to read them, then fix the cause and replay them.`;
   if (level === undefined) return { condition: 'unknown', text, hint };
   const now = snapshot.at.getTime();
   const note = earlier.notes.get(alertIdOf('dead_letters', queue));
@@ -344,7 +344,7 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleConte
     limit: 0,
     beginMs: settings.stalledMs,
     text: `Tasks waiting in queue "${queue}": ${ready ?? 0}. Consumers: ${consumers ?? 0}.`,
-    hint: "The consumers take no tasks. Either running executions fill every slot or their tenant's limit (see Executions in n8n), or the process hangs. npx n8n-nodes-agent-swarm doctor compares Prefetch with the slots of the workers.",
+    hint: "The consumers take no tasks. Either running executions fill every slot or their tenant's limit (see Executions in n8n), or the process hangs. agent-swarm doctor compares Prefetch with the slots of the workers.",
   };
   if (ready === 0 || consumers === 0) return { ...common, condition: 'ok' };
   const before = earlier.snapshot?.queues.find((one) => one.queue === queue && one.vhost === vhost);

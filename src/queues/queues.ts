@@ -1,4 +1,5 @@
 import { ValidationError } from '../core/errors';
+import { shellCommand } from '../core/commands';
 import { deadQueueOf, type Delays, laneOf } from '../domain/names';
 import type { BrokerSettings, ConsumerSettings } from '../domain/settings';
 import type { RedisClient } from '../redis/client';
@@ -238,8 +239,16 @@ function readReport(text: string | undefined, now: number): QueueReport | undefi
 }
 
 /** For people: how to move the tasks of a queue that its trigger has left. */
-export const howToMove = (from: string, to: string): string =>
-  `To move them: npx n8n-nodes-agent-swarm dead-letters replay ${from} --dead-queue ${from} --to ${to} --all --yes`;
+export function howToMove(from: string, to: string): string {
+  const options = { 'dead-queue': from, to, all: true, yes: true } as const;
+  return `To move them: ${shellCommand('agent-swarm dead-letters replay', [from], options)}`;
+}
+
+/** The command that lists the dead letters of a queue. */
+export function listDeadLettersCommand(queue: string, deadQueue = deadQueueOf(queue)): string {
+  const options = deadQueue === deadQueueOf(queue) ? {} : { 'dead-queue': deadQueue };
+  return shellCommand('agent-swarm dead-letters list', [queue], options);
+}
 
 /** Notes that the trigger of a queue consumes another one now. A consumer that starts registers the queue anew. */
 export async function replaceQueue(

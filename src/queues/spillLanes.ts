@@ -14,7 +14,7 @@ export interface SpillLaneState {
 export const SHORTAGE_REMEDIES: Readonly<Record<LaneShortage, string>> = {
   all_in_use: 'All lanes are in use: raise Spill Lanes in the trigger.',
   not_declared:
-    'The trigger cannot declare or use them: import the output of "npx n8n-nodes-agent-swarm topology export", and allow its user to read the lanes and to write to amq.default.',
+    'The trigger cannot declare or use them: import the output of "agent-swarm topology export", and allow its user to read the lanes and to write to amq.default.',
   consumer_timeout:
     'Task Timeout does not fit into Broker Consumer Timeout, which applies to lanes: raise consumer_timeout in RabbitMQ and enter it there.',
 };

@@ -8,6 +8,7 @@ import {
 import type { Outgoing } from '../domain/message';
 import type { BrokerSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError, type Matcher } from '../core/socketErrors';
+import { shellCommand } from '../core/commands';
 
 const PORTS = 'RabbitMQ takes AMQP on 5672, or on 5671 with TLS; 15672 is its management page.';
 const RETRIED = 'The connection is retried automatically.';
@@ -110,7 +111,8 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     code: 'vhost_not_found',
     problem: ({ where, vhost }) =>
       `The virtual host "${vhost}" does not exist on RabbitMQ at ${where}.`,
-    hint: ({ vhost }) => `Correct Virtual Host, or create it: rabbitmqctl add_vhost "${vhost}".`,
+    hint: ({ vhost }) =>
+      `Correct Virtual Host, or run ${shellCommand('rabbitmqctl add_vhost', [vhost])} to create it.`,
   },
   {
     seen: closedWith('530', /^access to vhost '.*' refused for user '/s),
@@ -118,7 +120,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     problem: ({ where, username, vhost }) =>
       `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}": the user has no permissions in it.`,
     hint: ({ username, vhost }) =>
-      `Correct Virtual Host, or grant the permissions: rabbitmqctl set_permissions -p "${vhost}" "${username}" ".*" ".*" ".*".`,
+      `Correct Virtual Host, or run ${shellCommand('rabbitmqctl set_permissions', [username, '.*', '.*', '.*'], { vhost })} to grant the permissions.`,
   },
   {
     seen: closedWith('530'),

@@ -13,6 +13,7 @@ import {
 } from '../core/errors';
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
+import { shellCommand } from '../core/commands';
 import type { BrokerIdentity } from './connection';
 
 /** The arguments of a queue, and the policies that apply to it. */
@@ -257,7 +258,7 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     code: 'permission_denied',
     problem: ({ managementUrl, username }) =>
       `${NAME} at ${managementUrl} knows user "${username}", but the user has no tag that allows access.`,
-    hint: ({ username }) => `Add the tag: rabbitmqctl set_user_tags "${username}" management.`,
+    hint: ({ username }) => `Run ${tagCommand(username)} to add the tag.`,
   },
   {
     seen: /^HTTP 40[13] .*via localhost/is,
@@ -272,7 +273,7 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     problem: ({ managementUrl, username }) =>
       `${NAME} at ${managementUrl} refused user "${username}".`,
     hint: ({ username, vhost }) =>
-      `Check Username and Password, which are used here, too; the user needs permissions in virtual host "${vhost}" and the tag management: rabbitmqctl set_user_tags "${username}" management.`,
+      `Check Username and Password, which are used here, too; the user needs permissions in virtual host "${vhost}" and the tag management. Run ${tagCommand(username)} to add the tag.`,
   },
   {
     seen: /^HTTP 3\d\d (\S+)/,
@@ -314,3 +315,7 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     hint: 'Check Management URL. A firewall, or another kind of server at this port, does not answer.',
   },
 ];
+
+function tagCommand(username: string): string {
+  return shellCommand('rabbitmqctl set_user_tags', [username, 'management']);
+}

@@ -2,6 +2,7 @@ import { connect } from 'node:net';
 import type { Redis } from 'ioredis';
 
 import { type AgentSwarmError, RejectedError, UnavailableError } from '../core/errors';
+import { shellWord } from '../core/commands';
 import type { RedisSettings } from '../domain/settings';
 import { openSingleClient } from './connection';
 import { type Target, type Endpoint, redisCause } from './errors';
@@ -103,7 +104,7 @@ async function primariesOf(client: Redis, { host, port }: Endpoint): Promise<End
   throw new UnavailableError(
     'disconnected',
     `The node ${host}:${port} reports that its Cluster is down.`,
-    `Check that a running node serves each slot: redis-cli --cluster check ${host}:${port}.`,
+    `Run redis-cli --cluster check ${shellWord(`${host}:${port}`)} to check that a running node serves each slot.`,
   );
 }
 

@@ -6,6 +6,7 @@ import {
 } from '../core/errors';
 import type { RedisSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
+import { redisWord } from '../core/commands';
 
 export interface Endpoint {
   readonly host: string;
@@ -239,13 +240,14 @@ function userOf({ by, settings }: ErrorReply): string {
 /** The command that grants everything harmless on the keys and channels of the prefix, and nothing elsewhere. */
 function grantHint(reply: ErrorReply): string {
   const { by, settings } = reply;
-  const user = userOf(reply) || 'default';
-  if (by === 'sentinel') return `Grant it: ACL SETUSER ${user} +sentinel.`;
+  const user = redisWord(userOf(reply) || 'default');
+  if (by === 'sentinel')
+    return `Grant it at the prompt of redis-cli: ACL SETUSER ${user} +sentinel.`;
   const { kind, prefix } = settings;
   // Before 7.0 all of CLUSTER counts as dangerous.
   const cluster = kind === 'cluster' ? ' +cluster|slots +cluster|info' : '';
   // "resetkeys", because a pattern cannot be added to "all keys".
-  return `Grant what is harmless on its prefix, and nothing elsewhere: ACL SETUSER ${user} resetkeys ~${prefix}:* resetchannels &${prefix}:* +@all -@admin -@dangerous +info${cluster}.`;
+  return `Grant what is harmless on its prefix, and nothing elsewhere, at the prompt of redis-cli: ACL SETUSER ${user} resetkeys ${redisWord(`~${prefix}:*`)} resetchannels ${redisWord(`&${prefix}:*`)} +@all -@admin -@dangerous +info${cluster}.`;
 }
 
 /** Without the code of a missing permission and the place in the script, which do not help a person. */

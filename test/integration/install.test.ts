@@ -81,9 +81,10 @@ async function expectToWork(installed: string, task: string): Promise<void> {
   await Promise.race([settled, plain.waitForConsumers('work', 1, 30_000)]);
   await plain.publish('work', { task_id: task, intent: 'extract' });
   await settled;
-  const program = join('node_modules', '.bin', 'agent-swarm');
+  // As the manual starts it.
+  const env = { PATH: `${process.env.PATH ?? ''}:${join(installed, 'node_modules', '.bin')}` };
   const flags = [...redisFlags(integrationServers().redis), `--prefix=${world.keys.prefix}`];
-  const found = await node([program, 'task', task, '--json', ...flags]);
+  const { stdout: found } = await run('agent-swarm', ['task', task, '--json', ...flags], { env });
   expect(JSON.parse(found)).toMatchObject([{ key: task, state: 'done' }]);
 }
 

@@ -160,7 +160,7 @@ describe('the package', () => {
     expect(packed.unpackedSize).toBeLessThan(2_200_000);
   });
 
-  it('has the program agent-swarm, which npx also finds by the name of the package', async () => {
+  it('has the program agent-swarm, also under the name of the package', async () => {
     const { bin } = manifest;
     expect(Object.keys(bin).sort()).toEqual(['agent-swarm', manifest.name]);
     for (const file of Object.values(bin)) {

@@ -131,6 +131,6 @@ test('the suggested top command takes from the shell only the URL that a flag ha
   };
   const places = { rabbitmq: OWN, redis: URL };
   expect(topCommand({ servers, names: chooseNames(places) }, places)).toMatch(
-    /^env -u RABBITMQ_MANAGEMENT_URL RABBITMQ_URL=amqp:\/\/127\.0\.0\.1:1 npx \S+ top --prefix demo-\w+$/,
+    /^env -u RABBITMQ_MANAGEMENT_URL RABBITMQ_URL=amqp:\/\/127\.0\.0\.1:1 node dist\/src\/cli\/main\.js top --prefix demo-\w+$/,
   );
 });

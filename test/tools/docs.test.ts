@@ -26,7 +26,7 @@ const commandsIn = (text: string) =>
     .flatMap((block) => block.replace(/\\\n\s*/g, '').split('\n'))
     .map((line) => line.replace(/\s+#.*/, '').trim())
     // The program, called in a container.
-    .map((line) => line.replace(/^docker (compose )?exec (.* )?n8n (?=npx |agent-swarm )/, ''));
+    .map((line) => line.replace(/^docker (compose )?exec (.* )?n8n (\S+\/)?(?=agent-swarm )/, ''));
 
 /** What the program says about a command, or that there is none. */
 async function helpOf(words: readonly string[]): Promise<string> {
@@ -76,9 +76,9 @@ describe.each(PAGES)('in %s', (page) => {
   });
 
   test('commands of agent-swarm exist, with their options', async () => {
-    const inline = matchesIn(text, /`(?:npx )?([\w-]*agent-swarm [a-z][^`\n]*)`/g);
+    const inline = matchesIn(text, /`(agent-swarm [a-z][^`\n]*)`/g);
     const all = [...commandsIn(text), ...inline];
-    for (const command of all.filter((one) => /^(npx )?[\w-]*agent-swarm [a-z]/.test(one))) {
+    for (const command of all.filter((one) => /^agent-swarm [a-z]/.test(one))) {
       const [plain = ''] = command.replace(/^.*?agent-swarm /, '').split(/ (?=-)| [|<.]/);
       const words = plain.split(' ');
       const help = await helpOf(words);

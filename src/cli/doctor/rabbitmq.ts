@@ -14,6 +14,7 @@ import {
   queuesOfCluster,
   type RegisteredQueue,
   spillLanesOf,
+  listDeadLettersCommand,
 } from '../../queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
@@ -102,7 +103,7 @@ function checkQueue(
   const deadLetters = queues.get(dead)?.ready ?? 0;
   if (consumers !== undefined && deadLetters > 0) {
     found.add('warning', 'dead_letters', `Dead letters of queue "${queue}": ${deadLetters}.`, {
-      hint: `npx n8n-nodes-agent-swarm dead-letters list ${queue}`,
+      hint: listDeadLettersCommand(queue, dead),
     });
   }
 }

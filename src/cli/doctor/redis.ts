@@ -9,7 +9,12 @@ import { MAX_SHARE } from '../../payloads/payloads';
 import { readServerInfoOfEach, type ServerInfo } from '../../redis/check';
 import type { RedisClient } from '../../redis/client';
 import { sampleKeys } from '../../redis/sampleKeys';
-import { queuesOf, type RegisteredQueue, readOutage } from '../../queues/queues';
+import {
+  queuesOf,
+  type RegisteredQueue,
+  readOutage,
+  listDeadLettersCommand,
+} from '../../queues/queues';
 import { type Finding, Findings } from './findings';
 
 /** Settings of Redis or Valkey that break a guarantee. */
@@ -177,7 +182,7 @@ export async function claimFindings(
     if (dead !== deadQueueOf(queue)) {
       // A dead-letter queue that the pack did not declare may have a delivery limit, and each read counts.
       found.add('unknown', 'claim_ttl', `Dead letters in "${dead}" were not read.`, {
-        hint: `npx n8n-nodes-agent-swarm dead-letters list ${queue} --dead-queue ${dead}`,
+        hint: listDeadLettersCommand(queue, dead),
       });
       continue;
     }

@@ -175,7 +175,7 @@ describe('the test of the credential for RabbitMQ', () => {
     );
     const login = { username: 'homeless', password: 'pw' };
     expect((await press('RabbitMQ', port, login)).message).toMatch(
-      /the user has no permissions in it.*rabbitmqctl set_permissions -p "\/" "homeless"/,
+      /the user has no permissions in it.*rabbitmqctl set_permissions homeless '\.\*' '\.\*' '\.\*' --vhost \/ /,
     );
   });
 });

@@ -96,7 +96,7 @@ describe('the test button of "Agent Swarm RabbitMQ" with a Management URL', () =
     [
       'the user has no tag',
       ({ plainUrl }) => [plainUrl, { username: 'untagged', password: 'pw' }],
-      /has no tag that allows access.*rabbitmqctl set_user_tags "untagged" management/,
+      /has no tag that allows access.*rabbitmqctl set_user_tags untagged management/,
     ],
     [
       'AMQP answers',

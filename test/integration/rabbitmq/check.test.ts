@@ -57,7 +57,7 @@ test.each<[string, Given, string, RegExp]>([
     'a missing virtual host',
     { vhost: 'not-there' },
     'vhost_not_found',
-    /does not exist.*rabbitmqctl add_vhost "not-there"/,
+    /does not exist.*rabbitmqctl add_vhost not-there /,
   ],
   [
     'a host name that cannot be resolved',

@@ -12,8 +12,8 @@ test('the help link of a released package leads to the page of the manual in the
   );
 });
 
-test('the help link of a package without a repository leads to its page on npm', () => {
+test('the help link of a package without a repository leads to n8n, not to a name that anyone can register', () => {
   expect(manualPage('servers.md', { ...RELEASED, repository: undefined })).toBe(
-    'https://www.npmjs.com/package/n8n-nodes-agent-swarm',
+    'https://docs.n8n.io/credentials/',
   );
 });
