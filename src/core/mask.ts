@@ -29,8 +29,8 @@ interface Rule {
 
 /** Words that follow "token" or "password" in ordinary sentences. */
 const COMMON_WORDS = new Set(
-  `accepted authentication authorization budget cannot changed counts credentials denied endpoint exceeded exchange
-  expected expired expires failed format header identifier incorrect invalid length limits malformed mismatch missing
+  `accepted authentication authorization budget cannot certificates changed counts credentials denied endpoint exceeded exchange
+  expected expired expires failed finished format header identifier incorrect invalid length limits malformed mismatch missing
   pending provided received refresh refreshed rejected request required response revoked scheme should signature supplied
   tokens undefined unknown updated validation verification`.split(/\s+/),
 );
@@ -39,10 +39,15 @@ const COMMON_WORDS = new Set(
 const bare = (value: string) => value.replace(/[.:!?)]{1,3}$/, '');
 const isCommonWord = (value: string) => COMMON_WORDS.has(bare(value).toLowerCase());
 
-const NAME_PART = /^(?:\p{Lu}?\p{Ll}{0,20}|\p{Lu}{1,12}|[a-z]?\d{1,10}[a-z]?)$/u;
+const NAME_PART =
+  /^(?:\p{Ll}{0,20}(?:\p{Lu}\p{Ll}{2,19}){0,4}|\p{Lu}{1,12}|[a-zA-Z]?\d{1,10}[a-z]?)$/u;
+const UNPRONOUNCEABLE = /[b-df-hj-np-tv-xz]{5}/;
 
 /** Words and numbers, such as `information`, `2026-11-03` or `report-q3.pdf`. */
-const isName = (value: string) => value.split(/[-_./:]/).every((part) => NAME_PART.test(part));
+const isName = (value: string) =>
+  value
+    .split(/[-_./:]/)
+    .every((part) => NAME_PART.test(part) && !(part.length > 11 && UNPRONOUNCEABLE.test(part)));
 
 const EXTENSION = /^\.[a-z][a-z\d]{1,4}\b/;
 
@@ -59,8 +64,10 @@ function isCredentialOfScheme({ label, value, isProse }: Match): boolean {
   if (scheme === 'basic' && /^[ -9;-~]*:[ -~]*$/.test(Buffer.from(value, 'base64').toString())) {
     return true;
   }
-  if (scheme === 'basic' || scheme === 'digest') return !isProse && !isName(value);
-  if (isCommonWord(value)) return false;
+  if (scheme === 'digest' && isProse) return false;
+  if (scheme === 'basic' || scheme === 'digest') return !isName(value);
+  // In "token usage: 1200", the next word is a label itself.
+  if (isCommonWord(value) || /^[a-z]+:$/i.test(value)) return false;
   return !isProse || label.startsWith('Bearer') || !isName(value);
 }
 
@@ -69,7 +76,7 @@ function isNamedSecret({ label, value, isProse }: Match): boolean {
   // Only `name: value` also occurs in sentences.
   if (!/^[\w -]+:\s/.test(label)) return true;
   if (isCommonWord(value)) return false;
-  return !isProse || /^pass[wp]|^pwd|key/i.test(label) || !isName(bare(value));
+  return !isProse || /^(?:[-_]|pass[wp]|pwd)|key/i.test(label) || !isName(bare(value));
 }
 
 /** Exported for the test that measures each pattern. */
@@ -107,7 +114,7 @@ export const MASK_RULES: readonly Rule[] = [
   // A named value in JSON, a header or a sentence, also within longer names such as MYSQL_PASSWORD, but not in "bypass".
   {
     pattern:
-      /((?:(?<![a-z\d])(?:authorization|(?:subscription|private)[-_]?key|pass|pwd)|pass(?:word|wd|phrase)|secret(?:[-_]?(?:access[-_]?)?key)?|api[-_ ]?key|token)\\{0,16}["']?\s{0,20}[:=]\s{0,20}(?:\\{0,16}["'])?)(?!(?:Bearer|Basic|Digest|Token|ApiKey) )((?<=")[^\s",;}][^\r\n"]{5,}|[^\s"',;&}]{6,})/gi,
+      /((?:(?<![a-z\d])(?:authorization|(?:subscription|private)[-_]?key|pass|pwd)|[-_]?(?:pass(?:word|wd|phrase)|secret(?:[-_]?(?:access[-_]?)?key)?|api[-_ ]?key|token))\\{0,16}["']?\s{0,20}[:=]\s{0,20}(?:\\{0,16}["'])?)(?!(?:Bearer|Basic|Digest|Token|ApiKey) )((?<=")[^\s",;}][^\r\n"]{5,}|[^\s"',;&}]{6,})/gi,
     decide: isNamedSecret,
   },
   // JSON Web Tokens.
@@ -130,13 +137,14 @@ export const MASK_RULES: readonly Rule[] = [
   },
   {
     pattern: /(\b(?:key|secret)(?: is|:)? )([\w/+-]{32,})/gi,
-    decide: ({ value }) => /^[a-z\d]+$/i.test(value) && hasLetterAndDigit(value),
+    decide: ({ value }) =>
+      looksRandom(value) || (/^[a-z\d]+$/i.test(value) && hasLetterAndDigit(value)),
   },
   {
-    pattern: /()(\b\w{32,})/g,
-    decide: ({ value, next, isProse }) =>
+    pattern: /(\/?)(\b\w{32,})/g,
+    decide: ({ label: slash, value, next, isProse }) =>
       !value.includes('_') &&
-      (isProse ? looksRandom(value) && !EXTENSION.test(next) : hasLetterAndDigit(value)),
+      (isProse ? looksRandom(value) && !slash && !EXTENSION.test(next) : hasLetterAndDigit(value)),
   },
   {
     pattern: /()((?<![\w-])[\w-]{40,})/g,
