@@ -125,7 +125,7 @@ export { logAct } from './deadLetters/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
 export { readOriginal } from './deadLetters/copy';
-export { discard } from './deadLetters/discard';
+export { discard, discardMessages } from './deadLetters/discard';
 export { replay, type ReplayOptions } from './deadLetters/replay';
 export type { DispatchResult } from './dispatch/dispatch';
 export { type DispatchRequest, MAX_ROUNDS, type Origin } from './dispatch/request';

@@ -18,7 +18,7 @@ import {
 } from '../deadLetters/browse';
 import { formatDeadLetterJson, readOriginal } from '../deadLetters/copy';
 import type { DeadLetter, DeadLetterQueue, DeadLetterSummary } from '../deadLetters/deadLetter';
-import { discard, type Discarded } from '../deadLetters/discard';
+import { type Discarded, discardMessages } from '../deadLetters/discard';
 import { replay, type Replayed } from '../deadLetters/replay';
 import { withPublisher } from '../rabbitmq/publisher';
 import { withRedisOf } from '../redis/client';
@@ -168,7 +168,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
       const control = { signal: stopSignal(), beforeRemoval: sync };
       const selection = selectionOf(flags);
       await log(queue, flags, 'discard', selection.filter);
-      const result = await discard(source, selection, print, control);
+      const result = await discardMessages(source, selection, print, control);
       await log(queue, flags, 'discard ended', { discarded: result.discarded });
       terminal.error(flags.json ? formatJson(result) : formatDiscarded(result, flags));
     });

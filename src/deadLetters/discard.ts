@@ -38,6 +38,16 @@ export interface Discarded {
 export async function discard(
   queue: DeadLetterQueue,
   options: DiscardOptions,
+  onDiscard: (deadLetter: DeadLetter) => void | Promise<void>,
+  { signal, onProgress }: ActControl<Omit<Discarded, 'groups'>> = {},
+): Promise<Discarded> {
+  return await discardMessages(queue, options, (one) => onDiscard(one), { signal, onProgress });
+}
+
+/** Like `discard`, for callers that keep a copy of the message itself. */
+export async function discardMessages(
+  queue: DeadLetterQueue,
+  options: DiscardOptions,
   onDiscard: (deadLetter: DeadLetter, message: Delivery) => void | Promise<void>,
   { signal, onProgress, beforeRemoval }: DiscardControl = {},
 ): Promise<Discarded> {

@@ -1,4 +1,4 @@
-import { type DeadLetter, discard, readOriginal } from '../../../../src';
+import { type DeadLetter, discardMessages, readOriginal } from '../../../../src';
 import { isTool } from '../../../internals/execution';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
@@ -27,11 +27,12 @@ export const discardOperation = deadQueueOperation({
     };
     if (isRepeat(options)) return [];
     const deadLetters: DeadLetter[] = [];
-    const { discarded, matched, groups } = await discard(queue, options, async (shown, message) => {
+    const result = await discardMessages(queue, options, async (shown, message) => {
       // The original has the tokens of callback URLs, which an LLM must not get. Payloads stay in Redis.
       const copy = isTool(context) ? shown : { ...shown, original: await readOriginal(message) };
       deadLetters.push(copy);
     });
+    const { discarded, matched, groups } = result;
     if (discarded > 0) await log('discard', { ...filter, discarded });
     return [{ discarded, matched, groups, dead_letters: deadLetters }];
   },
