@@ -1,6 +1,7 @@
 import type { ErrorObject } from 'ajv';
 
 import type { Json } from '../../core/json';
+import { truncate } from '../../core/text';
 import { isLongInteger } from './convert';
 import { type Path, splitPointer, valueAt } from './keywords';
 import { SchemaError, show, showPath } from './problem';
@@ -56,7 +57,7 @@ function problemOf(error: ErrorObject, value: Json | undefined): string {
     case 'false schema':
       return 'is not allowed';
     case 'enum':
-      return `must be one of ${JSON.stringify(params.allowedValues).slice(0, 200)}`;
+      return `must be one of ${truncate(JSON.stringify(params.allowedValues), 200)}`;
     case 'const':
       return `must be ${show(params.allowedValue)}`;
     case 'type': {

@@ -1,6 +1,7 @@
 import { RE2JS } from 're2js';
 
 import { messageOf } from '../../core/errors';
+import { truncate } from '../../core/text';
 import { SchemaError, show } from './problem';
 
 /**
@@ -58,7 +59,7 @@ export function compilePattern(pattern: string): {
     // Ajv caches patterns by `toString()`: without it, all patterns of a schema would be the first one.
     return { test: (text) => compiled.matcher(text).find(), toString: () => pattern };
   } catch (error) {
-    const cause = messageOf(error).replace('error parsing regexp: ', '').slice(0, 120);
+    const cause = truncate(messageOf(error).replace('error parsing regexp: ', ''), 120);
     throw new SchemaError(
       `the pattern ${show(pattern)} is invalid or unsupported (${cause})`,
       'Patterns have no lookaround, no backreferences and no counts above 1000. Use "not", "allOf" or "maxLength" instead.',

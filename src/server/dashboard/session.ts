@@ -6,6 +6,7 @@ import type { Context } from 'hono';
 import { deleteCookie, getSignedCookie, setSignedCookie } from 'hono/cookie';
 
 import { sha256 } from '../../core/json';
+import { truncate } from '../../core/text';
 import { familyOf, readProxies, type SignIn } from './proxies';
 
 /** Somebody who has logged in. */
@@ -120,7 +121,7 @@ export class Sessions {
     }
     // The link is for whoever may act: a viewer leaves it.
     if (mayAct) this.token = undefined;
-    const user: User = { name: name.trim().slice(0, MAX_NAME) || 'somebody', mayAct };
+    const user: User = { name: truncate(name.trim(), MAX_NAME) || 'somebody', mayAct };
     const until = Date.now() + SESSION_SECONDS * 1000;
     const isSecure = [new URL(context.req.url).protocol, context.req.header('x-forwarded-proto')];
     await setSignedCookie(context, this.cookie, JSON.stringify([user, until]), this.secret, {
@@ -144,7 +145,7 @@ export class Sessions {
     const given = this.signIn && context.req.header(this.signIn.header);
     if (!given || !this.proxies?.check(address, familyOf(address))) return;
     // Node reads headers as Latin-1.
-    const name = Buffer.from(given, 'latin1').toString().trim().slice(0, MAX_NAME);
+    const name = truncate(Buffer.from(given, 'latin1').toString().trim(), MAX_NAME);
     return name === '' ? undefined : { name, mayAct: true, isFromProxy: true };
   }
 
