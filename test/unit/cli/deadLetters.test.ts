@@ -1,5 +1,5 @@
 import { logAct } from '../../../src/deadLetters/auditLog';
-import { discard } from '../../../src/deadLetters/discard';
+import { discardMessages } from '../../../src/deadLetters/discard';
 import { replay } from '../../../src/deadLetters/replay';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { type RedisClient, withRedisOf } from '../../../src/redis/client';
@@ -15,7 +15,7 @@ jest.mock('../../../src/redis/client');
 beforeEach(() => {
   jest.resetAllMocks();
   const result = { groups: { causes: [] } } as never;
-  jest.mocked(discard).mockResolvedValue(result);
+  jest.mocked(discardMessages).mockResolvedValue(result);
   jest.mocked(replay).mockResolvedValue(result);
   jest.mocked(withPublisher).mockImplementation((_broker, use) => use({} as never));
   jest
@@ -51,5 +51,5 @@ test.each([
 ])('%s without a value does not swallow %s, and nothing is discarded', async (option, flag) => {
   const { code, error } = await runCli(['dead-letters', 'discard', 'work', '--all', option, flag]);
   expect([code, error]).toEqual([2, expect.stringContaining(`'${option}' has no value`)]);
-  expect(discard).not.toHaveBeenCalled();
+  expect(discardMessages).not.toHaveBeenCalled();
 });
