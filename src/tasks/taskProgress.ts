@@ -1,6 +1,6 @@
 import { ValidationError } from '../core/errors';
 import { maskProse } from '../core/mask';
-import { shorten } from '../core/text';
+import { shorten, truncate } from '../core/text';
 import { isoTime } from '../core/time';
 import { isBlank } from '../core/values/text';
 import { percentIn } from '../core/values/numbers';
@@ -52,7 +52,7 @@ export function readPercent(text: string | undefined): number | undefined {
   if (percent >= 0 && percent <= 100) return Math.abs(percent);
   throw new ValidationError(
     'Percent',
-    `is ${JSON.stringify(text.slice(0, 50))}, not a number from 0 to 100`,
+    `is ${JSON.stringify(truncate(text, 50))}, not a number from 0 to 100`,
     'Enter a number from 0 to 100, or leave it empty.',
   );
 }

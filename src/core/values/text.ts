@@ -1,3 +1,4 @@
+import { truncate } from '../text';
 import { ValidationError } from '../errors';
 
 /*
@@ -54,7 +55,7 @@ export function shown(value: unknown): string {
     return Array.isArray(value) ? 'a list' : 'an object';
   }
   if (typeof value !== 'string') return String(value);
-  return JSON.stringify(value.length > MAX_SHOWN ? `${value.slice(0, MAX_SHOWN)}…` : value);
+  return JSON.stringify(value.length > MAX_SHOWN ? `${truncate(value, MAX_SHOWN)}…` : value);
 }
 
 /** Splits a text at commas and line breaks, or at `separator`. Blank parts are left out. */

@@ -7,6 +7,7 @@ import {
   readCostRange,
   ValidationError,
   warningsAbout,
+  truncate,
 } from '../../../../src';
 import { isTool } from '../../../internals/execution';
 import { field, type FormValues } from '../../../shared/fields';
@@ -124,7 +125,7 @@ function rowsOf(report: RangeReport, groupBy: string | undefined): readonly obje
 function notAChoice({ displayName, options = [] }: typeof form.day, value = ''): ValidationError {
   const choices = options.flatMap((option) => ('value' in option ? [option.value] : []));
   const hint = `Use one of these values: ${choices.join(', ')}.`;
-  return new ValidationError(displayName, `is "${value.slice(0, 40)}"`, hint);
+  return new ValidationError(displayName, `is "${truncate(value, 40)}"`, hint);
 }
 
 /** Shows each hint once, however many items lead to it. */

@@ -1,4 +1,4 @@
-import { isObject, type JsonObject } from '../../../../src';
+import { isObject, type JsonObject, truncate } from '../../../../src';
 import { invalidPlan, jsonInText, tryParse } from './planText';
 
 /* Finds the list of entries in a plan, which an LLM, an output parser or another node has written. */
@@ -45,7 +45,7 @@ function entriesOfObject(plan: JsonObject, notify: Notify): readonly unknown[] {
   }
   const [only] = values;
   if (values.length === 1) {
-    if ('error' in plan) throw invalidPlan(`is an error: ${JSON.stringify(only).slice(0, 200)}`);
+    if ('error' in plan) throw invalidPlan(`is an error: ${truncate(JSON.stringify(only), 200)}`);
     // Models that call a tool often encode the list once more.
     const isEncoded = typeof only === 'string' && Array.isArray(tryParse(only));
     if ('output' in plan || isEncoded) return entriesOf(only, notify);

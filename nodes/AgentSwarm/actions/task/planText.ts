@@ -1,4 +1,4 @@
-import { type Json, messageOf, parseJson, ValidationError } from '../../../../src';
+import { type Json, messageOf, parseJson, ValidationError, truncate } from '../../../../src';
 
 /* Finds the JSON in an LLM response: bare, in a Markdown code block, between prose, or after the model's reasoning. */
 
@@ -32,7 +32,7 @@ export function jsonInText(text: string): Json {
   const hasBlock = candidates.some(({ position }) => ['fenced', 'block'].includes(position));
   const plans = candidates.filter(({ position }) => position !== 'inline');
   if (plans.length === 0) {
-    const start = JSON.stringify(text.trim().slice(0, 60));
+    const start = JSON.stringify(truncate(text.trim(), 60));
     throw invalidPlan(`is not a list, but text that starts with ${start}`, expressionRemedy(text));
   }
   // Without a block, nothing says that the first value of a sentence is the plan and the next an example.
