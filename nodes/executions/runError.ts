@@ -148,7 +148,7 @@ function readMessage(layers: readonly Fields[]): string {
   const [message, ...others] = layers.flatMap((layer) => textOf(layer.message) ?? []);
   if (message === undefined) return 'the execution failed';
   // Nothing more would fit, and searching a long message for each further text takes quadratic time.
-  if (message.length >= MAX_MESSAGE) return message.slice(0, MAX_MESSAGE);
+  if (message.length >= MAX_MESSAGE) return cut(message, MAX_MESSAGE);
   const description = firstOf(layers, (layer) => textOf(layer.description));
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;
