@@ -39,7 +39,7 @@ export function readSchema(
     isStrict: isVersion3(context),
     warn: (text) =>
       context.addExecutionHints
-        ? hintOnce(context as IExecuteFunctions, text, 'warning')
+        ? hintOnce(context, text, 'warning')
         : context.logger.warn(`Agent Swarm: node "${context.getNode().name}": ${text}`),
   });
 }
