@@ -127,14 +127,19 @@ export function explainInvalid(document: JsonObject, error: SchemaError): Schema
   return new SchemaError(error.message, `The schema ${finding.problem}. ${finding.hint}`);
 }
 
+/** Keywords that ordinary data has as field names. */
+const ALSO_FIELD_NAMES = ['items', 'format', 'pattern', 'minimum', 'maximum'];
+
 /** An object without a keyword that restricts data: a wrapper, bare properties, or an example of the data. */
 function checksNothing(schema: JsonObject, path: Path): SchemaFinding | undefined {
   const keywords = Object.keys(schema);
   const unknown = keywords.filter(isUnknown);
   const isRoot = path.length === 0;
-  // An example may well have a field "format".
-  const checks = (keyword: string) =>
-    keyword === 'format' ? isKnownFormat(schema.format) || !isRoot : ASSERTIONS.has(keyword);
+  const isPlainRoot = isRoot && unknown.length > 0 && !looksLikeSchema(schema.items);
+  const checks = (keyword: string) => {
+    if (isPlainRoot && ALSO_FIELD_NAMES.includes(keyword)) return false;
+    return keyword === 'format' ? isKnownFormat(schema.format) || !isRoot : ASSERTIONS.has(keyword);
+  };
   const wrapper = isRoot ? findWrapper(schema) : undefined;
   if (wrapper) return wrapper;
   // Below the root, {} and {"description": "…"} are the usual way to allow any value.

@@ -1,4 +1,5 @@
 import type { Json } from '../../core/json';
+import { shorten } from '../../core/text';
 import type { Path } from './keywords';
 
 /** A schema that cannot be used. The message names the place in it. */
@@ -16,10 +17,8 @@ export class SchemaError extends Error {
 const MAX_SHOWN = 80;
 
 /** A value for a message, as JSON. */
-export function show(value: Json | undefined): string {
-  const characters = Array.from(JSON.stringify(value ?? null).slice(0, 2 * MAX_SHOWN + 2));
-  return characters.slice(0, MAX_SHOWN).join('') + (characters.length > MAX_SHOWN ? '…' : '');
-}
+export const show = (value: Json | undefined): string =>
+  shorten(JSON.stringify(value ?? null), MAX_SHOWN);
 
 /** A place in a schema for a message, such as `"properties.zip.pattern"`. */
 export const showPath = (path: Path): string => (path.length ? `"${path.join('.')}"` : 'its root');

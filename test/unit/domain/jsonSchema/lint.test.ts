@@ -21,6 +21,11 @@ test.each([
     { summary: 'A short text', score: 5 },
     /^Schema checks nothing: it looks like an example.*Enter a JSON Schema/,
   ],
+  [{ items: [], total: 5 }, /^Schema checks nothing: it looks like an example/],
+  [
+    { name: 'Shirt', pattern: 'stripes', minimum: 2 },
+    /^Schema checks nothing: it looks like an example/,
+  ],
   [{ id: 7, title: 'Report', format: 'pdf' }, /^Schema checks nothing: it has no rules/],
   [{ $schema: DRAFT_2020, $defs: { REPORT } }, /^Schema checks nothing: it has no rules/],
   [{ summary: TEXT }, /"summary" is not inside "properties"\. Put the fields into/],
