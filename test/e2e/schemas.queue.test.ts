@@ -73,5 +73,5 @@ test.concurrent('version 2.1 runs with an example in place of a schema, and warn
   expect(execution?.data?.resultData.runData.Complete?.[0]?.hints).toMatchObject([
     { type: 'warning', message: expect.stringMatching(/^Result Schema checks nothing/) },
   ]);
-  expect(world.n8n.logs()).toContain('node "Trigger": Data Schema checks nothing');
+  expect(await world.n8n.logs()).toContain('node "Trigger": Data Schema checks nothing');
 });

@@ -15,7 +15,7 @@ export type DynamicScope = ReadonlyMap<string, Located>;
 
 const DEFAULT_BASE = 'schema://document/root';
 const DEFINITIONS = [...SCHEMA_MAPS, '$defs', 'definitions'];
-/** Their values are data, in which `$id` has no meaning. */
+/** Keywords whose values are data, so that an `$id` inside them has no meaning. */
 const LITERALS = ['const', 'enum', 'default', 'examples'];
 
 /** Resolves references within one document. Other documents are never loaded. */
