@@ -54,10 +54,10 @@ test('Cost: Get returns what each customer, queue, workflow or model did cost, a
     { provider: 'ollama', model: 'llama3:8b', calls: 1, cost_usd: null },
   ]);
   expect(await get({ day: 'yesterday' })).toEqual([]);
-  for (const date of ['2026-02-28', '2026-02-28T00:00:00.000+01:00']) {
+  for (const date of ['2026-02-28', '28.02.2026', '2026-02-28T00:00:00.000+01:00']) {
     expect(await get({ day: 'date', date })).toEqual([{ tenant: 'blue', cost_usd: 0.07 }]);
   }
-  for (const date of ['2026-02-30', '28.02.2026']) {
+  for (const date of ['2026-02-30', '01/02/2026']) {
     expect(await get({ day: 'date', date })).toContain(`Date is "${date}"`);
   }
   expect(await get({}, true)).toContain('is not for agents');
