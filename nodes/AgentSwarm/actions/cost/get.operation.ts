@@ -1,5 +1,3 @@
-import type { IExecuteFunctions } from 'n8n-workflow';
-
 import {
   bookAbandonedRequests,
   type CostPeriod,
@@ -11,6 +9,7 @@ import {
 } from '../../../../src';
 import { isTool } from '../../../internals/execution';
 import { field, type FormValues } from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
 import { requireRedis } from '../../credentials';
 import { oneByOne, type Operation, Run } from '../../operation';
 
@@ -79,7 +78,6 @@ export const getCostsOperation: Operation = {
       const { values } = new Run(context, form);
       const withRedis = await requireRedis(context);
       const timeZone = context.getNode().typeVersion >= 3 ? context.getTimezone() : undefined;
-      const showHint = onceEach(context);
       await bookAbandonedRequests(withRedis);
       return async (index) => {
         const given = values(index);
@@ -87,10 +85,10 @@ export const getCostsOperation: Operation = {
         const report = await withRedis((redis) => readCostRange(redis, periodOf(given), options));
         const { from, to, isOpen, total } = report;
         const isDay = given.period === 'day' && from === to && !isOpen;
-        for (const warning of warningsAbout(report)) showHint('warning', warning);
+        for (const warning of warningsAbout(report)) hintOnce(context, warning, 'warning');
         if (!total) {
           const when = isDay ? `on ${from}` : `from ${from} to ${to}`;
-          showHint('info', `No LLM requests were recorded ${when}.`);
+          hintOnce(context, `No LLM requests were recorded ${when}.`);
         }
         const dates = isDay ? { day: from } : { from, to };
         return rowsOf(report, given.groupBy).map((row) => ({ ...dates, ...row }));
@@ -126,13 +124,4 @@ function notAChoice({ displayName, options = [] }: typeof form.day, value = ''):
   const choices = options.flatMap((option) => ('value' in option ? [option.value] : []));
   const hint = `Use one of these values: ${choices.join(', ')}.`;
   return new ValidationError(displayName, `is "${truncate(value, 40)}"`, hint);
-}
-
-/** Shows each hint once, however many items lead to it. */
-function onceEach(context: IExecuteFunctions) {
-  const shown = new Set<string>();
-  return (type: 'info' | 'warning', message: string): void => {
-    if (!shown.has(message)) context.addExecutionHints?.({ message, type, location: 'outputPane' });
-    shown.add(message);
-  };
 }
