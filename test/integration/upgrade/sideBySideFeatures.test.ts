@@ -340,6 +340,24 @@ describe('a conversation of 1.1.0', () => {
     expect(textsOf(host).slice(2)).toEqual(['one\ntwo', 'three', 'four']);
   });
 
+  test('keeps later messages waiting while its retry is recorded but not yet published', async () => {
+    const { host, event } = await consume(today, {
+      conversation: { from: 'data.chat', quietMs: 0 },
+    });
+    const key = await engine.withRedis(world.redis, async (redis) =>
+      redis.keys.task(await engine.queueIdOfQueue(redis, 'work'), 'a'),
+    );
+    const retry = { state: 'retrying', published: 0, retry_at: Date.now() + 60_000 };
+    await world.keys.client.hset(key, { ...retry, lines: 'one' });
+    await say('a', 'two');
+    await event('message_collected', ({ key }) => key === 'two');
+    await say('b', 'other');
+    await runOf(host, 'b');
+    expect(textsOf(host)).toEqual(['other']);
+    await world.keys.client.hset(key, { state: 'done' });
+    await runOf(host, 'a');
+  });
+
   test('is canceled by its chat ID, together with the messages that wait behind it', async () => {
     const host = manualHost();
     const leaving = await consume(release, { drainMs: 0, ...CHATS }, host);

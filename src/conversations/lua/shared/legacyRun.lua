@@ -4,6 +4,7 @@
 -- `legacy_run(grace)` returns whether such a task is unfinished, and a function that gives the state with which it has
 -- ended a message, or nil.
 local function legacy_run(grace)
+  local PUBLISH_GRACE_MS = 10000
   local key = conversation.chat_task
   local task = read_fields(key, 'state', 'lines', 'past_lines', 'conversation', 'outcome', 'outcome_data', 'published', 'lease_until',
     'retry_at', 'callbacks')
@@ -19,6 +20,8 @@ local function legacy_run(grace)
     if task.callbacks then schedule_callbacks(key, task.callbacks) end
   end
   local returns = (task.state == 'retrying' or task.state == 'waiting') and task.published == '1' and now_ms < task.retry_at + grace
+  -- A retry is recorded before it is published. If its trigger crashed in between, no retry comes, so the wait is short.
+  returns = returns or task.state == 'retrying' and now_ms < task.retry_at + PUBLISH_GRACE_MS
   local has_ended_messages = has_ended(task) and (task.state ~= 'dead_lettered' or task.published == '1')
   return is_leased or returns, function(name)
     -- A message without an ID may be a new one with the same text.
