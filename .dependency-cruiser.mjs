@@ -20,6 +20,7 @@ export const LEVELS = {
     ['shared'],
     ['internals'],
     ['executions'],
+    ['metering'],
     ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],
     ['RunInParallel'],
   ],

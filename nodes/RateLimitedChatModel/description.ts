@@ -5,10 +5,10 @@ import { field, propertiesOf, rare } from '../shared/fields';
 import { limitsField, rateLimitField } from '../shared/rateLimitFields';
 import { inTabs } from '../shared/tabs';
 import { VERSIONS } from '../shared/versions';
-import { budgetField } from './budgetFields';
-import { pricesField } from './priceFields';
-import { DEFAULTS, RANGES } from './settings';
-import { TENANT_OF_ITEM } from './tenant';
+import { budgetField } from '../metering/budgetFields';
+import { pricesField } from '../metering/priceFields';
+import { DEFAULTS, RANGES } from '../metering/settings';
+import { TENANT_OF_ITEM } from '../metering/tenant';
 
 const inRange = (name: keyof typeof RANGES) => {
   const [min, max] = RANGES[name];

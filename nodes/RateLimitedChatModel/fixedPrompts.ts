@@ -5,7 +5,7 @@ import { parentContext } from '../internals/subNode';
 import { runningNode } from '../internals/workflowNodes';
 import { nodeError } from '../shared/errors';
 import { expressionsInFixed } from '../shared/parameters';
-import { executionView } from './executionView';
+import { executionView } from '../metering/executionView';
 
 /** A text that a person entered in mode Fixed, although it has an expression. */
 interface FixedPrompt {

@@ -16,16 +16,21 @@ import { hasIdentity, limitNameOf, providerOf, usesResponsesApi } from '../inter
 import { gateOwnRetries } from '../internals/modelRetries';
 import { reportMissing } from '../internals/report';
 import { parentContext } from '../internals/subNode';
-import { type Estimating, readRequest } from './estimate';
-import { executionView } from './executionView';
+import { type Estimating, readRequest } from '../metering/chatModels/estimate';
+import { executionView } from '../metering/executionView';
 import { refuseFixedPrompts } from './fixedPrompts';
-import { costsOfModel, endAfterRefusal, type ModelUse, unenforceable } from './modelCosts';
-import { RateLimitCallback, traceOfRun } from './rateLimitCallback';
-import { observeResponse } from './responseHeaders';
-import { TaskCalls } from './reuseAndStop';
-import { readGateSettings } from './settings';
-import { type CallTasks, tasksOfCall } from './tasksOfCall';
-import { readTenants } from './tenant';
+import {
+  costsOfModel,
+  endAfterRefusal,
+  type ModelUse,
+  unenforceable,
+} from '../metering/modelCosts';
+import { RateLimitCallback, traceOfRun } from '../metering/chatModels/rateLimitCallback';
+import { observeResponse } from '../metering/responseHeaders';
+import { TaskCalls } from '../metering/chatModels/reuseAndStop';
+import { readGateSettings } from '../metering/settings';
+import { type CallTasks, tasksOfCall } from '../metering/tasksOfCall';
+import { readTenants } from '../metering/tenant';
 
 /** Makes the requests of a model pass the gate, once for each node. */
 export function attachToModel(

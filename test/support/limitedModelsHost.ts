@@ -1,6 +1,6 @@
 import { providerOf } from '../../nodes/internals/modelIdentity';
 import { gateOwnRetries } from '../../nodes/internals/modelRetries';
-import { DEFAULTS } from '../../nodes/RateLimitedChatModel/settings';
+import { DEFAULTS } from '../../nodes/metering/settings';
 import { attachToModel } from '../../nodes/RateLimitedChatModel/supplyModel';
 import { limitNameOf } from '../../nodes/internals/modelIdentity';
 import type { ProviderLimits } from '../../src';

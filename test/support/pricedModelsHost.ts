@@ -1,8 +1,8 @@
 import { intercept } from '../../nodes/internals/interceptModel';
 import { providerOf } from '../../nodes/internals/modelIdentity';
-import { readRequest } from '../../nodes/RateLimitedChatModel/estimate';
-import { observeResponse } from '../../nodes/RateLimitedChatModel/responseHeaders';
-import { DEFAULTS } from '../../nodes/RateLimitedChatModel/settings';
+import { readRequest } from '../../nodes/metering/chatModels/estimate';
+import { observeResponse } from '../../nodes/metering/responseHeaders';
+import { DEFAULTS } from '../../nodes/metering/settings';
 import { attachToModel } from '../../nodes/RateLimitedChatModel/supplyModel';
 import type { ModelRequest, OwnPrices, PricingOptions } from '../../src';
 import { type BilledResponse, startBillingServer } from './billedResponses';

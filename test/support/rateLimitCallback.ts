@@ -3,9 +3,9 @@ import type { INode } from 'n8n-workflow';
 import {
   RateLimitCallback,
   type RateLimitCallbackOptions,
-} from '../../nodes/RateLimitedChatModel/rateLimitCallback';
-import { DEFAULTS } from '../../nodes/RateLimitedChatModel/settings';
-import type { CallTasks } from '../../nodes/RateLimitedChatModel/tasksOfCall';
+} from '../../nodes/metering/chatModels/rateLimitCallback';
+import { DEFAULTS } from '../../nodes/metering/settings';
+import type { CallTasks } from '../../nodes/metering/tasksOfCall';
 import type { BudgetSettings, CallOptions, CallResult, OwnPrices } from '../../src';
 import { RequestCosts, type RequestCostsOptions } from '../../src/metering/requestCosts';
 

@@ -3,8 +3,8 @@ import { EventEmitter, once } from 'node:events';
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import type { BlockingCallback } from '../../../nodes/internals/langchain';
-import { TaskCalls } from '../../../nodes/RateLimitedChatModel/reuseAndStop';
-import { DEFAULTS } from '../../../nodes/RateLimitedChatModel/settings';
+import { TaskCalls } from '../../../nodes/metering/chatModels/reuseAndStop';
+import { DEFAULTS } from '../../../nodes/metering/settings';
 import { attachToModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import { stopTask } from '../../../src';
 import type { DeliveryItem } from '../../../src/domain/host';

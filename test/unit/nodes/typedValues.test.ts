@@ -7,9 +7,9 @@ import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigg
 import { readMonitorSettings } from '../../../nodes/AgentSwarmMonitorTrigger/trigger';
 import { triggerForm } from '../../../nodes/AgentSwarmTrigger/description';
 import { readConsumerSettings } from '../../../nodes/AgentSwarmTrigger/settings';
-import { readBudgets } from '../../../nodes/RateLimitedChatModel/budgetFields';
+import { readBudgets } from '../../../nodes/metering/budgetFields';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
-import { readGateSettings, readPrices } from '../../../nodes/RateLimitedChatModel/settings';
+import { readGateSettings, readPrices } from '../../../nodes/metering/settings';
 import { form as parallelForm } from '../../../nodes/RunInParallel/description';
 import { swarmLimitOf } from '../../../nodes/executions/swarm';
 import { readBrokerCredential, readRedisCredential } from '../../../nodes/shared/credentials';

@@ -4,11 +4,11 @@ import {
   readCharges,
   readReportedTokens,
   ResponseUsage,
-} from '../../src';
-import { type Fields, fieldsOf, type Generation, type LlmResult } from '../internals/langchain';
-import { firstOf } from '../shared/errors';
-import { charsOf, modelNameIn, tokensOf } from './measure';
-import type { ObservedCall } from './responseHeaders';
+} from '../../../src';
+import { type Fields, fieldsOf, type Generation, type LlmResult } from '../../internals/langchain';
+import { firstOf } from '../../shared/errors';
+import { charsOf, modelNameIn, tokensOf } from '../measure';
+import type { ObservedCall } from '../responseHeaders';
 
 /**
  * The usage of a request as the provider reported it, else an estimate: the prompt as before the request, and the

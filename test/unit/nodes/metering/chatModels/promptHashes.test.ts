@@ -1,6 +1,6 @@
-import { nameCall } from '../../../../nodes/RateLimitedChatModel/promptHashes';
-import type { Message } from '../../../../nodes/internals/langchain';
-import type { LiveToken } from '../../../../src';
+import { nameCall } from '../../../../../nodes/metering/chatModels/promptHashes';
+import type { Message } from '../../../../../nodes/internals/langchain';
+import type { LiveToken } from '../../../../../src';
 
 const of = (type: string, content: unknown) => ({ type, content }) as Message;
 

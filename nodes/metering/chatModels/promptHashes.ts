@@ -4,8 +4,8 @@ import {
   type NamedRequest,
   nameRequest,
   type PromptMessage,
-} from '../../src';
-import { type Fields, fieldsOf, type Message, type StartParams } from '../internals/langchain';
+} from '../../../src';
+import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
 
 const ROLES: ReadonlyMap<unknown, string> = new Map([
   ['human', 'user'],

@@ -7,23 +7,23 @@ import {
   type LiveToken,
   type OpenTaskRequest,
   type WithRedis,
-} from '../../src';
-import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
-import { planCall, untilAborted, wasFollowed } from '../internals/interceptModel';
+} from '../../../src';
+import { deliveryOf, liveTokenOf } from '../../executions/deliveryFinder';
+import { planCall, untilAborted, wasFollowed } from '../../internals/interceptModel';
 import {
   type BlockingCallback,
   fieldsOf,
   type Message,
   type StartParams,
-} from '../internals/langchain';
-import { factsOf, type ReadResponse, readResponse } from '../internals/modelResponses';
-import { reportMissing } from '../internals/report';
-import { parentContext } from '../internals/subNode';
-import { endWithError, runningNode } from '../internals/workflowNodes';
-import type { View } from './executionView';
-import { FinalResponses } from './finalResponses';
+} from '../../internals/langchain';
+import { factsOf, type ReadResponse, readResponse } from '../../internals/modelResponses';
+import { reportMissing } from '../../internals/report';
+import { parentContext } from '../../internals/subNode';
+import { endWithError, runningNode } from '../../internals/workflowNodes';
+import type { View } from '../executionView';
+import { FinalResponses } from '../finalResponses';
 import { nameCall } from './promptHashes';
-import { observeCall } from './responseHeaders';
+import { observeCall } from '../responseHeaders';
 
 export interface TaskOptions {
   readonly token: LiveToken;

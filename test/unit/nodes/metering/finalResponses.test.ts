@@ -2,7 +2,7 @@ import type { INode, IRun } from 'n8n-workflow';
 
 import { beforeExecutionEnd, onExecutionEnd } from '../../../../nodes/executions/executionEnd';
 import { refuseResult } from '../../../../nodes/executions/refusedResults';
-import { FinalResponses } from '../../../../nodes/RateLimitedChatModel/finalResponses';
+import { FinalResponses } from '../../../../nodes/metering/finalResponses';
 import type { CallNames } from '../../../../src';
 
 const named = (exact: string): CallNames => ({ exact, similar: '' });

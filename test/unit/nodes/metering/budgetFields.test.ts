@@ -1,4 +1,4 @@
-import { readBudgets } from '../../../../nodes/RateLimitedChatModel/budgetFields';
+import { readBudgets } from '../../../../nodes/metering/budgetFields';
 import { DOLLAR } from '../../../../src';
 
 type Form = Record<string, unknown>;

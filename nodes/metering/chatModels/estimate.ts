@@ -1,7 +1,7 @@
-import { type ModelRequest, readBilledOptions } from '../../src';
-import { type Fields, fieldsOf, type Message, type StartParams } from '../internals/langchain';
-import { firstOf } from '../shared/errors';
-import { charsOf, modelNameIn, tokensOf } from './measure';
+import { type ModelRequest, readBilledOptions } from '../../../src';
+import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
+import { firstOf } from '../../shared/errors';
+import { charsOf, modelNameIn, tokensOf } from '../measure';
 
 export { readUsage } from './usage';
 

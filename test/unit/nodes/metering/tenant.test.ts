@@ -1,4 +1,4 @@
-import { readTenants } from '../../../../nodes/RateLimitedChatModel/tenant';
+import { readTenants } from '../../../../nodes/metering/tenant';
 import { node } from '../../../support/rateLimitCallback';
 
 interface Given {

@@ -1,4 +1,4 @@
-import { readGateSettings, readPrices } from '../../../../nodes/RateLimitedChatModel/settings';
+import { readGateSettings, readPrices } from '../../../../nodes/metering/settings';
 
 const RATE_LIMIT = { __rl: true, mode: 'name', value: 'b' };
 const read = (form: Record<string, unknown>) =>

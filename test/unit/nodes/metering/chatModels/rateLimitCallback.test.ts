@@ -2,9 +2,9 @@ import { EventEmitter, once } from 'node:events';
 
 import { SpanKind } from '@opentelemetry/api';
 
-import { DEFAULTS } from '../../../../nodes/RateLimitedChatModel/settings';
-import { costsWith, newCallback, request } from '../../../support/rateLimitCallback';
-import { recordTelemetry, type RecordedTelemetry } from '../../../support/recordTelemetry';
+import { DEFAULTS } from '../../../../../nodes/metering/settings';
+import { costsWith, newCallback, request } from '../../../../support/rateLimitCallback';
+import { recordTelemetry, type RecordedTelemetry } from '../../../../support/recordTelemetry';
 
 const answer = (usage: object) => ({
   generations: [[{ text: 'four', message: { usage_metadata: usage } }]],

@@ -1,4 +1,4 @@
-import { readPrices } from '../../../../nodes/RateLimitedChatModel/priceFields';
+import { readPrices } from '../../../../nodes/metering/priceFields';
 
 const EXPRESSION = '={{ $json.price }}';
 

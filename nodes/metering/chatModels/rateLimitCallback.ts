@@ -11,22 +11,22 @@ import {
   type RateLimitLimits,
   RateLimitRefusal,
   readProviderLimits,
-} from '../../src';
-import { DeliveryFinder } from '../executions/deliveryFinder';
-import { traceOfDelivery } from '../executions/origin';
-import { readRunError } from '../executions/runError';
-import type { LlmResult } from '../internals/langchain';
-import { parentContext } from '../internals/subNode';
-import { nodeErrorOf } from '../shared/errors';
-import { endedBefore, refusalError } from '../shared/rateLimitErrors';
-import { type Entry, factsOf, limitsShown, tokensShown, type View } from './executionView';
+} from '../../../src';
+import { DeliveryFinder } from '../../executions/deliveryFinder';
+import { traceOfDelivery } from '../../executions/origin';
+import { readRunError } from '../../executions/runError';
+import type { LlmResult } from '../../internals/langchain';
+import { parentContext } from '../../internals/subNode';
+import { nodeErrorOf } from '../../shared/errors';
+import { endedBefore, refusalError } from '../../shared/rateLimitErrors';
+import { type Entry, factsOf, limitsShown, tokensShown, type View } from '../executionView';
 import {
   observeCall,
   type ObservedCall,
   observedCall,
   type ProviderResponse,
-} from './responseHeaders';
-import type { GateSettings } from './settings';
+} from '../responseHeaders';
+import type { GateSettings } from '../settings';
 import { readUsage, respondingModel, usageOfError } from './usage';
 
 /** The trace context of the delivery that the run works on. */
