@@ -154,6 +154,7 @@ export {
   misconfigured,
 } from './metering/budgetRules';
 export {
+  type Ending,
   type FailedAttempt,
   MeteredRequest,
   type MeterOptions,
@@ -183,8 +184,8 @@ export {
 } from './costs/responseCache';
 export type { CurrentAttempt } from './metering/attemptValues';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
-export { type NamedRequest, nameRequest } from './metering/requestNames';
-export type { ResponseFacts } from './metering/storedResponses';
+export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
+export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { checkToken, readToken } from './tasks/token';

@@ -5,12 +5,13 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
+import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
-import { redisIfChosen } from './credentials';
+import { redisIfChosen, redisSettingsIfChosen } from './credentials';
 import { agentSwarmDescription } from './description';
 import type { Operation } from './operation';
 import { OPERATIONS } from './operations';
@@ -37,6 +38,7 @@ export class AgentSwarm implements INodeType {
     }
     checkNode(this);
     followResumed(this, () => redisIfChosen(this));
+    await continueMetering(this, () => redisSettingsIfChosen(this));
     return [await chosen.execute(this)];
   }
 }

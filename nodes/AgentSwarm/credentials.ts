@@ -27,6 +27,15 @@ export async function requireRedis(context: IExecuteFunctions): Promise<WithRedi
 }
 
 /** Undefined when no credential is chosen. */
+export async function redisSettingsIfChosen(
+  context: IExecuteFunctions,
+): Promise<RedisSettings | undefined> {
+  return context.getNode().credentials?.[redisCredential.name]
+    ? await redisSettings(context)
+    : undefined;
+}
+
+/** Undefined when no credential is chosen. */
 export async function redisIfChosen(context: IExecuteFunctions): Promise<WithRedis | undefined> {
   return context.getNode().credentials?.[redisCredential.name]
     ? await requireRedis(context)

@@ -5,6 +5,7 @@ import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
 import { inTabs } from '../shared/tabs';
 import { VERSIONS } from '../shared/versions';
+import { meteringForm } from './metering';
 import { commonOptions, DEFAULTS, groupsInSettings } from './options';
 
 const ANY = { messageFormat: ['any'] };
@@ -54,6 +55,7 @@ export const triggerForm = {
       default: DEFAULTS.retry.ifRunFails,
     },
   ),
+  ...meteringForm,
   testData: field.choice(
     'Test Data',
     'The item that a test in the editor shows. A test never changes a task.',

@@ -6,6 +6,7 @@ import {
   type FollowedExecution,
   followExecution,
   otherWorkflows,
+  type RedisSettings,
   type RunEnd,
   startExecutionSpan,
   withRedis,
@@ -23,14 +24,18 @@ import { isDetachedCall, requestOutput } from '../internals/lastOutput';
 import { MINUTE_MS, readNumberField, toMs } from '../shared/parameters';
 import { isVersion3 } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
+import { ExecutionMeter } from '../metering/executionMeter';
+import { startMetering } from '../metering/meterExecution';
+import { readMeteringPlan } from './metering';
 import { DEFAULTS, readOptions } from './options';
 
 /**
  * The start of each execution, in the process that runs it: n8n calls a trigger's `execute` before any other node. From
  * here on this process renews the leases and records the end, so that a task survives the n8n process that consumes its
- * queue. Never throws.
+ * queue.
  *
  * @returns the items whose lease is still held. An execution that waited too long in n8n's own queue may have lost some
+ * @throws ValidationError for an invalid setting of metering
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
@@ -45,19 +50,25 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   registerCaller(context);
   warnOfDetached(context, runningWorkflow(context)?.nodes ?? []);
   const endSpans = startSpans(context, items);
-  const hinting = hintAtSharing(context, items).catch(() => undefined);
-  const following = follow(context, items);
+  const redis = redisOf(context);
+  const hinting = hintAtSharing(context, items, redis).catch(() => undefined);
+  const following = follow(context, items, redis);
   onExecutionEnd(context, async (end) => {
     endSpans(end);
     await (await following).ended(end);
   });
-  try {
-    const { own } = await following;
-    await hinting;
-    return items.filter((_item, at) => own[at]);
-  } catch {
-    return items;
+  const own = await following.then(
+    ({ own: held }) => held,
+    () => undefined,
+  );
+  await hinting;
+  const isHeld = (_item: unknown, at: number) => own?.[at] ?? true;
+  const plan = readMeteringPlan(context, items);
+  if (plan) {
+    const held = { ...plan, tasks: plan.tasks.filter(isHeld) };
+    startMetering(context, new ExecutionMeter(held, await redis));
   }
+  return items.filter(isHeld);
 }
 
 /** A sub-workflow that nobody waits for can fail after its task is done, and only its own execution shows that. */
@@ -75,11 +86,12 @@ function warnOfDetached(context: IExecuteFunctions, nodes: readonly INode[]): vo
 async function hintAtSharing(
   context: IExecuteFunctions,
   items: readonly INodeExecutionData[],
+  redis: Promise<RedisSettings>,
 ): Promise<void> {
+  const settings = await redis;
   const { swarm } = (items[0]?.json ?? {}) as unknown as Partial<DeliveryItem>;
   const token = swarm && liveTokenOf(swarm.delivery);
   if (!token) return;
-  const settings = await redisOf(context);
   const withSettings: WithRedis = (operation) => withRedis(settings, operation);
   const others = await otherWorkflows(withSettings, token.queueId, context.getWorkflow().id);
   if (others.length === 0) return;
@@ -109,12 +121,13 @@ function startSpans(
 async function follow(
   context: IExecuteFunctions,
   items: readonly INodeExecutionData[],
+  redis: Promise<RedisSettings>,
 ): Promise<FollowedExecution> {
   const tokens = items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
   const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
   const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');
-  const settings = await redisOf(context);
+  const settings = await redis;
   return await followExecution((operation) => withRedis(settings, operation), tokens, {
     execution: context.getExecutionId(),
     leaseMs: toMs(leaseSeconds, 1000) ?? DEFAULTS.leaseMs,

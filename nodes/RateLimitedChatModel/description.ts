@@ -7,13 +7,8 @@ import { inTabs } from '../shared/tabs';
 import { VERSIONS } from '../shared/versions';
 import { budgetField } from '../metering/budgetFields';
 import { pricesField } from '../metering/priceFields';
-import { DEFAULTS, RANGES } from '../metering/settings';
+import { DEFAULTS, inRange } from '../metering/settings';
 import { TENANT_OF_ITEM } from '../metering/tenant';
-
-const inRange = (name: keyof typeof RANGES) => {
-  const [min, max] = RANGES[name];
-  return { min, max, default: DEFAULTS[name] };
-};
 
 export const rateLimitedChatModelForm = {
   rateLimit: {
@@ -43,7 +38,9 @@ export const rateLimitedChatModelForm = {
     'Whether a task that is tried again gets the answers of its earlier attempts, which are paid already. They are kept in Redis until the task ends.',
     { defaultOfVersion2: true },
   ),
-  budget: budgetField,
+  budget: budgetField(
+    'Spending limits. A request that would exceed one is not sent. They also bind the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
+  ),
   prices: pricesField,
   ...rare({
     options: field.options({

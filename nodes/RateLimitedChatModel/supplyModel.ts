@@ -1,86 +1,29 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { readFlagField } from '../shared/parameters';
-import { beginCall, rateLimiterFor, type RedisSettings, withRedis } from '../../src';
-import { redisOf } from '../shared/credentials';
-import { nodeErrorOf } from '../shared/errors';
+import { isTimeZone, type RedisSettings, UTC, withRedis } from '../../src';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
-import { fatalErrorOf } from '../executions/failExecution';
 import { checkSubNode } from '../internals/checks';
 import { isTest } from '../internals/execution';
-import { announcing, canIntercept, intercept } from '../internals/interceptModel';
-import { type BlockingCallback, fieldsOf, type StartParams } from '../internals/langchain';
-import { addCallback } from '../internals/modelCallbacks';
-import { hasIdentity, limitNameOf, providerOf, usesResponsesApi } from '../internals/modelIdentity';
-import { gateOwnRetries } from '../internals/modelRetries';
-import { reportMissing } from '../internals/report';
 import { parentContext } from '../internals/subNode';
-import { type Estimating, readRequest } from '../metering/chatModels/estimate';
+import { readBudgets } from '../metering/budgetFields';
+import { takeOver } from '../metering/chatModels/adapter';
+import { meterModel } from '../metering/chatModels/meterModel';
 import { executionView } from '../metering/executionView';
+import { continueMetering, meterOf } from '../metering/meterExecution';
+import { NodeMeter } from '../metering/nodeMeter';
+import { readGateSettings, readPrices } from '../metering/settings';
+import { tasksOfCall } from '../metering/tasksOfCall';
+import { readTenants, requireTenantOption } from '../metering/tenant';
+import { redisOf } from '../shared/credentials';
+import { nodeErrorOf } from '../shared/errors';
+import { readFlagField } from '../shared/parameters';
+import { isVersion3 } from '../shared/versions';
 import { refuseFixedPrompts } from './fixedPrompts';
-import {
-  costsOfModel,
-  endAfterRefusal,
-  type ModelUse,
-  unenforceable,
-} from '../metering/modelCosts';
-import { RateLimitCallback, traceOfRun } from '../metering/chatModels/rateLimitCallback';
-import { observeResponse } from '../metering/responseHeaders';
-import { TaskCalls } from '../metering/chatModels/reuseAndStop';
-import { readGateSettings } from '../metering/settings';
-import { type CallTasks, tasksOfCall } from '../metering/tasksOfCall';
-import { readTenants } from '../metering/tenant';
-
-/** Makes the requests of a model pass the gate, once for each node. */
-export function attachToModel(
-  model: unknown,
-  node: string,
-  gate: RateLimitCallback,
-  estimating: Estimating,
-  calls?: TaskCalls,
-  checked = (callback: BlockingCallback) => callback,
-): void {
-  const limiting = callbackOf(gate, model, estimating);
-  const modelOf = (params?: StartParams) => readRequest([], params, model, estimating).model;
-  addCallback(model, node, announcing(checked(calls?.around(limiting, modelOf) ?? limiting)));
-}
-
-function callbackOf(
-  gate: RateLimitCallback,
-  model: unknown,
-  estimating: Estimating,
-): BlockingCallback {
-  return {
-    awaitHandlers: true,
-    raiseError: true,
-    handleChatModelStart: (_llm, messages, id, _parent, params) =>
-      gate.enter(id, readRequest(messages.flat(), params, model, estimating)),
-    handleLLMStart: (_llm, prompts, id, _parent, params) =>
-      gate.enter(id, readRequest(prompts, params, model, estimating)),
-    handleLLMEnd: (result, id) => gate.end(id, result),
-    handleLLMError: (error, id) => {
-      const failed = gate.fail(id, error);
-      explainMissingApi(error, model);
-      return failed;
-    },
-  };
-}
 
 /**
- * n8n's OpenAI node uses the newer API of OpenAI unless a person switches it off. Most compatible servers have only the
- * older one: they answer 404, or something in which LangChain finds no list.
- */
-function explainMissingApi(error: unknown, model: unknown): void {
-  const isCompatible = providerOf(model) === 'openai_compatible';
-  if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
-  if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
-  error.message = `Switch off Use Responses API in the OpenAI node, because this server may not have it: ${error.message}`;
-}
-
-/**
- * Returns the connected model, whose calls now wait for the rate limit. n8n calls this for every item and every step of
- * an agent.
+ * Returns the connected model, whose requests now pass the meter. n8n calls this for every item and every step of an
+ * agent.
  */
 export async function supplyModel(
   context: ISupplyDataFunctions,
@@ -90,74 +33,21 @@ export async function supplyModel(
   const model: unknown = await context.getInputConnectionData('ai_languageModel', itemIndex);
   try {
     checkSubNode(context);
-    const settings = readGateSettings(context, itemIndex);
     const redis = await redisOf(context);
-    followResumed(parentContext(context), () =>
-      Promise.resolve((operation) => withRedis(redis, operation)),
-    );
-    const rateLimiter = rateLimiterFor(redis);
-    const { rateLimits } = rateLimiter;
-    const { id: workflowId = '' } = context.getWorkflow();
-    const tasks = await tasksOfCall(context);
-    const tenants = readTenants(context, itemIndex, itemsOf(context), tasks);
-    const use: ModelUse = {
-      ...{ context, itemIndex, model, settings, tasks, tenants },
-      withRedis: (operation) => withRedis(redis, operation),
-    };
-    const costs = await costsOfModel(use);
-    const queueId = queueIdOf(context);
-    const gate = new RateLimitCallback(
-      {
-        async begin(options) {
-          const { rateLimit } = options;
-          // When Redis is unavailable the call waits for it below.
-          const setUp = async () => {
-            await rateLimits.addToWorkflow(workflowId, rateLimit);
-            if (queueId !== undefined) await rateLimits.addToQueue(queueId, rateLimit);
-            if (!settings.limits) return;
-            await rateLimits.apply(rateLimit, settings.limits, `${workflowId}:${node.id}`);
-          };
-          await setUp().catch(() => undefined);
-          return await beginCall(rateLimiter, { ...options, queueId });
-        },
-        limitsOf: async (name) => (await rateLimits.state(name))?.limits,
-      },
-      {
-        node,
-        settings,
-        rateLimitOf: (modelName) => settings.rateLimit ?? limitNameOf(model, modelName),
-        executions: executionsOf(context),
-        learn: `${workflowId}:${node.name}`,
-        cancelled: context.getExecutionCancelSignal?.(),
-        costs,
-        tenant: tenants.first,
-        endExecution: (error) => endAfterRefusal(use, error),
-        fatalError: () => fatalErrorOf(context),
-        traced: { provider: providerOf(model), traceparent: traceOfRun(context, itemIndex) },
-      },
-      executionView(context),
-    );
-    const calls = callsOfTask(context, itemIndex, tasks, redis, model as object);
-    attachToModel(model, node.name, gate, settings, calls, (callback) =>
-      node.typeVersion > 2 ? refuseFixedPrompts(callback, context, itemIndex) : callback,
-    );
-    intercept(model, {
-      onBypass() {
-        reportMissing(context, 'model_callbacks');
-        const [budget] = costs.budgets;
-        if (budget) throw unenforceable(budget.label, 'model_callbacks');
-      },
-      shouldResend: (id, error) => gate.waitOut(id, error),
-      observeResponse,
+    const caller = parentContext(context);
+    followResumed(caller, () => Promise.resolve((operation) => withRedis(redis, operation)));
+    await continueMetering(caller, () => Promise.resolve(redis));
+    takeOver(model);
+    const connected = context.getParentNodes?.(node.name, {
+      connectionType: 'ai_languageModel',
+      depth: 1,
     });
-    if (!gateOwnRetries(model, gate)) reportMissing(context, 'model_retries');
-    if (!canIntercept(model)) reportMissing(context, 'model_methods');
-    if (!hasIdentity(model)) reportMissing(context, 'model_identity');
-    const closeFunction = async (): Promise<void> => {
-      calls?.close();
-      gate.close();
-    };
-    return { response: model, closeFunction };
+    const close = meterModel(await openMeter(context, itemIndex, redis), model, {
+      nodeTypes: (connected ?? []).map(({ type }) => type),
+      around: (callback) =>
+        node.typeVersion > 2 ? refuseFixedPrompts(callback, context, itemIndex) : callback,
+    });
+    return { response: model, closeFunction: async () => close() };
   } catch (error) {
     const shown = nodeErrorOf(node, error, itemIndex);
     // Without this n8n shows only "Error in sub-node".
@@ -166,27 +56,43 @@ export async function supplyModel(
   }
 }
 
-/** Undefined in a test, a chat, and an execution that a person retries. */
-function callsOfTask(
+/** With the form of this node. The budget and the prices of a trigger that meters the execution apply too. */
+async function openMeter(
   context: ISupplyDataFunctions,
   itemIndex: number,
-  { tasks, isAlone, batch }: CallTasks,
   redis: RedisSettings,
-  model: object,
-): TaskCalls | undefined {
-  if (context.getMode() === 'retry') return undefined;
-  const [token, ...others] = tasks;
-  if (!token) return undefined;
+): Promise<NodeMeter> {
+  const settings = readGateSettings(context, itemIndex);
+  const tasks = await tasksOfCall(context);
+  const ofTrigger = meterOf(context);
   const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
-  const isOn = readFlagField(context, reuse, 'Reuse Answers');
-  const reusesResponses = isOn && others.length === 0 && canIntercept(model);
-  const task = { token, model, isAlone, batch, reusesResponses };
-  return new TaskCalls(
-    context,
-    (operation) => withRedis(redis, operation),
-    task,
-    executionView(context),
-  );
+  return await NodeMeter.open({
+    ...{ context, itemIndex, redis, settings, tasks },
+    tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
+    queueId: ofTrigger?.queueId ?? queueIdOf(context),
+    reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Answers'),
+    view: executionView(context),
+    timeZone: ofTrigger?.plan.timeZone ?? timeZoneOf(context),
+    isStrict: isVersion3(context) || ofTrigger !== undefined,
+    readBudgets: (payer) => [
+      ...readBudgets(context, itemIndex, payer),
+      ...(ofTrigger?.budgetsOf(tasks.tasks) ?? []),
+    ],
+    readPrices() {
+      const own = readPrices(context, itemIndex);
+      return (model) => own ?? ofTrigger?.pricesOf(model);
+    },
+    explainMissingTenant() {
+      requireTenantOption(context, itemIndex);
+      return 'Send the task with a tenant, or set the option Tenant.';
+    },
+  });
+}
+
+/** Earlier node versions were released with days in UTC. */
+function timeZoneOf(context: ISupplyDataFunctions): string {
+  const timeZone = isVersion3(context) ? context.getTimezone?.() : undefined;
+  return timeZone && isTimeZone(timeZone) ? timeZone : UTC;
 }
 
 /** The items of the node that uses the model. */
@@ -208,10 +114,4 @@ function queueIdOf(context: ISupplyDataFunctions): string | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** This execution, and the one that called it. */
-function executionsOf(context: ISupplyDataFunctions): string[] {
-  const parent = context.getExecutionContext?.()?.parentExecutionId;
-  return [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : []));
 }

@@ -1,8 +1,9 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { batchesOf } from '../AgentSwarm/actions/task/fanOut.operation';
-import { requireRedis } from '../AgentSwarm/credentials';
+import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
+import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { readCallChain } from '../internals/callChain';
 import { checkNode } from '../internals/checks';
@@ -25,6 +26,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   refuseEngine2(context);
   checkNode(context);
   followResumed(context, () => requireRedis(context));
+  await continueMetering(context, () => redisSettings(context));
   if (await staysSuspended(context)) return outputWhileSuspended(context);
   const chain = await readCallChain(context);
   const guard = new StopGuard(context, chain);

@@ -90,6 +90,11 @@ export const INTERNALS = {
     effect:
       'Rate-Limited Chat Model finds no task: Reuse Answers and Stop Execution are off, and requests with Max Cost per Task fail.',
   },
+  node_types: {
+    problem: 'workflow.nodeTypes is missing or cannot be replaced',
+    effect:
+      'Agent Swarm Trigger does not meter LLM requests: they keep neither its budget nor a rate limit, and usage names their nodes as unmetered.',
+  },
   model_callbacks: {
     problem: 'a chat model ignores its list of callbacks',
     effect: 'Requests bypass the rate limit and are not priced, and requests with a budget fail.',

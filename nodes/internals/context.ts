@@ -1,6 +1,7 @@
 import type {
   IExecuteData,
   INode,
+  INodeTypes,
   IRun,
   IRunExecutionData,
   IWorkflowBase,
@@ -17,6 +18,7 @@ interface Undeclared {
   readonly workflow?: {
     readonly nodes?: Record<string, INode>;
     readonly settings?: IWorkflowSettings;
+    readonly nodeTypes?: INodeTypes;
   };
   readonly executeData?: Partial<IExecuteData>;
   /** In a sub-node: the node that it is connected to. */

@@ -60,6 +60,15 @@ export function isRecordOf(record: IRunExecutionData, waiting: WaitingExecution)
   return waiting.startedAt === undefined || waiting.startedAt === startOf(record);
 }
 
+/**
+ * What `getContext('flow')` returns, which sub-nodes do not declare. n8n saves it with the execution, so it survives a Wait
+ * node. Undefined outside an execution.
+ */
+export function flowContextOf(context: object): Record<string, unknown> | undefined {
+  const contextData = undeclared(context).runExecutionData?.executionData?.contextData;
+  return contextData && (contextData.flow ??= {});
+}
+
 export function firstNodeName(context: object): string | undefined {
   const nodes = Object.entries(undeclared(context).runExecutionData?.resultData.runData ?? {});
   return nodes.find(([, [run]]) => run && isFirst(run))?.[0];
@@ -117,6 +126,8 @@ export interface Caller extends ExecutionIdentity {
   readonly id: string;
   /** The items that it started with. */
   startItems(): INodeExecutionData[];
+  /** Its flow context as n8n has saved it, which is empty until it suspends or ends. */
+  readonly flow: Readonly<Record<string, unknown>>;
 }
 
 /** Limit for sub-workflows that call sub-workflows. */
@@ -156,6 +167,7 @@ export function callerIn(id: string, record: IRunExecutionData): Caller {
   return {
     id,
     ...identityIn(record),
+    flow: record.executionData?.contextData?.flow ?? {},
     startItems() {
       // A new record has the items in the node that runs next, and one that was saved later in the node that has run.
       const next = (record.executionData?.nodeExecutionStack ?? []).filter(({ source }) => !source);

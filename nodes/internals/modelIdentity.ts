@@ -49,8 +49,8 @@ export function baseUrlOf(model: unknown): string | undefined {
   return typeof baseURL === 'string' && baseURL !== '' ? baseURL : undefined;
 }
 
-/** Never returns the URL itself, because it may be private. */
-function providerAt(baseUrl: string | undefined): string {
+/** The provider of an OpenAI-compatible API. Never returns the URL itself, because it may be private. */
+export function providerAt(baseUrl: string | undefined): string {
   if (baseUrl === undefined) return 'openai';
   const { hostname } = new URL(baseUrl);
   return HOSTS.find(([host]) => host.test(hostname))?.[1] ?? 'openai_compatible';
@@ -91,9 +91,18 @@ const URL_FIELDS = [
  * key and model. Contains 12 hex digits of a hash of the key, never the key itself.
  */
 export function limitNameOf(model: unknown, modelName: string): string {
-  const provider = providerOf(model);
-  const key = WITHOUT_KEY.includes(provider) ? undefined : keyOf(model);
-  return `${provider}:${modelName}:${sha256(key ?? urlOf(model)).slice(0, 12)}`;
+  return limitName(providerOf(model), modelName, keyOf(model), urlOf(model));
+}
+
+/** The same for a request that no LangChain model sends. @param url takes the place of a key that is missing or changes */
+export function limitName(
+  provider: string,
+  modelName: string,
+  key: string | undefined,
+  url: string,
+): string {
+  const account = (WITHOUT_KEY.includes(provider) ? undefined : key) ?? url;
+  return `${provider}:${modelName}:${sha256(account).slice(0, 12)}`;
 }
 
 function keyOf(model: unknown): string | undefined {

@@ -20,60 +20,55 @@ import { dollarsField, requireValue } from '../shared/dollars';
 
 const PERIODS = "in the workflow's time zone (before node version 3: in UTC)";
 
-export const budgetField = field.collection(
-  'Budget',
-  {
-    maxCostPerTask: dollarsField(
-      BUDGET_LABELS.perTask,
-      'Dollars for all requests of a task, in all of its attempts. Does not apply to a request that serves several tasks.',
-      1,
-    ),
-    maxCostPerSwarm: dollarsField(
-      BUDGET_LABELS.perSwarm,
-      'Dollars for all requests of a task or execution and of everything that it fans out, at any depth and in any workflow.',
-      5,
-    ),
-    maxCostPerDay: dollarsField(
-      BUDGET_LABELS.perDay,
-      `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Days begin ${PERIODS}.`,
-      10,
-    ),
-    maxCostPerMonth: dollarsField(
-      BUDGET_LABELS.perMonth,
-      `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Calendar months begin ${PERIODS}.`,
-      200,
-    ),
-    maxCostPerTenant: dollarsField(
-      BUDGET_LABELS.perTenant,
-      `Dollars for the requests of each tenant. Days begin ${PERIODS}.`,
-      1,
-    ),
-    maxCostPerTenantMonth: dollarsField(
-      BUDGET_LABELS.perTenantMonth,
-      `Dollars for the requests of each tenant. Calendar months begin ${PERIODS}.`,
-      20,
-    ),
-    ifUsedUp: field.choice('If Used Up', 'What happens to a task whose request a budget refuses', {
-      choices: {
-        dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
-        next_day: [
-          'Wait Until the Next Day',
-          'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
-        ],
-      },
-      default: 'dead_letter',
-    }),
-    name: field.text(
-      'Budget Name',
-      'Workflows with the same name share their daily and monthly budgets. Leave empty for a budget of this workflow.',
-    ),
-  },
-  {
-    placeholder: 'Add limit',
-    description:
-      'Spending limits. A request that would exceed one is not sent. They also bind the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
-  },
-);
+const limits = {
+  maxCostPerTask: dollarsField(
+    BUDGET_LABELS.perTask,
+    'Dollars for all requests of a task, in all of its attempts. Does not apply to a request that serves several tasks.',
+    1,
+  ),
+  maxCostPerSwarm: dollarsField(
+    BUDGET_LABELS.perSwarm,
+    'Dollars for all requests of a task or execution and of everything that it fans out, at any depth and in any workflow.',
+    5,
+  ),
+  maxCostPerDay: dollarsField(
+    BUDGET_LABELS.perDay,
+    `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Days begin ${PERIODS}.`,
+    10,
+  ),
+  maxCostPerMonth: dollarsField(
+    BUDGET_LABELS.perMonth,
+    `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Calendar months begin ${PERIODS}.`,
+    200,
+  ),
+  maxCostPerTenant: dollarsField(
+    BUDGET_LABELS.perTenant,
+    `Dollars for the requests of each tenant. Days begin ${PERIODS}.`,
+    1,
+  ),
+  maxCostPerTenantMonth: dollarsField(
+    BUDGET_LABELS.perTenantMonth,
+    `Dollars for the requests of each tenant. Calendar months begin ${PERIODS}.`,
+    20,
+  ),
+  ifUsedUp: field.choice('If Used Up', 'What happens to a task whose request a budget refuses', {
+    choices: {
+      dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
+      next_day: [
+        'Wait Until the Next Day',
+        'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
+      ],
+    },
+    default: 'dead_letter',
+  }),
+  name: field.text(
+    'Budget Name',
+    'Workflows with the same name share their daily and monthly budgets. Leave empty for a budget of this workflow.',
+  ),
+};
+
+export const budgetField = (description: string) =>
+  field.collection('Budget', limits, { placeholder: 'Add limit', description });
 
 const PARAMETERS = {
   perTask: 'maxCostPerTask',
@@ -107,36 +102,66 @@ const evaluated = new WeakMap<object, Map<string, unknown>>();
  * @throws ValidationError naming the field
  */
 export function readBudgets(context: Context, itemIndex: number, payer: string): BudgetSettings[] {
-  const self = context.getNode();
+  const declared = ownDeclaration(context, itemIndex);
+  const own = readBudget(declared, BUDGET_FIELDS);
+  evaluatedIn(context).set(`${payer}\n${context.getNode().name}`, declared.values);
+  return [own, ...inherit(context, itemIndex, payer, declared)];
+}
+
+/** As `readBudgets`, for a node that has no field Budget. */
+export const inheritBudgets = (
+  context: Context,
+  itemIndex: number,
+  payer: string,
+): BudgetSettings[] => [
+  { ifUsedUp: 'dead_letter' },
+  ...inherit(context, itemIndex, payer, declarationOf({}, {})),
+];
+
+/** The field Budget of this node alone. @throws ValidationError naming the field */
+export const readOwnBudget = (context: Context, itemIndex: number): BudgetSettings =>
+  readBudget(ownDeclaration(context, itemIndex), BUDGET_FIELDS);
+
+function ownDeclaration(context: Context, itemIndex: number): Declaration {
+  const read = (options?: { rawExpressions: true }): unknown =>
+    context.getNodeParameter('budget', itemIndex, null, options);
+  return declarationOf(read({ rawExpressions: true }), read());
+}
+
+function evaluatedIn(context: Context): Map<string, unknown> {
   const execution = executionKey(context) ?? {};
   const values = evaluated.get(execution) ?? new Map<string, unknown>();
   evaluated.set(execution, values);
-  const form: unknown = context.getNodeParameter('budget', itemIndex, null);
-  const raw: unknown = context.getNodeParameter('budget', itemIndex, null, {
-    rawExpressions: true,
-  });
-  const declared = declarationOf(raw, form);
-  const own = readBudget(declared, BUDGET_FIELDS);
-  values.set(`${payer}\n${self.name}`, form);
+  return values;
+}
 
+function inherit(
+  context: Context,
+  itemIndex: number,
+  payer: string,
+  declared: Declaration,
+): BudgetSettings[] {
+  const self = context.getNode();
+  const values = evaluatedIn(context);
+  const ownName = readName(declared);
   const missing = BUDGET_FIELDS.filter((each) => !declares(declared, each));
-  const declaresNothing = missing.length === BUDGET_FIELDS.length && own.name === undefined;
+  const declaresNothing = missing.length === BUDGET_FIELDS.length && ownName === undefined;
   const others = nodesOfWorkflow(context).filter(
-    ({ name, type, disabled }) => type === self.type && name !== self.name && !disabled,
+    ({ name, type, disabled }) =>
+      type.endsWith('.rateLimitedChatModel') && name !== self.name && !disabled,
   );
-  const inherited = others.flatMap(({ name: node, parameters }): BudgetSettings[] => {
+  return others.flatMap(({ name: node, parameters }): BudgetSettings[] => {
     const value =
       values.get(`${payer}\n${node}`) ?? evaluate(context, itemIndex, parameters.budget);
     const declaration = declarationOf(parameters.budget, value, node);
     const fields = missing.filter((each) => declares(declaration, each));
     if (fields.length === 0) return [];
-    if (declaresNothing || readName(declaration) === own.name) {
+    if (declaresNothing || readName(declaration) === ownName) {
       return [readBudget(declaration, fields)];
     }
     const ofTask = fields.filter((each) => each === 'perTask' || each === 'perSwarm');
-    return [{ ...readBudget(declaration, ofTask), name: own.name }];
+    return [{ ...readBudget(declaration, ofTask), name: ownName }];
   });
-  return [own, ...inherited];
 }
 
 /** One expression may yield the whole Budget. It then counts as the expression of each field in it. */

@@ -31,8 +31,11 @@ export class FinalResponses {
     private readonly forget: (names: readonly CallNames[]) => Promise<unknown>,
   ) {}
 
-  add(names: CallNames, response: StoredResponse): void {
-    const isFinal = factsOf(response).finalText !== undefined;
+  add(
+    names: CallNames,
+    response: StoredResponse,
+    isFinal = factsOf(response).finalText !== undefined,
+  ): void {
     if (this.responses.length === 0) beforeExecutionEnd(this.context, (run) => this.ended(run));
     this.responses.push({ names, isFinal, at: Date.now() });
   }

@@ -1,85 +1,103 @@
-import type { ISupplyDataFunctions, NodeOperationError } from 'n8n-workflow';
+import type { IExecuteFunctions, ISupplyDataFunctions, NodeOperationError } from 'n8n-workflow';
 
 import {
   BUDGET_LABELS,
   type BudgetField,
   type BudgetSettings,
   formatError,
-  isTimeZone,
+  type MeterOptions,
   misconfigured,
+  type OwnPrices,
   reportRefusal,
   RequestCosts,
-  UTC,
   ValidationError,
   type WithRedis,
 } from '../../src';
 import { failExecution } from '../executions/failExecution';
 import { rootExecutionOf } from '../executions/swarm';
 import type { InternalId } from '../internals/catalog';
-import { baseUrlOf, hasIdentity, providerOf } from '../internals/modelIdentity';
 import { describeMissing, REMEDY } from '../internals/report';
 import { parentContext } from '../internals/subNode';
 import { endWithError } from '../internals/workflowNodes';
 import { nodeErrorOf } from '../shared/errors';
-import { readBudgets } from './budgetFields';
-import { type GateSettings, readPrices } from './settings';
+import { hintOnce } from '../shared/hints';
+import type { GateSettings } from './settings';
 import type { CallTasks } from './tasksOfCall';
-import { requireTenantOption, type Tenants } from './tenant';
+import type { Tenants } from './tenant';
 
-/** What the node knows about the requests that its model is about to make. */
-export interface ModelUse {
-  readonly context: ISupplyDataFunctions;
+/** Who pays for the requests of a node, and where the limits and prices come from. */
+export interface MoneySource {
+  readonly context: ISupplyDataFunctions | IExecuteFunctions;
   readonly itemIndex: number;
-  readonly model: unknown;
   readonly settings: GateSettings;
   readonly tasks: CallTasks;
   readonly tenants: Tenants;
-  readonly withRedis: WithRedis;
+  /** In which days and months begin. */
+  readonly timeZone: string;
+  /** Whether a budget whose payer is unclear refuses the requests. Otherwise it only warns. */
+  readonly isStrict: boolean;
+  /** The node that has the field Prices, unless it is the one that makes the requests. */
+  readonly pricesIn?: string | undefined;
+  /** @param payer identifies the tasks and the tenant. @throws ValidationError naming the field */
+  readBudgets(payer: string): readonly BudgetSettings[];
+  /** @returns the user's prices of a model. @throws ValidationError naming the field */
+  readPrices(): (model: string) => OwnPrices | undefined;
+  /** Called when a limit per tenant finds none. @returns the remedy. @throws ValidationError */
+  explainMissingTenant(): string;
+}
+
+/** The provider and the base URL that decide the price of a request. */
+interface PricedEndpoint {
+  readonly provider: string;
+  readonly address: string | undefined;
+  readonly isIdentified: boolean;
+}
+
+export interface Money {
+  /** The label of a limit that is set, if any is. */
+  readonly limit: string | undefined;
+  costsAt(endpoint: PricedEndpoint): MeterOptions['costs'];
+  costsOf(endpoint: PricedEndpoint, model: string): RequestCosts;
 }
 
 /** @throws NodeOperationError for an invalid Budget or Prices, after ending the execution */
-export async function costsOfModel(use: ModelUse): Promise<RequestCosts> {
-  const { context, model, settings, tasks, tenants, withRedis } = use;
-  const { budgets, ownPrices } = await readMoneyFields(use);
+export async function readMoney(source: MoneySource, withRedis: WithRedis): Promise<Money> {
+  const { context, settings, tasks, tenants, timeZone, pricesIn } = source;
+  const { budgets, pricesOf } = await readMoneyFields(source, withRedis);
   const { id = '', name = '' } = context.getWorkflow();
-  return new RequestCosts({
-    model: { provider: providerOf(model), address: pricedAddressOf(use) },
-    ownPrices,
-    budgets,
-    tasks: tasks.tasks,
-    rootExecution:
-      tasks.tasks.length === 0 ? await rootExecutionOf(parentContext(context)) : undefined,
-    tenant: tenants.payer,
-    workflow: { id, name },
-    timeZone: timeZoneOf(context),
-    unboundedOutput: settings.unboundedOutput,
-    withRedis,
-    check([applied]) {
-      const ofTask = (['perTask', 'perSwarm'] as const).find((field) =>
-        budgets.some((budget) => budget[field] !== undefined),
-      );
-      if (tasks.hiddenBy && ofTask) throw unenforceable(BUDGET_LABELS[ofTask], tasks.hiddenBy);
-      // The provider is only a guess then, so a published price may be wrong.
-      if (applied && !ownPrices && !hasIdentity(model)) {
-        throw unenforceable(applied.label, 'model_identity');
-      }
-    },
-  });
-}
-
-/** The OpenRouter node has OpenRouter's prices even if its requests go through a proxy. */
-function pricedAddressOf({ context, model }: ModelUse): string | undefined {
-  const connected = context.getParentNodes?.(context.getNode().name, {
-    connectionType: 'ai_languageModel',
-    depth: 1,
-  });
-  const isOpenRouter = connected?.some(({ type }) => type.endsWith('.lmChatOpenRouter'));
-  return isOpenRouter ? 'https://openrouter.ai/api/v1' : baseUrlOf(model);
+  const rootExecution =
+    tasks.tasks.length === 0 ? await rootExecutionOf(parentContext(context)) : undefined;
+  const costsOf: Money['costsOf'] = ({ provider, address, isIdentified }, model) => {
+    const ownPrices = pricesOf(model);
+    return new RequestCosts({
+      ...{ ownPrices, pricesIn, budgets, rootExecution, timeZone, withRedis },
+      model: { provider, address },
+      tasks: tasks.tasks,
+      tenant: tenants.payer,
+      workflow: { id, name },
+      unboundedOutput: settings.unboundedOutput,
+      check([applied]) {
+        const ofTask = labelOfSet(budgets, 'perTask', 'perSwarm');
+        if (tasks.hiddenBy && ofTask) throw unenforceable(ofTask, tasks.hiddenBy);
+        if (applied && !ownPrices && !isIdentified) {
+          throw unenforceable(applied.label, 'model_identity');
+        }
+      },
+    });
+  };
+  const [applied] = costsOf({ provider: '', address: undefined, isIdentified: true }, '').budgets;
+  return {
+    limit: applied?.label,
+    costsOf,
+    costsAt: (endpoint) => ({
+      reserve: (request, wait) => costsOf(endpoint, request.model).reserve(request, wait),
+    }),
+  };
 }
 
 /** Nothing more is paid for or done after a budget has refused, whatever On Error and Retry On Fail say. */
 export async function endAfterRefusal(
-  { context, tasks }: Pick<ModelUse, 'context' | 'tasks'>,
+  { context, tasks }: Pick<MoneySource, 'context' | 'tasks'>,
   error: NodeOperationError,
 ): Promise<void> {
   const caller = parentContext(context);
@@ -96,14 +114,15 @@ export function unenforceable(label: string, missing: InternalId): ValidationErr
   );
 }
 
-async function readMoneyFields(use: ModelUse) {
-  const { context, itemIndex, tenants, withRedis } = use;
-  const { tasks } = use.tasks;
-  const payer = `${tenants.payer}\n${tasks.length === 1 ? tasks[0]?.key : ''}`;
+async function readMoneyFields(source: MoneySource, withRedis: WithRedis) {
+  const { context, itemIndex, tenants } = source;
+  const { tasks } = source.tasks;
   try {
-    const budgets = readBudgets(context, itemIndex, payer);
-    checkPayers(use, budgets);
-    return { budgets, ownPrices: readPrices(context, itemIndex) };
+    const budgets = source.readBudgets(
+      `${tenants.payer}\n${tasks.length === 1 ? tasks[0]?.key : ''}`,
+    );
+    checkPayers(source, budgets);
+    return { budgets, pricesOf: source.readPrices() };
   } catch (error) {
     if (!(error instanceof ValidationError)) throw error;
     // The tasks of a batch are retried separately, which may solve the problem.
@@ -111,44 +130,39 @@ async function readMoneyFields(use: ModelUse) {
       await reportRefusal(withRedis, tasks, misconfigured(error.message, error.hint));
     }
     const shown = nodeErrorOf(context.getNode(), error, itemIndex);
-    await endAfterRefusal(use, shown);
+    await endAfterRefusal(source, shown);
     throw shown;
   }
 }
 
+function labelOfSet(
+  budgets: readonly BudgetSettings[],
+  ...fields: BudgetField[]
+): string | undefined {
+  const set = fields.find((field) => budgets.some((budget) => budget[field] !== undefined));
+  return set && BUDGET_LABELS[set];
+}
+
 /** A limit per task or tenant needs to know whose request it is. It must not stop applying unnoticed. */
-function checkPayers(use: ModelUse, budgets: readonly BudgetSettings[]): void {
-  const { context, itemIndex, tasks, tenants } = use;
-  const labelOfSet = (...fields: BudgetField[]) => {
-    const set = fields.find((field) => budgets.some((budget) => budget[field] !== undefined));
-    return set && BUDGET_LABELS[set];
-  };
-  const warn = (message: string) =>
-    context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
-  const ofTenant = labelOfSet('perTenant', 'perTenantMonth');
+function checkPayers(source: MoneySource, budgets: readonly BudgetSettings[]): void {
+  const { context, tasks, tenants } = source;
+  const ofTenant = labelOfSet(budgets, 'perTenant', 'perTenantMonth');
   if (ofTenant && tenants.payer === '' && !tenants.areSeveral) {
-    requireTenantOption(context, itemIndex);
-    warn(
-      `${ofTenant} does not apply, because this request has no tenant. Send the task with a tenant, or set the option Tenant.`,
-    );
+    const remedy = source.explainMissingTenant();
+    const message = `${ofTenant} does not apply, because this request has no tenant. ${remedy}`;
+    hintOnce(context, message, 'warning');
   }
   // n8n does not say which item a request is for.
   const [label, payers] =
     ofTenant && tenants.areSeveral
       ? [ofTenant, 'tenants']
-      : [tasks.tasks.length > 1 && labelOfSet('perTask'), 'tasks'];
+      : [tasks.tasks.length > 1 && labelOfSet(budgets, 'perTask'), 'tasks'];
   if (!label) return;
   const error = new ValidationError(
     label,
     `cannot be enforced, because the items belong to several ${payers}`,
     'Put Loop Over Items with a Batch Size of 1 before the agent or chain.',
   );
-  if (context.getNode().typeVersion >= 3) throw error;
-  warn(formatError(error));
-}
-
-/** Earlier node versions were released with days in UTC. */
-function timeZoneOf(context: ISupplyDataFunctions): string {
-  const timeZone = context.getNode().typeVersion >= 3 ? context.getTimezone?.() : undefined;
-  return timeZone && isTimeZone(timeZone) ? timeZone : UTC;
+  if (source.isStrict) throw error;
+  hintOnce(context, formatError(error), 'warning');
 }

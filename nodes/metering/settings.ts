@@ -28,27 +28,45 @@ export const DEFAULTS = {
 } as const;
 
 /** Minimum and maximum. */
-export const RANGES = {
+const RANGES = {
   maxWaitMinutes: [0, 1440],
   charsPerToken: [0.5, 20],
   maxOutputTokens: [1, 10_000_000],
 } as const;
+
+/** The range and the default of a number field. */
+export function inRange(name: keyof typeof RANGES): Record<'min' | 'max' | 'default', number> {
+  const [min, max] = RANGES[name];
+  return { min, max, default: DEFAULTS[name] };
+}
 
 type Context = Pick<ISupplyDataFunctions, 'getNodeParameter'>;
 
 /** @throws ValidationError naming the field */
 export function readGateSettings(context: Context, itemIndex: number): GateSettings {
   const read = (name: string): unknown => context.getNodeParameter(name, itemIndex, null);
-  const output = read('options.maxOutputTokens');
-  const maxOutputTokens = Math.ceil(toNumber(output, 'maxOutputTokens', 'Max Output Tokens'));
   return {
     rateLimit: nameIn(read('rateLimit')) || undefined,
     limits: readLimits(read('limits')),
-    maxMs:
-      read('ifFull') === 'fail'
-        ? 0
-        : toNumber(read('maxWaitMinutes'), 'maxWaitMinutes', 'Max Wait (Minutes)') * MINUTE_MS,
     charsPerToken: toNumber(read('options.charsPerToken'), 'charsPerToken', 'Characters per Token'),
+    ...readWaitAndOutput({
+      maxWaitMinutes: read('ifFull') === 'fail' ? 0 : read('maxWaitMinutes'),
+      maxOutputTokens: read('options.maxOutputTokens'),
+    }),
+  };
+}
+
+/** The settings that Agent Swarm Trigger has too. @throws ValidationError naming the field */
+export function readWaitAndOutput({
+  maxWaitMinutes: wait,
+  maxOutputTokens: output,
+}: Readonly<Record<string, unknown>>): Pick<
+  GateSettings,
+  'maxMs' | 'maxOutputTokens' | 'unboundedOutput'
+> {
+  const maxOutputTokens = Math.ceil(toNumber(output, 'maxOutputTokens', 'Max Output Tokens'));
+  return {
+    maxMs: toNumber(wait, 'maxWaitMinutes', 'Max Wait (Minutes)') * MINUTE_MS,
     maxOutputTokens,
     unboundedOutput: isBlank(output) ? undefined : maxOutputTokens,
   };

@@ -32,9 +32,13 @@ export interface CallTasks {
 
 const NONE: CallTasks = { tasks: [], isAlone: false, batch: undefined };
 
-export async function tasksOfCall(context: ISupplyDataFunctions): Promise<CallTasks> {
+/** @param itemIndex the item that the request is for, where that is known */
+export async function tasksOfCall(
+  context: ISupplyDataFunctions | IExecuteFunctions,
+  itemIndex?: number,
+): Promise<CallTasks> {
   const caller = parentContext(context);
-  const found = await findTasks(caller);
+  const found = await findTasks(caller, itemIndex);
   if (isTest(context)) return { ...found, ...NONE };
   const hiddenBy = found.tasks.length === 0 ? whyHidden(caller) : undefined;
   if (hiddenBy === undefined) return found;
@@ -52,12 +56,16 @@ function whyHidden(caller: IExecuteFunctions): InternalId | undefined {
   return canLookUpExecutions(caller) ? undefined : 'execution_lookup';
 }
 
-async function findTasks(caller: IExecuteFunctions): Promise<CallTasks> {
+async function findTasks(
+  caller: IExecuteFunctions,
+  itemIndex: number | undefined,
+): Promise<CallTasks> {
   try {
     const finder = new DeliveryFinder(caller);
     const items = await finder.triggerItems();
     const begun = [...items.keys()];
-    const own = begun.length > 1 ? await ownOf(finder, caller.getInputData().length) : undefined;
+    const indexes = () => (itemIndex === undefined ? caller.getInputData().keys() : [itemIndex]);
+    const own = begun.length > 1 ? await ownOf(finder, indexes()) : undefined;
     const deliveries = own === undefined ? begun : [own];
     const tasks = deliveries.flatMap((one) => liveTokenOf(one) ?? []);
     const [tenant, ...others] = new Set(
@@ -76,10 +84,14 @@ async function findTasks(caller: IExecuteFunctions): Promise<CallTasks> {
 }
 
 /** The only one of all items: nodes ask for their model with the first item, and use it for all (seen in n8n 2.40). */
-async function ownOf(finder: DeliveryFinder, items: number): Promise<string | undefined> {
+async function ownOf(
+  finder: DeliveryFinder,
+  indexes: Iterable<number>,
+): Promise<string | undefined> {
+  const [firstIndex = 0, ...others] = indexes;
   try {
-    const first = await finder.findIfAny(0, undefined);
-    for (let index = 1; index < items; index += 1) {
+    const first = await finder.findIfAny(firstIndex, undefined);
+    for (const index of others) {
       if ((await finder.findIfAny(index, undefined)) !== first) return undefined;
     }
     return first;

@@ -126,6 +126,16 @@ export const field = {
       ...more,
     }),
 
+  /** Any number of entries with these fields, stored under `name`. */
+  list: (displayName: string, name: string, form: Form, more?: More) =>
+    newField<unknown>(displayName, {
+      type: 'fixedCollection',
+      typeOptions: { multipleValues: true },
+      default: {},
+      options: [{ displayName, name, values: propertiesOf(form) }],
+      ...more,
+    }),
+
   /** @param first options that new nodes have from the beginning, with their values */
   options: <F extends Form>(form: F, first?: Readonly<Record<string, string | boolean>>) =>
     field.collection('Options', form, first && { from21: { default: first } }),

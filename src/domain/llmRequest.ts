@@ -34,6 +34,8 @@ export interface ModelRequest extends BilledOptions {
   readonly output: number;
   /** The maximum that the request states, if it states one. */
   readonly maxOutput?: number | undefined;
+  /** Most images and audio are not billed by tokens. Without a price such a request passes a budget, and counts as unpriced. */
+  readonly mayBeUnpriced?: boolean | undefined;
 }
 
 /** The tokens of one modality. They are part of the fields of `CallUsage` with the same names. */

@@ -17,6 +17,7 @@ import {
   BudgetRefusal,
   type BudgetSettings,
   busy,
+  labelIn,
   misconfigured,
   type Payer,
   swarmBudget,
@@ -34,6 +35,8 @@ export interface RequestCostsOptions
   readonly timeZone: string;
   /** Output tokens to reserve for a request without a maximum. By default `UNBOUNDED_OUTPUT`. */
   readonly unboundedOutput?: number | undefined;
+  /** For error messages: the node that has the field Prices, unless it is the one that makes the request. */
+  readonly pricesIn?: string | undefined;
   /** Runs before each reservation, and may throw to prevent the request. */
   check?(budgets: readonly AppliedBudget[]): void;
 }
@@ -127,7 +130,7 @@ export class RequestCosts {
     };
   }
 
-  /** Undefined for a model that is free, which no budget needs to stop. */
+  /** Undefined for a model that is free, which no budget needs to stop, and for a request that passes without a price. */
   private async reserveMost(
     request: ModelRequest,
     budgets: readonly AppliedBudget[],
@@ -140,8 +143,11 @@ export class RequestCosts {
     const quote = pricing.quote({ ...request, output });
     if (quote.kind === 'unpriced') {
       if (quote.unavailable) throw quote.unavailable;
+      if (request.mayBeUnpriced) return undefined;
+      const { pricesIn } = this.options;
+      const lacking = pricesIn === undefined ? 'is empty' : 'lacks this model';
       throw misconfigured(
-        `Prices is empty, and no price is published for "${request.model}", so its budget cannot be enforced`,
+        `${labelIn('Prices', pricesIn)} ${lacking}, and no price is published for "${request.model}", so its budget cannot be enforced`,
         'Enter the price of its tokens in Prices, or 0 for a free model. For an alias of LiteLLM, you can instead send one request without a budget, after which its stated costs are used.',
       );
     }

@@ -1,7 +1,7 @@
 import { providerOf } from '../../nodes/internals/modelIdentity';
 import { gateOwnRetries } from '../../nodes/internals/modelRetries';
 import { DEFAULTS } from '../../nodes/metering/settings';
-import { attachToModel } from '../../nodes/RateLimitedChatModel/supplyModel';
+import { attachToModel } from '../../nodes/metering/chatModels/meterModel';
 import { limitNameOf } from '../../nodes/internals/modelIdentity';
 import type { ProviderLimits } from '../../src';
 import { serve } from './forked';

@@ -3,7 +3,7 @@ import { providerOf } from '../../nodes/internals/modelIdentity';
 import { readRequest } from '../../nodes/metering/chatModels/estimate';
 import { observeResponse } from '../../nodes/metering/responseHeaders';
 import { DEFAULTS } from '../../nodes/metering/settings';
-import { attachToModel } from '../../nodes/RateLimitedChatModel/supplyModel';
+import { attachToModel } from '../../nodes/metering/chatModels/meterModel';
 import type { ModelRequest, OwnPrices, PricingOptions } from '../../src';
 import { type BilledResponse, startBillingServer } from './billedResponses';
 import { serve } from './forked';

@@ -1,9 +1,7 @@
 import type { INode } from 'n8n-workflow';
 
-import {
-  RateLimitCallback,
-  type RateLimitCallbackOptions,
-} from '../../nodes/metering/chatModels/rateLimitCallback';
+import { RateLimitCallback } from '../../nodes/metering/chatModels/rateLimitCallback';
+import type { GateOptions } from '../../nodes/metering/gate';
 import { DEFAULTS } from '../../nodes/metering/settings';
 import type { CallTasks } from '../../nodes/metering/tasksOfCall';
 import type { BudgetSettings, CallOptions, CallResult, OwnPrices } from '../../src';
@@ -47,7 +45,7 @@ type Answer = (
  *   what it showed in n8n
  */
 export function newCallback(
-  options: Partial<RateLimitCallbackOptions> = {},
+  options: Partial<GateOptions> = {},
   answer: Answer = (_options, _nth, grant) => grant(),
 ) {
   const asked: CallOptions[] = [];

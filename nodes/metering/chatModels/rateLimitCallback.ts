@@ -1,80 +1,30 @@
-import type { INode, ISupplyDataFunctions, NodeOperationError } from 'n8n-workflow';
-
 import {
-  BudgetRefusal,
   currentTime,
   type FailedAttempt,
-  MeteredRequest,
-  type MeterOptions,
   type ModelRequest,
   type ProviderLimits,
-  type RateLimitLimits,
-  RateLimitRefusal,
   readProviderLimits,
 } from '../../../src';
-import { DeliveryFinder } from '../../executions/deliveryFinder';
-import { traceOfDelivery } from '../../executions/origin';
 import { readRunError } from '../../executions/runError';
 import type { LlmResult } from '../../internals/langchain';
-import { parentContext } from '../../internals/subNode';
-import { nodeErrorOf } from '../../shared/errors';
-import { endedBefore, refusalError } from '../../shared/rateLimitErrors';
-import { type Entry, factsOf, limitsShown, tokensShown, type View } from '../executionView';
+import { factsOf, limitsShown, type View } from '../executionView';
+import { type CallLimiter, Gate, type GatedRequest, type GateOptions } from '../gate';
 import {
   observeCall,
   type ObservedCall,
   observedCall,
   type ProviderResponse,
 } from '../responseHeaders';
-import type { GateSettings } from '../settings';
 import { readUsage, respondingModel, usageOfError } from './usage';
 
-/** The trace context of the delivery that the run works on. */
-export function traceOfRun(context: ISupplyDataFunctions, itemIndex: number): string | undefined {
-  try {
-    const finder = new DeliveryFinder(parentContext(context));
-    return traceOfDelivery(finder.taskOf(itemIndex)?.swarm);
-  } catch {
-    // A run without a delivery.
-    return undefined;
-  }
-}
-
 /** An LLM request that is waiting or in flight. */
-interface PendingRequest {
+interface PendingRequest extends GatedRequest {
   readonly id: string;
-  readonly metered: MeteredRequest;
-  readonly rateLimit: string;
   readonly observed: ObservedCall;
-  readonly entry: Entry;
   /** Retries that the model has made by itself since it was last asked to send the request. */
   ownRetries: number;
   /** The previous attempt. */
   before?: { readonly error: unknown; readonly response: ProviderResponse | undefined };
-}
-
-/** The part of the rate limiter that a callback needs. */
-export interface CallLimiter {
-  readonly begin: MeterOptions['beginCall'];
-  /** For error messages. */
-  limitsOf(rateLimit: string): Promise<RateLimitLimits | undefined>;
-}
-
-export interface RateLimitCallbackOptions extends Pick<
-  MeterOptions,
-  'costs' | 'executions' | 'learn' | 'traced'
-> {
-  readonly node: INode;
-  readonly settings: GateSettings;
-  /** For Max Share per Tenant. */
-  readonly tenant?: string;
-  /** Name of the rate limit for requests to a model. */
-  rateLimitOf(modelName: string): string;
-  readonly cancelled: AbortSignal | undefined;
-  /** Ends the execution after a budget has refused a request. */
-  endExecution?(error: NodeOperationError): Promise<void>;
-  /** The error with which the execution is ending, if any. */
-  fatalError?(): Error | undefined;
 }
 
 /**
@@ -85,12 +35,14 @@ export interface RateLimitCallbackOptions extends Pick<
 export class RateLimitCallback {
   private readonly pending = new Map<string, PendingRequest>();
   private readonly closing = new AbortController();
+  private readonly gate: Gate;
 
   constructor(
-    private readonly rateLimiter: CallLimiter,
-    private readonly context: RateLimitCallbackOptions,
-    private readonly view: View,
+    rateLimiter: CallLimiter,
+    private readonly context: GateOptions,
+    view: View,
   ) {
+    this.gate = new Gate(rateLimiter, context, view);
     if (context.cancelled?.aborted) this.close();
     context.cancelled?.addEventListener('abort', this.close, { once: true });
   }
@@ -103,26 +55,10 @@ export class RateLimitCallback {
    */
   async enter(id: string, request: ModelRequest): Promise<void> {
     if (this.pending.has(id)) return;
-    const { costs, executions, learn, traced, settings, tenant = '', rateLimitOf } = this.context;
-    const fatal = this.context.fatalError?.();
-    if (fatal) throw fatal;
-    const observed = observeCall(id);
-    const rateLimit = rateLimitOf(request.model);
-    const entry = this.view.enter({
-      rate_limit: rateLimit,
-      model: request.model,
-      estimated: tokensShown(request),
-    });
-    const metered = new MeteredRequest(request, {
-      ...{ costs, executions, learn, traced, tenant, rateLimit },
-      beginCall: this.rateLimiter.begin,
-      initialLimits: settings.limits,
-      maxMs: settings.maxMs,
-      signal: this.closing.signal,
-    });
-    const pending = { id, metered, rateLimit, observed, entry, ownRetries: 0 };
+    const gated = this.gate.open(request, this.closing.signal);
+    const pending = { ...gated, id, observed: observeCall(id), ownRetries: 0 };
     this.pending.set(id, pending);
-    await this.admitted(pending, metered.admit());
+    await this.admitted(pending, gated.metered.admit());
   }
 
   async end(id: string, result: LlmResult): Promise<void> {
@@ -216,30 +152,12 @@ export class RateLimitCallback {
       await admission;
     } catch (error) {
       this.take(pending.id);
-      const shown = await this.errorOf(pending, error);
-      pending.entry.refused(shown);
-      if (error instanceof BudgetRefusal && error.outcome) await this.context.endExecution?.(shown);
-      throw shown;
+      throw await this.gate.refuse(pending, error, this.closing.signal);
     }
     if (this.pending.has(pending.id)) return;
     // The request was stopped while it waited.
     pending.entry.ended({ ...factsOf(pending.metered, undefined), failed: 'not_sent' });
     await pending.metered.withdraw();
-  }
-
-  private async errorOf(
-    { rateLimit }: PendingRequest,
-    error: unknown,
-  ): Promise<NodeOperationError> {
-    const { node } = this.context;
-    if (error instanceof RateLimitRefusal) {
-      const limits = await this.rateLimiter.limitsOf(rateLimit).catch(() => undefined);
-      return refusalError(node, rateLimit, error.result, limits);
-    }
-    if (error instanceof BudgetRefusal) {
-      return Object.assign(nodeErrorOf(node, error), !error.outcome && { httpCode: '429' });
-    }
-    return this.closing.signal.aborted ? endedBefore(node, rateLimit) : nodeErrorOf(node, error);
   }
 
   /** Must run synchronously, because n8n's own callback removes the headers from the error afterwards. */

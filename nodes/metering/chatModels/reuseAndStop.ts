@@ -1,39 +1,21 @@
-import { type ISupplyDataFunctions, NodeOperationError } from 'n8n-workflow';
-
 import {
   beginTaskRequest,
-  type CurrentAttempt,
   forgetAnswers,
-  type LiveToken,
   type OpenTaskRequest,
   type WithRedis,
 } from '../../../src';
-import { deliveryOf, liveTokenOf } from '../../executions/deliveryFinder';
 import { planCall, untilAborted, wasFollowed } from '../../internals/interceptModel';
-import {
-  type BlockingCallback,
-  fieldsOf,
-  type Message,
-  type StartParams,
-} from '../../internals/langchain';
+import type { BlockingCallback, Message, StartParams } from '../../internals/langchain';
 import { factsOf, type ReadResponse, readResponse } from '../../internals/modelResponses';
 import { reportMissing } from '../../internals/report';
 import { parentContext } from '../../internals/subNode';
-import { endWithError, runningNode } from '../../internals/workflowNodes';
+import { runningNode } from '../../internals/workflowNodes';
 import type { View } from '../executionView';
 import { FinalResponses } from '../finalResponses';
-import { nameCall } from './promptHashes';
+import type { MeteredContext, TaskOptions } from '../nodeMeter';
 import { observeCall } from '../responseHeaders';
-
-export interface TaskOptions {
-  readonly token: LiveToken;
-  readonly model: object;
-  /** Whether the execution works on this task alone, so that it may be ended for its sake. */
-  readonly isAlone: boolean;
-  /** Otherwise all of its tasks, if they are known. It is ended when they are all stopped. */
-  readonly batch?: readonly LiveToken[] | undefined;
-  readonly reusesResponses: boolean;
-}
+import { attemptOf, stopExecution } from '../taskScope';
+import { nameCall } from './promptHashes';
 
 interface Call {
   readonly request: OpenTaskRequest;
@@ -49,18 +31,16 @@ interface Call {
  */
 export class TaskCalls {
   private readonly calls = new Map<string, Call | undefined>();
-  private readonly caller: string;
   private readonly finalResponses: FinalResponses;
 
   constructor(
-    private readonly context: ISupplyDataFunctions,
+    private readonly context: MeteredContext,
     private readonly withRedis: WithRedis,
-    private readonly task: TaskOptions,
+    private readonly task: TaskOptions & { readonly model: object },
     private readonly view: View,
   ) {
-    this.caller = parentContext(context).getNode().name;
-    const root = runningNode(context)?.name ?? this.caller;
-    this.finalResponses = new FinalResponses(context, root, (names) =>
+    const root = runningNode(context) ?? parentContext(context).getNode();
+    this.finalResponses = new FinalResponses(context, root.name, (names) =>
       forgetAnswers(withRedis, task.token, names),
     );
   }
@@ -113,20 +93,24 @@ export class TaskCalls {
     // The same callback may be in several lists of the model.
     if (this.calls.has(id)) return;
     this.calls.set(id, undefined);
-    const { task } = this;
+    const { task, context } = this;
+    const stop = () => stopExecution(context, task.token);
     const stopping = new AbortController();
     const { signal } = stopping;
     const request = await beginTaskRequest(this.withRedis, {
       token: task.token,
       request: task.reusesResponses
-        ? nameCall(task.token, model, messages, params, { ...this.attempt(), llm: task.model })
+        ? nameCall(task.token, model, messages, params, {
+            ...attemptOf(context, task.token),
+            llm: task.model,
+          })
         : undefined,
       factsOf,
       batch: task.batch,
-      onStop: task.isAlone || task.batch ? () => stopping.abort(this.stop()) : undefined,
+      onStop: task.isAlone || task.batch ? () => stopping.abort(stop()) : undefined,
     });
     if (request.kind === 'stopped') {
-      const refusal = this.stop();
+      const refusal = stop();
       this.view.enter({ model }).refused(refusal);
       throw refusal;
     }
@@ -160,44 +144,5 @@ export class TaskCalls {
     call?.request.close();
     call?.forgetPlan();
     return call;
-  }
-
-  private attempt(): Omit<CurrentAttempt, 'token'> {
-    return {
-      startedAt: this.context.getExecutionContext?.()?.establishedAt,
-      timeZone: this.context.getTimezone?.(),
-      traceparent: this.traceparent(),
-    };
-  }
-
-  /** That of the task's item, if the calling node got this item. */
-  private traceparent(): string | undefined {
-    try {
-      const { json } = parentContext(this.context).getInputData()[0] ?? {};
-      const { traceparent } = fieldsOf(json?.swarm);
-      if (typeof traceparent !== 'string') return undefined;
-      const { key, fence } = liveTokenOf(deliveryOf(json) ?? '') ?? {};
-      const { token } = this.task;
-      return key === token.key && fence === token.fence ? traceparent : undefined;
-    } catch {
-      // The node has no input, or its `swarm` is the user's own data.
-      return undefined;
-    }
-  }
-
-  /**
-   * Ends the execution with the error that this returns. n8n treats an error whose message has the word for a withdrawn
-   * task as the end by a person: in queue mode its main process then never learns of it (seen in 2.40). So neither that
-   * word nor the key of the task may be in the message.
-   */
-  private stop(): NodeOperationError {
-    endWithError(this.context, this.caller);
-    return new NodeOperationError(
-      this.context.getNode(),
-      'This task was stopped, so the model is no longer called',
-      {
-        description: `A user stopped "${this.task.token.key}" or its swarm, or a new message of its conversation came.`,
-      },
-    );
   }
 }

@@ -5,7 +5,7 @@ import type { ISupplyDataFunctions } from 'n8n-workflow';
 import type { BlockingCallback } from '../../../nodes/internals/langchain';
 import { TaskCalls } from '../../../nodes/metering/chatModels/reuseAndStop';
 import { DEFAULTS } from '../../../nodes/metering/settings';
-import { attachToModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
+import { attachToModel } from '../../../nodes/metering/chatModels/meterModel';
 import { stopTask } from '../../../src';
 import type { DeliveryItem } from '../../../src/domain/host';
 import { withRedis, withRedisOf } from '../../../src/redis/client';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type * as Core from 'n8n-core';
 import { Workflow, type INode, type INodeExecutionData, type INodeTypes } from 'n8n-workflow';
 
-import { traceOfRun } from '../../../nodes/metering/chatModels/rateLimitCallback';
+import { traceOfRun } from '../../../nodes/metering/nodeMeter';
 
 jest.setTimeout(60_000);
 

@@ -1,9 +1,9 @@
-import type { BlockingCallback } from '../../../../nodes/internals/langchain';
-import { gateOwnRetries } from '../../../../nodes/internals/modelRetries';
-import { attachToModel } from '../../../../nodes/RateLimitedChatModel/supplyModel';
-import { limitNameOf } from '../../../../nodes/internals/modelIdentity';
-import { sha256 } from '../../../../src';
-import { newCallback, request } from '../../../support/rateLimitCallback';
+import type { BlockingCallback } from '../../../../../nodes/internals/langchain';
+import { gateOwnRetries } from '../../../../../nodes/internals/modelRetries';
+import { attachToModel } from '../../../../../nodes/metering/chatModels/meterModel';
+import { limitNameOf } from '../../../../../nodes/internals/modelIdentity';
+import { sha256 } from '../../../../../src';
+import { newCallback, request } from '../../../../support/rateLimitCallback';
 
 const tracing = {};
 const attachTo = (model: unknown, node = 'Model') => {

@@ -1,0 +1,123 @@
+import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+
+import { isTimeZone, readDollars, textIn, UTC, ValidationError } from '../../src';
+import { deliveryOf } from '../executions/deliveryFinder';
+import type { MeteringPlan } from '../executions/meteringPlan';
+import { fieldsOf } from '../internals/langchain';
+import { budgetField, readOwnBudget } from '../metering/budgetFields';
+import { priceKeyOf } from '../metering/executionMeter';
+import { inRange, readWaitAndOutput } from '../metering/settings';
+import { dollarsField } from '../shared/dollars';
+import { field, shownIf } from '../shared/fields';
+import { readFlagField } from '../shared/parameters';
+import { isVersion3 } from '../shared/versions';
+
+const SINCE_3 = { '@version': [{ _cnd: { gte: 3 } }] };
+const IF_ON = { ...SINCE_3, meterRequests: [true] };
+
+const priceFields = {
+  model: field.text('Model', 'As requests name it', { placeholder: 'e.g. llama-3.3-70b' }),
+  input: dollarsField('Input Price', 'Dollars per million input tokens'),
+  output: dollarsField('Output Price', 'Dollars per million output tokens, including reasoning'),
+};
+
+export const meteringForm = {
+  meterRequests: field.flag(
+    'Meter LLM Requests',
+    "Whether the LLM requests of this workflow keep their provider's rate limits, are priced, and count towards budgets. Covers chat models, embeddings, the OpenAI, Anthropic and Gemini nodes, and HTTP Request to a provider.",
+    { default: true, show: SINCE_3 },
+  ),
+  budget: shownIf(
+    IF_ON,
+    budgetField('Spending limits. An LLM request that would exceed one is not sent.'),
+  ),
+  llmRequests: field.collection(
+    'LLM Requests',
+    {
+      maxOutputTokens: field.number(
+        'Max Output Tokens',
+        'Longest response to expect when a request sets no maximum. Without this option, the rate limit expects 4,096 tokens and a budget reserves 16,384.',
+        inRange('maxOutputTokens'),
+      ),
+      maxWaitMinutes: field.number(
+        'Max Wait (Minutes)',
+        'How long a request may wait for the rate limit and the budget, including the waits after a 429. Then the task is retried later without counting an attempt. Keep it below Task Timeout.',
+        inRange('maxWaitMinutes'),
+      ),
+      reuseAnswers: field.flag(
+        'Reuse Answers',
+        'Whether a retried task gets the text responses and embeddings that its earlier attempts have paid for. They are kept in Redis until the task ends.',
+        { default: true },
+      ),
+    },
+    { show: IF_ON, isNodeSetting: true },
+  ),
+  prices: field.list('Prices', 'models', priceFields, {
+    description:
+      'Only for negotiated prices, and for models without a published price, such as self-hosted ones',
+    placeholder: 'Add model',
+    show: IF_ON,
+    isNodeSetting: true,
+  }),
+};
+
+/**
+ * @param items those of the execution, on which the expressions of Budget may depend
+ * @returns undefined when the trigger does not meter
+ * @throws ValidationError naming the field
+ */
+export function readMeteringPlan(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+): MeteringPlan | undefined {
+  const read = (name: string, otherwise: unknown): unknown =>
+    context.getNodeParameter(name, 0, otherwise);
+  if (!isVersion3(context)) return undefined;
+  if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
+  const { name: trigger } = context.getNode();
+  const options = fieldsOf(read('llmRequests', {}));
+  const { maxMs, unboundedOutput } = readWaitAndOutput(options);
+  const timeZone = context.getTimezone();
+  return {
+    trigger,
+    tasks: items.map(({ json }, index) => {
+      const budget = readOwnBudget(context, index);
+      return {
+        delivery: deliveryOf(json) ?? '',
+        tenant: textIn(json.tenant),
+        // Named, because a sub-workflow spends from the budget of this workflow, not from its own.
+        budget: { ...budget, name: budget.name ?? context.getWorkflow().id, declaredBy: trigger },
+      };
+    }),
+    timeZone: isTimeZone(timeZone) ? timeZone : UTC,
+    maxMs,
+    maxOutputTokens: unboundedOutput,
+    reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Answers'),
+    prices: readModelPrices(fieldsOf(read('prices', {})).models),
+  };
+}
+
+function readModelPrices(rows: unknown): MeteringPlan['prices'] {
+  const prices = (Array.isArray(rows) ? rows : []).map(fieldsOf).map((row) => {
+    const name = textIn(row.model);
+    if (name === undefined) {
+      throw new ValidationError('Model', 'is empty in Prices', 'Enter it, or remove the entry.');
+    }
+    const price = (value: unknown, label: string): number => {
+      const dollars = readDollars(value, `${label} of "${name}"`);
+      if (dollars !== undefined) return dollars;
+      throw new ValidationError(`${label} of "${name}"`, 'is missing', 'Enter 0 if it is free.');
+    };
+    const [input, output] = [price(row.input, 'Input Price'), price(row.output, 'Output Price')];
+    return { model: priceKeyOf(name), input, output };
+  });
+  const repeated = prices.find(
+    ({ model }, at) => prices.findIndex((one) => one.model === model) < at,
+  );
+  if (!repeated) return prices;
+  throw new ValidationError(
+    'Prices',
+    `lists "${repeated.model}" twice`,
+    'Remove one of the entries.',
+  );
+}

@@ -1,0 +1,23 @@
+import type { INodeType, INodeTypes } from 'n8n-workflow';
+
+import { undeclared } from './context';
+
+/**
+ * Lets this execution run other node types than n8n has loaded. Each execution has a workflow object of its own, in which
+ * only the reference to the registry is replaced. The registry itself belongs to the process and is not changed.
+ *
+ * @param replace called for every lookup, so it must be cheap
+ * @returns false if this version of n8n looks node types up in another way
+ */
+export function replaceNodeTypes(
+  context: object,
+  replace: (type: INodeType, name: string) => INodeType,
+): boolean {
+  const { workflow } = undeclared(context);
+  const registry = workflow?.nodeTypes;
+  if (!workflow || typeof registry?.getByNameAndVersion !== 'function') return false;
+  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) =>
+    replace(registry.getByNameAndVersion(name, version), name);
+  const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
+  return Reflect.set(workflow, 'nodeTypes', value);
+}

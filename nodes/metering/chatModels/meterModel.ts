@@ -1,0 +1,121 @@
+import { announcing, canIntercept, intercept } from '../../internals/interceptModel';
+import { type BlockingCallback, fieldsOf, type StartParams } from '../../internals/langchain';
+import { addCallback } from '../../internals/modelCallbacks';
+import {
+  baseUrlOf,
+  hasIdentity,
+  limitNameOf,
+  providerOf,
+  usesResponsesApi,
+} from '../../internals/modelIdentity';
+import { gateOwnRetries } from '../../internals/modelRetries';
+import { reportMissing } from '../../internals/report';
+import { unenforceable } from '../modelCosts';
+import type { NodeMeter } from '../nodeMeter';
+import { observeResponse } from '../responseHeaders';
+import { type Estimating, readRequest } from './estimate';
+import { RateLimitCallback } from './rateLimitCallback';
+import { TaskCalls } from './reuseAndStop';
+
+export interface ModelOptions {
+  /** The types of the nodes that the model may come from. */
+  readonly nodeTypes: readonly string[];
+  /** Wraps the callback that LangChain calls for each request. */
+  readonly around?: ((callback: BlockingCallback) => BlockingCallback) | undefined;
+}
+
+/**
+ * The adapter for LangChain's chat models: from now on the requests of this model pass the meter.
+ *
+ * @returns a function to call when the node that uses the model has ended
+ * @throws ValidationError when the model has no list of callbacks
+ */
+export function meterModel(
+  meter: NodeMeter,
+  model: unknown,
+  { nodeTypes, around }: ModelOptions,
+): () => void {
+  const { context, settings, view } = meter.source;
+  // The OpenRouter node has OpenRouter's prices even if its requests go through a proxy.
+  const isOpenRouter = nodeTypes.some((type) => type.endsWith('.lmChatOpenRouter'));
+  const options = meter.gateOptions({
+    provider: providerOf(model),
+    address: isOpenRouter ? 'https://openrouter.ai/api/v1' : baseUrlOf(model),
+    isIdentified: hasIdentity(model),
+    rateLimitOf: (modelName) => limitNameOf(model, modelName),
+  });
+  const gate = new RateLimitCallback(meter.limiter, options, view);
+  const { task } = meter;
+  const reusesResponses = task?.reusesResponses === true && canIntercept(model);
+  const calls =
+    task &&
+    new TaskCalls(
+      context,
+      meter.withRedis,
+      { ...task, reusesResponses, model: model as object },
+      view,
+    );
+  attachToModel(model, context.getNode().name, gate, settings, calls, around);
+  intercept(model, {
+    onBypass() {
+      reportMissing(context, 'model_callbacks');
+      const { limit } = meter.money;
+      if (limit) throw unenforceable(limit, 'model_callbacks');
+    },
+    shouldResend: (id, error) => gate.waitOut(id, error),
+    observeResponse,
+  });
+  if (!gateOwnRetries(model, gate)) reportMissing(context, 'model_retries');
+  if (!canIntercept(model)) reportMissing(context, 'model_methods');
+  if (!hasIdentity(model)) reportMissing(context, 'model_identity');
+  return () => {
+    calls?.close();
+    gate.close();
+  };
+}
+
+/** Makes the requests of a model pass the gate, once for each node. */
+export function attachToModel(
+  model: unknown,
+  node: string,
+  gate: RateLimitCallback,
+  estimating: Estimating,
+  calls?: TaskCalls,
+  checked = (callback: BlockingCallback) => callback,
+): void {
+  const limiting = callbackOf(gate, model, estimating);
+  const modelOf = (params?: StartParams) => readRequest([], params, model, estimating).model;
+  addCallback(model, node, announcing(checked(calls?.around(limiting, modelOf) ?? limiting)));
+}
+
+function callbackOf(
+  gate: RateLimitCallback,
+  model: unknown,
+  estimating: Estimating,
+): BlockingCallback {
+  return {
+    awaitHandlers: true,
+    raiseError: true,
+    handleChatModelStart: (_llm, messages, id, _parent, params) =>
+      gate.enter(id, readRequest(messages.flat(), params, model, estimating)),
+    handleLLMStart: (_llm, prompts, id, _parent, params) =>
+      gate.enter(id, readRequest(prompts, params, model, estimating)),
+    handleLLMEnd: (result, id) => gate.end(id, result),
+    handleLLMError: (error, id) => {
+      const failed = gate.fail(id, error);
+      explainMissingApi(error, model);
+      return failed;
+    },
+  };
+}
+
+/**
+ * n8n's OpenAI node uses the newer API of OpenAI unless a person switches it off. Most compatible servers have only the
+ * older one: they answer 404, or something in which LangChain finds no list.
+ */
+function explainMissingApi(error: unknown, model: unknown): void {
+  const isCompatible = providerOf(model) === 'openai_compatible';
+  if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
+  if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
+  error.message = `Switch off Use Responses API in the OpenAI node, because this server may not have it: ${error.message}`;
+}

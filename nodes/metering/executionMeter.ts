@@ -1,0 +1,92 @@
+import { type BudgetSettings, type LiveToken, type OwnPrices, type RedisSettings } from '../../src';
+import { liveTokenOf } from '../executions/deliveryFinder';
+import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
+import { inheritBudgets } from './budgetFields';
+import { type MeteredContext, NodeMeter } from './nodeMeter';
+import { DEFAULTS } from './settings';
+import { summaryView } from './summaryView';
+import { type CallTasks, tasksOfCall } from './tasksOfCall';
+
+/** Gemini's API puts a folder before the names of its models. */
+export const priceKeyOf = (model: string): string =>
+  model
+    .trim()
+    .toLowerCase()
+    .replace(/^models\//, '');
+
+/** The settings of Agent Swarm Trigger, applied to the nodes of an execution or of one of its sub-workflows. */
+export class ExecutionMeter {
+  private readonly tasks: readonly (PlannedTask & { readonly token: LiveToken })[];
+
+  constructor(
+    readonly plan: MeteringPlan,
+    readonly redis: RedisSettings,
+  ) {
+    this.tasks = plan.tasks.flatMap((task) => {
+      const token = liveTokenOf(task.delivery);
+      return token ? [{ ...task, token }] : [];
+    });
+  }
+
+  get queueId(): string | undefined {
+    return this.tasks[0]?.token.queueId;
+  }
+
+  /** The trigger's budgets for a request that serves these tasks. */
+  budgetsOf(tokens: readonly LiveToken[]): BudgetSettings[] {
+    const keys = new Set(tokens.map(({ key }) => key));
+    return this.tasks.flatMap(({ token, budget }) => (keys.has(token.key) ? [budget] : []));
+  }
+
+  readonly pricesOf = (model: string): OwnPrices | undefined =>
+    this.plan.prices.find((one) => one.model === priceKeyOf(model));
+
+  /**
+   * @param itemIndex the item that the requests are for, where that is known. It decides which task of a batch pays
+   * @throws NodeOperationError for a budget that cannot be enforced, after ending the execution
+   */
+  async open(context: MeteredContext, itemIndex?: number): Promise<NodeMeter> {
+    const { trigger, timeZone, maxMs, maxOutputTokens, reusesResponses } = this.plan;
+    const tasks = await this.tasksOf(context, itemIndex);
+    const tenant = tasks.tenant ?? '';
+    const index = itemIndex ?? 0;
+    return await NodeMeter.open({
+      ...{ context, tasks, timeZone, reusesResponses },
+      itemIndex: index,
+      redis: this.redis,
+      queueId: this.queueId,
+      settings: {
+        rateLimit: undefined,
+        limits: undefined,
+        maxMs,
+        charsPerToken: DEFAULTS.charsPerToken,
+        maxOutputTokens: maxOutputTokens ?? DEFAULTS.maxOutputTokens,
+        unboundedOutput: maxOutputTokens,
+      },
+      tenants: { first: tenant, payer: tenant, areSeveral: tasks.hasSeveralTenants === true },
+      view: summaryView(context, trigger),
+      isStrict: true,
+      pricesIn: trigger,
+      readBudgets: (payer) => [
+        ...inheritBudgets(context, index, payer),
+        ...this.budgetsOf(tasks.tasks),
+      ],
+      readPrices: () => this.pricesOf,
+      explainMissingTenant: () => 'Send the task with a tenant.',
+    });
+  }
+
+  /** Only a batch needs to trace the items of a node back to their tasks. */
+  private async tasksOf(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
+    const traced = this.tasks.length > 1 ? await tasksOfCall(context, itemIndex) : undefined;
+    if (traced && traced.tasks.length > 0) return traced;
+    const tokens = this.tasks.map(({ token }) => token);
+    const [tenant, ...others] = new Set(this.tasks.map((task) => task.tenant));
+    return {
+      tasks: tokens,
+      isAlone: tokens.length === 1,
+      batch: tokens.length > 1 ? tokens : undefined,
+      ...(others.length === 0 ? { tenant } : { hasSeveralTenants: true }),
+    };
+  }
+}
