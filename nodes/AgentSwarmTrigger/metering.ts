@@ -1,15 +1,15 @@
-import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
 import { isTimeZone, readDollars, textIn, UTC, ValidationError } from '../../src';
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
-import { fieldsOf } from '../internals/langchain';
-import { budgetField, readOwnBudget } from '../metering/budgetFields';
+import { type Fields, fieldsOf } from '../internals/langchain';
+import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
 import { priceKeyOf } from '../metering/executionMeter';
 import { inRange, readWaitAndOutput } from '../metering/settings';
 import { dollarsField } from '../shared/dollars';
 import { field, shownIf } from '../shared/fields';
-import { readFlagField } from '../shared/parameters';
+import { readFlagField, withoutExpressions } from '../shared/parameters';
 import { isVersion3 } from '../shared/versions';
 
 const SINCE_3 = { '@version': [{ _cnd: { gte: 3 } }] };
@@ -93,20 +93,34 @@ export function readMeteringPlan(
     maxMs,
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Answers'),
-    prices: readModelPrices(fieldsOf(read('prices', {})).models),
+    prices: readModelPrices(rowsOf(read('prices', {}))),
   };
 }
 
-function readModelPrices(rows: unknown): MeteringPlan['prices'] {
-  const prices = (Array.isArray(rows) ? rows : []).map(fieldsOf).map((row) => {
+/** Rejects a mistake when the workflow is published, instead of failing each task. @throws ValidationError */
+export function checkMeteringForm(context: Pick<ITriggerFunctions, 'getNode'>): void {
+  const { meterRequests, budget, llmRequests, prices } = context.getNode().parameters;
+  if (!isVersion3(context) || meterRequests === false) return;
+  checkFixedBudget(budget);
+  readWaitAndOutput(withoutExpressions(llmRequests));
+  const isFixed = (row: Fields) =>
+    Object.keys(withoutExpressions(row)).length === Object.keys(row).length;
+  readModelPrices(rowsOf(prices).filter(isFixed));
+}
+
+/** n8n saves a list, and an expression may yield a single entry. */
+const rowsOf = (prices: unknown): Fields[] => [fieldsOf(prices).models ?? []].flat().map(fieldsOf);
+
+function readModelPrices(rows: readonly Fields[]): MeteringPlan['prices'] {
+  const prices = rows.map((row) => {
     const name = textIn(row.model);
     if (name === undefined) {
       throw new ValidationError('Model', 'is empty in Prices', 'Enter it, or remove the entry.');
     }
     const price = (value: unknown, label: string): number => {
-      const dollars = readDollars(value, `${label} of "${name}"`);
+      const dollars = readDollars(value, label);
       if (dollars !== undefined) return dollars;
-      throw new ValidationError(`${label} of "${name}"`, 'is missing', 'Enter 0 if it is free.');
+      throw new ValidationError(label, `is missing for "${name}"`, 'Enter 0 if it is free.');
     };
     const [input, output] = [price(row.input, 'Input Price'), price(row.output, 'Output Price')];
     return { model: priceKeyOf(name), input, output };

@@ -33,6 +33,7 @@ import { refuseEngine2 } from '../internals/engine';
 import { triggerErrorOf } from '../shared/errors';
 import { noRateLimit } from '../shared/rateLimitErrors';
 import { describeLongSilence, describeUnmatched, throttledUnmatched } from './conversationWarnings';
+import { checkMeteringForm } from './metering';
 import { readConsumerSettings, readTestJson } from './settings';
 
 /**
@@ -43,6 +44,7 @@ export async function consumeQueue(context: ITriggerFunctions): Promise<ITrigger
   refuseEngine2(context);
   checkActivation(context);
   const { conversation, spillLanes, ...settings } = readConsumerSettings(context);
+  checkMeteringForm(context);
   const workflow = context.getWorkflow();
   const name = `${workflow.id ?? ''}/${context.getNode().id}`;
   const redis = await redisOf(context);

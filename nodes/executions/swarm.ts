@@ -5,6 +5,8 @@ import { executionKey } from '../internals/execution';
 import { firstCallerOf } from '../internals/executionRecord';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { requireValue } from '../shared/dollars';
+import { DeliveryFinder, deliveryOf } from './deliveryFinder';
+import { planOf } from './meteringPlan';
 import { nameOfCaller, nameOfExecution } from './origin';
 
 /** By execution. Finding a caller reads n8n's database. */
@@ -24,7 +26,7 @@ async function findRoot(context: IExecuteFunctions): Promise<string> {
 }
 
 /**
- * Max Cost per Swarm of a fan-out, in billionths of a dollar: the lowest of its option and the workflow's model nodes.
+ * Max Cost per Swarm of a fan-out, in billionths of a dollar: the lowest of its option, the trigger and the workflow's model nodes.
  * A model that is used only after the fan-out could not pass its limit on to the children otherwise. An expression there is
  * left out, because it depends on the input of its own node.
  *
@@ -41,5 +43,16 @@ export function swarmLimitOf(context: IExecuteFunctions, index: number): number 
     .filter((limit) => typeof limit !== 'string' || !limit.startsWith('='))
     .flatMap((limit) => readDollars(limit, label) ?? []);
   const dollars = Math.min(own ?? Infinity, ...ofModels);
-  return dollars === Infinity ? undefined : Math.round(dollars * DOLLAR);
+  const limit = Math.min(Math.round(dollars * DOLLAR), limitOfTrigger(context, index));
+  return limit === Infinity ? undefined : limit;
+}
+
+/** For the task of this item. If it is unclear which task of a batch that is, the lowest. */
+function limitOfTrigger(context: IExecuteFunctions, index: number): number {
+  const { tasks = [] } = planOf(context) ?? {};
+  const own = tasks.length > 1 ? deliveryOf(new DeliveryFinder(context).taskOf(index)) : undefined;
+  const named = tasks.filter(({ delivery }) => delivery === own);
+  return Math.min(
+    ...(named.length > 0 ? named : tasks).map(({ budget }) => budget.perSwarm ?? Infinity),
+  );
 }

@@ -17,6 +17,7 @@ import { type Fields, fieldsOf } from '../internals/langchain';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
+import { withoutExpressions } from '../shared/parameters';
 
 const PERIODS = "in the workflow's time zone (before node version 3: in UTC)";
 
@@ -121,6 +122,12 @@ export const inheritBudgets = (
 /** The field Budget of this node alone. @throws ValidationError naming the field */
 export const readOwnBudget = (context: Context, itemIndex: number): BudgetSettings =>
   readBudget(ownDeclaration(context, itemIndex), BUDGET_FIELDS);
+
+/** Checks the limits of a saved Budget that are no expressions. @throws ValidationError naming the field */
+export function checkFixedBudget(raw: unknown): void {
+  const fixed = withoutExpressions(raw);
+  readBudget({ raw: fixed, values: fixed, node: undefined }, BUDGET_FIELDS);
+}
 
 function ownDeclaration(context: Context, itemIndex: number): Declaration {
   const read = (options?: { rawExpressions: true }): unknown =>

@@ -50,7 +50,7 @@ export class ExecutionMeter {
     const tasks = await this.tasksOf(context, itemIndex);
     const tenant = tasks.tenant ?? '';
     const index = itemIndex ?? 0;
-    return await NodeMeter.open({
+    const meter: NodeMeter = await NodeMeter.open({
       ...{ context, tasks, timeZone, reusesResponses },
       itemIndex: index,
       redis: this.redis,
@@ -64,7 +64,7 @@ export class ExecutionMeter {
         unboundedOutput: maxOutputTokens,
       },
       tenants: { first: tenant, payer: tenant, areSeveral: tasks.hasSeveralTenants === true },
-      view: summaryView(context, trigger),
+      view: summaryView(context, trigger, () => meter.money.limit),
       isStrict: true,
       pricesIn: trigger,
       readBudgets: (payer) => [
@@ -74,6 +74,7 @@ export class ExecutionMeter {
       readPrices: () => this.pricesOf,
       explainMissingTenant: () => 'Send the task with a tenant.',
     });
+    return meter;
   }
 
   /** Only a batch needs to trace the items of a node back to their tasks. */

@@ -87,7 +87,7 @@ export async function readMoney(source: MoneySource, withRedis: WithRedis): Prom
   };
   const [applied] = costsOf({ provider: '', address: undefined, isIdentified: true }, '').budgets;
   return {
-    limit: applied?.label,
+    limit: applied?.label ?? labelOfSet(budgets, 'perSwarm'),
     costsOf,
     costsAt: (endpoint) => ({
       reserve: (request, wait) => costsOf(endpoint, request.model).reserve(request, wait),

@@ -1,55 +1,77 @@
 import type { IDataObject, NodeExecutionHint } from 'n8n-workflow';
 
 import { formatDollars } from '../../src';
+import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';
 import type { MeteredContext } from './nodeMeter';
 
-const views = new WeakMap<object, View>();
-
-/**
- * Sums up the requests of a node in one hint above its output. The node is not one of this package, so its runs and its
- * output stay as they are.
- */
-export function summaryView(context: MeteredContext, trigger: string): View {
-  const view = views.get(context) ?? newView(context, trigger);
-  views.set(context, view);
-  return view;
+interface Summary {
+  sent: number;
+  reused: number;
+  unpriced: number;
+  dollars: number;
+  waitedSeconds: number;
+  /** n8n keeps this object, and reads its message when it saves the execution. */
+  readonly hint: NodeExecutionHint;
 }
 
-function newView(context: MeteredContext, trigger: string): View {
-  const totals = { sent: 0, reused: 0, unpriced: 0, dollars: 0, seconds: 0 };
-  // n8n keeps the object, and reads it when it saves the execution.
-  const hint: NodeExecutionHint = { message: '', type: 'info', location: 'outputPane' };
-  const add = ({ reused, failed, used, waited_seconds: seconds = 0 }: IDataObject): void => {
-    const { cost_usd: cost } = (used ?? {}) as IDataObject;
-    if (reused) totals.reused += 1;
-    else if (failed !== 'not_sent') totals.sent += 1;
-    if (cost === null) totals.unpriced += 1;
-    totals.dollars += Number(cost ?? 0);
-    totals.seconds += Number(seconds);
-    hint.message = describe(trigger, totals);
-  };
+/** By the context of a run. */
+const summaries = new WeakMap<object, Summary>();
+
+/**
+ * Sums up the requests of a run in one hint above its output. The node belongs to n8n, so its runs and its output stay as
+ * they are.
+ *
+ * @param limitOf the label of a budget that applies, if any does
+ */
+export function summaryView(
+  context: MeteredContext,
+  trigger: string,
+  limitOf: () => string | undefined,
+): View {
   return {
-    enter() {
-      if (hint.message === '') {
-        hint.message = describe(trigger, totals);
-        context.addExecutionHints?.(hint);
-      }
-      return { ended: add, refused: () => undefined };
+    enter({ model }) {
+      const summary = summaryOf(context);
+      const show = () => void (summary.hint.message = describe(trigger, summary));
+      show();
+      return {
+        refused: () => undefined,
+        ended({ reused, failed, used, waited_seconds: waited = 0 }) {
+          const { cost_usd: cost } = (used ?? {}) as IDataObject;
+          if (reused) summary.reused += 1;
+          else if (failed !== 'not_sent') summary.sent += 1;
+          if (cost === null) summary.unpriced += 1;
+          summary.dollars += Number(cost ?? 0);
+          summary.waitedSeconds += Number(waited);
+          show();
+          const limit = cost === null ? limitOf() : undefined;
+          if (limit === undefined) return;
+          const message = `${limit} does not cover the request to "${model as string}", because its price is unknown. Add Rate Limit: Report Usage with its Cost after this node.`;
+          hintOnce(context, message, 'warning');
+        },
+      };
     },
   };
 }
 
-function describe(
-  trigger: string,
-  { sent, reused, unpriced, dollars, seconds }: Readonly<Record<string, number>>,
-): string {
+function summaryOf(context: MeteredContext): Summary {
+  const known = summaries.get(context);
+  if (known) return known;
+  const hint: NodeExecutionHint = { message: '', type: 'info', location: 'outputPane' };
+  const summary = { sent: 0, reused: 0, unpriced: 0, dollars: 0, waitedSeconds: 0, hint };
+  summaries.set(context, summary);
+  context.addExecutionHints?.(hint);
+  return summary;
+}
+
+function describe(trigger: string, summary: Summary): string {
+  const { sent, reused, unpriced, dollars, waitedSeconds } = summary;
   const parts = [
     `${sent} LLM ${sent === 1 ? 'request' : 'requests'}`,
-    sent !== unpriced && formatDollars(dollars ?? 0),
-    unpriced !== 0 && `${unpriced} without a price`,
-    reused !== 0 && `${reused} reused from an earlier attempt`,
-    Number(seconds) >= 1 && `waited ${Math.round(Number(seconds))} s`,
+    sent > unpriced && formatDollars(dollars),
+    unpriced > 0 && `${unpriced} without a price`,
+    reused > 0 && `${reused} reused from an earlier attempt`,
+    waitedSeconds >= 1 && `waited ${Math.round(waitedSeconds)} s`,
   ];
   return `Metered by "${trigger}": ${parts.filter(Boolean).join(', ')}`;
 }

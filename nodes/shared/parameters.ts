@@ -313,3 +313,11 @@ function returnedNothing(label: string): ValidationError {
     'Correct the expression. If the field may be missing, return null: {{ $json.field ?? null }}.',
   );
 }
+
+/** The fields of a saved collection whose values are known before an execution. */
+export function withoutExpressions(collection: unknown): Readonly<Record<string, unknown>> {
+  const fields = typeof collection === 'object' ? Object.entries(collection ?? {}) : [];
+  return Object.fromEntries(
+    fields.filter(([, value]) => typeof value !== 'string' || !value.startsWith('=')),
+  );
+}

@@ -6,6 +6,7 @@ import { OPERATIONS } from '../../../nodes/AgentSwarm/operations';
 import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../nodes/AgentSwarmMonitorTrigger/trigger';
 import { triggerForm } from '../../../nodes/AgentSwarmTrigger/description';
+import { readMeteringPlan } from '../../../nodes/AgentSwarmTrigger/metering';
 import { readConsumerSettings } from '../../../nodes/AgentSwarmTrigger/settings';
 import { readBudgets } from '../../../nodes/metering/budgetFields';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
@@ -22,6 +23,8 @@ type Path = readonly string[];
 const contextOf = (parameters: Values) =>
   ({
     getNode: () => ({ name: 'Node', typeVersion: 3, parameters }),
+    getTimezone: () => 'UTC',
+    getWorkflow: () => ({ id: 'w' }),
     getInputData: () => [{ json: {} }],
     getNodeParameter: (path: string, second: unknown, third: unknown) =>
       atPath(parameters, path.split('.')) ?? (typeof second === 'number' ? third : second),
@@ -74,8 +77,9 @@ const READERS: Reader[] = [
   [
     'trigger',
     propertiesOf(triggerForm),
-    readTrigger,
+    (values) => [readTrigger(values), readMeteringPlan(contextOf(values), [{ json: {} }])],
     {
+      prices: { models: { model: 'own', input: 1, output: 1 } },
       conversations: { conversationFrom: 'data.chat' },
       rateLimit: { chosen: { rateLimit: 'llm' } },
     },

@@ -75,20 +75,25 @@ test('the released node versions remain available', () => {
   });
 });
 
-/** The defaults that version 3 changes, by the title of their form. */
+/** The defaults that version 3 changes or adds, by the title of their form. */
 const NEW_DEFAULTS: Record<string, INodeParameters> = {
+  agentSwarmTrigger: { meterRequests: true, budget: {}, llmRequests: {}, prices: {} },
   'agentSwarm task complete': { result: '={{ $json }}' },
+};
+
+/** The fields that version 3 adds, by the name of their node. */
+const NEW_FIELDS: Record<string, string[]> = {
+  agentSwarmTrigger: ['meterRequests', 'budget', 'llmRequests', 'prices'],
 };
 
 const withoutDefaults = (fields: object[]) =>
   fields.map((field) => ({ ...field, default: undefined }));
 
 test.each(NODES)(
-  'version 3 of $displayName has the same fields as version 2.1',
-  ({ properties }) => {
-    expect(withoutDefaults(fieldsIn(3, properties))).toEqual(
-      withoutDefaults(fieldsIn(2.1, properties)),
-    );
+  'version 3 of $displayName has the fields of version 2.1, and those that are listed',
+  ({ name, properties }) => {
+    const kept = properties.filter((field) => !NEW_FIELDS[name]?.includes(field.name));
+    expect(withoutDefaults(fieldsIn(3, kept))).toEqual(withoutDefaults(fieldsIn(2.1, properties)));
     // Version 2 has another form, which shows that the comparison detects a difference.
     expect(fieldsIn(3, properties)).not.toEqual(fieldsIn(2, properties));
   },

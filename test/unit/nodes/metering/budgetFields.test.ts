@@ -6,7 +6,7 @@ type Form = Record<string, unknown>;
 /** An execution of a workflow whose model nodes have these budgets. An expression is the name of a value in the item. */
 function execution(budgets: Record<string, Form | string>, disabled: readonly string[] = []) {
   const nodes = Object.entries(budgets).map(([name, budget]) => ({
-    ...{ name, type: 'limited', parameters: { budget } },
+    ...{ name, type: 'pack.rateLimitedChatModel', parameters: { budget } },
     disabled: disabled.includes(name),
   }));
   const shared = {

@@ -1,0 +1,88 @@
+import { checkMeteringForm, readMeteringPlan } from '../../../../nodes/AgentSwarmTrigger/metering';
+import { storePlan } from '../../../../nodes/executions/meteringPlan';
+import { swarmLimitOf } from '../../../../nodes/executions/swarm';
+import { DOLLAR } from '../../../../src';
+
+type Values = Record<string, unknown>;
+
+const ITEMS = [
+  { json: { tenant: 'acme', limit: 1, swarm: { delivery: 'first' } } },
+  { json: { limit: '0,50 $', swarm: { delivery: 'second' } } },
+];
+
+/** A trigger in which `={{ name }}` is the field of that name in the item. */
+function trigger(parameters: Values, typeVersion = 3) {
+  const evaluate = (value: unknown, json: Values): unknown => {
+    if (typeof value === 'string' && value.startsWith('=')) return json[value.slice(4, -3)];
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+    return Object.fromEntries(
+      Object.entries(value).map(([name, one]) => [name, evaluate(one, json)]),
+    );
+  };
+  return {
+    runExecutionData: { executionData: { contextData: {} } },
+    getNode: () => ({ name: 'Trigger', typeVersion, parameters }),
+    getTimezone: () => 'Asia/Tokyo',
+    getWorkflow: () => ({ id: 'workflow' }),
+    getNodeParameter: (name: string, index: number, otherwise: unknown, raw?: object) =>
+      (raw ? parameters[name] : evaluate(parameters[name], ITEMS[index]?.json ?? {})) ?? otherwise,
+  } as never;
+}
+
+const planWith = (parameters: Values, version?: number) =>
+  readMeteringPlan(trigger(parameters, version), ITEMS);
+
+test('version 3 meters by default, and neither an earlier version nor a trigger that is switched off does', () => {
+  expect(planWith({})).toMatchObject({ reusesResponses: true, timeZone: 'Asia/Tokyo', prices: [] });
+  expect(planWith({}, 2.1)).toBeUndefined();
+  expect(planWith({ meterRequests: false })).toBeUndefined();
+  expect(planWith({ meterRequests: 'false' })).toBeUndefined();
+});
+
+test('each task of a batch gets the budget of its own item, under the name of the workflow', () => {
+  expect(planWith({ budget: { maxCostPerTask: '={{ limit }}' } })?.tasks).toMatchObject([
+    { delivery: 'first', tenant: 'acme', budget: { perTask: DOLLAR, name: 'workflow' } },
+    { delivery: 'second', budget: { perTask: DOLLAR / 2, declaredBy: 'Trigger' } },
+  ]);
+});
+
+test('an expression without a value is an error, not the absence of a limit', () => {
+  expect(() => planWith({ budget: { maxCostPerDay: '={{ missing }}' } })).toThrow(
+    'Max Cost per Day has an expression without a value',
+  );
+});
+
+test("a fan-out inherits the trigger's Max Cost per Swarm", () => {
+  const context = trigger({ budget: { maxCostPerSwarm: 3 } });
+  expect(swarmLimitOf(context, 0)).toBeUndefined();
+  storePlan(context, readMeteringPlan(context, ITEMS.slice(0, 1)) as never);
+  expect(swarmLimitOf(context, 0)).toBe(3 * DOLLAR);
+});
+
+const price = (model: string, input: unknown = 1) => ({ model, input, output: 2 });
+
+test('prices are found by the name of the model in any spelling', () => {
+  expect(planWith({ prices: { models: [price(' Models/Own-1 ', '$0.25')] } })?.prices).toEqual([
+    { model: 'own-1', input: 0.25, output: 2 },
+  ]);
+});
+
+test.each([
+  [{ budget: { maxCostPerTask: 'a lot' } }, 'Max Cost per Task is not a'],
+  [{ llmRequests: { maxWaitMinutes: -1 } }, 'Max Wait (Minutes) is out of range'],
+  [{ prices: { models: [price(' ')] } }, 'Model is empty in Prices'],
+  [{ prices: { models: [price('own', '')] } }, 'Input Price is missing for "own"'],
+  [{ prices: { models: [price('own'), price('OWN')] } }, 'Prices lists "own" twice'],
+])('publishing rejects %j, unless metering is off', (parameters, message) => {
+  expect(() => checkMeteringForm(trigger(parameters))).toThrow(message);
+  expect(() => checkMeteringForm(trigger({ ...parameters, meterRequests: false }))).not.toThrow();
+});
+
+test('publishing accepts expressions, which have no item yet', () => {
+  const parameters = {
+    budget: { maxCostPerTask: '={{ limit }}' },
+    llmRequests: '={{ options }}',
+    prices: { models: [price('own', '={{ limit }}')] },
+  };
+  expect(() => checkMeteringForm(trigger(parameters))).not.toThrow();
+});
