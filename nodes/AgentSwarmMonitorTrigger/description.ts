@@ -14,10 +14,7 @@ const watchFor = field.choices(
   'Problems that start the workflow, once when they begin and once when they end',
   {
     choices: {
-      budget_almost_used: [
-        'Budget Almost Used',
-        '80 % of what Rate-Limited Chat Models may spend in a day are spent',
-      ],
+      budget_almost_used: ['Budget Almost Used', '80 % of a budget is spent'],
       budget_used_up: ['Budget Used Up', 'Calls of models are refused until the day ends'],
       callbacks_failed: ['Callbacks Failed', 'A callback was given up or dropped'],
       dead_letters: ['Dead Letters', 'There are new dead letters'],

@@ -5,10 +5,14 @@ import {
   type DeliveryItem,
   type FollowedExecution,
   followExecution,
+  type LiveToken,
+  misconfigured,
   otherWorkflows,
   type RedisSettings,
+  reportRefusal,
   type RunEnd,
   startExecutionSpan,
+  ValidationError,
   withRedis,
   type WithRedis,
 } from '../../src';
@@ -16,7 +20,12 @@ import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
 import { checkExecutionStart } from '../internals/checks';
-import { canFollowExecution, n8nTraceparent, runningWorkflow } from '../internals/execution';
+import {
+  canFollowExecution,
+  isTest,
+  n8nTraceparent,
+  runningWorkflow,
+} from '../internals/execution';
 import { registerCaller } from '../executions/failExecution';
 import { takeOwnNodes } from '../internals/workflowNodes';
 import { keepConnections } from '../internals/savedExecution';
@@ -39,6 +48,9 @@ import { DEFAULTS, readOptions } from './options';
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
+  if (context.getMode() === 'retry' && isVersion3(context) && !isTest(context)) {
+    await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
+  }
   // A manual retry must run although its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
@@ -63,13 +75,35 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   );
   await hinting;
   const isHeld = (_item: unknown, at: number) => own?.[at] ?? true;
-  const plan = readMeteringPlan(context, items);
-  if (plan) {
-    const held = { ...plan, tasks: plan.tasks.filter(isHeld) };
-    startMetering(context, new ExecutionMeter(held, await redis));
-  }
+  await meterTasks(context, items, isHeld, redis);
   return items.filter(isHeld);
 }
+
+/** Starts metering, unless it is off. A task whose settings are invalid fails once, because a retry would change nothing. */
+async function meterTasks(
+  context: IExecuteFunctions,
+  items: readonly INodeExecutionData[],
+  isHeld: (item: unknown, at: number) => boolean,
+  redis: Promise<RedisSettings>,
+): Promise<void> {
+  try {
+    const plan = readMeteringPlan(context, items);
+    if (!plan) return;
+    const held = { ...plan, tasks: plan.tasks.filter(isHeld) };
+    startMetering(context, new ExecutionMeter(held, await redis));
+  } catch (error) {
+    // The tasks of a batch are retried separately, so that only the one at fault fails.
+    if (error instanceof ValidationError && items.length === 1) {
+      const settings = await redis;
+      const refusal = misconfigured(error.message, error.hint);
+      await reportRefusal((operation) => withRedis(settings, operation), tokensOf(items), refusal);
+    }
+    throw error;
+  }
+}
+
+const tokensOf = (items: readonly INodeExecutionData[]): LiveToken[] =>
+  items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
 
 /** A sub-workflow that nobody waits for can fail after its task is done, and only its own execution shows that. */
 function warnOfDetached(context: IExecuteFunctions, nodes: readonly INode[]): void {
@@ -123,7 +157,7 @@ async function follow(
   items: readonly INodeExecutionData[],
   redis: Promise<RedisSettings>,
 ): Promise<FollowedExecution> {
-  const tokens = items.flatMap(({ json }) => liveTokenOf(deliveryOf(json) ?? '') ?? []);
+  const tokens = tokensOf(items);
   const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
   const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');

@@ -69,11 +69,11 @@ const rateLimit = {
           choices: {
             reserve: [
               'Reserve per Task',
-              'Reserves the estimate of each task before it runs. For workflows without Rate-Limited Chat Model; do not use both on one rate limit.',
+              'Reserves the estimate of each task before it runs. For LLM requests that are not metered; metered ones on the same rate limit would count twice.',
             ],
             wait_while_blocked: [
               'Wait While Blocked',
-              'Starts no task while the provider returns 429. Rate-Limited Chat Model counts the calls.',
+              'Starts no task while the provider returns 429. Metered LLM requests count themselves.',
             ],
           },
           default: 'wait_while_blocked',
@@ -155,7 +155,7 @@ const conversations = field.collection('Conversations', {
         ],
         start_again: [
           'Start Again With All',
-          'Rate-Limited Chat Model aborts its LLM request, and a new execution answers all messages. After Longest Wait, new messages go into the next execution instead.',
+          'A metered LLM request is aborted, and a new execution answers all messages. After Longest Wait, new messages go into the next execution instead.',
         ],
       },
       default: CONVERSATION.ifRunning,

@@ -18,6 +18,7 @@ import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameter
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
 import { triggerForm } from './description';
+import { meteringForm } from './metering';
 import { readOptions } from './options';
 import { readParameter, readPath } from './pathFields';
 
@@ -31,8 +32,8 @@ type Options = Readonly<Record<string, unknown>>;
  */
 export function readConsumerSettings(context: ITriggerFunctions): TriggerSettings {
   const read = Object.keys(triggerForm)
-    // The test data is not about the queue: `readTestJson`.
-    .filter((name) => !name.startsWith('test'))
+    // These are read in each execution, where their expressions have an item.
+    .filter((name) => !name.startsWith('test') && !(name in meteringForm))
     .map((name) => [name, readParameter(context, name)] as const);
   const fields = Object.fromEntries(read) as Options;
   const options = readOptions((name) => fields[name]);

@@ -92,7 +92,7 @@ export async function readCostRange(
 /** What a person must know before using a report as a bill. */
 export function warningsAbout({ total, to }: RangeReport): string[] {
   const count = total?.unpriced_calls;
-  const unpriced = `The costs do not include ${count} LLM ${count === 1 ? 'request' : 'requests'} without a known price. Enter Prices in Rate-Limited Chat Model.`;
+  const unpriced = `The costs do not include ${count} LLM ${count === 1 ? 'request' : 'requests'} without a known price. Enter Prices in the trigger or in Rate-Limited Chat Model.`;
   return [...priceListWarning(total, to), ...(count ? [unpriced] : [])];
 }
 

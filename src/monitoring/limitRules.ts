@@ -129,14 +129,14 @@ export function budgetChecks(use: BudgetUse): AlertCheck[] {
       // The other alert says it then.
       condition: isUsedUp ? 'between' : 'problem',
       limit: BUDGET_SHARE * 100,
-      hint: 'Find out what costs so much, or raise its limit in Rate-Limited Chat Model before calls are refused.',
+      hint: 'Find out what costs so much, or raise its limit in the trigger or in Rate-Limited Chat Model before requests are refused.',
     },
     {
       ...usedUp,
       ...common,
       condition: isUsedUp ? 'problem' : 'ok',
       limit: 100,
-      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as its Rate-Limited Chat Model says. To go on now, raise its limit there, and replay them.`,
+      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as If Used Up of its Budget says. To go on now, raise its limit there, and replay them.`,
     },
   ];
 }

@@ -52,8 +52,8 @@ async function dayPage(
   const hasNext = timeZones.some((timeZone) => day < dayIn(timeZone));
   const isOld = day < addDays(today, -DAYS_KEPT);
   const none = isOld
-    ? `No Rate-Limited Chat Model was called on this day, or its costs are no longer kept: after ${DAYS_KEPT} days they only count in their month.`
-    : 'No Rate-Limited Chat Model was called on this day.';
+    ? `No LLM request was metered on this day, or its costs are no longer kept: after ${DAYS_KEPT} days they only count in their month.`
+    : 'No LLM request was metered on this day.';
   const content = (
     <Live id="costs">
       <nav aria-label="Periods">

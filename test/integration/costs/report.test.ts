@@ -93,7 +93,7 @@ test('the page shows the costs of a day and the budgets that are almost used up,
     expect(costs).toContain('llama3:8b (ollama)');
     expect(costs).toContain('<a href="task?queue=work&amp;key=a%2F1">a/1</a>');
     expect(overview + costs).not.toMatch(/<img|<b>/);
-    expect(await read('costs?day=2026-01-01')).toContain('No Rate-Limited Chat Model was called');
+    expect(await read('costs?day=2026-01-01')).toContain('No LLM request was metered');
     expect(await read('costs?day=x')).toContain('Date is &quot;x&quot;');
   } finally {
     await server.close();

@@ -21,7 +21,7 @@ export const cancelGroupOperation = passThroughOperation({
     },
     stopExecution: field.flag(
       'Stop Executions',
-      'Whether running children end too: Rate-Limited Chat Model aborts their LLM requests and refuses the next ones. Otherwise their executions continue to the end.',
+      'Whether running children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise their executions continue to the end.',
       { default: true },
     ),
   },

@@ -9,7 +9,7 @@ const stopExecution = shownIf(
   { '@version': [{ _cnd: { gte: 2 } }] },
   field.flag(
     'Stop Execution',
-    'Whether the executions of the task and of its children end too: Rate-Limited Chat Model aborts their LLM requests and refuses the next ones. Otherwise they continue to the end.',
+    'Whether the executions of the task and of its children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise they continue to the end.',
     { default: true },
   ),
 );

@@ -67,7 +67,7 @@ export const fanOutOptions = {
   ),
   maxCostPerSwarm: dollarsField(
     BUDGET_LABELS.perSwarm,
-    'Dollars for all LLM requests of this task or execution and of everything that it fans out, at any depth. Rate-Limited Chat Model does not send a request that would exceed it.',
+    'Dollars for all LLM requests of this task or execution and of everything that it fans out, at any depth. A metered request that would exceed it is not sent.',
     5,
   ),
   joinIntent: field.text('Join Intent', 'Intent of the join', { default: DEFAULTS.joinIntent }),

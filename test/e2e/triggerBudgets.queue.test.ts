@@ -1,0 +1,198 @@
+import { queueIdOfQueue, stopTask, withRedis } from '../../src';
+import { getTask } from '../../src/tasks/getTask';
+import { until } from '../support/until';
+import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import { type AgentWorld, chainRoot, openAiModel, startAgentWorld } from './agentWorld';
+
+/* The trigger's own fields, with chat models. metering.*.test.ts covers the other kinds of nodes. */
+
+/** Every response has 1,000 tokens, which cost $0.10. */
+const PRICES = { models: [{ model: 'Own-Model', input: 0, output: 100 }] };
+
+let world: AgentWorld;
+beforeAll(async () => {
+  world = await startAgentWorld('queue', {
+    usage: () => ({ input: 100, output: 1000 }),
+    faults: [{ kind: 'hang', tasks: ['hangs'] }],
+  });
+  const inner = chain('Inner', "=task_id: {{ $('Called').item.json.task_id }}");
+  const progress = world.node.task('Progress', 'reportProgress', { message: 'Asking' });
+  const sub = await publishAs('inner', [world.node.called(), progress], inner, [
+    ...inTurn('Called', 'Progress', 'Inner'),
+  ]);
+  const trigger = world.node.trigger('own', {
+    prices: PRICES,
+    budget: { maxCostPerTask: '={{ $json.data.limit }}', maxCostPerTenant: 0.25 },
+  });
+  const isIntent = (intent: string) => world.node.when(`${intent}?`, '={{ $json.intent }}', intent);
+  const limited = chain('Limited', undefined, {});
+  ({ id: workflowId } = await publishAs(
+    'own',
+    [trigger, isIntent('sub'), isIntent('unpriced'), world.node.call(sub.id)],
+    joined(chain('Plain'), limited, chain('Unpriced', undefined, undefined, 'no-such-model')),
+    [
+      ...inTurn('Trigger', 'sub?', 'Call'),
+      { from: 'sub?', output: 1, to: 'unpriced?' },
+      ...inTurn('unpriced?', 'Unpriced'),
+      { from: 'unpriced?', output: 1, to: 'Plain' },
+      ...inTurn('Plain', 'Limited'),
+    ],
+  ));
+});
+afterAll(() => world?.stop());
+
+let workflowId: string;
+
+interface Parts {
+  readonly nodes: NodeDraft[];
+  readonly links: Link[];
+}
+
+const joined = (...all: Parts[]): Parts => ({
+  nodes: all.flatMap(({ nodes }) => nodes),
+  links: all.flatMap(({ links }) => links),
+});
+
+/** A chain with a model of its own. @param limits the form of a Rate-Limited Chat Model in between */
+function chain(
+  name: string,
+  text = "=task_id: {{ $('Trigger').item.json.task_id }}",
+  limits?: object,
+  modelName = 'own-model',
+): Parts {
+  const root = chainRoot();
+  const model = openAiModel(world, modelName, 1.3, { options: { maxTokens: 1000 } });
+  const below = [
+    { ...model, name: `${name} Model` },
+    ...(limits ? [world.node.limitedModel('', limits, `${name} Limits`)] : []),
+  ];
+  return {
+    nodes: [{ ...root, name, parameters: { ...root.parameters, text } }, ...below],
+    links: inTurn(...below.map((node) => node.name), name).map((link) => ({
+      ...link,
+      as: 'ai_languageModel',
+    })),
+  };
+}
+
+const publishAs = (name: string, nodes: NodeDraft[], parts: Parts, links: Link[]) =>
+  publish(world.n8n, draft(name, [...nodes, ...parts.nodes], [...links, ...parts.links]));
+
+const send = (queue: string, id: string, more: object = {}) =>
+  world.plain.publish(queue, { task_id: id, intent: 'work', data: { limit: 1 }, ...more });
+
+async function run(id: string, state: string, more?: object, queue = 'own') {
+  await send(queue, id, more);
+  return await ended(id, state, queue);
+}
+
+async function ended(key: string, state: string, queue: string) {
+  await world.tasks.named(`|${queue}}:task:${key}`, state);
+  const task = await withRedis(world.redis, async (redis) =>
+    getTask(redis, { queueId: await queueIdOfQueue(redis, queue), key }),
+  );
+  return { ...task, requests: world.provider.calls.filter(({ taskId }) => taskId === key).length };
+}
+
+test.concurrent(
+  "the trigger's prices apply to all models, its queue follows their rate limit, and a hint sums up the requests",
+  async () => {
+    expect(await run('both', 'done')).toMatchObject({
+      requests: 2,
+      usage: { calls: 2, output_tokens: 2000, cost_usd: 0.2 },
+    });
+    const queueId = await withRedis(world.redis, (redis) => queueIdOfQueue(redis, 'own'));
+    expect(await world.rateLimits.ofQueue(queueId)).toContainEqual(
+      expect.stringMatching(/^openai_compatible:own-model:/),
+    );
+    const saved = await until('the saved execution', async () =>
+      (await world.n8n.api.executions({ workflowId, status: 'success' })).find(({ data }) =>
+        JSON.stringify(data?.resultData.runData.Trigger).includes('"both"'),
+      ),
+    );
+    const hints = [
+      { type: 'warning', message: expect.stringContaining('this request has no tenant') },
+      { message: expect.stringMatching(/^Metered by "Trigger": 1 LLM request, \$0\.10/) },
+    ];
+    expect(saved.data?.resultData.runData['Plain Model']).toMatchObject([{ hints }]);
+  },
+);
+
+test.concurrent("the trigger's budget binds a Rate-Limited Chat Model", async () => {
+  expect(await run('binds', 'dead_lettered', { data: { limit: 0.15 } })).toMatchObject({
+    requests: 1,
+    reason: 'budget_exceeded',
+    message: expect.stringContaining('Max Cost per Task of "Trigger" is $0.15'),
+  });
+});
+
+test.concurrent("a sub-workflow spends from its caller's budget of the tenant", async () => {
+  await run('first', 'done', { tenant: 'acme' });
+  expect(await run('second', 'dead_lettered', { tenant: 'acme', intent: 'sub' })).toMatchObject({
+    requests: 0,
+    reason: 'budget_exceeded',
+  });
+  expect(await run('other', 'done', { tenant: 'other', intent: 'sub' })).toMatchObject({
+    usage: { calls: 1, cost_usd: 0.1 },
+  });
+});
+
+test.concurrent.each([
+  ['no-limit', { data: {} }, 'Max Cost per Task has an expression without a value'],
+  ['no-price', { intent: 'unpriced' }, 'Prices of "Trigger" lacks this model'],
+])('a budget that cannot be enforced fails its task once: %s', async (id, more, message) => {
+  expect(await run(id, 'dead_lettered', more)).toMatchObject({
+    requests: 0,
+    reason: 'execution_failed',
+    failed_attempts: 0,
+    message: expect.stringContaining(message),
+  });
+});
+
+test.concurrent('stopping a task aborts its request', async () => {
+  await send('own', 'hangs');
+  await until('the request', async () =>
+    world.provider.calls.some((one) => one.taskId === 'hangs'),
+  );
+  await withRedis(world.redis, async (redis) =>
+    stopTask(redis, { queueId: await queueIdOfQueue(redis, 'own'), key: 'hangs' }),
+  );
+  const failed = await until('the end of the execution', async () =>
+    (await world.n8n.api.executions({ workflowId, status: 'error' })).find(({ data }) =>
+      JSON.stringify(data?.resultData.runData.Trigger ?? '').includes('"hangs"'),
+    ),
+  );
+  expect(failed.data?.resultData.error?.message).toContain('This task was stopped');
+});
+
+test.concurrent(
+  "in a batch each task pays for its own requests, within the budget of a Rate-Limited Chat Model that it doesn't use",
+  async () => {
+    const trigger = world.node.trigger('batch', {
+      prices: PRICES,
+      batching: { batchSize: 2, batchWaitMs: 60_000 },
+    });
+    const loop = {
+      name: 'Loop',
+      type: 'n8n-nodes-base.splitInBatches',
+      typeVersion: 3,
+      parameters: { batchSize: 1, options: {} },
+    };
+    const unused = chain('Unused', undefined, { budget: { maxCostPerDay: 0.25 } });
+    await publishAs('batch', [trigger, loop], joined(chain('Each'), unused), [
+      ...inTurn('Trigger', 'Loop'),
+      { from: 'Loop', output: 1, to: 'Each' },
+      ...inTurn('Each', 'Loop'),
+    ]);
+    for (const id of ['a', 'b']) await send('batch', id);
+    for (const id of ['a', 'b']) {
+      const { usage } = await ended(id, 'done', 'batch');
+      expect(usage).toMatchObject({ calls: 1, cost_usd: 0.1 });
+      expect(usage).not.toHaveProperty('is_estimated');
+    }
+    for (const id of ['c', 'd']) await send('batch', id);
+    expect(await ended('c', 'dead_lettered', 'batch')).toMatchObject({
+      message: expect.stringContaining('Max Cost per Day of "Unused Limits"'),
+    });
+  },
+);
