@@ -39,7 +39,14 @@ const CHECKS = {
   build: inTurn(...buildCommands(repository)),
 };
 const check = (name) => ({ name, run: CHECKS[name] });
-const tests = (name, args) => ({ name, run: (write) => runJest(name, args, { write }) });
+const tests = (part, args, name = part) => ({
+  name,
+  run: (write) => runJest(part, args, { write }),
+});
+
+/** Integration tests that mostly wait for leases and timers. They take the core that the unit tests and lint leave free. */
+const WAITING =
+  'integration/(consumer/(spillLanes|crashes|outage)|conversations/(faults|debounce)|redis/reconnect)';
 
 /**
  * The parts of each command, by its first argument. The parts of one list run at the same time, after all earlier lists
@@ -51,7 +58,12 @@ const STAGES = {
   '--all': () => [
     [check('types'), check('build'), check('format')],
     // The integration tests wait for servers half of the time.
-    [tests('integration'), tests('unit'), check('lint')],
+    [
+      tests('integration', [`--testPathIgnorePatterns=${WAITING}`]),
+      tests('unit'),
+      check('lint'),
+      tests('integration', [WAITING], 'waiting'),
+    ],
     [tests('e2e')],
   ],
   unit: (args) => [[tests('unit', args)]],
