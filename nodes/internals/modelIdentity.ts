@@ -90,8 +90,8 @@ const URL_FIELDS = [
  * The name of the rate limit that applies to a model when nobody chose one: the same for everything that uses the same
  * key and model. Contains 12 hex digits of a hash of the key, never the key itself.
  */
-export function limitNameOf(model: unknown, modelName: string): string {
-  return limitName(providerOf(model), modelName, keyOf(model), urlOf(model));
+export function limitNameOf(model: unknown, modelName: string, provider = providerOf(model)): string {
+  return limitName(provider, modelName, keyOf(model), urlOf(model));
 }
 
 /** The same for a request that no LangChain model sends. @param url takes the place of a key that is missing or changes */

@@ -9,6 +9,7 @@ import { replaceNodeTypes } from '../internals/nodeTypes';
 import { reportMissing } from '../internals/report';
 import type { Adapter } from './adapter';
 import { chatModelAdapter } from './chatModels/adapter';
+import { embeddingsAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
 
 /*
@@ -17,7 +18,7 @@ import { ExecutionMeter } from './executionMeter';
  * this package wraps them anew.
  */
 
-const ADAPTERS: readonly Adapter[] = [chatModelAdapter];
+const ADAPTERS: readonly Adapter[] = [chatModelAdapter, embeddingsAdapter];
 
 /** By `executionKey`. */
 const meters = new WeakMap<object, ExecutionMeter>();

@@ -38,6 +38,8 @@ export interface PlainRequest<T> {
 
 export interface Reuse<T> {
   readonly content: RequestContent;
+  /** The response is kept even if its node fails, as a vector is when its database is unavailable. */
+  readonly isNeverAtFault?: boolean;
   factsOf(stored: PlainResponse): ResponseFacts;
   restore(stored: PlainResponse): T;
 }
@@ -73,6 +75,8 @@ export class PlainRequests {
   private readonly closing = new AbortController();
   /** Streams whose end is not booked yet. */
   private readonly ending = new Set<Promise<void>>();
+  /** A request that its adapter sends again after an error keeps its name, under which the next attempt looks for it. */
+  private readonly names = new WeakMap<object, ReturnType<typeof nameRequest>>();
   private readonly finalResponses: FinalResponses | undefined;
 
   constructor(private readonly meter: NodeMeter) {
@@ -117,12 +121,12 @@ export class PlainRequests {
     if (!task) return undefined;
     const { token, isAlone, batch, reusesResponses } = task;
     const stop = () => stopExecution(source.context, token);
+    if (reusesResponses && reuse && !this.names.has(reuse)) {
+      this.names.set(reuse, nameRequest(attemptOf(source.context, token), reuse.content));
+    }
     const begun = await beginTaskRequest(withRedis, {
       ...{ token, batch },
-      request:
-        reusesResponses && reuse
-          ? nameRequest(attemptOf(source.context, token), reuse.content)
-          : undefined,
+      request: reuse && this.names.get(reuse),
       factsOf: (stored) => (reuse as Reuse<T>).factsOf(stored),
       onStop: isAlone || batch ? () => stopping.abort(stop()) : undefined,
     });
@@ -202,7 +206,7 @@ export class PlainRequests {
   ): Promise<void> {
     if (!reuse || !ofTask.names) return;
     const facts = reuse.factsOf(response);
-    this.finalResponses?.add(ofTask.names, response, !facts.callsTools);
+    if (!reuse.isNeverAtFault) this.finalResponses?.add(ofTask.names, response, !facts.callsTools);
     await ofTask.complete(response, facts);
   }
 }

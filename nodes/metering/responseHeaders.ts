@@ -101,8 +101,8 @@ function onResponse(message: unknown): void {
   sent.call.response = { status: response.statusCode ?? 0, sentAt: sent.sentAt, headers };
 }
 
-/** Cohere's `x-trial-endpoint-call-limit` has a name of its own. */
-const ABOUT_LIMITS = /rate-?limit|retry-after|endpoint-call/;
+/** Cohere's `x-trial-endpoint-call-limit` has a name of its own. Bedrock counts tokens in headers. */
+const ABOUT_LIMITS = /rate-?limit|retry-after|endpoint-call|input-token-count/;
 
 function keptHeaders(headers: Published['response']['headers']): Map<string, string> {
   const list = Array.isArray(headers) ? (headers as unknown[]) : Object.entries(headers).flat();

@@ -111,7 +111,8 @@ export interface Endpoint {
 /** The providers whose names differ in price lists. */
 const PROVIDERS: Readonly<Record<string, string>> = { 'azure.ai.openai': 'azure', x_ai: 'x-ai' };
 
-const CLOSED = /^(gpt-(?!oss)|o\d|claude-|gemini-|grok-|deepseek-(chat|reasoner)$)/;
+const CLOSED =
+  /^(gpt-(?!oss)|o\d|text-embedding-(3|ada)|claude-|gemini-|grok-|deepseek-(chat|reasoner)$)/;
 
 /** Gateways put the maker before the name. */
 const withoutMaker = (name: string) => name.slice(name.lastIndexOf('/') + 1);
@@ -139,8 +140,11 @@ function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry |
     : list.findProvider({ providerId: PROVIDERS[provider] ?? provider });
   if (known) return firstIn(spellings(name), (each) => entryOf(list, known, each));
   if (!isGateway || !isClosedModel(name)) return undefined;
-  const maker = list.findProvider({ modelId: withoutMaker(name) });
-  return maker && entryOf(list, maker, withoutMaker(name));
+  const modelId = withoutMaker(name);
+  // The list does not know OpenAI by the names of its embedding models.
+  const by = modelId.startsWith('text-embedding-') ? { providerId: 'openai' } : { modelId };
+  const maker = list.findProvider(by);
+  return maker && entryOf(list, maker, modelId);
 }
 
 /** Gemini's API puts a folder before its names, and Mistral's accepts some without the suffix that the list has. */

@@ -1,0 +1,186 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+
+import { firstOf } from '../shared/errors';
+import { type Fields, fieldsOf } from './langchain';
+import { baseUrlOf, providerAt } from './modelIdentity';
+
+/*
+ * LangChain's embeddings models have no callbacks and drop the provider's usage, so the method that sends one request is
+ * wrapped. One call of `embedDocuments` may send many requests.
+ */
+
+/** One request of an embeddings model. */
+export interface EmbeddingsRequest {
+  readonly method: string;
+  /** Plain data that has the texts and the options. */
+  readonly input: unknown;
+  /** Makes one attempt. */
+  send(): Promise<unknown>;
+  /** The plain data of a response. */
+  bodyOf(response: unknown): unknown;
+  responseOf(body: unknown): unknown;
+  /** Runs the attempts with the model's own concurrency limit, retries and backoff. */
+  withRetries<T>(attempt: () => Promise<T>): Promise<T>;
+}
+
+export type SendRequest = (request: EmbeddingsRequest) => Promise<unknown>;
+
+interface ModelClass extends Partial<Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf'>> {
+  /** By default that of the URL. The names are those that the provider's chat models have. */
+  readonly provider?: string;
+  /** The property whose object has `methods`, unless the model has them. */
+  readonly holder?: string;
+  readonly methods: readonly string[];
+  readonly inputOf?: (given: readonly unknown[]) => unknown;
+}
+
+const WITH_RETRY = ['embeddingWithRetry'];
+
+const BEDROCK: ModelClass = {
+  provider: 'aws.bedrock',
+  holder: 'client',
+  methods: ['send'],
+  inputOf: ([command]) => JSON.parse(String(fieldsOf(fieldsOf(command).input).body)) as unknown,
+  bodyOf: (response) =>
+    JSON.parse(Buffer.from(fieldsOf(response).body as Uint8Array).toString()) as unknown,
+  responseOf: (body) => ({ body: Buffer.from(JSON.stringify(body)) }),
+};
+
+/** By the name of the class, or of one that it extends. */
+const CLASSES: Readonly<Record<string, ModelClass>> = {
+  OpenAIEmbeddings: { methods: WITH_RETRY },
+  AzureOpenAIEmbeddings: { provider: 'azure.ai.openai', methods: WITH_RETRY },
+  MistralAIEmbeddings: { provider: 'mistral_ai', methods: WITH_RETRY },
+  CohereEmbeddings: {
+    provider: 'cohere',
+    methods: WITH_RETRY,
+    // The response repeats the texts.
+    bodyOf: (response) => ({ ...fieldsOf(response), texts: undefined }),
+  },
+  GoogleGenerativeAIEmbeddings: {
+    provider: 'gcp.gemini',
+    holder: 'client',
+    methods: ['embedContent', 'batchEmbedContents'],
+  },
+  BaseGoogleEmbeddings: {
+    provider: 'gcp.vertex_ai',
+    holder: 'connection',
+    methods: ['request'],
+    bodyOf: (response) => fieldsOf(response).data,
+    responseOf: (data) => ({ data }),
+  },
+  OllamaEmbeddings: { provider: 'ollama', holder: 'client', methods: ['embed'] },
+  HuggingFaceInferenceEmbeddings: { provider: 'hf', methods: ['_embed'] },
+  BedrockEmbeddings: BEDROCK,
+  BedrockInvokeModelEmbeddings: BEDROCK,
+};
+
+const CALLS = ['embedDocuments', 'embedQuery'];
+
+type Method = (this: unknown, ...given: unknown[]) => Promise<unknown>;
+type Methods = Record<string, Method>;
+
+/** n8n's proxy returns logging functions for `CALLS`, which would call their own replacement. */
+const methodOf = (holder: object, name: string): unknown =>
+  Object.getOwnPropertyDescriptor(holder, name)?.value ??
+  fieldsOf(Object.getPrototypeOf(holder))[name];
+
+const hasMethods = (holder: unknown, names: readonly string[]): boolean =>
+  names.every((name) => typeof methodOf(fieldsOf(holder), name) === 'function');
+
+function classOf(model: unknown): ModelClass | undefined {
+  const parent: unknown = Object.getPrototypeOf(model);
+  return parent ? (CLASSES[parent.constructor.name] ?? classOf(parent)) : undefined;
+}
+
+/** The running call. One of `CALLS` may call the other. */
+const running = new AsyncLocalStorage<{ readonly model: object; readonly send?: SendRequest }>();
+
+/**
+ * Passes the calls of a model through `around`. In a class that is unknown or has changed, a whole call is one request.
+ * An object that is no embeddings model of LangChain is left alone.
+ *
+ * @param around `run` makes the call, and gives its requests to `send`. Without `send` the model sends them itself
+ */
+export function interceptEmbeddings(
+  model: object,
+  around: (run: (send?: SendRequest) => Promise<unknown>) => Promise<unknown>,
+): void {
+  if (!hasMethods(model, CALLS) || !Object.isExtensible(model)) return;
+  const hasRequests = interceptRequests(model);
+  for (const method of CALLS) {
+    const original = methodOf(model, method) as Method;
+    (model as Methods)[method] = async function (...given) {
+      if (running.getStore()?.model === model) return await original.apply(this, given);
+      return await around((send) => {
+        const call = () => running.run({ model, send }, () => original.apply(this, given));
+        return hasRequests || !send ? call() : send({ ...AS_IS, method, input: given, send: call });
+      });
+    };
+  }
+}
+
+const AS_IS: Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf' | 'withRetries'> = {
+  bodyOf: (response) => response,
+  responseOf: (body) => body,
+  withRetries: (attempt) => attempt(),
+};
+
+/** Moves the model's retries around `SendRequest`, so that each of them is admitted and booked. */
+function interceptRequests(model: object): boolean {
+  const known = classOf(model);
+  const { caller, client } = model as Record<string, Methods>;
+  const holder = (known?.holder ? fieldsOf(model)[known.holder] : model) as Methods;
+  if (!known || !caller?.call || !hasMethods(holder, known.methods)) return false;
+  const retry = caller.call.bind(caller) as EmbeddingsRequest['withRetries'];
+  caller.call = (send, ...given) => (send as Method)(...given);
+  caller.callWithOptions = (_options, send, ...given) => (send as Method)(...given);
+  if (known.provider === 'cohere' && client?.embed) {
+    // Its SDK has retries of its own below those of LangChain.
+    const embed = client.embed.bind(client);
+    client.embed = (request) => embed(request, { maxRetries: 0 });
+  }
+  for (const method of known.methods) {
+    const original = holder[method] as Method;
+    // LangChain does not retry a batch of Gemini. It returns empty vectors.
+    const withRetries = method === 'batchEmbedContents' ? AS_IS.withRetries : retry;
+    holder[method] = async function (...given) {
+      const send = () => original.apply(this, given);
+      const call = running.getStore();
+      if (call?.model !== model || !call.send) return await withRetries(send);
+      const input = known.inputOf?.(given) ?? given;
+      return await call.send({ ...AS_IS, ...known, method, input, send, withRetries });
+    };
+  }
+  return true;
+}
+
+export interface EmbeddingsIdentity {
+  readonly provider: string;
+  /** The model, with its name, key and location in the fields in which a chat model has them. */
+  readonly fields: Fields;
+}
+
+/** @throws for a base URL that is none */
+export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdentity> {
+  const known = classOf(model);
+  const own = fieldsOf(model);
+  const at = (path: string) =>
+    path.split('.').reduce<unknown>((of, name) => fieldsOf(of)[name], own);
+  const first = (...paths: string[]) => firstOf(paths, (path) => at(path) ?? undefined);
+  const region = at('client.config.region');
+  const isOpenAi = known && own.clientConfig;
+  return {
+    provider: known?.provider ?? (isOpenAi ? providerAt(baseUrlOf(model)) : 'unknown'),
+    fields: {
+      ...own,
+      // Azure's class keeps the default of OpenAI's in `model`.
+      model: first('azureOpenAIApiDeploymentName', 'model'),
+      apiKey: first('apiKey', 'client._options.token'),
+      baseUrl: first('baseUrl', 'azureOpenAIBasePath', 'endpointUrl'),
+      location: at('connection.location'),
+      projectId: at('connection.client.gauth._cachedProjectId'),
+      region: typeof region === 'function' ? await (region as () => unknown)() : region,
+    },
+  };
+}

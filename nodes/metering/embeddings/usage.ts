@@ -1,0 +1,51 @@
+import { type CallUsage, readCharges } from '../../../src';
+import { fieldsOf } from '../../internals/langchain';
+import { firstOf } from '../../shared/errors';
+
+/** Fields of a request that are not embedded. */
+const OPTION = /model|type|format|role|keep_alive|truncate/i;
+
+/** Characters of the texts in a request of any provider. */
+export function charsIn(input: unknown): number {
+  if (typeof input === 'string') return input.length;
+  return Object.entries(fieldsOf(input)).reduce(
+    (sum, [name, value]) => (OPTION.test(name) ? sum : sum + charsIn(value)),
+    0,
+  );
+}
+
+/** Where providers report the tokens of a request. Vertex AI gets one text in each request. */
+const TOKENS = [
+  'usage.prompt_tokens',
+  'usage.promptTokens',
+  'usage.total_tokens',
+  'usageMetadata.promptTokenCount',
+  'meta.billedUnits.inputTokens',
+  'predictions.0.embeddings.statistics.token_count',
+  'inputTextTokenCount',
+  'prompt_eval_count',
+];
+
+/** Bedrock reports the tokens of Cohere's models only here. */
+const BEDROCK_TOKENS_HEADER = 'x-amzn-bedrock-input-token-count';
+
+/** @param estimate the tokens that count if the provider reports none */
+export function readUsage(
+  body: unknown,
+  headers: ReadonlyMap<string, string> | undefined,
+  estimate: number,
+): CallUsage {
+  const counts = TOKENS.map((path) =>
+    path.split('.').reduce((of, name) => fieldsOf(of)[name], body),
+  );
+  const reported = firstOf([...counts, Number(headers?.get(BEDROCK_TOKENS_HEADER))], (count) =>
+    // Some servers report 0 when they do not know the usage.
+    Number.isSafeInteger(count) && Number(count) > 0 ? Number(count) : undefined,
+  );
+  return {
+    ...readCharges({ usages: [fieldsOf(fieldsOf(body).usage)], headers }),
+    input: reported ?? estimate,
+    output: 0,
+    by: reported === undefined ? 'estimate' : 'provider',
+  };
+}

@@ -1,0 +1,91 @@
+import { join } from 'node:path';
+
+import { brokerSchema, redisSchema } from '../../src/domain/settings';
+import type { EmbeddingsReport, RetryReport } from '../support/embeddingsHost';
+import { TOKEN_LIMIT, TOKENS_PER_TEXT } from '../support/embeddingsModels';
+import { startForked, type Forked } from '../support/forked';
+import { startOwning, type Resources } from '../support/owned';
+import { node24 } from '../support/programs';
+import { deleteVhost, newVhost } from '../support/rabbitMqNode';
+import { shared } from '../support/sharedN8n';
+import type { Servers } from '../support/taskModelsHost';
+
+const NAME = 'embeddings';
+
+/** The embeddings models of n8n under the trigger's metering, in the attempts of a task. */
+let resources: Resources;
+let host: Forked<readonly [string, string], EmbeddingsReport | RetryReport>;
+beforeAll(async () => {
+  resources = await startOwning(async (all) => {
+    const { broker, redisServer } = await shared('servers');
+    const vhostUrl = await newVhost(broker, NAME);
+    all.onStop(() => deleteVhost(broker, vhostUrl));
+    const hosts = [{ host: '127.0.0.1', port: broker.port }];
+    const servers: Servers = {
+      broker: brokerSchema.parse({ hosts, vhost: NAME }),
+      redis: redisSchema.parse({ kind: 'standalone', port: redisServer.port, prefix: NAME }),
+    };
+    const file = join(__dirname, '../support/embeddingsHost.ts');
+    host = await all.own(startForked(file, servers, { execPath: node24() }));
+    return all;
+  });
+}, 120_000);
+afterAll(() => resources?.stop());
+
+const STOPPED = 'This task was stopped, so the model is no longer called';
+const TOKENS = 4 * TOKENS_PER_TEXT;
+const priced = (perMillion: number) => ({
+  input_tokens: TOKENS,
+  cost_usd: expect.closeTo((TOKENS * perMillion) / 1e6, 9) as number,
+});
+const UNPRICED = { input_tokens: TOKENS, cost_usd: null };
+
+/** The node, its requests for three documents and a query, its rate limit, and its usage. */
+const MODELS: readonly (readonly [string, number, string, object])[] = [
+  ['OpenAI', 3, 'openai_compatible:text-embedding-3-small', priced(0.02)],
+  ['Azure OpenAI', 4, 'azure.ai.openai:deployment', priced(0.13)],
+  ['Gemini', 3, 'gcp.gemini:gemini-embedding-001', { is_estimated: true }],
+  ['Vertex', 4, 'gcp.vertex_ai:gemini-embedding-001', priced(0.15)],
+  ['Mistral', 3, 'mistral_ai:mistral-embed', priced(0.1)],
+  ['Cohere', 2, 'cohere:embed-v4.0', priced(0.12)],
+  ['Bedrock', 4, 'aws.bedrock:amazon.titan-embed-text-v2:0', priced(0.02)],
+  ['Ollama', 2, 'ollama:nomic-embed-text', UNPRICED],
+  ['Hugging Face', 2, 'hf:bge', { cost_usd: null }],
+  ['Lemonade', 2, 'openai_compatible:nomic', UNPRICED],
+  ['NVIDIA', 2, 'openai_compatible:nemotron', UNPRICED],
+  ['An unknown class', 2, 'unknown:custom', { cost_usd: null }],
+];
+
+test.concurrent.each(MODELS)(
+  '%s: each request is counted, a second attempt reuses the vectors, a 429 is waited out, and a stop or a budget refuses',
+  async (name, requests, rateLimit, usage) => {
+    const report = (await host.ask(['follow', name])) as EmbeddingsReport;
+    expect(report).toMatchObject({
+      requests,
+      usage: { calls: requests, output_tokens: 0, ...usage },
+      isReused: true,
+      isUnchanged: true,
+      runs: [2, 2],
+      rateLimit: [rateLimit, name === 'OpenAI' ? TOKEN_LIMIT : report.rateLimit[1]],
+      after429: [2, 2],
+      stopped: [STOPPED, STOPPED, 0],
+      overBudget: [expect.stringContaining('Max Cost per Task'), true, 0],
+      afterClose: [1, 0],
+    });
+    expect(report.usage?.is_estimated ?? false).toBe(name === 'Gemini');
+  },
+  120_000,
+);
+
+test.concurrent.each(['OpenAI', 'Cohere'])(
+  '%s: a retry of LangChain is counted and its vector is reused, and a rejection reaches the node',
+  async (name) => {
+    expect(await host.ask(['retry', name])).toEqual({
+      requests: 3,
+      calls: 3,
+      isReused: true,
+      rejected: expect.stringContaining('It went wrong'),
+    });
+  },
+  120_000,
+);
