@@ -184,6 +184,7 @@ export {
 } from './costs/responseCache';
 export type { CurrentAttempt } from './metering/attemptValues';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
+export { isProviderCredential, isProviderHost } from './metering/providerHosts';
 export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';

@@ -1,0 +1,80 @@
+/* Which HTTP requests may go to an LLM provider. Requests to other hosts and with other credentials are never inspected. */
+
+const HOSTS: ReadonlySet<string> = new Set([
+  'ai-gateway.vercel.sh',
+  'aiplatform.googleapis.com',
+  'api.ai21.com',
+  'api.anthropic.com',
+  'api.cerebras.ai',
+  'api.cohere.ai',
+  'api.cohere.com',
+  'api.deepinfra.com',
+  'api.deepseek.com',
+  'api.fireworks.ai',
+  'api.groq.com',
+  'api.jina.ai',
+  'api.minimax.io',
+  'api.minimaxi.com',
+  'api.mistral.ai',
+  'api.moonshot.ai',
+  'api.moonshot.cn',
+  'api.openai.com',
+  'api.perplexity.ai',
+  'api.sambanova.ai',
+  'api.together.ai',
+  'api.together.xyz',
+  'api.voyageai.com',
+  'api.x.ai',
+  'api.z.ai',
+  'codestral.mistral.ai',
+  'dashscope-intl.aliyuncs.com',
+  'dashscope-us.aliyuncs.com',
+  'dashscope.aliyuncs.com',
+  'generativelanguage.googleapis.com',
+  'integrate.api.nvidia.com',
+  'ollama.com',
+  'openrouter.ai',
+  'router.huggingface.co',
+]);
+
+/** Hosts that start with the name of a region or of a customer's resource. */
+const HOST_SUFFIXES = [
+  '.api.openai.com',
+  '.openai.azure.com',
+  '.services.ai.azure.com',
+  '.cognitiveservices.azure.com',
+  '.models.ai.azure.com',
+  '-aiplatform.googleapis.com',
+];
+
+/** n8n's credential types. */
+const CREDENTIALS: ReadonlySet<string> = new Set([
+  'alibabaCloudApi',
+  'anthropicApi',
+  'azureEntraCognitiveServicesOAuth2Api',
+  'azureOpenAiApi',
+  'cohereApi',
+  'deepSeekApi',
+  'googlePalmApi',
+  'groqApi',
+  'huggingFaceApi',
+  'lemonadeApi',
+  'minimaxApi',
+  'mistralCloudApi',
+  'moonshotApi',
+  'nvidiaApi',
+  'ollamaApi',
+  'openAiApi',
+  'openRouterApi',
+  'perplexityApi',
+  'vercelAiGatewayApi',
+  'xAiApi',
+]);
+
+/** @param hostname without a port, as in `URL.hostname` */
+export function isProviderHost(hostname: string): boolean {
+  const host = hostname.toLowerCase().replace(/\.$/, '');
+  return HOSTS.has(host) || HOST_SUFFIXES.some((suffix) => host.endsWith(suffix));
+}
+
+export const isProviderCredential = (type: string): boolean => CREDENTIALS.has(type);
