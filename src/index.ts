@@ -184,6 +184,9 @@ export {
 } from './costs/responseCache';
 export type { CurrentAttempt } from './metering/attemptValues';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
+export * from './metering/apiRequests';
+export * from './metering/apiResponses';
+export { type PaidApi, recognizeApi } from './metering/providerApis';
 export { isProviderCredential, isProviderHost } from './metering/providerHosts';
 export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';

@@ -95,6 +95,11 @@ export const INTERNALS = {
     effect:
       'Agent Swarm Trigger does not meter LLM requests: they keep neither its budget nor a rate limit, and usage names their nodes as unmetered.',
   },
+  request_helpers: {
+    problem: 'the request helpers of a node cannot be replaced',
+    effect:
+      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage names them as unmetered.',
+  },
   model_callbacks: {
     problem: 'a chat model ignores its list of callbacks',
     effect: 'Requests bypass the rate limit and are not priced, and requests with a budget fail.',

@@ -11,6 +11,7 @@ import type { Adapter } from './adapter';
 import { chatModelAdapter } from './chatModels/adapter';
 import { embeddingsAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
+import { httpAdapter } from './http/adapter';
 
 /*
  * Agent Swarm Trigger meters its execution by giving it node types that are wrapped in adapters. n8n starts a sub-workflow,
@@ -18,7 +19,7 @@ import { ExecutionMeter } from './executionMeter';
  * this package wraps them anew.
  */
 
-const ADAPTERS: readonly Adapter[] = [chatModelAdapter, embeddingsAdapter];
+const ADAPTERS: readonly Adapter[] = [httpAdapter, chatModelAdapter, embeddingsAdapter];
 
 /** By `executionKey`. */
 const meters = new WeakMap<object, ExecutionMeter>();

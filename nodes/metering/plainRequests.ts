@@ -1,3 +1,5 @@
+import type { NodeOperationError } from 'n8n-workflow';
+
 import {
   beginTaskRequest,
   type CallUsage,
@@ -64,6 +66,8 @@ export interface Success {
 
 export interface Failure {
   readonly error: unknown;
+  /** False if it is known that no request left the process, as when the credential cannot be read. */
+  readonly wasSent?: boolean | undefined;
   readonly used?: CallUsage | undefined;
   readonly response?: ProviderResponse | undefined;
 }
@@ -72,6 +76,9 @@ const CUT_OFF = Symbol('the outcome will never be known');
 
 /** Meters the plain requests of one run of a node: stop, reuse, budgets, rate limit, waiting out a 429, and costs. */
 export class PlainRequests {
+  /** Set when the task was stopped. The node must end with this error, even if it has caught it. */
+  stopError: NodeOperationError | undefined;
+
   private readonly closing = new AbortController();
   /** Streams whose end is not booked yet. */
   private readonly ending = new Set<Promise<void>>();
@@ -120,7 +127,7 @@ export class PlainRequests {
     const { task, withRedis, source } = this.meter;
     if (!task) return undefined;
     const { token, isAlone, batch, reusesResponses } = task;
-    const stop = () => stopExecution(source.context, token);
+    const stop = () => (this.stopError ??= stopExecution(source.context, token));
     if (reusesResponses && reuse && !this.names.has(reuse)) {
       this.names.set(reuse, nameRequest(attemptOf(source.context, token), reuse.content));
     }
@@ -189,7 +196,9 @@ export class PlainRequests {
     };
     if (outcome === CUT_OFF) return await show(metered.cutOff(), 'no end was reported');
     if ('error' in outcome) {
-      const ending = metered.failed(failedAttempt(plain, outcome));
+      const failed = failedAttempt(plain, outcome);
+      const wasSent = outcome.wasSent !== false || failed.error.httpStatus !== undefined;
+      const ending = metered.failed(failed, wasSent);
       return await show(ending, ending.kind);
     }
     const { used, model, response, stored } = outcome;

@@ -21,6 +21,8 @@ export interface ObservedCall {
   raw?: ResponseUsage | undefined;
   /** Later requests do not belong to it. In Node 20 those of the same run would still be found. */
   ended: boolean;
+  /** Gets each request of undici or of Node's http that the call sends. */
+  onRequest?(request: object): void;
 }
 
 const calls = new AsyncLocalStorage<ObservedCall>();
@@ -38,6 +40,12 @@ export function observeCall(id: string): ObservedCall {
   const call = { id, ended: false };
   calls.enterWith(call);
   return call;
+}
+
+/** Observes the requests of one function, and none of its caller. */
+export function observeDuring<T>(call: ObservedCall, send: () => T): T {
+  subscribeOnce();
+  return calls.run(call, send);
 }
 
 /** The call to which the running function belongs. */
@@ -88,7 +96,9 @@ function onRequest(message: unknown): void {
   if (!call) return;
   const { request } = message as Published;
   // To a proxy, which answers it before the provider is reached.
-  if (request.method !== 'CONNECT') requests.set(request, { call, sentAt: currentTime() });
+  if (request.method === 'CONNECT') return;
+  requests.set(request, { call, sentAt: currentTime() });
+  call.onRequest?.(request);
 }
 
 function onResponse(message: unknown): void {

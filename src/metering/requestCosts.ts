@@ -227,17 +227,21 @@ export class Charge {
    */
   start(expectedOutput: number): void {
     const { request, reserved } = this;
-    const output = reserved?.output ?? expectedOutput;
-    const used = { input: request.input, output, by: 'estimate' } as const;
-    const price = reserved?.price ?? this.pricing.price(request, used);
-    this.estimate = { used, price: price && { ...price, isEstimate: true } };
+    if (!request.mayBeUnpriced) {
+      const output = reserved?.output ?? expectedOutput;
+      const used = { input: request.input, output, by: 'estimate' } as const;
+      const price = reserved?.price ?? this.pricing.price(request, used);
+      this.estimate = { used, price: price && { ...price, isEstimate: true } };
+    }
     this.inFlight = trackRequest(this.withRedis, this.callOf(this.estimate));
   }
 
   /** With a budget, a response whose cost is not known counts with its reservation. Otherwise it would be free. */
   bookingOf(used: CallUsage, respondingModel?: string): Booking {
     const price = this.pricing.price(this.request, used, respondingModel);
-    return { used, price: price ?? this.reserved?.price };
+    // The reservation of an image or of audio is that of a long text, which says nothing about its cost.
+    const reserved = this.request.mayBeUnpriced ? undefined : this.reserved;
+    return { used, price: price ?? reserved?.price };
   }
 
   async book(booking: Booking): Promise<void> {

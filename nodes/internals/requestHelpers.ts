@@ -1,0 +1,142 @@
+import { Readable } from 'node:stream';
+
+import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
+
+import { isProviderCredential } from '../../src';
+import { type Fields, fieldsOf } from './langchain';
+
+/*
+ * n8n makes a context with new helpers for each run of a node, and nodes look a helper up whenever they call it. Replacing
+ * the helpers of a context therefore affects that run alone. Pagination and OAuth call the helpers of the same context.
+ */
+
+type Context = IExecuteFunctions | ISupplyDataFunctions;
+type Method = (this: unknown, ...given: unknown[]) => unknown;
+
+/** A call of a request helper that has not been made yet. */
+export interface HelperCall {
+  /** In the format of `request` or of `httpRequest`. Must not be changed. */
+  readonly options: Fields;
+  readonly credentialType: string | undefined;
+  /** A provider's credential, if the node has read it for this request. */
+  readonly credential: Fields | undefined;
+  /** Undefined if it is not known. */
+  readonly itemIndex: number | undefined;
+  /** Calls n8n's helper with the node's arguments. */
+  send(): Promise<unknown>;
+}
+
+/** Whether the first argument is a credential type, by helper. */
+const HELPERS = {
+  request: false,
+  httpRequest: false,
+  requestWithAuthentication: true,
+  httpRequestWithAuthentication: true,
+  requestOAuth1: true,
+  requestOAuth2: true,
+};
+
+/** Gives one object a method that calls the original through `around`. @returns false if the object does not allow it */
+function wrapMethod(
+  owner: object,
+  name: string,
+  around: (given: unknown[], original: () => unknown) => unknown,
+): boolean {
+  const original = fieldsOf(owner)[name];
+  if (typeof original !== 'function') return true;
+  return Reflect.set(owner, name, function (this: unknown, ...given: unknown[]) {
+    return around(given, () => (original as Method).apply(this, given));
+  });
+}
+
+/** Passes all HTTP requests of this run to `intercept`. @returns false if some may bypass it */
+export function interceptRequests(
+  context: Context,
+  intercept: (call: HelperCall) => Promise<unknown>,
+): boolean {
+  // Helpers from a prototype could be shared with other runs.
+  if (!Object.hasOwn(context, 'helpers')) return false;
+  const { helpers } = context;
+  const credentials = new Map<unknown, Fields>();
+  let highestIndex: number | undefined;
+  let paginates = false;
+
+  // Nodes work through their items in order, but read some parameters from the first item throughout.
+  wrapMethod(context, 'getNodeParameter', ([, index], original) => {
+    if (typeof index === 'number') highestIndex = Math.max(index, highestIndex ?? 0);
+    return original();
+  });
+  // Reading a credential again would query n8n's database.
+  wrapMethod(context, 'getCredentials', ([type], original) => {
+    if (!isProviderCredential(String(type))) return original();
+    return Promise.resolve(original()).then((credential) => {
+      credentials.set(type, fieldsOf(credential));
+      return credential;
+    });
+  });
+  // The pages of several items are requested in any order.
+  wrapMethod(helpers, 'requestWithAuthenticationPaginated', (_given, original) => {
+    paginates = true;
+    return original();
+  });
+  return Object.entries(HELPERS).every(([name, hasCredential]) =>
+    wrapMethod(helpers, name, (given, original) => {
+      const [first, second] = hasCredential ? given.slice(1) : given;
+      return intercept({
+        options: typeof first === 'string' ? { uri: first, ...fieldsOf(second) } : fieldsOf(first),
+        credentialType: hasCredential ? String(given[0]) : undefined,
+        credential: credentials.get(given[0]),
+        itemIndex: paginates ? undefined : highestIndex,
+        send: original as HelperCall['send'],
+      });
+    }),
+  );
+}
+
+/** Calls `ended` for each call of a tool that records its runs itself. */
+export function afterToolCall(context: ISupplyDataFunctions, ended: () => void): void {
+  wrapMethod(context, 'addOutputData', (_given, original) => {
+    ended();
+    return original();
+  });
+}
+
+/** @returns undefined for an invalid URL, which the helper rejects */
+export function urlOf({ uri, url, baseURL }: Fields): URL | undefined {
+  const target = (url ?? uri) as string | URL | undefined;
+  const isRelative = typeof baseURL === 'string' && !URL.canParse(String(target));
+  const whole = isRelative
+    ? `${baseURL.replace(/\/$/, '')}${String(target ?? '')}`
+    : String(target);
+  return URL.canParse(whole) ? new URL(whole) : undefined;
+}
+
+const isStream = (value: unknown): boolean => typeof fieldsOf(value).pipe === 'function';
+
+/** False if sending consumes the body. The package form-data makes a stream too. */
+export function canSendAgain({ body, formData }: Fields): boolean {
+  const files = Object.values(fieldsOf(formData)).flat();
+  return ![body, formData, ...files, ...files.map((file) => fieldsOf(file).value)].some(isStream);
+}
+
+/** Whether the helper returns `{ body, headers, statusCode }` instead of the body. */
+export const wantsFullResponse = (options: Fields): boolean =>
+  Boolean(options.resolveWithFullResponse ?? options.returnFullResponse);
+
+/** What the helper would return for a response with this JSON body. */
+export function helperResult(options: Fields, json: object): unknown {
+  const body = bodyAsAsked(options, JSON.stringify(json));
+  if (!wantsFullResponse(options)) return body;
+  const headers = { 'content-type': 'application/json' };
+  return { body, headers, statusCode: 200, statusMessage: 'OK' };
+}
+
+function bodyAsAsked(options: Fields, text: string): unknown {
+  const { useStream, encoding, json, uri } = options;
+  if (useStream || encoding === 'stream') {
+    return Readable.from([Buffer.from(text)], { objectMode: false });
+  }
+  if (encoding === null || encoding === 'arraybuffer') return Buffer.from(text);
+  // Only the older helpers, which take `uri`, leave JSON unparsed by default.
+  return encoding === 'text' || (uri !== undefined && !json) ? text : JSON.parse(text);
+}

@@ -1,0 +1,71 @@
+import type { IExecuteFunctions, NodeOutput } from 'n8n-workflow';
+
+import { markMetered } from '../../executions/meteredRuns';
+import { reportMissing } from '../../internals/report';
+import { afterToolCall, interceptRequests } from '../../internals/requestHelpers';
+import { type Adapter, closingWith } from '../adapter';
+import type { ExecutionMeter } from '../executionMeter';
+import type { MeteredContext } from '../nodeMeter';
+import { HttpRun } from './httpRun';
+
+/* n8n appends `Tool` to the type of a node that an agent uses as a tool. */
+const VENDOR_NODES =
+  /^(?:@n8n\/n8n-nodes-langchain\.(?:openAi|anthropic|googleGemini|ollama|alibabaCloud|moonshot|minimax)|n8n-nodes-base\.mistralAi)(?:Tool)?$/;
+const HTTP_NODES =
+  /^(?:n8n-nodes-base\.httpRequest(?:Tool)?|@n8n\/n8n-nodes-langchain\.toolHttpRequest)$/;
+
+/** Meters the vendor nodes and HTTP Request, through the request helpers of each run. */
+export const httpAdapter: Adapter = {
+  matches: (name) => VENDOR_NODES.test(name) || HTTP_NODES.test(name),
+
+  async execute(meter, context, run) {
+    const isVendor = VENDOR_NODES.test(context.getNode().type);
+    const http = start(meter, context, isVendor);
+    if (!http) return await run();
+    let output: NodeOutput | undefined;
+    try {
+      output = await run();
+    } catch (error) {
+      // The node's error in place of a refusal lacks the reason, and the time for which the task is snoozed.
+      throw http.fatalError ?? http.refusal ?? error;
+    } finally {
+      await http.close();
+      const isBypassed =
+        isVendor && (usesSdk(context) || (!http.hasRequested && hasResults(output)));
+      if (!isBypassed && !http.hasUnknownRequest) markMetered(context);
+    }
+    if (http.fatalError) throw http.fatalError;
+    return output;
+  },
+
+  /** The older HTTP Request Tool, which sends its requests when the agent calls it. */
+  supplied(meter, context, supplied) {
+    const http = start(meter, context, false);
+    if (!http) return Promise.resolve(supplied);
+    afterToolCall(context, () => {
+      if (!http.hasUnknownRequest) markMetered(context);
+    });
+    return Promise.resolve(closingWith(supplied, () => http.close()));
+  },
+};
+
+function start(
+  meter: ExecutionMeter,
+  context: MeteredContext,
+  polls: boolean,
+): HttpRun | undefined {
+  const http = new HttpRun(meter, context, polls);
+  if (interceptRequests(context, http.intercept)) return http;
+  reportMissing(context, 'request_helpers');
+  return undefined;
+}
+
+/** "Message an Assistant" sends its requests with OpenAI's SDK, and may have paid even if it fails. */
+function usesSdk(context: IExecuteFunctions): boolean {
+  const { resource, operation = 'message' } = context.getNode().parameters;
+  return resource === 'assistant' && operation === 'message';
+}
+
+/** With On Error: Continue, a node that failed before its first request returns only errors. */
+const hasResults = (output: NodeOutput | undefined): boolean =>
+  Array.isArray(output) && output.flat().some(({ json }) => json.error === undefined);

@@ -1,0 +1,150 @@
+import { ClientRequest, type IncomingMessage } from 'node:http';
+import { Readable } from 'node:stream';
+
+import { factsOfBody, parseResponseBody, storedBody, usageOfBody } from '../../../src';
+import { type Fields, fieldsOf } from '../../internals/langchain';
+import { wantsFullResponse } from '../../internals/requestHelpers';
+import { tokensOf } from '../measure';
+import type { Outcome } from '../plainRequests';
+import {
+  type ObservedCall,
+  observedCall,
+  observeDuring,
+  type ProviderResponse,
+} from '../responseHeaders';
+import { DEFAULTS } from '../settings';
+import { peek } from './peek';
+import type { ApiRequest } from './request';
+
+/** A longer response counts with its estimate. */
+const MAX_RESPONSE_BYTES = 32 * 2 ** 20;
+/** HTTP Request's default timeout. */
+const IDLE_MS = 300_000;
+const CALL_ID = 'http';
+
+/** Whether a helper was called by another helper whose request is metered already, as with OAuth. */
+export const isWithinAttempt = (): boolean => observedCall()?.id === CALL_ID;
+
+/** One call of a request helper. */
+export interface HttpAttempt {
+  readonly outcome: Outcome;
+  /** The parsed response, if it could be read. */
+  readonly body?: unknown;
+  /** How much of a response stream is now held in memory. */
+  readonly bufferedBytes?: number | undefined;
+  deliver(): unknown;
+  /** Frees the connection of a response that the node will not get. */
+  discard?(): void;
+}
+
+/**
+ * Never rejects.
+ *
+ * @param signal aborts the request
+ * @param mayBuffer whether a successful response stream may be read ahead
+ */
+export async function attempt(
+  sent: ApiRequest,
+  send: () => Promise<unknown>,
+  signal: AbortSignal,
+  mayBuffer: () => boolean,
+): Promise<HttpAttempt> {
+  const wire = new Wire(sent.url, signal);
+  try {
+    return await read(sent, await observeDuring(wire, send), wire, mayBuffer);
+  } catch (error) {
+    return {
+      outcome: { error, response: wire.response, wasSent: wire.wasUsed },
+      deliver() {
+        throw error;
+      },
+    };
+  } finally {
+    wire.ended = true;
+  }
+}
+
+/** Sees the status and the headers that a helper does not return, and aborts requests of helpers that take no signal. */
+class Wire implements ObservedCall {
+  readonly id = CALL_ID;
+  response: ProviderResponse | undefined;
+  ended = false;
+  wasUsed = false;
+  head: Pick<IncomingMessage, 'statusCode' | 'headers'> | undefined;
+
+  constructor(
+    private readonly url: URL,
+    private readonly signal: AbortSignal,
+  ) {}
+
+  onRequest(request: object): void {
+    this.wasUsed = true;
+    // n8n may send other requests meanwhile, such as one for a token.
+    if (!(request instanceof ClientRequest) || !request.path.includes(this.url.pathname)) return;
+    request.once('response', ({ statusCode, headers }) => (this.head = { statusCode, headers }));
+    const abort = () => void request.destroy();
+    if (this.signal.aborted) queueMicrotask(abort);
+    this.signal.addEventListener('abort', abort);
+    request.once('close', () => this.signal.removeEventListener('abort', abort));
+  }
+}
+
+async function read(
+  sent: ApiRequest,
+  result: unknown,
+  wire: Wire,
+  mayBuffer: () => boolean,
+): Promise<HttpAttempt> {
+  const full = wantsFullResponse(sent.options) ? fieldsOf(result) : undefined;
+  const { statusCode = 200, headers }: Fields = full ?? wire.head ?? {};
+  const hasFailed = Number(statusCode) >= 300;
+  const isBinary = /^(?:audio|image|video)\//.test(String(fieldsOf(headers)['content-type']));
+  const given = full ? full.body : result;
+  const peeked =
+    given instanceof Readable && !isBinary && (hasFailed || mayBuffer())
+      ? await peek(given, MAX_RESPONSE_BYTES, Number(sent.options.timeout) || IDLE_MS)
+      : undefined;
+  const body = isBinary ? undefined : parsed(peeked?.content ?? given);
+  const { response } = wire;
+  const error = hasFailed
+    ? { message: `HTTP ${Number(statusCode)}`, statusCode, headers, body }
+    : peeked?.error;
+  return {
+    outcome: error ? { error, response } : outcomeOf(sent, body, response),
+    body,
+    bufferedBytes: peeked?.stream.readableLength,
+    deliver() {
+      if (!peeked) return result;
+      return full ? Object.assign(full, { body: peeked.stream }) : peeked.stream;
+    },
+    discard: () => void peeked?.stream.destroy(),
+  };
+}
+
+function parsed(body: unknown): unknown {
+  if (typeof body !== 'string' && !Buffer.isBuffer(body)) {
+    return body instanceof Readable ? undefined : body;
+  }
+  return body.length < MAX_RESPONSE_BYTES ? parseResponseBody(body.toString()) : undefined;
+}
+
+/** Of a response with a status of success. */
+export function outcomeOf(sent: ApiRequest, body: unknown, response?: ProviderResponse): Outcome {
+  const { tokens, charges, model } = usageOfBody(sent.api.kind, body, response?.headers);
+  const { error } = fieldsOf(body);
+  // OpenRouter sends the status before the model has answered. A code in the error takes precedence over this message.
+  if (error && !tokens) return { error: { message: 'HTTP 502', error }, response };
+  const used = { ...(tokens ?? estimate(sent, body)), ...charges };
+  return { used, model, response, stored: sent.reuse && storedBody(body, sent.body) };
+}
+
+/** Without `output`, the request counts as unpriced. */
+function estimate({ api, request }: ApiRequest, body: unknown) {
+  const estimated = { input: request.input, by: 'estimate' } as const;
+  if (request.mayBeUnpriced) return { ...estimated, input: 0 };
+  if (api.kind === 'embeddings') return { ...estimated, output: 0 };
+  const chars = [body].flat().reduce<number>((sum, one) => sum + factsOfBody(one).text.length, 0);
+  return chars === 0
+    ? estimated
+    : { ...estimated, output: tokensOf(chars, DEFAULTS.charsPerToken) };
+}

@@ -1,0 +1,50 @@
+import { Readable } from 'node:stream';
+
+export interface Peeked {
+  /** What the node reads: the same stream, unless that has already emitted its end or its error. */
+  readonly stream: Readable;
+  /** The whole content. Undefined if it is too long, or if the stream has stalled or failed. */
+  readonly content?: Buffer | undefined;
+  readonly error?: Error;
+}
+
+/**
+ * Reads a response to its end and puts it back. HTTP Request reads its responses only after all its requests have been
+ * answered, so waiting for the node would keep permits and reservations that its other requests wait for. The node gets
+ * the same object, from which n8n takes the charset and the file name. Never rejects.
+ *
+ * @param idleMs after this long without data, the stream is left to the node and its timeouts
+ */
+export function peek(stream: Readable, maxBytes: number, idleMs: number): Promise<Peeked> {
+  if (stream.destroyed || stream.readableObjectMode) return Promise.resolve({ stream });
+  return new Promise((resolve) => {
+    const finish = (peeked: Peeked) => {
+      clearTimeout(idle);
+      stream.off('readable', onReadable).off('end', onEnd).off('close', onClose);
+      resolve(peeked);
+    };
+    const onReadable = () => {
+      idle.refresh();
+      // Returns null until that many bytes have arrived or the stream has ended.
+      const content = stream.read(maxBytes) as Buffer | null;
+      if (content === null) return;
+      // In the same tick, or the stream would emit its end.
+      stream.unshift(content);
+      finish({ stream, content: content.length < maxBytes ? content : undefined });
+    };
+    const onEnd = () =>
+      finish({ stream: Readable.from([], { objectMode: false }), content: Buffer.alloc(0) });
+    const onError = (error: Error) => finish({ stream: failing(error), error });
+    const onClose = () => onError(new Error('The response was closed before its end'));
+    const idle = setTimeout(() => finish({ stream }), idleMs);
+    // The error listener stays: an error before the node reads the stream would otherwise be uncaught.
+    stream.on('readable', onReadable).on('end', onEnd).on('close', onClose).on('error', onError);
+  });
+}
+
+const failing = (error: Error): Readable =>
+  new Readable({
+    read() {
+      this.destroy(error);
+    },
+  });

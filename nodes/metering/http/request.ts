@@ -1,0 +1,76 @@
+import {
+  factsOfStored,
+  flatOptionsOf,
+  isObject,
+  isStateless,
+  jsonIn,
+  messagesOfBody,
+  type ModelRequest,
+  type PromptMessage,
+  restoredBody,
+  settingsOfBody,
+} from '../../../src';
+import { type Fields, fieldsOf } from '../../internals/langchain';
+import { helperResult } from '../../internals/requestHelpers';
+import { type Estimating, readRequest } from '../chatModels/estimate';
+import type { Reuse } from '../plainRequests';
+import { envelopeOf, type Target } from './endpoint';
+
+/** An HTTP request to a paid API, before it is sent. */
+export interface ApiRequest extends Target {
+  /** Empty if it cannot be read, as when it is a stream. */
+  readonly body: Fields;
+  readonly request: ModelRequest;
+  readonly reuse: Reuse<unknown> | undefined;
+}
+
+const MEDIA_MODELS = /-(?:image|tts)\b/;
+
+export function readApiRequest(target: Target, estimating: Estimating): ApiRequest {
+  const { api, options } = target;
+  const body = bodyOf(options);
+  const named = api.model ?? (typeof body.model === 'string' ? body.model : '');
+  const model = named.replace(/^models\//, '') || api.operation;
+  if (api.kind === 'images' || api.kind === 'other') {
+    const request = { model, input: 0, output: 0, mayBeUnpriced: true };
+    return { ...target, body, request, reuse: undefined };
+  }
+  const messages = messagesOfBody(body);
+  const estimated = estimate(messages, { ...flatOptionsOf(body), model }, estimating);
+  const isMedia = estimated.outputModalities !== undefined || MEDIA_MODELS.test(model);
+  const request: ModelRequest = {
+    ...estimated,
+    ...(api.kind === 'embeddings' && { output: 0, maxOutput: 0 }),
+    // Without a name there is no price that the user could enter.
+    mayBeUnpriced: isMedia || named === '',
+  };
+  const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);
+  const reuse: Reuse<unknown> = {
+    content: { model, messages, settings: [envelopeOf(target), settingsOfBody(body)] },
+    factsOf: (stored) => factsOfStored(api.kind, stored),
+    restore: (stored) => helperResult(options, restoredBody(stored, body)),
+  };
+  return { ...target, body, request, reuse: isReusable ? reuse : undefined };
+}
+
+function estimate(messages: PromptMessage[], options: Fields, how: Estimating): ModelRequest {
+  const given = messages.map(({ content, toolCalls, name }) =>
+    typeof content === 'string' && !name ? content : { content, tool_calls: toolCalls },
+  );
+  return readRequest(given, { invocation_params: options }, undefined, how);
+}
+
+function bodyOf({ body, formData, form }: Fields): Fields {
+  const given = body ?? formData ?? form;
+  const isText = typeof given === 'string' || Buffer.isBuffer(given);
+  const parsed = isText ? jsonIn(given.toString()) : given;
+  if (!isObject(parsed)) return {};
+  return typeof fieldsOf(parsed).pipe === 'function' ? { model: modelInForm(parsed) } : parsed;
+}
+
+/** The package form-data keeps the header of each field before its value. */
+function modelInForm({ _streams: parts }: Fields): unknown {
+  if (!Array.isArray(parts)) return undefined;
+  const at = parts.findIndex((part) => typeof part === 'string' && part.includes(' name="model"'));
+  return at < 0 ? undefined : parts[at + 1];
+}

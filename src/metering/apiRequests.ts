@@ -1,0 +1,81 @@
+import { type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
+import type { PromptMessage } from './promptMessages';
+
+/* Reads the JSON body of a request for text or embeddings, in the formats of OpenAI, Anthropic, Gemini, Ollama and Cohere. */
+
+const SYSTEM_FIELDS = ['system', 'instructions', 'systemInstruction', 'system_instruction'];
+const PROMPT_FIELDS = ['messages', 'contents', 'input', 'prompt', 'content', 'requests', 'texts'];
+/** They identify the caller, and do not shape the response. */
+const LABEL_FIELDS = ['user', 'safety_identifier', 'prompt_cache_key', 'metadata'];
+const NOT_SETTINGS = new Set([...SYSTEM_FIELDS, ...PROMPT_FIELDS, ...LABEL_FIELDS]);
+
+const ROLES: ReadonlyMap<unknown, string> = new Map([
+  ['developer', 'system'],
+  ['model', 'assistant'],
+]);
+
+/** The prompt as messages. Each keeps all its other fields in `name`, so that different prompts stay different. */
+export function messagesOfBody(body: Fields): PromptMessage[] {
+  const read = (fields: readonly string[], role: string) =>
+    fields.flatMap((field) => [body[field] ?? []].flat().map((entry) => messageOf(entry, role)));
+  return [...read(SYSTEM_FIELDS, 'system'), ...read(PROMPT_FIELDS, 'user')];
+}
+
+function messageOf(entry: unknown, defaultRole: string): PromptMessage {
+  const { content, parts, tool_calls: toolCalls, ...others } = fieldsIn(entry);
+  const given = content ?? parts;
+  // A text, a content block, or an item of the Responses API such as a function call.
+  if (given == null && !toolCalls) return { role: defaultRole, content: entry };
+  const role = ROLES.get(others.role) ?? textIn(others.role) ?? defaultRole;
+  return {
+    role,
+    content: Array.isArray(given) ? given.map(typed) : given,
+    toolCalls,
+    name: others,
+  };
+}
+
+/** Gemini's files get the `type` that those of other providers have. Otherwise their base64 would be counted as text. */
+function typed(part: unknown): unknown {
+  const fields = fieldsIn(part);
+  const file = fields.inlineData ?? fields.inline_data ?? fields.fileData ?? fields.file_data;
+  return file ? { ...fieldsIn(file), part, data: undefined, type: 'media' } : part;
+}
+
+/** Everything apart from the prompt that shapes the response. */
+export const settingsOfBody = (body: Fields): Fields =>
+  Object.fromEntries(Object.entries(body).filter(([name]) => !NOT_SETTINGS.has(name)));
+
+/** The body with the options that Gemini and Ollama nest, such as the maximum of output tokens, at its top level. */
+export const flatOptionsOf = (body: Fields): Fields => ({
+  ...body,
+  ...fieldsIn(body.generationConfig ?? body.generation_config ?? body.options),
+});
+
+/** With any of these, the provider keeps or reads state, searches, or returns the prompt. */
+const STATEFUL_FIELDS = [
+  ...['conversation', 'previous_response_id', 'background', 'cachedContent', 'cached_content'],
+  ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],
+  ...['web_search_options', 'search_parameters', 'enable_search'],
+];
+const SEARCHING_MODELS = /sonar|compound|search|:online/;
+const CLIENT_TOOL_FIELDS = ['functionDeclarations', 'function_declarations'];
+
+/** Whether sending the request again would have no other effect than a new response from the same input. */
+export function isStateless(model: string, body: Fields): boolean {
+  const isSet = (value: unknown) => (Array.isArray(value) ? value.length > 0 : Boolean(value));
+  return (
+    !STATEFUL_FIELDS.some((name) => isSet(body[name])) &&
+    fieldsIn(body.prompt).id === undefined &&
+    !SEARCHING_MODELS.test(model) &&
+    listIn([body.tools ?? []].flat()).every(isClientTool)
+  );
+}
+
+/** Providers keep adding tools that they run themselves, so an unknown tool counts as one. */
+function isClientTool(tool: Fields): boolean {
+  if (tool.type !== undefined) return tool.type === 'function' || tool.type === 'custom';
+  return (
+    'input_schema' in tool || Object.keys(tool).every((key) => CLIENT_TOOL_FIELDS.includes(key))
+  );
+}

@@ -1,0 +1,118 @@
+import { isObject } from '../core/json';
+import { countIn, type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
+import { readCharges, readReportedTokens, ResponseUsage } from '../costs/providerUsage';
+import type { CallUsage } from '../domain/llmRequest';
+import type { ApiKind } from './providerApis';
+import type { PlainResponse, ResponseFacts } from './storedResponses';
+
+/* Reads the responses of the APIs that `recognizeApi` knows. */
+
+/** The value of a JSON text, or undefined. */
+export function jsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** @returns the JSON body, or a list of the events of a stream: server-sent events, JSON lines, or Gemini's array */
+export function parseResponseBody(text: string): unknown {
+  const eventIn = (line: string) => {
+    const json = (line.startsWith('data:') ? line.slice('data:'.length) : line).trim();
+    return json.startsWith('{') ? (jsonIn(json) ?? []) : [];
+  };
+  return jsonIn(text) ?? text.split('\n').flatMap(eventIn);
+}
+
+export interface ReportedUsage {
+  /** Undefined if the provider reported none. */
+  readonly tokens: CallUsage | undefined;
+  readonly charges: ReturnType<typeof readCharges>;
+  readonly model: string | undefined;
+}
+
+/** @param body from `parseResponseBody` */
+export function usageOfBody(
+  kind: ApiKind,
+  body: unknown,
+  headers?: ReadonlyMap<string, string>,
+): ReportedUsage {
+  const events = listIn([body].flat());
+  const response = new ResponseUsage();
+  for (const event of events) response.add(event);
+  const { usage, model } = response;
+  const last = events.at(-1) ?? {};
+  // Cohere's billed units, and Ollama's counts in the body itself.
+  const found = [usage, usage.billed_units, fieldsIn(last.meta).billed_units, last].map(fieldsIn);
+  const usages = found.map((one) => completed(kind, one));
+  const charges = readCharges({ usages: [usage], response, headers });
+  return { tokens: readReportedTokens(usages), charges, model };
+}
+
+/** Adds what goes without saying for an API. */
+function completed(kind: ApiKind, usage: Fields): Fields {
+  if (kind === 'images') {
+    return { output_tokens_details: { image_tokens: usage.output_tokens }, ...usage };
+  }
+  if (kind !== 'embeddings') return usage;
+  return { promptTokenCount: countIn(usage.total_tokens), candidatesTokenCount: 0, ...usage };
+}
+
+const TOOL_CALLS: readonly unknown[] = ['function_call', 'custom_tool_call', 'tool_use'];
+
+/** Of a generated text, or of one event of its stream. */
+export function factsOfBody(body: unknown): ResponseFacts {
+  const fields = fieldsIn(body);
+  const choices = listIn(fields.choices ?? fields.candidates ?? [fields]);
+  const messages = choices.map((choice) => fieldsIn(choice.message ?? choice.delta ?? choice));
+  const parts = messages.flatMap((message) => [
+    { text: textIn(message.content) ?? message.text ?? message.response },
+    ...listIn(fieldsIn(message.content).parts ?? message.content),
+    ...listIn(message.output).flatMap((item) => [item, ...listIn(item.content)]),
+  ]);
+  const finishReasons = choices.flatMap(
+    (one) =>
+      textIn(
+        one.finish_reason ?? one.finishReason ?? one.stop_reason ?? one.done_reason ?? one.status,
+      ) ?? [],
+  );
+  return {
+    text: parts.map(({ text }) => textIn(text) ?? '').join(''),
+    callsTools:
+      messages.some((message) => listIn(message.tool_calls).length > 0) ||
+      parts.some((part) => TOOL_CALLS.includes(part.type) || part.functionCall !== undefined),
+    finishReasons,
+    isFaulty:
+      finishReasons.length === 0 ||
+      [...messages, ...parts].some((one) => one.refusal ?? one.inlineData ?? one.images),
+    finalText: undefined,
+  };
+}
+
+/** The fields in which the Responses API repeats the request. They contain prompts, which are never stored. */
+const ECHOED = [
+  ...['instructions', 'tools', 'prompt', 'text', 'metadata'],
+  ...['user', 'safety_identifier', 'prompt_cache_key'],
+];
+
+/** @returns undefined for a stream */
+export function storedBody(body: unknown, request: Fields): PlainResponse | undefined {
+  // Ollama's `context` is the prompt as tokens.
+  if (!isObject(body) || body.context !== undefined) return undefined;
+  const echoed = Array.isArray(body.output) ? ECHOED.filter((name) => request[name] != null) : [];
+  const blanks = echoed.map((name) => [name, null] as const);
+  return { text: '', message: { body: { ...body, ...Object.fromEntries(blanks) }, echoed } };
+}
+
+export function restoredBody({ message }: PlainResponse, request: Fields): Fields {
+  const echoes = (message.echoed as string[]).map((name) => [name, request[name] ?? null] as const);
+  return { ...fieldsIn(message.body), ...Object.fromEntries(echoes) };
+}
+
+export function factsOfStored(kind: ApiKind, { message }: PlainResponse): ResponseFacts {
+  if (kind !== 'embeddings') return factsOfBody(message.body);
+  const { data, embedding, embeddings } = fieldsIn(message.body);
+  const isFaulty = (data ?? embedding ?? embeddings) == null;
+  return { text: kind, callsTools: false, finishReasons: [], isFaulty, finalText: undefined };
+}

@@ -1,0 +1,64 @@
+/**
+ * What a request to a provider does.
+ *
+ * | kind | examples | estimate |
+ * |---|---|---|
+ * | text | Chat Completions, Responses, Messages, generateContent | from the prompt |
+ * | embeddings | embeddings, embedContent | from the input |
+ * | images | image generation and editing | none |
+ * | other | audio, video, rerank, OCR, batches, runs of threads | none |
+ */
+export type ApiKind = 'text' | 'embeddings' | 'images' | 'other';
+
+export interface PaidApi {
+  readonly kind: ApiKind;
+  /** The URL without the path of the operation, and without user, password and query. */
+  readonly baseUrl: string;
+  /** The model or Azure deployment, if the URL names it. */
+  readonly model: string | undefined;
+  /** The last segment of the operation's path, such as `batches`. */
+  readonly operation: string;
+}
+
+/** By the end of the path. The first match applies. */
+const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free'])[] = [
+  [/\/threads\/[^/]+\/messages$/, 'free'],
+  [/\/threads\/(?:[^/]+\/)?runs$|\/submit_tool_outputs$/, 'other'],
+  [/\/(?:agents|fim)\/completions$|\/v1\/conversations\/[^/]+\/restart$/, 'other'],
+  [/\/(?:chat\/)?completions$|\/(?:responses|messages)$/, 'text'],
+  [/\/api\/(?:chat|generate)$|\/v2\/chat$|:(?:generateContent|streamGenerateContent)$/, 'text'],
+  [/\/(?:api\/)?embed(?:dings)?$|:(?:embedContent|batchEmbedContents)$/, 'embeddings'],
+  [/\/images\/(?:generations|edits|variations)$/, 'images'],
+  [/\/audio\/(?:speech|transcriptions|translations)$/, 'other'],
+  [/\/videos(?:\/generations|\/[^/]+\/remix)?$|:predict(?:LongRunning)?$/, 'other'],
+  [/\/batch(?:es|\/jobs)$|:(?:batchGenerateContent|asyncBatchEmbedContent)$/, 'other'],
+  [/\/(?:rerank|ocr|interactions|responses\/compact|v1\/chat)$|:(?:streamR|r)awPredict$/, 'other'],
+  // Anthropic's prompt tools, MiniMax and Alibaba.
+  [/\/(?:experimental\/[a-z]+_prompt|image_generation|video_generation|t2a_v2)$/, 'other'],
+  [/\/services\/aigc\/[^/]+\/[^/]+$/, 'other'],
+  [/\/(?:count_tokens|input_tokens|tokenize|moderations|cancel)$/, 'free'],
+  [/:(?:countTokens|cancel|fetchPredictOperation)$/, 'free'],
+  [/\/(?:files|uploads?|assistants|threads|vector_stores|fileSearchStores)(?:\/|$)/, 'free'],
+  [/\/conversations(?:\/|$)/, 'free'],
+];
+
+const MODEL_IN_PATH = /\/(?:models|deployments)\/([^/]+)$/;
+
+/**
+ * Recognises a request to a provider's host, or one with a provider's credential.
+ *
+ * @returns `free` for uploads, token counting, listing and polling; `unknown` if the provider may bill it
+ */
+export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unknown' {
+  if (method.toUpperCase() !== 'POST') return 'free';
+  const path = url.pathname.replace(/%3A/gi, ':').replace(/\/$/, '');
+  for (const [pattern, kind] of OPERATIONS) {
+    const found = pattern.exec(path);
+    if (!found) continue;
+    if (kind === 'free') return kind;
+    const base = path.slice(0, found.index);
+    const operation = found[0].split(/[/:]/).at(-1) ?? '';
+    return { kind, baseUrl: url.origin + base, model: MODEL_IN_PATH.exec(base)?.[1], operation };
+  }
+  return 'unknown';
+}
