@@ -61,6 +61,25 @@ export function anthropicError(status: number, { error }: ErrorBody): unknown {
   return { type: 'error', error: { type, message: error.message } };
 }
 
+const GEMINI_STATUSES: Readonly<Record<number, string>> = {
+  400: 'INVALID_ARGUMENT',
+  404: 'NOT_FOUND',
+  429: 'RESOURCE_EXHAUSTED',
+  503: 'UNAVAILABLE',
+};
+
+/** The same error in the format of Gemini, which has the time to wait in the body. */
+export function geminiError(code: number, { error }: ErrorBody, retryAfter?: string): unknown {
+  const retryInfo = {
+    '@type': 'type.googleapis.com/google.rpc.RetryInfo',
+    retryDelay: `${retryAfter}s`,
+  };
+  const status = GEMINI_STATUSES[code] ?? 'INTERNAL';
+  return {
+    error: { code, message: error.message, status, ...(retryAfter && { details: [retryInfo] }) },
+  };
+}
+
 /** Azure states the wait in whole seconds, and has the status as code. */
 function azureLimitReached({ by, retryAfterMs = 0 }: Refused): ErrorBody {
   const what = by === 'total' ? 'token' : 'call';

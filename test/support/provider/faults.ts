@@ -11,14 +11,15 @@ export class FaultPlan {
   constructor(private readonly chance: Chance) {}
 
   /** The first fault that applies. Must be called once for each call. */
-  next({ input, taskId = '' }: LlmRequest, faults: readonly Fault[]): Fault | undefined {
+  next({ input, model, taskId = '' }: LlmRequest, faults: readonly Fault[]): Fault | undefined {
     const nth = (this.calls.get(input) ?? 0) + 1;
     this.calls.set(input, nth);
     this.count += 1;
-    return faults.find(({ tasks, calls, share = 1, times = Infinity }, index) => {
+    return faults.find(({ tasks, models, calls, share = 1, times = Infinity }, index) => {
       const key = `${index} ${input}`;
       const hits = this.hits.get(key) ?? 0;
       if (hits >= times || (tasks && !tasks.includes(taskId))) return false;
+      if (models && !models.includes(model)) return false;
       const isHit = calls
         ? calls.includes(this.count)
         : this.chance('fault', index, input, nth) < share;

@@ -9,6 +9,8 @@ interface Aim {
   calls?: number[];
   /** Only calls of these tasks. Without `share` and `calls`: all of them. */
   tasks?: string[];
+  /** Only calls for these models. */
+  models?: string[];
   /** Number of failures after which the same prompt succeeds. */
   times?: number;
 }
@@ -33,6 +35,8 @@ export interface ProviderOptions extends CountingOptions, LimitOptions {
   /** Random variation of the latency, as a share of it, 0 to 1. */
   jitter: number;
   faults: Fault[];
+  /** Compress responses other than streams when the client accepts gzip, as real providers do. */
+  gzip?: boolean;
   /** Tool calls to answer with. With an empty list the answer is text. */
   toolCalls?: ToolCall[] | ((request: LlmRequest) => ToolCall[]);
   answer?: (request: LlmRequest) => string;

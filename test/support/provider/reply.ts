@@ -1,5 +1,7 @@
+import { isBilledByTokens } from './mediaShape';
 import type { ProviderOptions } from './options';
 import type { LlmRequest } from './request';
+import { isTextApi } from './routes';
 
 export interface ToolCall {
   /** By default the first tool in the request. */
@@ -70,7 +72,8 @@ function defaultAnswer({ text, toolResults, json }: LlmRequest): string {
 /** The reply depends only on the request and the options, not on the order of requests. */
 export function composeReply(request: LlmRequest, options: ProviderOptions, number: number): Reply {
   const toolCalls = chooseTools(request, options);
-  const whole = toolCalls.length > 0 ? '' : (options.answer ?? defaultAnswer)(request);
+  const hasText = isTextApi(request.api) && toolCalls.length === 0;
+  const whole = hasText ? (options.answer ?? defaultAnswer)(request) : '';
   const maxTokens = request.maxOutputTokens ?? Infinity;
   const truncated = countTokens(whole) > maxTokens;
   const text = truncated ? whole.slice(0, maxTokens * 4) : whole;
@@ -88,9 +91,15 @@ export function composeReply(request: LlmRequest, options: ProviderOptions, numb
       name: call.name,
       arguments: JSON.stringify(call.arguments),
     })),
-    usage: options.usage?.(request, counted) ?? counted,
+    usage: billed(request, options.usage?.(request, counted) ?? counted),
     truncated,
   };
+}
+
+/** Embeddings have no output tokens, and most images and audio have no tokens at all. */
+function billed(request: LlmRequest, usage: Usage): Usage {
+  if (!isBilledByTokens(request)) return { input: 0, output: 0 };
+  return /embedding/i.test(request.api) ? { ...usage, output: 0 } : usage;
 }
 
 /** A list is used for one round of calls. A function is called again after each result of a tool. */

@@ -1,7 +1,7 @@
 import { z } from 'zod/v4';
 
-/** OpenAI's chat completions and responses, and Anthropic's messages. */
-export type Api = 'chat' | 'responses' | 'messages';
+import { readMediaRequest } from './mediaRequest';
+import { isTextApi, type Api, type MediaApi, type Route, type TextApi } from './routes';
 
 /** A request in a common form for all APIs. */
 export interface LlmRequest {
@@ -26,6 +26,10 @@ export interface LlmRequest {
   toolResults: string[];
   /** The id of the task, if the prompt contains one. */
   taskId?: string | undefined;
+  /** The texts to embed, or the prompt of an image or of speech. */
+  texts?: string[];
+  /** The requested encoding of embeddings, an image or a transcript. */
+  format?: string | undefined;
 }
 
 interface Tool {
@@ -90,13 +94,26 @@ const messagesBody = z.object({
     .array(z.object({ role: z.string(), content: z.union([z.string(), z.array(block)]) }))
     .min(1),
 });
+const geminiPart = z.object({
+  text: z.string().optional(),
+  functionResponse: z.object({ response: z.unknown() }).optional(),
+});
+const geminiContent = z.object({ role: z.string().optional(), parts: z.array(geminiPart) });
+const geminiBody = z.object({
+  contents: z.array(geminiContent).min(1),
+  systemInstruction: geminiContent.nullish(),
+  generationConfig: z
+    .object({ maxOutputTokens: z.number().nullish(), responseMimeType: z.string().nullish() })
+    .nullish(),
+  tools: z.array(z.object({ functionDeclarations: z.array(tool).optional() })).nullish(),
+});
 
 type Read = Pick<LlmRequest, 'includeUsage' | 'json'> & {
   messages: Message[];
   maxOutputTokens: number | null | undefined;
 };
 
-const READERS: Record<Api, (body: unknown) => Read> = {
+const READERS: Record<TextApi, (body: unknown) => Read> = {
   chat(body) {
     const { messages, ...asked } = chatBody.parse(body);
     return {
@@ -129,12 +146,54 @@ const READERS: Record<Api, (body: unknown) => Read> = {
     if (system) messages.unshift({ role: 'system', text: plain(system) });
     return { messages, includeUsage: true, json: false, maxOutputTokens };
   },
+  gemini(body) {
+    const { contents, systemInstruction, generationConfig } = geminiBody.parse(body);
+    const messages = contents.flatMap(({ role = 'user', parts }): Message[] => {
+      const results = parts.flatMap(({ functionResponse }) => functionResponse ?? []);
+      if (results.length === 0) return [{ role, text: plain(parts) }];
+      return results.map(({ response }) => ({ role: 'tool', text: JSON.stringify(response) }));
+    });
+    if (systemInstruction) {
+      messages.unshift({ role: 'system', text: plain(systemInstruction.parts) });
+    }
+    const { maxOutputTokens, responseMimeType } = generationConfig ?? {};
+    const json = responseMimeType === 'application/json';
+    return { messages, includeUsage: true, json, maxOutputTokens };
+  },
 };
 
 /** @throws ZodError when the body is not valid for the API */
-export function readRequest(api: Api, body: unknown): LlmRequest {
+export function readRequest(route: Route, body: unknown): LlmRequest {
+  const { api } = route;
+  return isTextApi(api) ? readText(api, route, body) : readMedia(api, route, body);
+}
+
+function readMedia(api: MediaApi, route: Route, body: unknown): LlmRequest {
+  const { model = route.model ?? '', texts, format } = readMediaRequest(api, body);
+  const input = texts.join('\n');
+  return {
+    api,
+    model,
+    stream: false,
+    includeUsage: true,
+    json: false,
+    system: '',
+    text: input,
+    input,
+    tools: [],
+    offered: [],
+    toolResults: [],
+    taskId: TASK_ID.exec(input)?.[1],
+    texts,
+    format: format ?? undefined,
+  };
+}
+
+function readText(api: TextApi, route: Route, body: unknown): LlmRequest {
   const { messages, maxOutputTokens, ...read } = READERS[api](body);
-  const { model, stream, tools } = z.object(common).parse(body);
+  const { model, stream, tools } = z
+    .object(common)
+    .parse(api === 'gemini' ? { ...route, tools: geminiTools(body) } : body);
   const lastUser = messages.findLastIndex(({ role }) => role === 'user');
   const rules = messages.filter(({ role }) => role === 'system' || role === 'developer');
   const results = messages.slice(lastUser + 1).filter(({ role }) => role === 'tool');
@@ -159,6 +218,10 @@ export function readRequest(api: Api, body: unknown): LlmRequest {
     toolResults: results.map(({ text }) => text),
     taskId: TASK_ID.exec(input)?.[1],
   };
+}
+
+function geminiTools(body: unknown) {
+  return geminiBody.parse(body).tools?.flatMap((one) => one.functionDeclarations ?? []);
 }
 
 function plain(value: z.infer<typeof content>): string {

@@ -7,16 +7,13 @@ import * as errors from './errors';
 import { FaultPlan } from './faults';
 import { rateHeaders, retryHeaders } from './headers';
 import { Limits, type Refused } from './limits';
+import { parseBody } from './mediaRequest';
 import type { Fault, ProviderOptions } from './options';
 import { composeReply } from './reply';
-import { readRequest, type Api, type LlmRequest } from './request';
+import { readRequest, type LlmRequest } from './request';
+import { findRoute, type Api } from './routes';
 import { sendReply } from './sendReply';
 
-const APIS: Record<string, Api> = {
-  '/v1/chat/completions': 'chat',
-  '/v1/responses': 'responses',
-  '/v1/messages': 'messages',
-};
 /** Azure has a path for each deployment of a model. */
 const DEPLOYMENT = /^\/openai\/deployments\/[^/]+/;
 /** Listed for credential tests. Others work as well. */
@@ -31,6 +28,8 @@ export interface Call {
   endedAt?: number;
   /** When it passed all limits and processing began. */
   admittedAt?: number;
+  /** Missing for a request that no model handles, such as the list of models. */
+  api?: Api;
   model?: string;
   stream?: boolean;
   taskId?: string | undefined;
@@ -50,6 +49,17 @@ interface Open {
   /** The client has disconnected. */
   readonly signal: AbortSignal;
   refuse(status: number, error: errors.ErrorBody, headers?: Record<string, string>): void;
+}
+
+function inFormatOf(
+  api: Api | undefined,
+  status: number,
+  error: errors.ErrorBody,
+  headers?: Record<string, string>,
+): unknown {
+  if (api === 'messages') return errors.anthropicError(status, error);
+  if (api?.startsWith('gemini')) return errors.geminiError(status, error, headers?.['retry-after']);
+  return error;
 }
 
 /** Handles each request in this order: format, faults, limits, answer. */
@@ -83,27 +93,30 @@ export class ProviderServer {
       gone.abort();
       this.end(call, 'aborted');
     });
-    const api = request.method === 'POST' ? APIS[path] : undefined;
+    const route = request.method === 'POST' ? findRoute(path) : undefined;
     const send = (status: number, body: unknown, headers: Record<string, string> = {}) => {
       this.end(call, status);
       sendJson(response, status, body, { 'x-request-id': `req_${call.number}`, ...headers });
     };
     const refuse: Open['refuse'] = (status, error, headers) =>
-      send(status, api === 'messages' ? errors.anthropicError(status, error) : error, headers);
+      send(status, inFormatOf(route?.api, status, error, headers), headers);
 
     if (request.method === 'GET' && path === '/v1/models') {
       const data = MODELS.map((id) => ({ id, object: 'model', created: 0, owned_by: 'stand-in' }));
       return send(200, { object: 'list', data });
     }
-    if (api === undefined) return refuse(404, errors.unknownPath(request.method ?? '', path));
+    if (route === undefined) return refuse(404, errors.unknownPath(request.method ?? '', path));
     let read: LlmRequest;
     try {
-      read = readRequest(api, JSON.parse(await readBody(request)));
+      read = readRequest(
+        route,
+        parseBody(await readBody(request), request.headers['content-type']),
+      );
     } catch (error) {
       return refuse(400, errors.errorBody(String(error), 'invalid_request_error'));
     }
-    const { model, stream, taskId } = read;
-    Object.assign(call, { model, stream, taskId });
+    const { api, model, stream, taskId } = read;
+    Object.assign(call, { api, model, stream, taskId });
     this.watchers.changed();
     await this.process({ call, response, signal: gone.signal, refuse }, read);
   }
@@ -161,6 +174,7 @@ export class ProviderServer {
       firstMs: latencyMs * factor,
       totalMs: (latencyMs + tokensMs) * factor,
       headers,
+      gzip: options.gzip === true && /gzip/.test(response.req.headers['accept-encoding'] ?? ''),
       signal,
       lost,
       end: () => {

@@ -2,9 +2,9 @@ import { listenOnLoopback } from '../loopback';
 import { defaultOptions, type ProviderOptions } from './options';
 import { ProviderServer, type Call } from './server';
 
-/** A stand-in for an LLM provider with the APIs of OpenAI, Azure and Anthropic. */
+/** A stand-in for an LLM provider with the APIs of OpenAI, Azure, Anthropic and Gemini. */
 export interface Provider {
-  /** The Base URL for the OpenAI credential of n8n. Ends with /v1, which those of Azure and Anthropic do not. */
+  /** The Base URL for the OpenAI credential of n8n. Ends with /v1, which those of the other vendors do not. */
   url: string;
   /** Every request, in the order of arrival. */
   calls: readonly Call[];
