@@ -15,7 +15,7 @@ export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { classifyError } from './domain/failures';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export * from './costs/budgets';
-export { formatDollars } from './costs/format';
+export { formatDollars, formatNames } from './costs/format';
 export * from './costs/priceListAge';
 export {
   costAt,
@@ -30,8 +30,9 @@ export * from './costs/providerUsage';
 export { dayOf, type PaidCall, recordCosts } from './costs/recordCosts';
 export type * from './domain/llmRequest';
 export { bookAbandonedRequests } from './costs/inFlight';
-export { isTimeZone, UTC } from './costs/periods';
-export { DOLLAR } from './domain/usage';
+export { dayIn, isTimeZone, UTC } from './costs/periods';
+export { expectUnmetered, recordUnmetered } from './costs/unmetered';
+export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './domain/usage';
 export {
   itemOfJson,
   peekDelivery,
@@ -61,7 +62,12 @@ export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export { askSchema, rateLimitSchema, usageSchema } from './domain/rateLimits';
 export type * from './domain/rateLimits';
-export { REPORT_WAIT_MS, retryWhileUnavailable, sleep } from './core/retryWhileUnavailable';
+export {
+  REPORT_WAIT_MS,
+  retryWhileUnavailable,
+  sleep,
+  withTimeout,
+} from './core/retryWhileUnavailable';
 export {
   brokerSchema,
   type BrokerSettings,
@@ -85,7 +91,7 @@ export { watchForShutdown } from './core/shutdown';
 export { waitInFields, waitInHeaders, waitInText } from './rateLimiter/providerHeaders';
 export { isObject, type Json, type JsonObject, sha256 } from './core/json';
 export { mask } from './core/mask';
-export { truncate } from './core/text';
+export { shorten, truncate } from './core/text';
 export { currentTime } from './core/time';
 export { readTime } from './core/values/dates';
 export {

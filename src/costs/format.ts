@@ -13,15 +13,18 @@ const dollarFormat = new Intl.NumberFormat('en', {
 /** Cents, and two digits of what is less: $12.30 and $0.0021. */
 export const formatDollars = (amount: number): string => dollarFormat.format(amount);
 
-/** Such as "$0.42", "about $0.42" for an estimate, "at least $0.42" when some requests have no known price, and "unknown". */
+/** Such as "$0.42", "about $0.42" for an estimate, "at least $0.42" when some requests are unpriced or unmetered, and "unknown". */
 export function formatCost(
-  usage: Pick<UsageReport, 'cost_usd' | 'unpriced_calls' | 'is_estimated'>,
+  usage: Pick<UsageReport, 'cost_usd' | 'unpriced_calls' | 'is_estimated' | 'unmetered_nodes'>,
 ): string {
   const { cost_usd: cost, unpriced_calls: unpriced, is_estimated: isEstimated } = usage;
   if (cost === null) return 'unknown';
-  const sign = unpriced ? 'at least ' : isEstimated ? 'about ' : '';
+  const sign = unpriced || usage.unmetered_nodes ? 'at least ' : isEstimated ? 'about ' : '';
   return sign + formatDollars(cost);
 }
+
+export const formatNames = (names: readonly string[]): string =>
+  names.map((name) => JSON.stringify(name)).join(', ');
 
 /** Such as "cost $0.42, 3 calls, 9,120 input tokens (4,096 cached), 310 output tokens, price list of 2026-10-15". */
 export function formatUsage(usage: UsageReport): string {
@@ -34,6 +37,7 @@ export function formatUsage(usage: UsageReport): string {
     `${figure(input)} input tokens${cached > 0 ? ` (${figure(cached)} cached)` : ''}`,
     `${figure(output)} output tokens`,
     ...(usage.price_list_date ? [`price list of ${usage.price_list_date}`] : []),
+    ...(usage.unmetered_nodes ? [`not metered: ${formatNames(usage.unmetered_nodes)}`] : []),
   ].join(', ');
 }
 

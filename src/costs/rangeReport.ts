@@ -2,7 +2,7 @@ import { ValidationError } from '../core/errors';
 import type { RedisClient } from '../redis/client';
 import { pairsOf } from '../redis/script';
 import { type CostPeriod, type DateRange, rangeOf, rangeOfMonth } from './dateRange';
-import { priceListWarning } from './format';
+import { formatNames, priceListWarning } from './format';
 import { DAYS_KEPT, type History, MONTHS_KEPT, readHistory, updateHistory } from './history';
 import { addDays, addMonths, dayIn, daysBetween, monthOf, UTC } from './periods';
 import { type Breakdown, breakdownOf, type TenantFigures } from './report';
@@ -93,7 +93,13 @@ export async function readCostRange(
 export function warningsAbout({ total, to }: RangeReport): string[] {
   const count = total?.unpriced_calls;
   const unpriced = `The costs do not include ${count} LLM ${count === 1 ? 'request' : 'requests'} without a known price. Enter Prices in the trigger or in Rate-Limited Chat Model.`;
-  return [...priceListWarning(total, to), ...(count ? [unpriced] : [])];
+  const nodes = total?.unmetered_nodes;
+  const unmetered = `The costs do not include the requests of unmetered nodes: ${formatNames(nodes ?? [])}.`;
+  return [
+    ...priceListWarning(total, to),
+    ...(count ? [unpriced] : []),
+    ...(nodes ? [unmetered] : []),
+  ];
 }
 
 function expired(field: string, lostUntil: string, { lost }: History): ValidationError {
@@ -138,6 +144,9 @@ async function sumPeriods(
 function combine(field: string, known: string | undefined, value: string): string {
   if (known === undefined || field.endsWith('\nname')) return value;
   if (field.endsWith('\nlist_date')) return known < value ? known : value;
+  // Only the names are read, not their counts.
+  if (field.endsWith('\nunmetered'))
+    return JSON.stringify({ ...JSON.parse(known), ...JSON.parse(value) });
   return String(Number(known) + Number(value));
 }
 

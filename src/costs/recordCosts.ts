@@ -2,7 +2,7 @@ import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS, currentTime } from '../core/time';
 import { type GroupMembership, parseMembership, serializeMembership } from '../domain/groups';
 import type { LiveToken } from '../domain/task';
-import { type StoredUsage, SWARM, type Usage, USAGE_FIELDS, USED } from '../domain/usage';
+import { STORED_FIELDS, type StoredUsage, SWARM, type Usage, USED } from '../domain/usage';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { DAYS_KEPT, HISTORY_TTL_MS, maintainHistory } from './history';
@@ -78,10 +78,14 @@ export async function recordTracked(
   const { swarm } = call;
   // Before the day, which ends the reservation.
   if (swarm) await persist(withRedis, (redis) => addToSwarm(redis, swarm, usage.cost, tracking));
-  return await persist(withRedis, (redis) => addToDay(redis, call, usage, totals.flat(), tracking));
+  const costs = totals.flatMap(({ total }) => total);
+  return await persist(withRedis, (redis) => addToDay(redis, call, usage, costs, tracking));
 }
 
-type RequestUsage = Omit<StoredUsage, 'shared'>;
+type RequestUsage = Omit<StoredUsage, 'shared' | 'unmetered'>;
+
+/** What is added to the usage of a task. `unmetered` is as `usageFields.lua` takes it. */
+type Share = Partial<Omit<StoredUsage, 'unmetered'>> & { readonly unmetered?: string };
 
 function usageOf({ used, isEstimate, listDate = '' }: PaidCall, sign: 1 | -1): RequestUsage {
   const amounts = { ...used, estimated: isEstimate ? used.calls : 0 };
@@ -91,7 +95,7 @@ function usageOf({ used, isEstimate, listDate = '' }: PaidCall, sign: 1 | -1): R
   };
 }
 
-function shareOf({ cost, list_date, ...amounts }: RequestUsage, tasks: number): StoredUsage {
+function shareOf({ cost, list_date, ...amounts }: RequestUsage, tasks: number): Share {
   return {
     ...mapAmounts(amounts, (amount) => amount / tasks),
     // A whole number, rounded by magnitude so that revoking subtracts exactly what was added.
@@ -105,13 +109,18 @@ function mapAmounts<T extends Record<string, number>>(amounts: T, map: (n: numbe
   return Object.fromEntries(Object.entries(amounts).map(([name, n]) => [name, map(n)])) as T;
 }
 
-/** @returns the task's cost so far and its name, or nothing if the request was not added */
-async function addToTask(
+/**
+ * Adds usage to a task, its group and its ancestors.
+ *
+ * @returns `total`: the task's cost so far and its name, or nothing if the usage was not added. `swarmLimit`: the Max Cost
+ *   per Swarm that it has inherited
+ */
+export async function addToTask(
   withRedis: WithRedis,
   task: LiveToken,
-  share: StoredUsage,
-  { id, step }: Tracking,
-): Promise<string[]> {
+  share: Share,
+  { id, step }: Tracking = { id: '' },
+): Promise<{ readonly total: string[]; readonly swarmLimit?: number | undefined }> {
   const { queueId, key, fingerprint, fence } = task;
   const amounts = amountsOf(share, USED);
   const [cost, group, rootOf] = (await persist(withRedis, (redis) =>
@@ -128,22 +137,28 @@ async function addToTask(
       return redis.run(addUsageScript, [hash], ['writer', child.nonce, '', '', ...amounts]);
     });
   }
-  if (cost === undefined) return [];
-  await rollUp(withRedis, task, child, rootOf, share);
-  return [cost, `${queueId}\n${key}`];
+  if (cost === undefined) return { total: [] };
+  const swarmLimit = await rollUp(withRedis, task, child, rootOf, share);
+  return { total: [cost, `${queueId}\n${key}`], swarmLimit };
 }
 
-const amountsOf = (share: StoredUsage, prefix: string): (string | number)[] =>
-  USAGE_FIELDS.filter((name) => share[name] !== 0).flatMap((name) => [prefix + name, share[name]]);
+const amountsOf = (share: Share, prefix: string): (string | number)[] =>
+  STORED_FIELDS.flatMap((name) => (share[name] ? [prefix + name, share[name]] : []));
 
-/** Adds a task's share of a request to its swarm, its ancestors and their groups. @param rootOf empty unless it is a root */
+/**
+ * Adds a task's share of a request to its swarm, its ancestors and their groups.
+ *
+ * @param rootOf empty unless it is a root
+ * @returns the limit of its lineage
+ */
 async function rollUp(
   withRedis: WithRedis,
   task: LiveToken,
   child: GroupMembership | undefined,
   rootOf: string | undefined,
-  share: StoredUsage,
-): Promise<void> {
+  share: Share,
+): Promise<number | undefined> {
+  const { cost } = share;
   const above = groupJoinedBy(task) ?? child;
   const lineage = above && (await persist(withRedis, (redis) => readLineage(redis, above)));
   const { swarm = rootOf, ancestors = [] } = lineage ?? {};
@@ -164,7 +179,7 @@ async function rollUp(
       ...amountsOf(share, ''),
     ]);
   await Promise.all([
-    swarm && persist(withRedis, (redis) => addToSwarm(redis, swarm, share.cost)),
+    swarm && cost !== undefined && persist(withRedis, (redis) => addToSwarm(redis, swarm, cost)),
     child && persist(withRedis, (redis) => addToChild(redis, child, 0)),
     ...outer.map((one) => persist(withRedis, (redis) => addToChild(redis, one, 1))),
     ...ancestors.map(({ queueId, key, fingerprint, fence }) =>
@@ -177,6 +192,7 @@ async function rollUp(
       ),
     ),
   ]);
+  return lineage?.limit;
 }
 
 async function addToDay(

@@ -1,5 +1,5 @@
 import { currentTime, DAY_MS } from '../core/time';
-import { reportUsed, USAGE_FIELDS, type UsageReport } from '../domain/usage';
+import { reportUsed, STORED_FIELDS, type UsageReport } from '../domain/usage';
 import type { RedisClient } from '../redis/client';
 import { DAYS_KEPT } from './history';
 import { addDays, dayIn, endOf, monthOf, UTC } from './periods';
@@ -24,7 +24,7 @@ export async function readToday(
   redis: RedisClient,
   timeZone = UTC,
 ): Promise<UsageReport | undefined> {
-  const fields = USAGE_FIELDS.map((name) => `all\n\n${name}`);
+  const fields = STORED_FIELDS.map((name) => `all\n\n${name}`);
   const { usage } = redis.keys.costs(dayIn(timeZone));
   return reportUsed(await redis.ask((client) => client.hmget(usage, ...fields)));
 }

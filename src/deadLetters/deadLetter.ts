@@ -45,9 +45,10 @@ const releasedUsageSchema = z.object({
   is_estimated: z.literal(true).optional(),
 });
 
-/** As `UsageReport` has it. The declared type of `DeadLetter.usage` stays as it was released, without the date. */
+/** As `UsageReport` has it. The declared type of `DeadLetter.usage` stays as it was released, without the later fields. */
 const usageSchema: z.ZodType<z.infer<typeof releasedUsageSchema>> = releasedUsageSchema.extend({
   price_list_date: z.iso.date().optional().catch(undefined),
+  unmetered_nodes: z.array(z.string()).optional().catch(undefined),
 });
 
 /** What this pack writes into the header of a dead letter. */

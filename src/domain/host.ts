@@ -1,5 +1,6 @@
 import type { ExecutionEnd, RunEnd } from './outcome';
 import type { Hop } from './reference';
+import type { UnmeteredChange } from './usage';
 import type { Json } from '../core/json';
 
 /** What AMQP knows about a message. A retry still names the exchange and routing key of the first delivery. */
@@ -64,6 +65,12 @@ export interface WaitingExecution {
  */
 export type Readiness = 'ready' | 'not_ready' | 'foreign';
 
+/** The end of an execution after a Wait node. */
+export type SavedEnd = ExecutionEnd & {
+  /** Finds the paid nodes that ran unmetered after the Wait node. Absent when the host has no record of the execution. */
+  readonly readUnmetered?: () => Promise<UnmeteredChange | undefined>;
+};
+
 /** Starts workflows: n8n, or a stand-in in benchmarks. */
 export interface RunHost {
   /** Runs may wait in a queue of the host, run in other processes, and outlive this one. */
@@ -81,7 +88,7 @@ export interface RunHost {
    * How an execution ended that had stopped at a Wait node; `waiting` until it ends. Undefined when the host will never
    * know. A host without this method knows no such end.
    */
-  endOf?(execution: string): Promise<ExecutionEnd | undefined>;
+  endOf?(execution: string): Promise<SavedEnd | undefined>;
   /** Whether this host's execution of that ID belongs to other work, so that the task runs in another installation. */
   isForeign?(execution: string, taskKey: string): Promise<boolean>;
   /** Asked before `resume`. Without this method every execution counts as ready. */

@@ -137,7 +137,8 @@ function swarmUsageOf(
   const usage =
     stored == null ? undefined : usageIn(JSON.parse(stored) as Record<string, string>, '');
   const all = usage && reportUsageOf(usage);
-  return all && all.calls > (own?.calls ?? 0) ? { swarm_usage: all } : {};
+  const hasOtherNodes = all?.unmetered_nodes?.some((name) => !own?.unmetered_nodes?.includes(name));
+  return all && (all.calls > (own?.calls ?? 0) || hasOtherNodes) ? { swarm_usage: all } : {};
 }
 
 export function unknownGroup(id: string): ValidationError {

@@ -5,6 +5,7 @@ import {
   SWARM_FIELDS,
   USED,
   USED_FIELDS,
+  type UnmeteredChange,
 } from '../domain/usage';
 import type { RedisClient } from './client';
 
@@ -157,10 +158,16 @@ const FIELDS = {
   responseCacheKey: text('answers'),
   /** No further request may start: a user stopped the task, or its conversation restarts with more messages. */
   isStopped: flag('stop'),
-  /** Of all attempts. Undefined without a request. */
+  /** Of all attempts. Undefined without a request or an unmetered node. */
   usage: { names: USED_FIELDS, decode: reportUsageIn },
   /** The cost in `usage`, in billionths of a dollar. */
   cost: counter(`${USED}cost`),
+  /** The paid nodes that count as unmetered if n8n keeps no record of how the attempt with this fence went on after a Wait node. */
+  unmeteredAfterWait: {
+    names: ['after_wait'],
+    decode: ({ after_wait: json }: Stored) =>
+      json === undefined ? undefined : (JSON.parse(json) as UnmeteredChange & { fence: number }),
+  },
 
   // Swarm: see costs/swarms.ts
   /** `usage` together with that of all descendants. Undefined when these made no request. */

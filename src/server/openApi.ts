@@ -72,6 +72,10 @@ const USAGE = object({
     format: 'date',
     description: 'Date of the oldest price list that was used',
   },
+  unmetered_nodes: {
+    ...list({ type: 'string' }),
+    description: 'Paid nodes that ran unmetered. The other fields lack their requests',
+  },
 });
 
 /**

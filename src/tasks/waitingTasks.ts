@@ -1,11 +1,11 @@
 import { MAX_DELAY_MS } from '../domain/settings';
+import { recordUnmetered } from '../costs/unmetered';
 import { Sweeper } from '../core/sweeper';
-import type { RunHost } from '../domain/host';
+import type { RunHost, SavedEnd } from '../domain/host';
 import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript, takeDueScript } from '../redis/dueSet';
 import { readTask } from '../redis/taskRecord';
-import type { ExecutionEnd } from '../domain/outcome';
 import { reportEndAfterWait } from './inPlaceWait';
 import { tokenOf } from './token';
 
@@ -43,9 +43,10 @@ const WAIT_FIELDS = [
   'retryAt',
   'batchSize',
   'inPlace',
+  'unmeteredAfterWait',
 ] as const;
 
-const VANISHED: ExecutionEnd = {
+const VANISHED: SavedEnd = {
   kind: 'failed',
   error: { name: 'Error', message: 'its n8n process vanished while the execution waited in place' },
 };
@@ -95,6 +96,7 @@ export class WaitingTasks extends Sweeper {
       retryAt = 0,
       batchSize,
       inPlace,
+      unmeteredAfterWait: expected,
     } = await readTask(redis, { queueId, key }, ...WAIT_FIELDS);
     // A task is added before its wait is recorded. If it were removed in between, nobody would ask for its end.
     if (state === 'running') return await this.checkIn(key, MIN_BACKOFF_MS);
@@ -103,7 +105,7 @@ export class WaitingTasks extends Sweeper {
       const aliveMs = heartbeat === undefined ? 0 : this.aliveFor(key, heartbeat);
       if (aliveMs > 0) return await this.checkIn(key, aliveMs);
       const saved = execution
-        ? await host.endOf?.(execution).catch((error: unknown): ExecutionEnd => {
+        ? await host.endOf?.(execution).catch((error: unknown): SavedEnd => {
             unreadable(execution, error);
             // n8n's database may be unavailable, so it is checked again, ever less often.
             return { kind: 'waiting' };
@@ -121,8 +123,16 @@ export class WaitingTasks extends Sweeper {
         return;
       }
       const token = tokenOf(queueId, { key, fence }, fingerprint);
+      // Before the end, from which the callback and the result of a group are built.
+      const unmetered = end?.readUnmetered
+        ? await end.readUnmetered()
+        : expected?.fence === fence && expected;
+      if (unmetered) await recordUnmetered((operation) => operation(redis), [token], unmetered);
       if (!end) endUnknown(key, execution);
-      else await reportEndAfterWait(redis, token, end, batchSize);
+      else {
+        const { readUnmetered: _read, ...reported } = end;
+        await reportEndAfterWait(redis, token, reported, batchSize);
+      }
     }
     await this.remove(key);
   }

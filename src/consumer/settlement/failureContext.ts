@@ -44,7 +44,7 @@ const MAX_ATTEMPTS = 10;
 
 /**
  * The failure context as JSON of at most 6 KiB. When it is longer, the stack is left out first, then older attempts,
- * then the message is cut.
+ * then the message and the list of unmetered nodes are cut.
  */
 export function failureContext(source: FailureSource, now: number = currentTime()): string {
   const { delivery, task, error } = source;
@@ -101,10 +101,12 @@ function fit(context: FailureContext): string {
     const text = JSON.stringify({ ...bare, attempts });
     if (Buffer.byteLength(text) <= MAX_FAILURE_BYTES) return text;
   }
+  const { usage } = context;
   // What is left is always short enough.
   return JSON.stringify({
     ...bare,
     node: undefined,
+    usage: usage && { ...usage, unmetered_nodes: usage.unmetered_nodes?.slice(0, 3) },
     message: shorten(context.message, 100),
     attempts: [],
   });

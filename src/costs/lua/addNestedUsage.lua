@@ -12,7 +12,11 @@ local usage = cjson.decode(redis.call('HGET', children, field) or '{}')
 for k = 4, #ARGV, 2 do
   local name, amount = ARGV[k], tonumber(ARGV[k + 1])
   if ARGV[3] == '1' then add_usage('HINCRBYFLOAT', base, 'swarm_' .. name, ARGV[k + 1]) end
-  usage[name] = name == 'list_date' and math.min(usage[name] or amount, amount) or (usage[name] or 0) + amount
+  if name == 'unmetered' then
+    usage[name] = add_unmetered(usage[name], ARGV[k + 1])
+  else
+    usage[name] = name == 'list_date' and math.min(usage[name] or amount, amount) or (usage[name] or 0) + amount
+  end
 end
 redis.call('HSET', children, field, cjson.encode(usage))
 return 1

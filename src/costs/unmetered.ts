@@ -1,0 +1,45 @@
+import type { LiveToken } from '../domain/task';
+import type { UnmeteredChange } from '../domain/usage';
+import type { WithRedis } from '../redis/client';
+import { luaScript } from '../redis/script';
+import { HISTORY_TTL_MS } from './history';
+import { dayIn } from './periods';
+import { addToTask, persist } from './recordCosts';
+
+/**
+ * Names unmetered nodes wherever their requests would have been booked: in the tasks, their groups and ancestors, and the day.
+ *
+ * @returns whether a task has inherited a Max Cost per Swarm, which these nodes bypass
+ */
+export async function recordUnmetered(
+  withRedis: WithRedis,
+  tasks: readonly LiveToken[],
+  { added, removed, workflow, timeZone, day = dayIn(timeZone) }: UnmeteredChange,
+): Promise<boolean> {
+  const counts = [...added.map((name) => [name, 1]), ...removed.map((name) => [name, -1])];
+  if (counts.length === 0) return false;
+  const unmetered = JSON.stringify(Object.fromEntries(counts));
+  const queues = tasks.slice(0, 1).map(({ queueId }) => `queue\n${queueId}\n`);
+  const prefixes = ['all\n\n', `workflow\n${workflow.id}\n`, ...queues];
+  const args = [HISTORY_TTL_MS, unmetered, workflow.id, workflow.name, ...prefixes];
+  const [ofTasks] = await Promise.all([
+    Promise.all(tasks.map((task) => addToTask(withRedis, task, { unmetered }))),
+    persist(withRedis, (redis) => redis.run(addToDayScript, [redis.keys.costs(day).usage], args)),
+  ]);
+  return ofTasks.some(({ swarmLimit }) => swarmLimit !== undefined);
+}
+
+/** Leaves a change for the consumer, which records it if n8n keeps no record of what ran after the Wait node. */
+export async function expectUnmetered(
+  withRedis: WithRedis,
+  { queueId, key, fence }: LiveToken,
+  change: UnmeteredChange,
+): Promise<void> {
+  const args = [String(fence), JSON.stringify({ ...change, fence })];
+  await persist(withRedis, (redis) =>
+    redis.run(expectScript, [redis.keys.task(queueId, key)], args),
+  );
+}
+
+const addToDayScript = luaScript(__dirname, 'addUnmeteredToDay');
+const expectScript = luaScript(__dirname, 'expectUnmetered');
