@@ -7,6 +7,7 @@ import {
 
 import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
+import { watchPaidNodes } from '../executions/unmetered/watch';
 import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
@@ -39,6 +40,7 @@ export class AgentSwarm implements INodeType {
     checkNode(this);
     followResumed(this, () => redisIfChosen(this));
     await continueMetering(this, () => redisSettingsIfChosen(this));
+    await watchPaidNodes(this);
     return [await chosen.execute(this)];
   }
 }

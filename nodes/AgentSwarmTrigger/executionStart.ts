@@ -19,6 +19,7 @@ import {
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';
+import { watchPaidNodes } from '../executions/unmetered/watch';
 import { checkExecutionStart } from '../internals/checks';
 import {
   canFollowExecution,
@@ -76,7 +77,9 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   await hinting;
   const isHeld = (_item: unknown, at: number) => own?.[at] ?? true;
   await meterTasks(context, items, isHeld, redis);
-  return items.filter(isHeld);
+  const held = items.filter(isHeld);
+  await watchPaidNodes(context, redis, held);
+  return held;
 }
 
 /** Starts metering, unless it is off. A task whose settings are invalid fails once, because a retry would change nothing. */

@@ -3,6 +3,7 @@ import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-w
 import { isTimeZone, type RedisSettings, UTC, withRedis } from '../../src';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
+import { watchPaidNodes } from '../executions/unmetered/watch';
 import { checkSubNode } from '../internals/checks';
 import { isTest } from '../internals/execution';
 import { parentContext } from '../internals/subNode';
@@ -37,6 +38,7 @@ export async function supplyModel(
     const caller = parentContext(context);
     followResumed(caller, () => Promise.resolve((operation) => withRedis(redis, operation)));
     await continueMetering(caller, () => Promise.resolve(redis));
+    await watchPaidNodes(context, redis);
     takeOver(model);
     const connected = context.getParentNodes?.(node.name, {
       connectionType: 'ai_languageModel',

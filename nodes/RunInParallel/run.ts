@@ -5,6 +5,7 @@ import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
+import { watchPaidNodes } from '../executions/unmetered/watch';
 import { readCallChain } from '../internals/callChain';
 import { checkNode } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
@@ -27,6 +28,7 @@ export async function runInParallel(context: IExecuteFunctions): Promise<INodeEx
   checkNode(context);
   followResumed(context, () => requireRedis(context));
   await continueMetering(context, () => redisSettings(context));
+  await watchPaidNodes(context);
   if (await staysSuspended(context)) return outputWhileSuspended(context);
   const chain = await readCallChain(context);
   const guard = new StopGuard(context, chain);

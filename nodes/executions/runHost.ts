@@ -6,15 +6,22 @@ import {
   formatError,
   type RunEnd,
   type RunHost,
+  type SavedEnd,
 } from '../../src';
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
 import { readinessOf, resumeExecution } from '../internals/resume';
-import { errorsOfWaiting, readSavedExecution, readStartItems } from '../internals/savedExecution';
+import {
+  errorsOfWaiting,
+  readSavedExecution,
+  readStartItems,
+  type SavedExecution,
+} from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { isVersion3 } from '../shared/versions';
 import { taskOutputsOf } from './taskOutputs';
+import { readUnmeteredAfterWait } from './unmetered/findings';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
 
 /** How long a task that Engine 2.0 rejected stays out of its queue, ms: n8n stops the trigger meanwhile. */
@@ -80,8 +87,15 @@ export function toNodeItems(items: readonly DeliveryItem[]): INodeExecutionData[
 async function readExecutionEnd(
   context: ITriggerFunctions,
   execution: string,
-): Promise<ExecutionEnd | undefined> {
+): Promise<SavedEnd | undefined> {
   const saved = await readSavedExecution(context, execution);
+  const { record } = saved;
+  const end = endOfSaved(execution, saved);
+  if (!end || !record) return end;
+  return { ...end, readUnmetered: () => readUnmeteredAfterWait(context, execution, record) };
+}
+
+function endOfSaved(execution: string, saved: SavedExecution): ExecutionEnd | undefined {
   switch (saved.kind) {
     case 'unknown':
       return undefined;

@@ -76,7 +76,7 @@ export async function readStatus(id: string): Promise<ExecutionStatus | 'deleted
 }
 
 /** The repository reads only executions whose data is in the database, which is all that earlier versions of n8n have. */
-function executionStore(): Partial<ExecutionStore> | undefined {
+export function executionStore(): Partial<ExecutionStore> | undefined {
   const store = n8nService<ExecutionStore>(
     '../dist/executions/execution-persistence',
     'ExecutionPersistence',

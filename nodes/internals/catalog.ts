@@ -72,6 +72,11 @@ export const INTERNALS = {
     effect:
       'Run in Parallel waits in place in every sub-workflow, and does not notice when its caller is stopped.',
   },
+  sub_executions: {
+    problem: 'the execution of a sub-workflow cannot be observed or read',
+    effect:
+      'Usage may name a node that calls a sub-workflow as unmetered, although no paid node ran there.',
+  },
   worker_count: {
     problem: 'the job queue of a worker cannot be read',
     effect: 'Run in Parallel never waits in place in the last free slot of a worker.',

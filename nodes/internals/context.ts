@@ -1,4 +1,5 @@
 import type {
+  IConnections,
   IExecuteData,
   INode,
   INodeTypes,
@@ -17,6 +18,7 @@ interface Undeclared {
   readonly runExecutionData?: IRunExecutionData;
   readonly workflow?: {
     readonly nodes?: Record<string, INode>;
+    readonly connectionsBySourceNode?: IConnections;
     readonly settings?: IWorkflowSettings;
     readonly nodeTypes?: INodeTypes;
   };
@@ -33,13 +35,15 @@ interface AdditionalData {
     readonly workflowData?: IWorkflowBase;
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => void): void;
-    addHandler?(event: 'nodeExecuteAfter', handler: () => Promise<void>): void;
+    addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;
   };
   /** In a sub-workflow: the mode of the outermost execution. */
   readonly rootExecutionMode?: WorkflowExecuteMode;
   /** ms since 1970. */
   readonly executionTimeoutTimestamp?: number;
   getRunExecutionData?(executionId: string): Promise<IRunExecutionData | undefined>;
+  /** Starts a sub-workflow, which inherits this function. */
+  readonly executeWorkflow?: IWorkflowExecuteAdditionalData['executeWorkflow'];
   /** The public URL of waiting executions, without their ID. */
   readonly webhookWaitingBaseUrl?: string;
   /** Present when n8n records traces. */

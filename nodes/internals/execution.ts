@@ -22,6 +22,11 @@ export function afterExecution(context: object, handler: (run: IRun) => Promise<
   additionalData(context).hooks?.addHandler?.('workflowExecuteAfter', handler);
 }
 
+/** n8n calls the handler when it has recorded a run of a node. It awaits the handler, except for sub-nodes. */
+export function afterNode(context: object, handler: (node: string) => Promise<void>): void {
+  additionalData(context).hooks?.addHandler?.('nodeExecuteAfter', handler);
+}
+
 /**
  * Fails the execution with this error before its next node starts, whatever On Error says. n8n runs this hook outside
  * its error handling for nodes (seen in 2.0 and 2.40).

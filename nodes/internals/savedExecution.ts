@@ -16,12 +16,13 @@ import { reportMissing } from './report';
 
 /** What n8n's database says about an execution that had stopped at a Wait node. */
 export type SavedExecution =
-  | { readonly kind: 'timed_out' | 'unknown' }
-  /** `record` is undefined when n8n does not save successful executions. */
-  | { readonly kind: 'succeeded'; readonly record?: IRunExecutionData }
-  /** `error` is undefined when n8n does not save failed executions. */
-  | { readonly kind: 'failed'; readonly error: unknown }
-  | { readonly kind: 'waiting'; readonly waitTill: Date | undefined };
+  /** `record` is undefined when n8n does not save executions that end in this way. */
+  { readonly record?: IRunExecutionData } & (
+    | { readonly kind: 'succeeded' | 'timed_out' | 'unknown' }
+    /** `error` is undefined when n8n does not save failed executions. */
+    | { readonly kind: 'failed'; readonly error: unknown }
+    | { readonly kind: 'waiting'; readonly waitTill: Date | undefined }
+  );
 
 /**
  * The record is the only source for the end of such an execution in every n8n version
@@ -37,7 +38,7 @@ export async function readSavedExecution(
   const record = await getRunExecutionData(execution);
   if (!record) return endOfDeleted(context);
   const { resultData, waitTill, executionData } = record;
-  if (resultData?.error) return { kind: 'failed', error: resultData.error };
+  if (resultData?.error) return { kind: 'failed', error: resultData.error, record };
   if (!resultData?.runData) {
     reportMissing(context, 'execution_lookup');
     return { kind: 'unknown' };
@@ -46,7 +47,7 @@ export async function readSavedExecution(
   if (waitTill || executionData?.nodeExecutionStack.length || isBetweenNodes(record)) {
     return { kind: 'waiting', waitTill };
   }
-  return isCutOff(record) ? { kind: 'timed_out' } : { kind: 'succeeded', record };
+  return { kind: isCutOff(record) ? 'timed_out' : 'succeeded', record };
 }
 
 /**
@@ -81,12 +82,21 @@ export async function readStartItems(
 }
 
 /** What n8n deletes is chosen by the workflow's settings, else by its environment, else nothing. */
-function endOfDeleted(context: ITriggerFunctions): SavedExecution {
+export function deletedExecutions(
+  context: Parameters<typeof workflowSettings>[0],
+): Record<'successes' | 'errors', boolean> {
   const { saveDataSuccessExecution, saveDataErrorExecution } = workflowSettings(context);
   const isDeleted = (kind: 'SUCCESS' | 'ERROR', chosen = 'DEFAULT') =>
     (chosen === 'DEFAULT' ? n8nSetting(`EXECUTIONS_DATA_SAVE_ON_${kind}`) : chosen) === 'none';
-  const successes = isDeleted('SUCCESS', saveDataSuccessExecution);
-  if (successes === isDeleted('ERROR', saveDataErrorExecution)) return { kind: 'unknown' };
+  return {
+    successes: isDeleted('SUCCESS', saveDataSuccessExecution),
+    errors: isDeleted('ERROR', saveDataErrorExecution),
+  };
+}
+
+function endOfDeleted(context: ITriggerFunctions): SavedExecution {
+  const { successes, errors } = deletedExecutions(context);
+  if (successes === errors) return { kind: 'unknown' };
   return successes ? { kind: 'succeeded' } : { kind: 'failed', error: undefined };
 }
 

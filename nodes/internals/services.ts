@@ -2,8 +2,8 @@ import { realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 
 /*
- * Services from n8n's dependency injection container, for two facts that no context of a node has: the workflow of a calling
- * execution, and the number of workers. They are only read.
+ * Services from n8n's dependency injection container, for facts that no context of a node has: the workflows and records of
+ * other executions, and the number of workers. They are only read.
  */
 
 /**

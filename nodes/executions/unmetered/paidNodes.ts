@@ -1,0 +1,128 @@
+import type { INode } from 'n8n-workflow';
+
+import { isProviderCredential, isProviderHost } from '../../../src';
+import type { WorkflowGraph } from '../../internals/nodeRuns';
+
+/* Which nodes of n8n send requests that an AI provider bills. A stored workflow lacks the parameters that have their default. */
+
+const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
+
+/** The type of one of n8n's own nodes, without its package and without the suffix of its tool variant. Else empty. */
+const kindOf = ({ type }: INode): string => N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
+
+const MODEL = /^(?:lm|embeddings|reranker)[A-Z]/;
+const LOCAL = /ollama|lemonade|oracleDb/i;
+
+const VENDORS: ReadonlySet<string> = new Set([
+  'alibabaCloud',
+  'anthropic',
+  'googleGemini',
+  'messageAnAgent',
+  'minimax',
+  'mistralAi',
+  'moonshot',
+  'openAi',
+  'openAiAssistant',
+  'perplexity',
+]);
+
+/** A chat model, an embeddings model or a reranker. */
+export const isModel = (node: INode): boolean => MODEL.test(kindOf(node));
+
+export function isPaid(node: INode): boolean {
+  const kind = kindOf(node);
+  if (node.disabled) return false;
+  if (MODEL.test(kind)) return !LOCAL.test(kind);
+  if (kind === 'httpRequest' || kind === 'toolHttpRequest') return postsToProvider(node);
+  if (kind === 'jinaAi') return node.parameters.resource === 'research';
+  return VENDORS.has(kind) && hasPaidOperation(node);
+}
+
+function hasPaidOperation({ parameters: { resource, operation } }: INode): boolean {
+  if (resource === 'file' || resource === 'conversation') return false;
+  if (resource === 'fileSearch') return operation === 'uploadToStore';
+  if (resource === 'assistant') return (operation ?? 'message') === 'message';
+  // Moderation is free.
+  return operation !== 'classify' && operation !== 'moderate' && operation !== 'download';
+}
+
+const HOST = /https?:\/\/([^\s/?#:'"`]*)/i;
+/** The last segment of the paths that manage files and threads, count tokens or moderate. */
+const FREE_PATH =
+  /[/:](?:files|uploads|vector_stores|assistants|threads|conversations|moderations|count_?tokens|input_tokens|cancel)\/?(?:\?|$)/i;
+
+function postsToProvider({ parameters }: INode): boolean {
+  const text = (name: string) =>
+    typeof parameters[name] === 'string' ? parameters[name].trim() : '';
+  const method = text('method') || text('requestMethod');
+  const url = text('url');
+  // An expression may yield POST.
+  if ((method !== 'POST' && !method.startsWith('=')) || FREE_PATH.test(url)) return false;
+  if (isProviderHost(HOST.exec(url)?.[1] ?? '')) return true;
+  const credential = text('nodeCredentialType');
+  const isUsed = text('authentication') === 'predefinedCredentialType';
+  return isUsed && isProviderCredential(credential) && !LOCAL.test(credential);
+}
+
+export const isLimiter = ({ type, disabled }: INode): boolean =>
+  type.endsWith('.rateLimitedChatModel') && !disabled;
+
+export const isSelector = (node: INode): boolean => kindOf(node) === 'modelSelector';
+
+export const callsWorkflow = (node: INode): boolean =>
+  /^(?:execute|tool|retriever)Workflow$/.test(kindOf(node)) && !node.disabled;
+
+/** Any node of this package continues metering. */
+const OWN_TYPE = /\.(?:agentSwarm|runInParallel|rateLimitedChatModel)(?:Tool)?$/;
+export const isOwn = ({ type, disabled }: INode): boolean => OWN_TYPE.test(type) && !disabled;
+
+/** The nodes that a node's outputs lead to: its main outputs, or else those of a sub-node. */
+function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean): string[] {
+  return Object.entries(connections[node] ?? {})
+    .filter(([type]) => (type === 'main') === isMain)
+    .flatMap(([, outputs]) => outputs.flatMap((targets) => targets ?? []))
+    .map((target) => target.node);
+}
+
+/** The enabled sub-nodes of a node at any depth, without the models below a Rate-Limited Chat Model. */
+function subNodesOf(workflow: WorkflowGraph, root: INode): INode[] {
+  const found = new Set([root]);
+  for (const parent of found) {
+    if (isLimiter(parent)) continue;
+    for (const node of workflow.nodes) {
+      if (!node.disabled && targetsOf(workflow, node.name, false).includes(parent.name))
+        found.add(node);
+    }
+  }
+  return [...found].slice(1);
+}
+
+/**
+ * The paid nodes and the calls of sub-workflows that may run from some point on.
+ *
+ * @param from `next` and what follows `waiting`; by default the start of a sub-workflow
+ * @param endsAtOwn whether to leave out what runs from a node of this package on
+ */
+export function reachableNodes(
+  workflow: WorkflowGraph,
+  from: { readonly waiting?: string | undefined; readonly next: readonly string[] } | undefined,
+  endsAtOwn: boolean,
+): INode[] {
+  const starts = workflow.nodes.filter((node) =>
+    /^(?:executeWorkflowTrigger|start)$/.test(kindOf(node)),
+  );
+  const { waiting = '', next } = from ?? { next: starts.map(({ name }) => name) };
+  const names = new Set([...next, ...targetsOf(workflow, waiting, true)]);
+  const found = new Set<INode>();
+  for (const name of names) {
+    const node = workflow.nodes.find((one) => one.name === name);
+    const together = node && !node.disabled ? [node, ...subNodesOf(workflow, node)] : [];
+    // A tool of this package may never be called.
+    const isCovered =
+      endsAtOwn && together.some((one) => isLimiter(one) || (one === node && isOwn(one)));
+    if (isCovered) continue;
+    for (const one of together) found.add(one);
+    for (const target of targetsOf(workflow, name, true)) names.add(target);
+  }
+  return [...found].filter((node) => isPaid(node) || callsWorkflow(node));
+}

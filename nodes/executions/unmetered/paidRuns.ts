@@ -1,0 +1,150 @@
+import type { INode } from 'n8n-workflow';
+
+import { shorten } from '../../../src';
+import type { ExecutionRecord } from '../../internals/executionRecord';
+import {
+  consumerOf,
+  hasEnded,
+  type pendingNodes,
+  runsIn,
+  subExecutionsOf,
+  wasCalled,
+  type WorkflowGraph,
+} from '../../internals/nodeRuns';
+import { type ObservedExecution, readExecution, readWorkflow } from '../../internals/subExecutions';
+import { coverageIn } from '../meteredRuns';
+import { callsWorkflow, isLimiter, isModel, isPaid, isSelector, reachableNodes } from './paidNodes';
+
+/* Finds the paid nodes that ran unmetered, or that could have where n8n has no record of what ran. */
+
+/** The nodes of a workflow that matter here. */
+export interface PaidNodes {
+  readonly paid: readonly INode[];
+  readonly callers: readonly INode[];
+  readonly limiters: readonly string[];
+  readonly selectors: readonly string[];
+}
+
+export function paidNodesOf({ nodes }: WorkflowGraph): PaidNodes {
+  const names = (matches: (node: INode) => boolean) =>
+    nodes.filter(matches).map(({ name }) => name);
+  return {
+    paid: nodes.filter(isPaid),
+    callers: nodes.filter(callsWorkflow),
+    limiters: names(isLimiter),
+    selectors: names(isSelector),
+  };
+}
+
+/** The names of the paid nodes with a run that neither metering nor a Rate-Limited Chat Model has covered. */
+export function unmeteredIn(record: ExecutionRecord, nodes: PaidNodes): string[] {
+  const ranUnmetered = (node: INode): boolean => {
+    const { reported, metered } = coverageIn(record, node.name);
+    const runs = runsIn(record, node.name);
+    if (runs.length <= reported + metered) return false;
+    let count = 0;
+    return runs.slice(reported).some((run) => {
+      if (!hasEnded(run) || (isModel(node) && !wasCalled(run))) return false;
+      const consumer = isModel(node) && consumerOf(record, run, nodes.selectors);
+      if (!consumer || !nodes.limiters.includes(consumer)) count += 1;
+      return count > metered;
+    });
+  };
+  return nodes.paid.filter(ranUnmetered).map(({ name }) => name);
+}
+
+/** How `usage` names a node. @param workflow undefined for the workflow of the task */
+export const labelOf = (node: string, workflow?: WorkflowGraph): string =>
+  workflow
+    ? `${shorten(workflow.name || 'Sub-workflow', 40)} / ${shorten(node, 60)}`
+    : shorten(node, 100);
+
+/** Where a suspended execution goes on. */
+export type Pending = ReturnType<typeof pendingNodes>;
+
+/** An execution of a sub-workflow that was not observed to its end. */
+export interface SavedCall {
+  readonly executionId?: string | undefined;
+  readonly workflowId?: string | undefined;
+  /** Where it was last seen, and which nodes were unmetered by then. */
+  readonly pending?: Pending | undefined;
+  readonly names?: readonly string[];
+}
+
+/** Reads sub-workflows from n8n's database. Never rejects. */
+export class SavedCalls {
+  private readonly executions = new Set<string>();
+  /** Each workflow is searched once, which also ends a recursion. */
+  private readonly workflows = new Set<string>();
+
+  /** @param isMetered whether a node of this package would have continued metering in a sub-workflow */
+  constructor(private readonly isMetered: boolean) {}
+
+  /** @param from the first run of the calling node to read */
+  async ofRuns(
+    record: ExecutionRecord,
+    caller: INode,
+    from: number,
+    label: string,
+  ): Promise<string[]> {
+    const names: string[] = [];
+    for (const run of runsIn(record, caller.name).slice(from).filter(hasEnded)) {
+      const calls: SavedCall[] = subExecutionsOf(run);
+      // A run that failed, or returned no items, may not link to its executions.
+      if (calls.length < (run.metadata?.subExecutionsCount ?? 1))
+        calls.push({ workflowId: workflowIdOf(caller) });
+      for (const call of calls) names.push(...(await this.ofCall(call, label)));
+    }
+    return names;
+  }
+
+  /** @param label names the calling node, for a sub-workflow of which nothing can be read */
+  async ofCall(
+    { executionId, workflowId, pending, names = [] }: SavedCall,
+    label: string,
+  ): Promise<string[]> {
+    if (executionId !== undefined) {
+      if (this.executions.has(executionId)) return [];
+      this.executions.add(executionId);
+      const saved = await readExecution(executionId);
+      if (saved?.isFinal) return await this.ofExecution(saved);
+      if (saved) return [...names, ...(await this.couldRunIn(saved.workflow, pending))];
+    }
+    const key = JSON.stringify([workflowId ?? label, pending]);
+    if (this.workflows.has(key)) return [...names];
+    this.workflows.add(key);
+    const workflow = workflowId ? await readWorkflow(workflowId) : undefined;
+    return [...names, ...(workflow ? await this.couldRunIn(workflow, pending) : [label])];
+  }
+
+  couldRunIn(workflow: WorkflowGraph, from?: Pending): Promise<string[]> {
+    return this.couldRun(reachableNodes(workflow, from, this.isMetered), workflow);
+  }
+
+  /** @param nodes paid nodes, and calls of sub-workflows */
+  async couldRun(nodes: readonly INode[], workflow?: WorkflowGraph): Promise<string[]> {
+    const names: string[] = [];
+    for (const node of nodes) {
+      const label = labelOf(node.name, workflow);
+      const call = { workflowId: workflowIdOf(node) };
+      names.push(...(callsWorkflow(node) ? await this.ofCall(call, label) : [label]));
+    }
+    return names;
+  }
+
+  private async ofExecution({ workflow, record }: ObservedExecution): Promise<string[]> {
+    const nodes = paidNodesOf(workflow);
+    const names = unmeteredIn(record, nodes).map((name) => labelOf(name, workflow));
+    for (const caller of nodes.callers) {
+      const { reported } = coverageIn(record, caller.name);
+      names.push(...(await this.ofRuns(record, caller, reported, labelOf(caller.name, workflow))));
+    }
+    return names;
+  }
+}
+
+/** Undefined unless the node names a stored workflow without an expression. */
+function workflowIdOf({ parameters: { workflowId } }: INode): string | undefined {
+  const id = (workflowId as { value?: unknown } | undefined)?.value ?? workflowId;
+  return typeof id === 'string' && id !== '' && !id.startsWith('=') ? id : undefined;
+}

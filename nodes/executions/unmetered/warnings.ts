@@ -1,0 +1,63 @@
+import type { INode } from 'n8n-workflow';
+
+import { BUDGET_FIELDS, formatNames, MAX_UNMETERED } from '../../../src';
+import type { ExecutionRecord } from '../../internals/executionRecord';
+import { setWarning } from '../../internals/nodeRuns';
+import type { MeteringPlan } from '../meteringPlan';
+import { isLimiter } from './paidNodes';
+
+/* The warnings that a budget does not apply to a node. */
+
+const PREFIX = 'The budget does not apply to ';
+const REPORT = 'report the cost with Rate Limit: Report Usage';
+
+export const plansBudget = (plan: MeteringPlan | undefined): boolean =>
+  plan?.tasks.some(({ budget }) => BUDGET_FIELDS.some((limit) => budget[limit] !== undefined)) ??
+  false;
+
+/** Whether a Rate-Limited Chat Model sets a limit. One expression may yield its whole Budget. */
+export const declaresBudget = (nodes: readonly INode[]): boolean =>
+  nodes.filter(isLimiter).some(({ parameters: { budget } }) => {
+    const fields = typeof budget === 'string' ? { maxCost: budget } : (budget ?? {});
+    return Object.entries(fields).some(
+      ([name, value]) => name.startsWith('maxCost') && ![null, '', '='].includes(value as string),
+    );
+  });
+
+/** The place of an unmetered node: a sub-workflow, a resumed execution, or one that was observed from its start. */
+export type Place = 'sub_workflow' | 'after_wait' | 'observed';
+
+/** @param trigger Agent Swarm Trigger, if this workflow has one */
+export function remedyFor(
+  place: Place,
+  plan: MeteringPlan | undefined,
+  trigger: INode | undefined,
+): string {
+  if (!plan) {
+    if (!trigger)
+      return `Connect chat models through Rate-Limited Chat Model, start the workflow with Agent Swarm Trigger version 3 and Meter LLM Requests, or ${REPORT}.`;
+    const step =
+      trigger.typeVersion < 3
+        ? `Update "${trigger.name}" to version 3`
+        : `Switch on Meter LLM Requests in "${trigger.name}"`;
+    return `${step}, or ${REPORT}.`;
+  }
+  if (place === 'observed') return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;
+  const where =
+    place === 'after_wait' ? 'right after the node that waits' : 'first in the sub-workflow';
+  return `Put an Agent Swarm node, such as Task: Report Progress, ${where}, or ${REPORT}.`;
+}
+
+/** @param names nodes other than the one that shows the warning */
+export function warn(
+  record: ExecutionRecord,
+  node: string,
+  names: readonly string[] | undefined,
+  remedy: string,
+): void {
+  const subject = names ? formatNames([...new Set(names)].slice(0, MAX_UNMETERED)) : 'this node';
+  setWarning(record, node, PREFIX, `${subject}, whose LLM requests are not metered. ${remedy}`);
+}
+
+export const withdrawWarning = (record: ExecutionRecord, node: string): void =>
+  setWarning(record, node, PREFIX);

@@ -1,0 +1,103 @@
+import {
+  type IConnections,
+  type INode,
+  type IRunExecutionData,
+  type ITaskData,
+  type ITaskMetadata,
+  type RelatedExecution,
+} from 'n8n-workflow';
+
+import { undeclared } from './context';
+import { nodesOfWorkflow } from './workflowNodes';
+
+/* Reads from the record of an execution which nodes have run, for which node, and which sub-workflows they started. */
+
+export interface WorkflowGraph {
+  readonly id?: string | undefined;
+  readonly name?: string | undefined;
+  readonly nodes: readonly INode[];
+  /** By source node. */
+  readonly connections: IConnections;
+}
+
+export const graphOf = (context: object): WorkflowGraph => ({
+  nodes: nodesOfWorkflow(context),
+  connections: undeclared(context).workflow?.connectionsBySourceNode ?? {},
+});
+
+export const recordOf = (context: object): IRunExecutionData | undefined =>
+  undeclared(context).runExecutionData;
+
+export const flowIn = (record: IRunExecutionData): Readonly<Record<string, unknown>> =>
+  record.executionData?.contextData.flow ?? {};
+
+/** May have gaps: n8n records the error of a sub-node at the run index of its root node. */
+export const runsIn = (record: IRunExecutionData, node: string): (ITaskData | undefined)[] =>
+  record.resultData.runData[node] ?? [];
+
+/** False for a run in progress, and for the placeholder of a tool call that an agent has requested. */
+export const hasEnded = (run: ITaskData | undefined): run is ITaskData =>
+  run?.executionStatus !== undefined && run.executionStatus !== 'running';
+
+/** False for the run in which a sub-node failed to supply its model, and so sent no request. */
+export const wasCalled = (run: ITaskData): boolean => run.inputOverride !== undefined;
+
+/**
+ * The node for which a sub-node ran.
+ *
+ * @param relays nodes that pass a model on, and record a run of their own for each of its requests
+ */
+export function consumerOf(
+  record: IRunExecutionData,
+  { source, startTime }: ITaskData,
+  relays: readonly string[],
+): string | undefined {
+  const node = source[0]?.previousNode;
+  if (node === undefined || !relays.includes(node)) return node;
+  // `previousNodeRun` does not identify the run of the relay (seen in 2.40), which starts right after that of the model.
+  const next = runsIn(record, node).find((run) => run && run.startTime >= startTime);
+  const others = relays.filter((relay) => relay !== node);
+  return next ? consumerOf(record, next, others) : node;
+}
+
+/** Of a suspended execution: the node that waits, and those that have their input but have not run. */
+export function pendingNodes({ resultData, executionData }: IRunExecutionData): {
+  readonly waiting: string | undefined;
+  readonly next: string[];
+} {
+  const waiting = resultData.lastNodeExecuted;
+  const stack = (executionData?.nodeExecutionStack ?? []).map(({ node }) => node.name);
+  const next = [...stack, ...Object.keys(executionData?.waitingExecution ?? {})];
+  return { waiting, next: next.filter((node) => node !== waiting) };
+}
+
+/** The sub-workflow executions that a run links to, in its metadata, its items or its error. */
+export function subExecutionsOf({ metadata, data, error }: ITaskData): RelatedExecution[] {
+  const items = Object.values(data ?? {}).flatMap((outputs) => outputs.flatMap((one) => one ?? []));
+  const failed = {
+    subExecution: (error as { errorResponse?: unknown } | undefined)?.errorResponse ?? error,
+  };
+  const all = [metadata, failed as ITaskMetadata, ...items.map((item) => item.metadata)];
+  return all.flatMap((one) => (one?.subExecution?.executionId ? [one.subExecution] : []));
+}
+
+/**
+ * Replaces the warning with this prefix above the output of a node that has run.
+ *
+ * @param message undefined to remove the warning from all runs
+ */
+export function setWarning(
+  record: IRunExecutionData,
+  node: string,
+  prefix: string,
+  message?: string,
+): void {
+  const runs = runsIn(record, node);
+  for (const run of message === undefined ? runs : [runs.findLast(hasEnded)]) {
+    if (!run) continue;
+    // A new array, because the runs of a sub-node share theirs.
+    run.hints = (run.hints ?? []).filter((hint) => !hint.message.startsWith(prefix));
+    if (message)
+      run.hints.push({ message: prefix + message, type: 'warning', location: 'outputPane' });
+  }
+}
