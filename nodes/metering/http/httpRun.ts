@@ -14,6 +14,8 @@ const MAX_MEDIA_BYTES = 128 * 2 ** 20;
 /** Statuses of a response in background mode that has no usage yet. */
 const UNFINISHED: readonly unknown[] = ['queued', 'in_progress'];
 
+const TOOL = /Tool$|\.tool/;
+
 interface Payer {
   readonly meter: NodeMeter;
   readonly requests: PlainRequests;
@@ -114,7 +116,9 @@ export class HttpRun {
   }
 
   private payerOf(itemIndex: number | undefined): Promise<Payer> {
-    const index = this.meter.plan.tasks.length > 1 ? itemIndex : undefined;
+    // The only item of a tool is its call, whose index says nothing about the items of the agent.
+    const isTraced = this.meter.plan.tasks.length > 1 && !TOOL.test(this.context.getNode().type);
+    const index = isTraced ? itemIndex : undefined;
     const payer =
       this.payers.get(index) ??
       this.meter.open(this.context, index).then(async (meter) => {

@@ -1,0 +1,223 @@
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+
+import type { IExecuteFunctions, NodeOutput } from 'n8n-workflow';
+
+import type { MeteringPlan } from '../../../nodes/executions/meteringPlan';
+import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
+import { httpAdapter } from '../../../nodes/metering/http/adapter';
+import { type BudgetSettings, DOLLAR, stopTask, withRedis } from '../../../src';
+import type { DeliveryItem } from '../../../src/domain/host';
+import { reportUsageIn } from '../../../src/domain/usage';
+import { failure } from '../../support/failingRuns';
+import { liveToken } from '../../support/groupWorld';
+import { TestHost, worldForEachTest } from '../../support/world';
+
+/* The helpers are stand-ins, so nothing is sent to the hosts that these requests name. */
+
+const world = worldForEachTest();
+
+const HTTP = 'n8n-nodes-base.httpRequest';
+const VENDOR = '@n8n/n8n-nodes-langchain.openAi';
+const API = 'https://api.openai.com/v1';
+const CHAT = {
+  choices: [{ message: { content: 'Hello' }, finish_reason: 'stop' }],
+  usage: { prompt_tokens: 1000, completion_tokens: 100 },
+};
+const BODY = { model: 'gpt-5', max_tokens: 100, messages: [{ role: 'user', content: 'Hi' }] };
+const post = (path = '/chat/completions', body: object = BODY, more = {}) => ({
+  ...{ method: 'POST', uri: API + path, body, json: true },
+  ...more,
+});
+const STREAMED = { useStream: true, resolveWithFullResponse: true, simple: false };
+const streamed = (body: object, statusCode = 200, headers = {}) => ({
+  ...{ statusCode, headers },
+  body: Readable.from([Buffer.from(JSON.stringify(body))], { objectMode: false }),
+});
+
+type Request = (options: object) => Promise<unknown>;
+interface Setup {
+  readonly type?: string;
+  readonly parameters?: object;
+  readonly perTask?: number;
+  readonly plan?: Partial<MeteringPlan>;
+}
+
+async function startTask() {
+  const host = new TestHost(() => undefined);
+  await world.consume({ retry: { baseMs: 0 } }, host);
+  await world.plain.publish('work', { task_id: 'a', intent: 'b' });
+  await host.started(1);
+  const item = () => host.runs.at(-1)?.items[0] as DeliveryItem;
+  const flow: Record<string, Record<string, number>> = {};
+  const sent: unknown[] = [];
+
+  /** One run of a node, which `act` stands for. */
+  async function run(
+    respond: (nth: number) => unknown,
+    act: (request: Request, context: IExecuteFunctions) => Promise<unknown>,
+    { type = HTTP, parameters = {}, perTask, plan }: Setup = {},
+  ) {
+    const node = { id: 'n', name: 'Node', type, typeVersion: 1, parameters };
+    const context = {
+      helpers: {
+        request: async (options: object) => await respond(sent.push(options)),
+        requestOAuth2: (_type: string, options: object) => request(options),
+      },
+      runExecutionData: { resultData: { runData: {} }, executionData: { contextData: { flow } } },
+      additionalData: { hooks: { addHandler: () => undefined } },
+      getNode: () => node,
+      getWorkflow: () => ({ id: 'w', name: 'A test' }),
+      getMode: () => 'trigger',
+      getExecutionId: () => String(host.runs.length),
+      getInputData: () => [{ json: item() }],
+    } as unknown as IExecuteFunctions;
+    const request: Request = (options) => context.helpers.request(options);
+    const budget: BudgetSettings = {
+      ifUsedUp: 'dead_letter',
+      ...(perTask && { perTask: perTask * DOLLAR }),
+    };
+    const meter = new ExecutionMeter(
+      {
+        ...{ trigger: 'Trigger', timeZone: 'UTC', maxMs: 30_000, reusesResponses: true },
+        ...{ prices: [], tasks: [{ delivery: item().swarm.delivery, budget }], ...plan },
+      },
+      world.redis,
+    );
+    let result: unknown;
+    await httpAdapter.execute?.(meter, context, async (): Promise<NodeOutput> => {
+      result = await act(request, context);
+      return [[{ json: {} }]];
+    });
+    return result;
+  }
+
+  return {
+    ...{ run, sent },
+    marked: () => flow.agentSwarmMeteredRuns?.Node ?? 0,
+    usage: async () => reportUsageIn(await world.keys.hash((await world.keys.tasks())[0] ?? '')),
+    stop: () => withRedis(world.redis, (redis) => stopTask(redis, liveToken(item()))),
+    async retry() {
+      const count = host.runs.length;
+      host.runs.at(-1)?.end(failure());
+      await host.started(count + 1);
+    },
+  };
+}
+
+test("a request to a provider's host is priced once, also through OAuth, and the next attempt reuses it in each format", async () => {
+  const task = await startTask();
+  const attempt = () =>
+    task.run(
+      (nth) => [CHAT, JSON.stringify(CHAT), streamed(CHAT)][nth - 1],
+      async (request, context) => [
+        await context.helpers.requestOAuth2.call(context, 'oAuth2Api', post() as object),
+        await request(post(undefined, BODY, { json: false })),
+        await text(((await request(post(undefined, BODY, STREAMED))) as { body: Readable }).body),
+      ],
+    );
+  const first = await attempt();
+  await task.retry();
+  expect(await attempt()).toEqual(first);
+  expect(task.sent).toHaveLength(3);
+  expect(await task.usage()).toMatchObject({ calls: 3, input_tokens: 3000, cost_usd: 0.00675 });
+});
+
+test('streams that the node reads only at its end do not hold up its other requests, and a budget ends a node that continues on errors', async () => {
+  const task = await startTask();
+  const running = task.run(
+    () => streamed(CHAT),
+    (request) => Promise.allSettled([1, 2, 3, 4].map(() => request(post(undefined, BODY, STREAMED)))),
+    { perTask: 0.25, plan: { prices: [{ model: 'gpt-5', input: 0, output: 1000 }] } },
+  );
+  await expect(running).rejects.toThrow('Max Cost per Task');
+  expect(task.sent).toHaveLength(2);
+  expect(task.marked()).toBe(1);
+});
+
+test('a 429 is waited out with Never Error, but a body that is a stream is not sent again', async () => {
+  const task = await startTask();
+  const upload = { ...STREAMED, formData: { model: 'whisper-1', file: { value: Readable.from([]) } } };
+  const responses = await task.run(
+    (nth) => (nth === 2 ? streamed(CHAT) : streamed({}, 429, { 'retry-after-ms': '20' })),
+    async (request) => [
+      await request(post(undefined, BODY, STREAMED)),
+      await request(post('/audio/transcriptions', {}, upload)),
+    ],
+  );
+  expect(responses).toMatchObject([{ statusCode: 200 }, { statusCode: 429 }]);
+  expect(task.sent).toHaveLength(3);
+});
+
+test('a wait beyond Max Wait fails the node with the time to snooze, although the node replaces the error', async () => {
+  const task = await startTask();
+  const running = task.run(
+    () => streamed({}, 429, { 'retry-after': '50' }),
+    (request) => request(post(undefined, BODY, STREAMED)).catch(() => Promise.reject(new Error())),
+    { plan: { maxMs: 100 } },
+  );
+  await expect(running).rejects.toThrow(/HTTP 429, try again in \d+ s/);
+});
+
+test('a stop ends a request in flight and the node, which sends nothing more', async () => {
+  const task = await startTask();
+  const running = task.run(
+    () => task.stop().then(() => new Promise(() => undefined)),
+    (request) => request(post()).catch(() => request(post()).catch(() => undefined)),
+  );
+  await expect(running).rejects.toThrow('This task was stopped');
+  expect(task.sent).toHaveLength(1);
+});
+
+test('under a budget, media and batches without tokens count as unpriced, and an image with tokens is priced', async () => {
+  const task = await startTask();
+  const usage = { input_tokens: 10, output_tokens: 1000 };
+  await task.run(
+    (nth) => [Buffer.from('sound'), { id: 'b' }, { data: [] }, { data: [], usage }][nth - 1],
+    async (request) => {
+      await request(post('/audio/speech', { model: 'gpt-4o-mini-tts', input: 'Hello' }));
+      await request(post('/batches', {}));
+      await request(post('/images/generations', { model: 'dall-e-3' }));
+      await request(post('/images/generations', { model: 'gpt-image-1' }));
+    },
+    { perTask: 5 },
+  );
+  expect(await task.usage()).toMatchObject({
+    ...{ calls: 4, unpriced_calls: 3, input_tokens: 10, output_tokens: 1000 },
+    cost_usd: 0.04005,
+  });
+});
+
+test('a response in background mode is booked with the usage of its last poll', async () => {
+  const task = await startTask();
+  const statuses = ['queued', 'in_progress', 'completed'];
+  await task.run(
+    (nth) => ({ id: 'r', status: statuses[nth - 1], usage: nth === 3 ? CHAT.usage : null }),
+    async (request) => {
+      await request(post('/responses', { model: 'gpt-5', input: 'Hi', background: true }));
+      await request({ uri: `${API}/responses/r` });
+      await request({ uri: `${API}/responses/r` });
+    },
+    { type: VENDOR },
+  );
+  expect(await task.usage()).toMatchObject({ calls: 1, cost_usd: 0.00225 });
+});
+
+test('a run counts as metered unless it may have paid past the helpers', async () => {
+  const task = await startTask();
+  const isMarked = async (act: (request: Request) => Promise<unknown>, setup?: Setup) => {
+    const before = task.marked();
+    await task.run(() => CHAT, act, setup).catch(() => undefined);
+    return task.marked() > before;
+  };
+  const fail = () => Promise.reject(new Error('A parameter is invalid'));
+  const assistant = { type: VENDOR, parameters: { resource: 'assistant', operation: 'message' } };
+  const elsewhere = { ...post(), uri: 'https://example.org/v1/chat/completions' };
+  expect(await isMarked((request) => request(elsewhere))).toBe(true);
+  expect(await isMarked((request) => request(post('/files')), { type: VENDOR })).toBe(true);
+  expect(await isMarked(fail, { type: VENDOR })).toBe(true);
+  expect(await isMarked(fail, assistant)).toBe(false);
+  expect(await isMarked(async () => undefined, { type: VENDOR })).toBe(false);
+  expect(await isMarked((request) => request(post('/fine_tuning/jobs')))).toBe(false);
+  expect(await task.usage()).toBeUndefined();
+});

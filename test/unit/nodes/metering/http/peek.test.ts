@@ -1,0 +1,47 @@
+import { PassThrough, type Readable } from 'node:stream';
+
+import { peek } from '../../../../../nodes/metering/http/peek';
+
+/** As n8n reads a response. */
+const read = (stream: Readable) =>
+  new Promise<string>((resolve, reject) => {
+    let text = '';
+    stream.on('data', (chunk: Buffer) => (text += chunk.toString()));
+    stream.once('end', () => resolve(text)).once('error', reject);
+  });
+
+function streamOf(chunks: number): PassThrough {
+  const stream = new PassThrough();
+  for (let count = 0; count < chunks; count += 1) stream.write('x'.repeat(1000));
+  return stream;
+}
+
+test.each([
+  [0, true],
+  [1, true],
+  [199, true],
+  [200, false],
+  [5000, false],
+])('a response of %i kB stays readable, and its content is known: %s', async (size, isKnown) => {
+  const { stream, content } = await peek(streamOf(size).end(), 200_000, 60_000);
+  expect(content?.length).toBe(isKnown ? size * 1000 : undefined);
+  expect(stream.readableLength).toBeLessThan(1_000_000);
+  await new Promise(setImmediate);
+  expect(await read(stream)).toHaveLength(size * 1000);
+});
+
+test('a response that fails while it is read ahead fails for the node with the same error', async () => {
+  const source = streamOf(1);
+  const peeking = peek(source, 200_000, 60_000);
+  const error = new Error('aborted');
+  source.destroy(error);
+  await expect(read((await peeking).stream)).rejects.toBe(error);
+});
+
+test('a response that stalls is left to the node with what has arrived', async () => {
+  const source = streamOf(1);
+  const { stream, content } = await peek(source, 200_000, 1);
+  source.end('y');
+  expect(content).toBeUndefined();
+  expect(await read(stream)).toHaveLength(1001);
+});

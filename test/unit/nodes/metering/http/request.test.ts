@@ -1,0 +1,79 @@
+import { limitName } from '../../../../../nodes/internals/modelIdentity';
+import { endpointOf, type Target } from '../../../../../nodes/metering/http/endpoint';
+import { readApiRequest } from '../../../../../nodes/metering/http/request';
+import { type PaidApi, recognizeApi } from '../../../../../src';
+
+const OPENAI = 'https://api.openai.com/v1/responses';
+const GEMINI = 'https://generativelanguage.googleapis.com/v1beta/models/flash:generateContent';
+
+function targetOf(address: string, options: object): Target {
+  const url = new URL(address);
+  const api = recognizeApi('POST', url) as PaidApi;
+  return { api, url, options: { ...options }, credentialType: undefined, credential: {} };
+}
+
+const read = (body: unknown, address = OPENAI, headers = {}) =>
+  readApiRequest(targetOf(address, { body, headers }), { charsPerToken: 4, maxOutputTokens: 500 });
+
+test.each([
+  ['openai', OPENAI, { headers: { Authorization: 'Bearer k' } }],
+  ['anthropic', 'https://api.anthropic.com/v1/messages', { headers: { 'X-Api-Key': 'k' } }],
+  ['gcp.gemini', `${GEMINI}?key=k`, {}],
+  ['gcp.gemini', GEMINI, { qs: { key: 'k' } }],
+  ['gcp.gemini', GEMINI, { headers: { 'x-goog-api-key': 'k' } }],
+  ['mistral_ai', 'https://api.mistral.ai/v1/embeddings', { headers: { authorization: 'bearer k' } }],
+  ['openai_compatible', 'https://openrouter.ai/api/v1/responses', { qs: { key: 'k' } }],
+])('a request to %s at %s with %j has the rate limit of its key', (provider, address, options) => {
+  const endpoint = endpointOf(targetOf(address, options));
+  expect(endpoint.rateLimitOf('m')).toBe(limitName(provider, 'm', 'k', ''));
+});
+
+test('a body is estimated alike as an object, a text and a Buffer', () => {
+  const body = { model: 'm', instructions: 'a'.repeat(40), input: 'b'.repeat(40) };
+  for (const given of [body, JSON.stringify(body), Buffer.from(JSON.stringify(body))]) {
+    expect(read(given).request).toMatchObject({ model: 'm', input: 20, output: 500 });
+  }
+});
+
+test("Gemini's files count as files, and its nested maximum is read", () => {
+  const parts = [{ inline_data: { mime_type: 'audio/wav', data: 'A'.repeat(1e6) } }];
+  const body = { contents: [{ parts }], generationConfig: { maxOutputTokens: 9 } };
+  expect(read(body, GEMINI).request).toMatchObject({
+    ...{ model: 'flash', input: 1004, maxOutput: 9 },
+    inputModalities: ['audio'],
+  });
+});
+
+test.each([
+  [true, {}],
+  [true, { tools: [{ type: 'function' }, { input_schema: {} }, { functionDeclarations: [] }] }],
+  [true, { background: false, previous_response_id: null }],
+  [false, { stream: true }],
+  [false, { background: true }],
+  [false, { conversation: 'c' }],
+  [false, { previous_response_id: 'r' }],
+  [false, { prompt: { id: 'p' } }],
+  [false, { tools: [{ type: 'mcp' }] }],
+  [false, { tools: [{ googleSearch: {} }] }],
+  [false, { web_search_options: {} }],
+  [false, { model: 'sonar-pro' }],
+  [false, { modalities: ['text', 'audio'] }],
+])('reuse is %s for a request with %j', (expected, more) => {
+  expect(read({ model: 'm', input: 'a', ...more }).reuse !== undefined).toBe(expected);
+});
+
+test('requests are named apart by URL, headers, settings, roles and files, but not by their key or user', () => {
+  const message = (role: string, data = 'a') => ({ role, parts: [{ inlineData: { data } }] });
+  const body = { model: 'm', contents: [message('system')] };
+  const nameOf = (...given: Parameters<typeof read>) => JSON.stringify(read(...given).reuse?.content);
+  const names = [
+    nameOf(body),
+    nameOf(body, 'https://api.x.ai/v1/responses'),
+    nameOf(body, OPENAI, { 'anthropic-beta': 'b' }),
+    nameOf({ ...body, temperature: 1 }),
+    nameOf({ ...body, contents: [message('developer')] }),
+    nameOf({ ...body, contents: [message('system', 'b')] }),
+  ];
+  expect(new Set(names).size).toBe(names.length);
+  expect(nameOf({ ...body, user: 'u' }, OPENAI, { Authorization: 'k' })).toBe(names[0]);
+});
