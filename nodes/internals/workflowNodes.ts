@@ -27,6 +27,8 @@ export const runningNode = (context: object): INode | undefined =>
 export function endWithError(context: object, name: string): void {
   const { nodes = {} } = undeclared(context).workflow ?? {};
   for (const node of [nodes[name], runningNode(context)]) {
-    if (node) Object.assign(node, { onError: 'stopWorkflow', retryOnFail: false });
+    // Older workflows have `continueOnFail`, which n8n obeys whatever `onError` says.
+    const failing = { onError: 'stopWorkflow', continueOnFail: false, retryOnFail: false };
+    if (node) Object.assign(node, failing);
   }
 }

@@ -44,7 +44,9 @@ export function usageOfBody(
   const { usage, model } = response;
   const last = events.at(-1) ?? {};
   // Cohere's billed units, and Ollama's counts in the body itself.
-  const billed = [usage, last.meta, fieldsIn(last.delta).usage].map((at) => fieldsIn(at).billed_units);
+  const billed = [usage, last.meta, fieldsIn(last.delta).usage].map(
+    (at) => fieldsIn(at).billed_units,
+  );
   const usages = [usage, ...billed, last].map((one) => completed(kind, fieldsIn(one)));
   const charges = readCharges({ usages: [usage], response, headers });
   return { tokens: readReportedTokens(usages), charges, model };

@@ -21,10 +21,12 @@ export interface PaidApi {
 }
 
 /** By the end of the path. The first match applies. */
-const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free'])[] = [
+const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free' | 'unknown'])[] = [
   [/\/threads\/[^/]+\/messages$/, 'free'],
   [/\/threads\/(?:[^/]+\/)?runs$|\/submit_tool_outputs$/, 'other'],
-  [/\/(?:agents|fim)\/completions$|\/v1\/conversations\/[^/]+\/restart$/, 'other'],
+  [/\/(?:agents|fim)\/completions$/, 'other'],
+  // Gemini bills the indexing of a file later, and one upload takes several requests.
+  [/:(?:uploadToFileSearchStore|importFile)$/, 'unknown'],
   [/\/(?:chat\/)?completions$|\/(?:responses|messages)$/, 'text'],
   [/\/api\/(?:chat|generate)$|\/v2\/chat$|:(?:generateContent|streamGenerateContent)$/, 'text'],
   [/\/(?:api\/)?embed(?:dings)?$|:(?:embedContent|batchEmbedContents)$/, 'embeddings'],
@@ -39,7 +41,6 @@ const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free'])[] = [
   [/\/(?:count_tokens|input_tokens|tokenize|moderations|cancel)$/, 'free'],
   [/:(?:countTokens|cancel|fetchPredictOperation)$/, 'free'],
   [/\/(?:files|uploads?|assistants|threads|vector_stores|fileSearchStores)(?:\/|$)/, 'free'],
-  [/\/conversations(?:\/|$)/, 'free'],
 ];
 
 const MODEL_IN_PATH = /\/(?:models|deployments)\/([^/]+)$/;
@@ -55,10 +56,12 @@ export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unkn
   for (const [pattern, kind] of OPERATIONS) {
     const found = pattern.exec(path);
     if (!found) continue;
-    if (kind === 'free') return kind;
+    if (kind === 'free' || kind === 'unknown') return kind;
     const base = path.slice(0, found.index);
     const operation = found[0].split(/[/:]/).at(-1) ?? '';
     return { kind, baseUrl: url.origin + base, model: MODEL_IN_PATH.exec(base)?.[1], operation };
   }
-  return 'unknown';
+  // OpenAI's conversations only store messages, while Mistral's run a model.
+  const storesMessages = path.includes('/conversations') && !url.hostname.endsWith('.mistral.ai');
+  return storesMessages ? 'free' : 'unknown';
 }

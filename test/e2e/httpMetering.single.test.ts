@@ -60,7 +60,7 @@ const REQUEST = {
 };
 const id = (value: string) => ({ __rl: true, mode: 'id', value });
 
-const http = (name: string, path: string, response: object = {}, more: object = {}): NodeDraft => ({
+const http = (name: string, path: string, response = {}, more: object = {}): NodeDraft => ({
   name,
   type: 'n8n-nodes-base.httpRequest',
   typeVersion: 4.2,
@@ -88,10 +88,10 @@ async function runTask(queue: string, nodes: NodeDraft[], links: Link[]) {
 function outputsOf(execution: ExecutionRecord | undefined, names: string[]) {
   const runData = execution?.data?.resultData.runData ?? {};
   return names.map((name) => {
-    const [{ json, binary } = { json: {} }] = runData[name]?.[0]?.data?.main?.[0] ?? [];
+    const { json, binary } = runData[name]?.[0]?.data?.main?.[0]?.[0] ?? {};
     const { fileName, mimeType, fileSize } = binary?.data ?? {};
     // A file keeps the item of the previous node, and an error has a stack.
-    const { message } = (json.error ?? {}) as { message?: string };
+    const { message } = (json?.error ?? {}) as { message?: string };
     return [name, binary ? { fileName, mimeType, fileSize } : (message ?? json)];
   });
 }
@@ -158,7 +158,13 @@ test.concurrent(
         aiNode(`${name} Claude`, 'anthropicTool', 1, message, { anthropicApi }),
         ...more,
       ];
-      const model = aiNode(`${name} Model`, 'lmChatOpenAi', 1.2, { model: id('gpt-5') }, credentials);
+      const model = aiNode(
+        `${name} Model`,
+        'lmChatOpenAi',
+        1.2,
+        { model: id('gpt-5') },
+        credentials,
+      );
       const links = tools.map((tool): Link => ({ from: tool.name, to: name, as: 'ai_tool' }));
       links.push({ from: model.name, to: name, as: 'ai_languageModel' });
       return { nodes: [{ ...agentRoot(version), name }, model, ...tools], links };

@@ -127,7 +127,8 @@ test('streams that the node reads only at its end do not hold up its other reque
   const task = await startTask();
   const running = task.run(
     () => streamed(CHAT),
-    (request) => Promise.allSettled([1, 2, 3, 4].map(() => request(post(undefined, BODY, STREAMED)))),
+    (request) =>
+      Promise.allSettled([1, 2, 3, 4].map(() => request(post(undefined, BODY, STREAMED)))),
     { perTask: 0.25, plan: { prices: [{ model: 'gpt-5', input: 0, output: 1000 }] } },
   );
   await expect(running).rejects.toThrow('Max Cost per Task');
@@ -137,7 +138,10 @@ test('streams that the node reads only at its end do not hold up its other reque
 
 test('a 429 is waited out with Never Error, but a body that is a stream is not sent again', async () => {
   const task = await startTask();
-  const upload = { ...STREAMED, formData: { model: 'whisper-1', file: { value: Readable.from([]) } } };
+  const upload = {
+    ...STREAMED,
+    formData: { model: 'whisper-1', file: { value: Readable.from([]) } },
+  };
   const responses = await task.run(
     (nth) => (nth === 2 ? streamed(CHAT) : streamed({}, 429, { 'retry-after-ms': '20' })),
     async (request) => [

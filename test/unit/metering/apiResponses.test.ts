@@ -13,7 +13,10 @@ const USAGE = { input_tokens: 7, output_tokens: 3 };
 const GEMINI = { usageMetadata: { promptTokenCount: 7, candidatesTokenCount: 3 } };
 
 test.each([
-  ['Responses', `${events({ type: 'response.completed', response: { usage: USAGE } })}data: [DONE]`],
+  [
+    'Responses',
+    `${events({ type: 'response.completed', response: { usage: USAGE } })}data: [DONE]`,
+  ],
   [
     'Anthropic',
     events(

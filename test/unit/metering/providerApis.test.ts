@@ -48,6 +48,8 @@ test.each([
 test('polling is free, and a POST to an unknown path may be billed', () => {
   expect(recognizeApi('GET', new URL('https://host/v1/responses'))).toBe('free');
   expect(post('/v1/fine_tuning/jobs')).toBe('unknown');
+  expect(post('/upload/v1beta/fileSearchStores/s:uploadToFileSearchStore')).toBe('unknown');
+  expect(recognizeApi('POST', new URL('https://api.mistral.ai/v1/conversations'))).toBe('unknown');
 });
 
 test.each([

@@ -9,7 +9,11 @@ test('an execution that ends with an error changes no other one of the same work
   };
   const [stopped, other] = [start(), start()];
   endWithError({ workflow: { nodes: stopped } }, 'Agent');
-  expect(stopped.Agent).toMatchObject({ onError: 'stopWorkflow', retryOnFail: false });
+  expect(stopped.Agent).toMatchObject({
+    onError: 'stopWorkflow',
+    continueOnFail: false,
+    retryOnFail: false,
+  });
   expect([other.Agent, published]).toEqual([published, published]);
   expect(published.onError).toBe('continueRegularOutput');
 });

@@ -21,7 +21,11 @@ test.each([
   ['gcp.gemini', `${GEMINI}?key=k`, {}],
   ['gcp.gemini', GEMINI, { qs: { key: 'k' } }],
   ['gcp.gemini', GEMINI, { headers: { 'x-goog-api-key': 'k' } }],
-  ['mistral_ai', 'https://api.mistral.ai/v1/embeddings', { headers: { authorization: 'bearer k' } }],
+  [
+    'mistral_ai',
+    'https://api.mistral.ai/v1/embeddings',
+    { headers: { authorization: 'bearer k' } },
+  ],
   ['openai_compatible', 'https://openrouter.ai/api/v1/responses', { qs: { key: 'k' } }],
 ])('a request to %s at %s with %j has the rate limit of its key', (provider, address, options) => {
   const endpoint = endpointOf(targetOf(address, options));
@@ -65,7 +69,8 @@ test.each([
 test('requests are named apart by URL, headers, settings, roles and files, but not by their key or user', () => {
   const message = (role: string, data = 'a') => ({ role, parts: [{ inlineData: { data } }] });
   const body = { model: 'm', contents: [message('system')] };
-  const nameOf = (...given: Parameters<typeof read>) => JSON.stringify(read(...given).reuse?.content);
+  const nameOf = (...given: Parameters<typeof read>) =>
+    JSON.stringify(read(...given).reuse?.content);
   const names = [
     nameOf(body),
     nameOf(body, 'https://api.x.ai/v1/responses'),
