@@ -47,7 +47,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
   const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);
   const reuse: Reuse<unknown> = {
     content: { model, messages, settings: [envelopeOf(target), settingsOfBody(body)] },
-    ...(api.kind === 'embeddings' && { isNeverAtFault: true }),
+    isNeverAtFault: api.kind === 'embeddings',
     factsOf: (stored) => factsOfStored(api.kind, stored),
     restore: (stored) => helperResult(options, restoredBody(stored, body)),
   };

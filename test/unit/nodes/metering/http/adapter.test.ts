@@ -1,0 +1,21 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { forgetMissing, isMissing } from '../../../../../nodes/internals/report';
+import type { ExecutionMeter } from '../../../../../nodes/metering/executionMeter';
+import { httpAdapter } from '../../../../../nodes/metering/http/adapter';
+
+afterEach(forgetMissing);
+
+const request = () => Promise.resolve('as it was');
+const getNode = () => ({ name: 'HTTP', type: 'n8n-nodes-base.httpRequest' });
+
+test.each([
+  ['are frozen', { getNode, helpers: Object.freeze({ request }) }],
+  ['may be shared with other runs', Object.create({ getNode, helpers: { request } }) as object],
+])('a node whose helpers %s runs unmetered, and the internal is reported', async (_how, given) => {
+  const context = given as IExecuteFunctions;
+  const output = [[{ json: {} }]];
+  expect(await httpAdapter.execute?.({} as ExecutionMeter, context, async () => output)).toBe(output);
+  expect(context.helpers).toEqual({ request });
+  expect(isMissing('request_helpers')).toBe(true);
+});
