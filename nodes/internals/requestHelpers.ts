@@ -111,7 +111,14 @@ export function urlOf({ uri, url, baseURL }: Fields): URL | undefined {
   return URL.canParse(whole) ? new URL(whole) : undefined;
 }
 
-const isStream = (value: unknown): boolean => typeof fieldsOf(value).pipe === 'function';
+export const isStream = (value: unknown): boolean => typeof fieldsOf(value).pipe === 'function';
+
+/** The package form-data keeps the header of each field before its value. */
+export function modelInForm({ _streams: parts }: Fields): unknown {
+  if (!Array.isArray(parts)) return undefined;
+  const at = parts.findIndex((part) => typeof part === 'string' && part.includes(' name="model"'));
+  return at < 0 ? undefined : parts[at + 1];
+}
 
 /** False if sending consumes the body. The package form-data makes a stream too. */
 export function canSendAgain({ body, formData }: Fields): boolean {

@@ -164,10 +164,12 @@ export class PlainRequests {
         const shown = await gate.refuse(gated, error, ended);
         throw stopped.aborted ? stopped.reason : shown;
       }
-      const attempt = await untilAborted(stopped, plain.send(stopped)).catch(async (error) => {
-        await end(CUT_OFF);
-        throw error;
-      });
+      const attempt = await untilAborted(stopped, plain.send(stopped)).catch(
+        async (error: unknown) => {
+          await end(CUT_OFF);
+          throw error;
+        },
+      );
       const { outcome } = attempt;
       if (outcome instanceof Promise) {
         const ending = untilAborted(ended, outcome).then(end, () => end(CUT_OFF));

@@ -10,8 +10,8 @@ import {
   restoredBody,
   settingsOfBody,
 } from '../../../src';
-import { type Fields, fieldsOf } from '../../internals/langchain';
-import { helperResult } from '../../internals/requestHelpers';
+import type { Fields } from '../../internals/langchain';
+import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
 import type { Reuse } from '../plainRequests';
 import { envelopeOf, type Target } from './endpoint';
@@ -66,12 +66,5 @@ function bodyOf({ body, formData, form }: Fields): Fields {
   const isText = typeof given === 'string' || Buffer.isBuffer(given);
   const parsed = isText ? jsonIn(given.toString()) : given;
   if (!isObject(parsed)) return {};
-  return typeof fieldsOf(parsed).pipe === 'function' ? { model: modelInForm(parsed) } : parsed;
-}
-
-/** The package form-data keeps the header of each field before its value. */
-function modelInForm({ _streams: parts }: Fields): unknown {
-  if (!Array.isArray(parts)) return undefined;
-  const at = parts.findIndex((part) => typeof part === 'string' && part.includes(' name="model"'));
-  return at < 0 ? undefined : parts[at + 1];
+  return isStream(parsed) ? { model: modelInForm(parsed) } : parsed;
 }

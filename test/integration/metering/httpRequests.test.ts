@@ -36,6 +36,10 @@ const streamed = (body: object, statusCode = 200, headers = {}) => ({
 });
 
 type Request = (options: object) => Promise<unknown>;
+interface Helpers {
+  request: Request;
+  requestOAuth2(type: string, options: object): Promise<unknown>;
+}
 interface Setup {
   readonly type?: string;
   readonly parameters?: object;
@@ -55,15 +59,16 @@ async function startTask() {
   /** One run of a node, which `act` stands for. */
   async function run(
     respond: (nth: number) => unknown,
-    act: (request: Request, context: IExecuteFunctions) => Promise<unknown>,
+    act: (request: Request, helpers: Helpers) => Promise<unknown>,
     { type = HTTP, parameters = {}, perTask, plan }: Setup = {},
   ) {
     const node = { id: 'n', name: 'Node', type, typeVersion: 1, parameters };
+    const helpers: Helpers = {
+      request: async (options) => await respond(sent.push(options)),
+      requestOAuth2: (_type, options) => request(options),
+    };
     const context = {
-      helpers: {
-        request: async (options: object) => await respond(sent.push(options)),
-        requestOAuth2: (_type: string, options: object) => request(options),
-      },
+      helpers,
       runExecutionData: { resultData: { runData: {} }, executionData: { contextData: { flow } } },
       additionalData: { hooks: { addHandler: () => undefined } },
       getNode: () => node,
@@ -72,7 +77,7 @@ async function startTask() {
       getExecutionId: () => String(host.runs.length),
       getInputData: () => [{ json: item() }],
     } as unknown as IExecuteFunctions;
-    const request: Request = (options) => context.helpers.request(options);
+    const request: Request = (options) => helpers.request(options);
     const budget: BudgetSettings = {
       ifUsedUp: 'dead_letter',
       ...(perTask && { perTask: perTask * DOLLAR }),
@@ -86,7 +91,7 @@ async function startTask() {
     );
     let result: unknown;
     await httpAdapter.execute?.(meter, context, async (): Promise<NodeOutput> => {
-      result = await act(request, context);
+      result = await act(request, helpers);
       return [[{ json: {} }]];
     });
     return result;
@@ -110,8 +115,8 @@ test("a request to a provider's host is priced once, also through OAuth, and the
   const attempt = () =>
     task.run(
       (nth) => [CHAT, JSON.stringify(CHAT), streamed(CHAT)][nth - 1],
-      async (request, context) => [
-        await context.helpers.requestOAuth2.call(context, 'oAuth2Api', post() as object),
+      async (request, helpers): Promise<unknown[]> => [
+        await helpers.requestOAuth2('oAuth2Api', post()),
         await request(post(undefined, BODY, { json: false })),
         await text(((await request(post(undefined, BODY, STREAMED))) as { body: Readable }).body),
       ],

@@ -1,7 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { forgetMissing, isMissing } from '../../../../../nodes/internals/report';
-import type { ExecutionMeter } from '../../../../../nodes/metering/executionMeter';
 import { httpAdapter } from '../../../../../nodes/metering/http/adapter';
 
 afterEach(forgetMissing);
@@ -15,7 +14,7 @@ test.each([
 ])('a node whose helpers %s runs unmetered, and the internal is reported', async (_how, given) => {
   const context = given as IExecuteFunctions;
   const output = [[{ json: {} }]];
-  expect(await httpAdapter.execute?.({} as ExecutionMeter, context, async () => output)).toBe(output);
+  expect(await httpAdapter.execute?.(undefined as never, context, async () => output)).toBe(output);
   expect(context.helpers).toEqual({ request });
   expect(isMissing('request_helpers')).toBe(true);
 });

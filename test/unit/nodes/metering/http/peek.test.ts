@@ -1,4 +1,4 @@
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 
 import { peek } from '../../../../../nodes/metering/http/peek';
 
@@ -10,9 +10,9 @@ const read = (stream: Readable) =>
     stream.once('end', () => resolve(text)).once('error', reject);
   });
 
-function streamOf(chunks: number): PassThrough {
+function begunStream(): PassThrough {
   const stream = new PassThrough();
-  for (let count = 0; count < chunks; count += 1) stream.write('x'.repeat(1000));
+  stream.write('x'.repeat(1000));
   return stream;
 }
 
@@ -23,7 +23,8 @@ test.each([
   [200, false],
   [5000, false],
 ])('a response of %i kB stays readable, and its content is known: %s', async (size, isKnown) => {
-  const { stream, content } = await peek(streamOf(size).end(), 200_000, 60_000);
+  const source = Readable.from(Array(size).fill('x'.repeat(1000)), { objectMode: false });
+  const { stream, content } = await peek(source, 200_000, 60_000);
   expect(content?.length).toBe(isKnown ? size * 1000 : undefined);
   expect(stream.readableLength).toBeLessThan(1_000_000);
   await new Promise(setImmediate);
@@ -31,7 +32,7 @@ test.each([
 });
 
 test('a response that fails while it is read ahead fails for the node with the same error', async () => {
-  const source = streamOf(1);
+  const source = begunStream();
   const peeking = peek(source, 200_000, 60_000);
   const error = new Error('aborted');
   source.destroy(error);
@@ -39,7 +40,7 @@ test('a response that fails while it is read ahead fails for the node with the s
 });
 
 test('a response that stalls is left to the node with what has arrived', async () => {
-  const source = streamOf(1);
+  const source = begunStream();
   const { stream, content } = await peek(source, 200_000, 1);
   source.end('y');
   expect(content).toBeUndefined();
