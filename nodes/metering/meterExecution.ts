@@ -40,7 +40,10 @@ export function startMetering(context: IExecuteFunctions, meter: ExecutionMeter)
   storePlan(context, meter.plan);
   meters.set(key, meter);
   running.set(id, meter);
-  afterExecution(context, async () => void (running.get(id) === meter && running.delete(id)));
+  afterExecution(context, async () => {
+    // After a short suspension the execution may be running here again.
+    if (running.get(id) === meter) running.delete(id);
+  });
   if (!replaceNodeTypes(context, metered)) reportMissing(context, 'node_types');
 }
 
