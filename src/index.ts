@@ -16,6 +16,7 @@ export { classifyError } from './domain/failures';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export * from './costs/budgets';
 export { formatDollars, formatNames } from './costs/format';
+export { endpointNamed } from './costs/priceList';
 export * from './costs/priceListAge';
 export {
   costAt,
@@ -188,6 +189,7 @@ export {
   readAnswer,
   storeAnswer,
 } from './costs/responseCache';
+export type { CostReport } from './metering/reportedCosts';
 export type { CurrentAttempt } from './metering/attemptValues';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
 export * from './metering/apiRequests';

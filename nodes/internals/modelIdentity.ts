@@ -90,7 +90,11 @@ const URL_FIELDS = [
  * The name of the rate limit that applies to a model when nobody chose one: the same for everything that uses the same
  * key and model. Contains 12 hex digits of a hash of the key, never the key itself.
  */
-export function limitNameOf(model: unknown, modelName: string, provider = providerOf(model)): string {
+export function limitNameOf(
+  model: unknown,
+  modelName: string,
+  provider = providerOf(model),
+): string {
   return limitName(provider, modelName, keyOf(model), urlOf(model));
 }
 

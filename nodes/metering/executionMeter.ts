@@ -78,7 +78,7 @@ export class ExecutionMeter {
   }
 
   /** Only a batch needs to trace the items of a node back to their tasks. */
-  private async tasksOf(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
+  async tasksOf(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
     const traced = this.tasks.length > 1 ? await tasksOfCall(context, itemIndex) : undefined;
     if (traced && traced.tasks.length > 0) return traced;
     const tokens = this.tasks.map(({ token }) => token);

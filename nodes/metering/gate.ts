@@ -22,7 +22,7 @@ export interface CallLimiter {
 
 export interface GateOptions extends Pick<
   MeterOptions,
-  'costs' | 'executions' | 'learn' | 'traced'
+  'costs' | 'executions' | 'learn' | 'traced' | 'onPaid'
 > {
   readonly node: INode;
   readonly settings: GateSettings;
@@ -68,6 +68,7 @@ export class Gate {
     });
     const metered = new MeteredRequest(request, {
       ...{ costs, executions, learn, traced, tenant, rateLimit, signal },
+      onPaid: this.options.onPaid,
       beginCall: this.rateLimiter.begin,
       initialLimits: settings.limits,
       maxMs: settings.maxMs,

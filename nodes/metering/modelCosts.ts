@@ -29,7 +29,7 @@ import type { Tenants } from './tenant';
 export interface MoneySource {
   readonly context: ISupplyDataFunctions | IExecuteFunctions;
   readonly itemIndex: number;
-  readonly settings: GateSettings;
+  readonly settings: Pick<GateSettings, 'unboundedOutput'>;
   readonly tasks: CallTasks;
   readonly tenants: Tenants;
   /** In which days and months begin. */

@@ -15,6 +15,7 @@ import { parentContext } from '../internals/subNode';
 import type { View } from './executionView';
 import type { CallLimiter, GateOptions } from './gate';
 import { endAfterRefusal, type Money, type MoneySource, readMoney } from './modelCosts';
+import { rememberRequest } from './reports/bookedRequests';
 import type { GateSettings } from './settings';
 import type { CallTasks } from './tasksOfCall';
 import type { Tenants } from './tenant';
@@ -118,6 +119,7 @@ export class NodeMeter {
       learn: `${context.getWorkflow().id ?? ''}:${node.name}`,
       cancelled: context.getExecutionCancelSignal?.(),
       costs: this.money.costsAt(endpoint),
+      onPaid: (call) => rememberRequest(context, call),
       tenant: tenants.first,
       endExecution: (error) => endAfterRefusal(source, error),
       fatalError: () => fatalErrorOf(context),

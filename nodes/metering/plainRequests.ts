@@ -23,6 +23,7 @@ import { factsOf } from './executionView';
 import { FinalResponses } from './finalResponses';
 import { Gate, type GatedRequest } from './gate';
 import type { Endpoint, NodeMeter } from './nodeMeter';
+import { rememberRequest } from './reports/bookedRequests';
 import type { ProviderResponse } from './responseHeaders';
 import { attemptOf, stopExecution } from './taskScope';
 
@@ -103,6 +104,7 @@ export class PlainRequests {
     try {
       if (ofTask?.reused && plain.reuse) {
         this.meter.source.view.enter({ model: plain.request.model }).ended({ reused: true });
+        rememberRequest(this.meter.source.context, undefined);
         await this.store(plain, ofTask, ofTask.reused);
         return plain.reuse.restore(ofTask.reused);
       }

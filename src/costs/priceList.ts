@@ -140,11 +140,38 @@ function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry |
     : list.findProvider({ providerId: PROVIDERS[provider] ?? provider });
   if (known) return firstIn(spellings(name), (each) => entryOf(list, known, each));
   if (!isGateway || !isClosedModel(name)) return undefined;
-  const modelId = withoutMaker(name);
-  // The list does not know OpenAI by the names of its embedding models.
-  const by = modelId.startsWith('text-embedding-') ? { providerId: 'openai' } : { modelId };
-  const maker = list.findProvider(by);
-  return maker && entryOf(list, maker, modelId);
+  const maker = makerOf(list, withoutMaker(name));
+  return maker && entryOf(list, maker, withoutMaker(name));
+}
+
+/** The list does not know OpenAI by the names of its embedding models. */
+const makerOf = (list: PriceList, modelId: string): ListedProvider | undefined =>
+  list.findProvider(
+    /^text-embedding-(3|ada)/.test(modelId) ? { providerId: 'openai' } : { modelId },
+  );
+
+/** The names in OpenTelemetry of the providers that have another one in price lists. */
+const TRACED: Readonly<Record<string, string>> = {
+  aws: 'aws.bedrock',
+  azure: 'azure.ai.openai',
+  google: 'gcp.gemini',
+  mistral: 'mistral_ai',
+  'x-ai': 'x_ai',
+};
+
+/**
+ * The endpoint of a model that a user names.
+ *
+ * @param provider in any usual spelling. By default the maker of the model
+ */
+export function endpointNamed(model: string, provider = ''): Endpoint {
+  const name = model.toLowerCase().replace(/^models\//, '');
+  const given = provider.toLowerCase().replaceAll(' ', '');
+  const listed = given
+    ? bundledList.findProvider({ providerId: given })
+    : !name.includes('/') && makerOf(bundledList, name);
+  if (listed) return { provider: TRACED[listed.id] ?? listed.id };
+  return { provider: isClosedModel(name) ? 'openai_compatible' : given || 'unknown' };
 }
 
 /** Gemini's API puts a folder before its names, and Mistral's accepts some without the suffix that the list has. */

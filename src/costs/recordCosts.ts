@@ -70,7 +70,33 @@ export async function recordTracked(
   call: PaidCall,
   tracking: Tracking,
 ): Promise<boolean> {
-  const usage = usageOf(call, tracking.step === 'revoke' ? -1 : 1);
+  return await record(
+    withRedis,
+    call,
+    usageOf(call, tracking.step === 'revoke' ? -1 : 1),
+    tracking,
+  );
+}
+
+/** Amounts of a booking, with the number of requests whose cost is an estimate. */
+export type Amounts = Omit<RequestUsage, 'list_date'>;
+
+/** Adds amounts for the payers of a request, which may be booked already. Negative amounts are subtracted. */
+export async function recordAmounts(
+  withRedis: WithRedis,
+  call: Omit<PaidCall, 'used' | 'isEstimate'>,
+  amounts: Amounts,
+): Promise<void> {
+  if (Object.values(amounts).every((amount) => amount === 0)) return;
+  await record(withRedis, call, { ...amounts, list_date: listDateOf(call) }, { id: '' });
+}
+
+async function record(
+  withRedis: WithRedis,
+  call: Omit<PaidCall, 'used'>,
+  usage: RequestUsage,
+  tracking: Tracking,
+): Promise<boolean> {
   const share = shareOf(usage, call.tasks.length);
   const totals = await Promise.all(
     call.tasks.map((task) => addToTask(withRedis, task, share, tracking)),
@@ -87,11 +113,15 @@ type RequestUsage = Omit<StoredUsage, 'shared' | 'unmetered'>;
 /** What is added to the usage of a task. `unmetered` is as `usageFields.lua` takes it. */
 type Share = Partial<Omit<StoredUsage, 'unmetered'>> & { readonly unmetered?: string };
 
-function usageOf({ used, isEstimate, listDate = '' }: PaidCall, sign: 1 | -1): RequestUsage {
+const listDateOf = ({ listDate = '' }: Pick<PaidCall, 'listDate'>): number =>
+  Number(listDate.replaceAll('-', ''));
+
+function usageOf(call: PaidCall, sign: 1 | -1): RequestUsage {
+  const { used, isEstimate } = call;
   const amounts = { ...used, estimated: isEstimate ? used.calls : 0 };
   return {
     ...mapAmounts(amounts, (amount) => sign * amount),
-    list_date: Number(listDate.replaceAll('-', '')),
+    list_date: listDateOf(call),
   };
 }
 
@@ -197,7 +227,7 @@ async function rollUp(
 
 async function addToDay(
   redis: RedisClient,
-  call: PaidCall,
+  call: Omit<PaidCall, 'used'>,
   usage: RequestUsage,
   taskTotals: readonly string[],
   { id, step }: Tracking,
@@ -219,7 +249,7 @@ async function addToDay(
       ...(queueId === undefined ? [] : [`queue\n${queueId}\n`]),
     ],
     // Prometheus takes a counter that falls for a reset.
-    step === 'revoke' ? [] : [`${queueId ?? ''}\n${named}\n`],
+    Object.values(usage).some((amount) => amount < 0) ? [] : [`${queueId ?? ''}\n${named}\n`],
     budgets,
     taskTotals,
     [`workflow\n${workflow.id}\nname`, workflow.name],

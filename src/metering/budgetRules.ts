@@ -135,12 +135,16 @@ export class BudgetRefusal extends Error {
 /** Tasks that wait for the next day come back within this time after midnight, ms. */
 const JITTER_MS = 10 * 60_000;
 
-/** @param cost the least that the budget must have left for the request */
+/**
+ * @param cost the least that the budget must have left for the request
+ * @param effect what became of the request
+ */
 export function usedUp(
   { label, limit, task, swarm, isMonthly, ifUsedUp }: AppliedBudget,
   spent: number,
   cost: number | undefined,
   timeZone: string,
+  effect = 'The model was not called.',
 ): BudgetRefusal {
   const dollars = (amount: number) => formatDollars(amount / DOLLAR);
   const next = cost === undefined ? '' : `, and the request may cost ${dollars(cost)}`;
@@ -152,7 +156,7 @@ export function usedUp(
     swarm && !swarm.root
       ? 'start the swarm again, or replay the task that started it'
       : 'replay the task if it was dead-lettered';
-  const description = `The model was not called. Raise ${label}${resets ? `, or wait until ${reset}` : ''}. Then ${again}.`;
+  const description = `${effect} Raise ${label}${resets ? `, or wait until ${reset}` : ''}. Then ${again}.`;
   if (!resets || ifUsedUp === 'dead_letter') {
     const outcome = { kind: 'dead_letter', reason: 'budget_exceeded', message } as const;
     return new BudgetRefusal(message, description, outcome);

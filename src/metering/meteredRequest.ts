@@ -1,6 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
+import type { PaidCall } from '../costs/recordCosts';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import { errorTypeOf, type RunError } from '../domain/outcome';
 import type { RateLimitLimits } from '../domain/rateLimits';
@@ -42,6 +43,8 @@ export interface MeterOptions {
   /** Prefix of the name under which response lengths are learned. */
   readonly learn: string;
   readonly traced: Pick<ChatCall, 'provider' | 'traceparent'>;
+  /** Gets the booking of a request that succeeded. */
+  readonly onPaid?: ((call: PaidCall) => void) | undefined;
   /** Aborts any wait. */
   readonly signal: AbortSignal;
 }
@@ -190,6 +193,7 @@ export class MeteredRequest {
     const { call, charge } = this.takeAttempt();
     const tokens = { input: used.input, output: used.output };
     const booking = charge.bookingOf(used, respondingModel);
+    this.options.onPaid?.(charge.callOf(booking));
     this.span.ended(used.by === 'provider' ? tokens : undefined);
     const ended = call.end({ ...tokens, ok: true, provider: limits });
     return { booking, recorded: recorded(ended, charge.book(booking)) };

@@ -1,5 +1,10 @@
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
-import { type BudgetReservation, type ReservationWait, waitForBudgets } from '../costs/budgets';
+import {
+  type BudgetReservation,
+  releaseBudgets,
+  type ReservationWait,
+  waitForBudgets,
+} from '../costs/budgets';
 import { type InFlightRequest, trackRequest } from '../costs/inFlight';
 import { dayIn } from '../costs/periods';
 import { loadPricing, type Price, type Pricing, type PricingOptions } from '../costs/pricing';
@@ -24,6 +29,7 @@ import {
   swarmSettings,
   usedUp,
 } from './budgetRules';
+import { bookReport, type CostReport } from './reportedCosts';
 
 export interface RequestCostsOptions
   extends PricingOptions, Pick<PaidCall, 'workflow' | 'tenant' | 'tasks'> {
@@ -76,26 +82,58 @@ export class RequestCosts {
    */
   async reserve(request: ModelRequest, wait: ReservationWait): Promise<Charge> {
     const { options } = this;
-    const ofSwarms = await this.swarmBudgets(wait);
-    const budgets = [...ofSwarms.budgets, ...this.budgets];
-    options.check?.(budgets);
-    const required = budgets.length > 0 ? request : undefined;
-    const pricing = await loadPricing({ ...options, required });
-    try {
+    return await this.withBudgets(wait, async (budgets) => {
+      options.check?.(budgets);
+      const required = budgets.length > 0 ? request : undefined;
+      const pricing = await loadPricing({ ...options, required });
       const reserved =
         budgets.length > 0 ? await this.reserveMost(request, budgets, pricing, wait) : undefined;
-      return new Charge(options.withRedis, request, pricing, reserved, {
-        tasks: options.tasks,
-        swarm: this.swarm,
-        workflow: options.workflow,
-        provider: options.model.provider,
-        model: request.model,
-        tenant: options.tenant,
-        budgets: budgetNames(options.budgets, this.payer),
-        timeZone: options.timeZone,
-        day: reserved?.reservation.day ?? dayIn(options.timeZone),
-        reservation: reserved?.reservation.id,
-      });
+      const payers = this.payersOf(request.model, reserved?.reservation);
+      return new Charge(options.withRedis, request, pricing, reserved, payers);
+    });
+  }
+
+  /**
+   * Books requests that were made elsewhere, also above a budget.
+   *
+   * @param earlier what is booked for them already
+   */
+  async report(report: CostReport, earlier?: readonly PaidCall[]): Promise<Price | undefined> {
+    return await bookReport(
+      this.options,
+      this.payersOf(report.model ?? 'unknown'),
+      report,
+      earlier,
+    );
+  }
+
+  /** Call it after `report`, because no later request may come that a budget could refuse. @throws as `reserve` */
+  async refuseIfExceeded(wait: ReservationWait): Promise<void> {
+    await this.withBudgets(wait, (budgets) =>
+      this.requireLeft(0, budgets, wait, 'The reported cost was booked.'),
+    );
+  }
+
+  private payersOf(model: string, reservation?: BudgetReservation): Omit<PaidCall, 'used'> {
+    const { tasks, workflow, tenant, timeZone, budgets } = this.options;
+    return {
+      ...{ tasks, workflow, model, tenant, timeZone },
+      swarm: this.swarm,
+      provider: this.options.model.provider,
+      budgets: budgetNames(budgets, this.payer),
+      day: reservation?.day ?? dayIn(timeZone),
+      reservation: reservation?.id,
+    };
+  }
+
+  private async withBudgets<T>(
+    wait: ReservationWait,
+    use: (budgets: readonly AppliedBudget[]) => Promise<T>,
+  ): Promise<T> {
+    const { options } = this;
+    const ofSwarms = await this.swarmBudgets(wait);
+    try {
+      return await use([...ofSwarms.budgets, ...this.budgets]);
     } catch (error) {
       // The tasks of several swarms must not end for what one swarm has cost. They run again, each alone.
       const isOfOne = !ofSwarms.areSeveral || ofSwarms.budgets.length === 0;
@@ -130,6 +168,27 @@ export class RequestCosts {
     };
   }
 
+  /** Refuses when spending has left less than `required` of a budget. Does not wait for other reservations. */
+  private async requireLeft(
+    required: number,
+    budgets: readonly AppliedBudget[],
+    { maxMs, signal }: ReservationWait,
+    effect?: string,
+  ): Promise<void> {
+    if (budgets.length === 0) return;
+    const { withRedis, timeZone } = this.options;
+    // The scripts of all releases fail to end a reservation of 0.
+    const asked = { budgets, cost: 1, required, timeZone };
+    const ask = () => waitForBudgets(withRedis, asked, { maxMs: 0, signal });
+    const result = await retryWhileUnavailable(ask, { limitMs: maxMs, signal });
+    if (result.kind === 'reserved') {
+      result.reservation.stopRenewing();
+      await releaseBudgets(withRedis, result.reservation);
+    } else if (result.kind === 'used_up' && result.spent > 0) {
+      throw usedUp(result.budget as AppliedBudget, result.spent, undefined, timeZone, effect);
+    }
+  }
+
   /** Undefined for a model that is free, which no budget needs to stop, and for a request that passes without a price. */
   private async reserveMost(
     request: ModelRequest,
@@ -143,7 +202,10 @@ export class RequestCosts {
     const quote = pricing.quote({ ...request, output });
     if (quote.kind === 'unpriced') {
       if (quote.unavailable) throw quote.unavailable;
-      if (request.mayBeUnpriced) return undefined;
+      if (request.mayBeUnpriced) {
+        await this.requireLeft(1, budgets, wait);
+        return undefined;
+      }
       const { pricesIn } = this.options;
       const lacking = pricesIn === undefined ? 'is empty' : 'lacks this model';
       throw misconfigured(
@@ -264,7 +326,7 @@ export class Charge {
     await releasing?.catch(() => undefined);
   }
 
-  private callOf({ used: { input = 0, cached = 0, output = 0 }, price }: Booking): PaidCall {
+  callOf({ used: { input = 0, cached = 0, output = 0 }, price }: Booking): PaidCall {
     return {
       ...this.payers,
       used: { calls: 1, input, cached, output, cost: price?.cost ?? 0, unpriced: price ? 0 : 1 },

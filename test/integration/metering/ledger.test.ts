@@ -4,12 +4,12 @@ import { bookAbandonedRequests, type BudgetSettings, type LiveToken } from '../.
 import { currentTime } from '../../../src/core/time';
 import { reserveBudgets } from '../../../src/costs/budgets';
 import { addDays, daysOfMonth, endOf, monthOf } from '../../../src/costs/periods';
-import { dayOf, recordCosts } from '../../../src/costs/recordCosts';
+import { dayOf, type PaidCall, recordCosts } from '../../../src/costs/recordCosts';
 import { readBudgets, readCosts } from '../../../src/costs/report';
 import type { DeliveryItem } from '../../../src/domain/host';
 import { DOLLAR } from '../../../src/domain/usage';
 import { BudgetRefusal } from '../../../src/metering/budgetRules';
-import type { Charge } from '../../../src/metering/requestCosts';
+import type { Booking, Charge } from '../../../src/metering/requestCosts';
 import { withRedis, withRedisOf, type WithRedis } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
 import { readTask } from '../../../src/redis/taskRecord';
@@ -110,6 +110,8 @@ test('whatever happens to requests in whatever order, the books match the bill a
       'unsent',
       'vanish',
       'sweep',
+      'report',
+      'report again',
     ),
     which: fc.nat(5),
     tokens: fc.integer({ min: 1, max: 40 }),
@@ -136,6 +138,8 @@ test('whatever happens to requests in whatever order, the books match the bill a
           cents: bill.cents + cents,
           estimated: bill.estimated + estimated,
         });
+      const paid: PaidCall[] = [];
+      let hasReported = false;
       const sweep = () => bookAbandonedRequests(withRedisOf(world.redis));
       for (const { kind, which, tokens } of events) {
         const request = open[which % open.length];
@@ -150,6 +154,16 @@ test('whatever happens to requests in whatever order, the books match the bill a
           if (sent) open.push({ ...sent, max: tokens });
         } else if (kind === 'sweep') {
           await Promise.all([sweep(), sweep()]);
+        } else if (kind.startsWith('report')) {
+          const earlier = kind === 'report' ? undefined : paid.splice(0, which);
+          const report = { model: 'm', requests: 1, input: 0, cached: 0, output: 0 };
+          if (earlier?.length === 0) continue;
+          await costs({}, payer).report({ ...report, cost: tokens * CENT }, earlier);
+          const replaced = (earlier ?? []).reduce((sum, { used }) => sum + used.cost / CENT, 0);
+          bill.calls += earlier ? 0 : 1;
+          bill.cents += tokens - replaced;
+          bill.estimated -= (earlier ?? []).filter(({ isEstimate }) => isEstimate).length;
+          hasReported = true;
         } else if (request && kind === 'vanish') {
           if (!request.hasVanished) await request.vanish();
           request.hasVanished = true;
@@ -158,9 +172,14 @@ test('whatever happens to requests in whatever order, the books match the bill a
           request.reconnect();
           const { charge, max } = request;
           const output = Math.min(tokens, max);
+          const book = (booking: Booking) => {
+            paid.push(charge.callOf(booking));
+            return charge.book(booking);
+          };
+          const response = charge.bookingOf({ input: 1, output, by: 'provider' });
           const ends = {
-            respond: () => respond(charge, output).then(() => add(output, 0)),
-            'time out': () => charge.book(charge.estimate).then(() => add(max, 1)),
+            respond: () => book(response).then(() => add(output, 0)),
+            'time out': () => book(charge.estimate).then(() => add(max, 1)),
             unsent: () => charge.release(),
           };
           // Another process may be booking its estimate at the same moment.
@@ -181,7 +200,8 @@ test('whatever happens to requests in whatever order, the books match the bill a
         const { calls = 0, cost_usd: cost, is_estimated: isEstimated = false } = found ?? {};
         expect([calls, Math.round((cost ?? 0) * 100), isEstimated]).toEqual(expected);
       }
-      expect(bill.cents).toBeLessThanOrEqual(LIMIT);
+      // A report is booked even above the budget.
+      if (!hasReported) expect(bill.cents).toBeLessThanOrEqual(LIMIT);
       // Stops the timers of the processes that died.
       await Promise.all(open.map(({ charge }) => charge.release()));
     },
@@ -197,6 +217,30 @@ test('a request without a budget that a crash cut off is booked by the next requ
   await until('both bookings', async () => (await total())?.calls === 2);
   expect(await total()).toMatchObject({ cost_usd: 1.07, is_estimated: true });
   await crashed.charge.release();
+});
+
+test('an image without a price passes a budget until reported costs have used it up', async () => {
+  const ofImages = costs({ perDay: 10 * CENT }, { prices: undefined });
+  const generate = () => ofImages.reserve({ ...requestOf(), mayBeUnpriced: true }, AT_ONCE);
+  const report = { model: undefined, cost: 5 * CENT, requests: 1, input: 0, cached: 0, output: 0 };
+  for (let count = 0; count < 2; count += 1) {
+    const charge = await generate();
+    charge.start(0);
+    const booking = charge.bookingOf({ input: 0, by: 'estimate' });
+    await charge.book(booking);
+    await ofImages.report(report, [charge.callOf(booking)]);
+    await ofImages.refuseIfExceeded(AT_ONCE);
+  }
+  expect(await total()).toEqual({
+    ...{ calls: 2, cost_usd: 0.1 },
+    ...{ input_tokens: 0, cached_tokens: 0, output_tokens: 0 },
+  });
+  await expect(generate()).rejects.toThrow('is $0.10, $0.10 are spent');
+  // Prometheus would take a lower count for a restart.
+  expect(await world.keys.client.hgetall(keys().costTotals())).toMatchObject({
+    '\nopenai:m\ncalls': '2',
+    '\nopenai:m\ncost': String(10 * CENT),
+  });
 });
 
 describe('a failed request', () => {

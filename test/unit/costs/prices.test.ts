@@ -26,6 +26,9 @@ test.each([
   'openai_compatible kimi-k2.5 https://api.moonshot.ai/v1',
   // Gateways of a company.
   'openai_compatible gpt-5-mini http://127.0.0.1:4000/v1',
+  'openai_compatible text-embedding-3-large http://127.0.0.1:4000/v1',
+  'openai_compatible openai/text-embedding-ada-002 http://127.0.0.1:4000/v1',
+  'openai_compatible gemini-embedding-001 http://127.0.0.1:4000/v1',
   'openai_compatible anthropic/claude-sonnet-4-5 http://127.0.0.1:4000/v1',
 ])('the price of a call is known for %s', (model) => {
   expect(dollars(model)).toBeGreaterThan(0.00001);
@@ -42,6 +45,7 @@ test.each([
   'unknown gpt-5-mini',
   // These may run on a server of one's own.
   'openai_compatible openai/gpt-oss-120b http://127.0.0.1:8000/v1',
+  'openai_compatible text-embedding-nomic-embed-text-v1.5 http://127.0.0.1:1234/v1',
   'openai_compatible deepseek-r1 http://127.0.0.1:8000/v1',
 ])('the price of a call is unknown, not 0, for %s', (model) => {
   expect(dollars(model)).toBeUndefined();

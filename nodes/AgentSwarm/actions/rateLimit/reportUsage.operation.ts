@@ -1,85 +1,168 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
 import {
+  type CostReport,
+  DOLLAR,
+  invalidValue,
+  isBlank,
+  rateLimiterFor,
+  readDollars,
   readReservation,
   reportUsage,
+  textIn,
   usageSchema,
   type Used,
   ValidationError,
 } from '../../../../src';
 import { liveTokenOf } from '../../../executions/deliveryFinder';
+import { isTest, isTool } from '../../../internals/execution';
+import { type BookedReport, CostReports } from '../../../metering/reports/costReports';
 import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
-import { isTest } from '../../../internals/execution';
-import { toMs } from '../../../shared/parameters';
+import { atPath, hasExpression, toMs } from '../../../shared/parameters';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { rateLimitField } from '../../../shared/rateLimitFields';
-import { rateLimitOperation } from './rateLimitOperation';
+import { redisSettings } from '../../credentials';
+import { itemOperation } from '../../operation';
 
 const ANSWERED = { outcome: ['answered'] };
 
 const fields = {
-  rateLimit: rateLimitField,
-  outcome: field.choice('Outcome', 'How the call ended', {
+  rateLimit: {
+    ...rateLimitField,
+    required: false,
+    description: 'The rate limit that the requests count towards. Optional with a Model or a Cost.',
+  },
+  outcome: field.choice('Outcome', 'How the request ended', {
     choices: {
       answered: 'Answered',
       refused: [
         'Refused by the Provider (429)',
-        'All calls with this rate limit wait until the provider allows them again',
+        'All requests with this rate limit wait until the provider accepts requests again',
       ],
     },
     default: 'answered',
   }),
-  requests: field.number('Requests', 'Number of calls', { max: 1000, default: 1, show: ANSWERED }),
-  inputTokens: field.number('Input Tokens', 'Tokens of the prompts, as the provider counted', {
+  model: field.text(
+    'Model',
+    "Prices the tokens, so that they count towards the task's usage and its budgets",
+    { placeholder: 'e.g. gpt-5-mini', show: ANSWERED },
+  ),
+  // Text, because a number field cannot be empty, and 0 is a cost.
+  cost: field.text(
+    'Cost',
+    "US dollars that count towards the task's usage and its budgets, such as for an image. Takes precedence over the price of Model.",
+    { placeholder: 'e.g. 0.04', show: ANSWERED },
+  ),
+  requests: field.number('Requests', 'Number of requests. The tokens and Cost are their totals.', {
+    max: 1000,
+    default: 1,
     show: ANSWERED,
   }),
-  outputTokens: field.number('Output Tokens', 'Tokens of the answers, as the provider counted', {
-    show: ANSWERED,
-  }),
+  inputTokens: field.number(
+    'Input Tokens',
+    'Prompt tokens that the provider reported, including cached tokens',
+    { show: ANSWERED },
+  ),
+  outputTokens: field.number(
+    'Output Tokens',
+    'Response tokens that the provider reported, including reasoning',
+    { show: ANSWERED },
+  ),
   retryAfterSeconds: field.number(
     'Retry After (Seconds)',
-    'How long the provider asks to wait. 0 when it does not say.',
+    'How long the provider asks to wait. Enter 0 if it does not say.',
     { show: { outcome: ['refused'] } },
   ),
   reservation: field.text(
     'Reservation',
-    'What Rate Limit: Wait for Capacity returned for this call. By default what Agent Swarm Trigger reserved for the task, or nothing.',
+    'The reservation that Rate Limit: Wait for Capacity returned for this request. If empty, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
     { default: '={{ $json.rate_limit?.reservation ?? null }}' },
+  ),
+  options: field.collection(
+    'Options',
+    {
+      cachedTokens: field.number(
+        'Cached Tokens',
+        'The part of Input Tokens that the provider read from its prompt cache',
+      ),
+      provider: field.text('Provider', "Whose prices apply to Model. By default its maker's.", {
+        placeholder: 'e.g. groq',
+      }),
+    },
+    { show: ANSWERED },
   ),
 };
 
-/** For calls that are made without Rate-Limited Chat Model. */
-export const reportUsageOperation = rateLimitOperation({
+type Values = FormValues<typeof fields>;
+
+/** For requests that are not metered, or whose price metering does not know. */
+export const reportUsageOperation = itemOperation({
   name: 'Report Usage',
   action: 'Report usage of rate limit',
-  description: 'Report what a call has used',
-  toolDescription: 'Report how many tokens a call of a model has used.',
+  description: 'Report the tokens or the cost of a request',
+  toolDescription: 'Report how many tokens an LLM request has used, or what it has cost.',
   done: 'reported',
   fields,
-  prepare({ context, values, finder }, rateLimits) {
-    /** The task whose reservation is charged. Calls outside of a task have none. */
+  async prepare({ context, values, finder }, withRedis) {
+    const { rateLimits } = rateLimiterFor(await redisSettings(context));
+    const booked = bookedBy(context);
+    let reports: CostReports | undefined;
+    /** The task whose reservation is charged. Requests outside of a task have none. */
     const taskOf = async (index: number) => {
       const delivery = await finder.find(index, undefined).catch(() => undefined);
       return delivery === undefined || isTest(context) ? undefined : liveTokenOf(delivery);
     };
-    return async (index, rateLimit) => {
+    return async (index) => {
       const item = values(index);
       const used = usedOf(item);
+      const report = used.kind === 'used' ? reportOf(context, item) : undefined;
       const charge = item.reservation === undefined ? undefined : readReservation(item.reservation);
-      if (charge && charge.rateLimit !== rateLimit) {
+      const rateLimit = item.rateLimit ?? (report && charge?.rateLimit);
+      if (rateLimit === undefined && !report) {
         throw new ValidationError(
-          'Reservation',
-          `belongs to rate limit "${charge.rateLimit}", not to "${rateLimit}"`,
-          'Choose the same rate limit as in Wait for Capacity.',
+          'Rate Limit',
+          'is empty',
+          'Enter the name of a rate limit, or choose one from the list. To report only costs, enter a Model or a Cost.',
         );
       }
-      const task = charge ? undefined : await taskOf(index);
-      const result = await reportUsage(rateLimits, rateLimit, used, { charge, task });
-      if (result === 'none') throw noRateLimit(rateLimit);
-      return { json: { rate_limit: rateLimit, result } };
+      // First, because the money is spent even if the rate limit is wrong.
+      if (report && !booked.has(index)) {
+        reports ??= new CostReports(context, withRedis);
+        booked.set(index, await reports.book(index, report, textIn(item.options.provider)));
+      }
+      const booking = booked.get(index);
+      const costs = booking && { cost_usd: booking.dollars, replaced_calls: booking.replaced };
+      try {
+        if (rateLimit === undefined) return { json: { result: 'booked', ...costs } };
+        if (charge && charge.rateLimit !== rateLimit) {
+          throw new ValidationError(
+            'Reservation',
+            `belongs to rate limit "${charge.rateLimit}", not to "${rateLimit}"`,
+            'Choose the same rate limit as in Wait for Capacity.',
+          );
+        }
+        const task = charge ? undefined : await taskOf(index);
+        const result = await reportUsage(rateLimits, rateLimit, used, { charge, task });
+        if (result === 'none') throw noRateLimit(rateLimit);
+        return { json: { rate_limit: rateLimit, result, ...costs } };
+      } finally {
+        await booking?.enforceBudgets();
+      }
     };
   },
 });
 
-function usedOf(item: FormValues<typeof fields>): Used {
+const bookedByRun = new WeakMap<object, Map<number, BookedReport>>();
+
+/** By item. Retry On Fail repeats all items of a run, also those that are booked. Tools share the run of their agent. */
+function bookedBy(context: IExecuteFunctions): Map<number, BookedReport> {
+  const run = (!isTool(context) && context.getExecuteData?.()) || {};
+  const booked = bookedByRun.get(run) ?? new Map<number, BookedReport>();
+  bookedByRun.set(run, booked);
+  return booked;
+}
+
+function usedOf(item: Values): Used {
   if (item.outcome === 'refused') {
     return { kind: 'refused', retryAfterMs: toMs(item.retryAfterSeconds, 1000) || undefined };
   }
@@ -89,4 +172,36 @@ function usedOf(item: FormValues<typeof fields>): Used {
     output: take('outputTokens'),
   }));
   return { kind: 'used', ...usage };
+}
+
+/** Undefined without a Model and a Cost. @throws ValidationError naming the field */
+function reportOf(context: IExecuteFunctions, item: Values): CostReport | undefined {
+  const model = textIn(item.model);
+  const dollars = readDollars(item.cost, 'Cost');
+  const { inputTokens: input = 0, outputTokens: output = 0 } = item;
+  const { cachedTokens: cached = 0 } = item.options;
+  if (dollars === undefined) {
+    // The cost depends on these fields, and a missing value would silently lower it.
+    const needed = model
+      ? (['inputTokens', 'outputTokens'] as const)
+      : (['cost', 'model'] as const);
+    const missing = needed.find(
+      (name) => isBlank(item[name]) && hasExpression(atPath(context.getNode().parameters, [name])),
+    );
+    if (missing) {
+      const remedy = 'Correct the expression. If the value may be missing and then is 0, add ?? 0.';
+      throw new ValidationError(
+        fields[missing].displayName,
+        'has an expression without a value',
+        remedy,
+      );
+    }
+    if (!model) return undefined;
+  }
+  if (!Number.isInteger(cached) || cached < 0 || cached > input) {
+    const remedy = 'Enter a whole number from 0 to Input Tokens, which include the cached tokens.';
+    throw invalidValue('Cached Tokens', 'is not a part of Input Tokens', cached, remedy);
+  }
+  const cost = dollars === undefined ? undefined : Math.round(dollars * DOLLAR);
+  return { model, cost, requests: item.requests || 1, input, cached, output };
 }

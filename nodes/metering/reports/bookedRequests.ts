@@ -1,0 +1,55 @@
+import type { IExecuteFunctions, INode } from 'n8n-workflow';
+
+import type { PaidCall } from '../../../src';
+import { planOf } from '../../executions/meteringPlan';
+import { isLimiter, isModel } from '../../executions/unmetered/paidNodes';
+import { flowContextOf } from '../../internals/executionRecord';
+import { nodesOfWorkflow } from '../../internals/workflowNodes';
+
+/** A metered request that Report Usage may report again. Plain data, so that it survives a Wait node. */
+export interface BookedRequest {
+  readonly node: string;
+  readonly kind: 'main' | 'tool' | 'model';
+  /** When it ended, by the clock of n8n's runs. */
+  readonly at: number;
+  /** Undefined for a response that an earlier attempt of the task has paid for. */
+  readonly paid: PaidCall | undefined;
+  isReported?: true;
+}
+
+const MAX_REQUESTS = 10_000;
+
+type Context = Pick<IExecuteFunctions, 'getNode' | 'getMode'>;
+
+/** The oldest first. They are kept in the plan, if there is one, because sub-workflows share that object. */
+export function bookedRequests(context: object): BookedRequest[] {
+  const holder: { agentSwarmRequests?: BookedRequest[] } =
+    (planOf(context) as object | undefined) ?? flowContextOf(context) ?? {};
+  return (holder.agentSwarmRequests ??= []);
+}
+
+export function rememberRequest(context: Context, call: PaidCall | undefined): void {
+  if (!mayBeReported(context)) return;
+  const own = context.getNode();
+  const { name: node, type } = own;
+  const isTool = /Tool$|\.tool/.test(type);
+  const kind = isTool ? 'tool' : isModel(own) || isLimiter(own) ? 'model' : 'main';
+  // A token also has the task's grants, which a booking does not need.
+  const paid = call && {
+    ...call,
+    tasks: call.tasks.map((task) => ({ ...task, rights: undefined })),
+  };
+  const requests = bookedRequests(context);
+  if (requests.push({ node, kind, at: Date.now(), paid }) > MAX_REQUESTS) requests.shift();
+}
+
+const reportsCosts = ({ parameters: { operation, model, cost = '' } }: INode): boolean =>
+  operation === 'reportUsage' && (Boolean(model) || cost !== '');
+
+/** Other executions must not grow by requests that nobody reads. */
+function mayBeReported(context: Context): boolean {
+  const nodes = nodesOfWorkflow(context);
+  if (nodes.some(reportsCosts)) return true;
+  const calls = nodes.some(({ type }) => type.endsWith('.executeWorkflow'));
+  return planOf(context) !== undefined && (calls || context.getMode() === 'integrated');
+}

@@ -1,0 +1,126 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import {
+  BudgetRefusal,
+  type CostReport,
+  DOLLAR,
+  endpointNamed,
+  isTimeZone,
+  textIn,
+  UTC,
+  type WithRedis,
+} from '../../../src';
+import { nodesOfWorkflow } from '../../internals/workflowNodes';
+import { nodeErrorOf } from '../../shared/errors';
+import { hintOnce } from '../../shared/hints';
+import { inheritBudgets } from '../budgetFields';
+import { meterOf } from '../meterExecution';
+import { endAfterRefusal, type MoneySource, readMoney } from '../modelCosts';
+import { type CallTasks, tasksOfCall } from '../tasksOfCall';
+import { ReportOrigin } from './reportOrigin';
+
+/** How long the check of the budgets waits for an unavailable Redis, ms. */
+const CHECK_MS = 60_000;
+
+export interface BookedReport {
+  /** Null when no price is known. */
+  readonly dollars: number | null;
+  /** Metered requests whose booking the report has replaced. */
+  readonly replaced: number;
+  /** @throws NodeOperationError when a budget is exceeded now, after ending the execution */
+  enforceBudgets(): Promise<void>;
+}
+
+/** Books what one run of Report Usage reports, for the same payers and budgets as a metered request. */
+export class CostReports {
+  private readonly origin: ReportOrigin;
+  private readonly ofAllItems: Promise<CallTasks>;
+
+  constructor(
+    private readonly context: IExecuteFunctions,
+    private readonly withRedis: WithRedis,
+  ) {
+    this.origin = new ReportOrigin(context);
+    this.ofAllItems = this.tasksOf();
+  }
+
+  async book(index: number, report: CostReport, provider?: string): Promise<BookedReport> {
+    const { context, origin } = this;
+    const common = await this.ofAllItems;
+    const source = this.sourceOf(index, common.batch ? await this.tasksOf(index) : common);
+    const { model = '' } = report;
+    const endpoint = { address: undefined, isIdentified: true, ...endpointNamed(model, provider) };
+    const costs = (await readMoney(source, this.withRedis)).costsOf(endpoint, model);
+    const claimed = origin.claim(report, source.tasks.tasks);
+    const earlier = claimed?.flatMap(({ paid }) => paid ?? []);
+    // A response that was reused is not paid again, and the attempt that paid for it has reported it.
+    if (earlier?.length === 0 && claimed?.length !== 0) {
+      return { dollars: 0, replaced: 0, enforceBudgets: () => Promise.resolve() };
+    }
+    const price = await costs.report(report, earlier);
+    if (!claimed) origin.markReported(report);
+    if (!price) hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
+    return {
+      dollars: price ? price.cost / DOLLAR : null,
+      replaced: earlier?.length ?? 0,
+      async enforceBudgets() {
+        try {
+          await costs.refuseIfExceeded({
+            maxMs: CHECK_MS,
+            signal: context.getExecutionCancelSignal(),
+          });
+        } catch (error) {
+          const shown = nodeErrorOf(context.getNode(), error, index);
+          if (error instanceof BudgetRefusal) await endAfterRefusal(source, shown);
+          throw shown;
+        }
+      },
+    };
+  }
+
+  private tasksOf(index?: number): Promise<CallTasks> {
+    const { context } = this;
+    return meterOf(context)?.tasksOf(context, index) ?? tasksOfCall(context, index);
+  }
+
+  private sourceOf(itemIndex: number, tasks: CallTasks): MoneySource {
+    const { context } = this;
+    const meter = meterOf(context);
+    const tenant = tasks.tenant ?? textIn(context.getInputData()[itemIndex]?.json.tenant) ?? '';
+    const areSeveral = tasks.hasSeveralTenants === true && tenant === '';
+    return {
+      ...{ context, itemIndex, tasks },
+      settings: {},
+      tenants: { first: tenant, payer: tenant, areSeveral },
+      timeZone: meter?.plan.timeZone ?? timeZoneOf(context),
+      // The money is spent, so it is booked even if a budget cannot tell whose it is.
+      isStrict: false,
+      pricesIn: meter?.plan.trigger,
+      readBudgets: (payer) => [
+        ...inheritBudgets(context, itemIndex, payer),
+        ...(meter?.budgetsOf(tasks.tasks) ?? []),
+      ],
+      readPrices: () => (model) => meter?.pricesOf(model),
+      explainMissingTenant: () => 'Send the task with a tenant.',
+    };
+  }
+}
+
+/** That of the budgets of Rate-Limited Chat Model, whose days are in UTC before node version 3. */
+function timeZoneOf(context: IExecuteFunctions): string {
+  const model = nodesOfWorkflow(context).find(({ type }) => type.endsWith('.rateLimitedChatModel'));
+  const timeZone = (model ?? context.getNode()).typeVersion >= 3 && context.getTimezone?.();
+  return timeZone && isTimeZone(timeZone) ? timeZone : UTC;
+}
+
+function explainUnpriced(
+  { model, input, output }: CostReport,
+  trigger: string | undefined,
+): string {
+  const prices = trigger === undefined ? '' : `, or add the model to Prices of "${trigger}"`;
+  const [cause, remedy] =
+    input + output === 0
+      ? ['the report has no tokens', 'Enter its Cost, or Input Tokens and Output Tokens']
+      : ['no price is published for it', `Enter its Cost, set the option Provider${prices}`];
+  return `"${model}" counts as unpriced, and towards no budget, because ${cause}. ${remedy}.`;
+}

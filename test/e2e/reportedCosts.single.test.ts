@@ -1,0 +1,181 @@
+import { reportUsageIn } from '../../src/domain/usage';
+import { until } from '../support/until';
+import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import { type AgentWorld, aiNode, equip, startAgentWorld, toolOf } from './agentWorld';
+
+let world: AgentWorld;
+beforeAll(async () => {
+  world = await startAgentWorld('single', {
+    usage: () => ({ input: 1000, output: 1000 }),
+    toolCalls: ({ tools, toolResults }) =>
+      toolResults.length === 0 ? tools.map((name) => ({ name, arguments: {} })) : [],
+  });
+});
+afterAll(() => world?.stop());
+
+const core = (name: string, type: string, typeVersion: number, parameters = {}): NodeDraft => ({
+  ...{ name, typeVersion, parameters },
+  type: `n8n-nodes-base.${type}`,
+});
+const openAi = (name: string, parameters: object) =>
+  aiNode(name, 'openAi', 1.8, parameters, { openAiApi: world.openAi });
+const image = () => openAi('Image', { resource: 'image', model: 'dall-e-3', prompt: 'A cat' });
+/** Costs $0.00225. */
+const text = () =>
+  openAi('Text', {
+    modelId: { __rl: true, mode: 'id', value: 'gpt-5-mini' },
+    messages: { values: [{ content: 'Hello' }] },
+  });
+const report = (parameters: object = { cost: '0.04' }, name = 'Report') =>
+  world.node.task(name, 'reportUsage', { resource: 'rateLimit', ...parameters });
+const unknownHost = () => world.node.effect('any', '{}');
+const threeItems = () => [
+  core('List', 'set', 3.4, { mode: 'raw', jsonOutput: '{"list": [1, 2, 3]}' }),
+  core('Split', 'splitOut', 1, { fieldToSplitOut: 'list' }),
+];
+
+interface More {
+  readonly trigger?: object;
+  /** Nodes outside the main path. */
+  readonly others?: NodeDraft[];
+  readonly links?: Link[];
+}
+
+/** Runs one task through the nodes, in turn. @returns how it ended, and its usage */
+async function run(queue: string, nodes: NodeDraft[], more: More = {}) {
+  const { others = [], links = [] } = more;
+  const options = { initialBackoffSeconds: 0.05 };
+  const path = [world.node.trigger(queue, { options, ...more.trigger }), ...nodes];
+  const main = inTurn(...path.map(({ name }) => name));
+  await publish(world.n8n, draft(queue, [...path, ...others], [...main, ...links]));
+  await world.plain.publish(queue, { task_id: 't', intent: 'work' });
+  const task = await until(
+    `the end of the task in "${queue}"`,
+    async () => {
+      const key = (await world.keys.tasks()).find((one) => one.includes(`|${queue}}:task:`));
+      const found = key ? await world.keys.hash(key) : {};
+      return ['done', 'dead_lettered'].includes(found.state ?? '') && found;
+    },
+    120_000,
+  );
+  const usage = reportUsageIn(task);
+  const { calls, cost_usd: cost, unpriced_calls: unpriced = 0 } = usage ?? {};
+  return [task.reason ?? task.state, calls, cost, unpriced, ...(usage?.unmetered_nodes ?? [])];
+}
+
+test.concurrent.each<[string, () => NodeDraft[], calls: number, cost: number, unpriced: number]>([
+  ['completes an image', () => [image(), world.node.forget(), report()], 1, 0.04, 0],
+  ['completes the image of each item', () => [...threeItems(), image(), report()], 3, 0.12, 0],
+  ['adds no call for further items', () => [image(), ...threeItems(), report()], 1, 0.12, 0],
+  ['replaces a priced request', () => [text(), report()], 1, 0.04, 0],
+  ['keeps a known price', () => [text(), report({ model: 'alias' })], 1, 0.00225, 0],
+  ['adds a call after an unknown host', () => [image(), unknownHost(), report()], 2, 0.04, 1],
+  ['adds a call after a report', () => [image(), report(), report(undefined, 'Fee')], 2, 0.08, 0],
+])(
+  'Report Usage %s',
+  async (name, nodes, ...usage) => {
+    expect(await run(name.replaceAll(' ', '-'), nodes())).toEqual(['done', ...usage]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  "a reported model has the trigger's price, and counts beside a tool's report",
+  async () => {
+    const trigger = { prices: { models: [{ model: 'mine', input: 10, output: 0 }] } };
+    const others = [
+      world.node.model(world.openAi),
+      toolOf(world, 'Tool', 'rateLimit', 'reportUsage', { cost: '1' }),
+    ];
+    const nodes = [world.node.agent(), report({ model: 'mine', inputTokens: 1000 })];
+    const links = equip('Agent', 'Tool');
+    expect(await run('tool', nodes, { trigger, others, links })).toEqual(['done', 4, 1.0145, 0]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  "a report in a sub-workflow completes its caller's image",
+  async () => {
+    const called = draft('reports', [world.node.called(), report()], inTurn('Called', 'Report'));
+    const { id } = await publish(world.n8n, called);
+    expect(await run('sub', [image(), world.node.call(id)])).toEqual(['done', 1, 0.04, 0]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  'without metering, only the node whose request was not reported is named',
+  async () => {
+    const nodes = [text(), image(), report()];
+    const ended = await run('off', nodes, { trigger: { meterRequests: false } });
+    expect(ended).toEqual(['done', 1, 0.04, 0, 'Text']);
+  },
+  150_000,
+);
+
+test.concurrent(
+  'a report after a loop completes the images of all passes',
+  async () => {
+    const nodes = [...threeItems(), core('Loop', 'splitInBatches', 3), report()];
+    const links = [{ from: 'Loop', to: 'Image', output: 1 }, ...inTurn('Image', 'Loop')];
+    expect(await run('passes', nodes, { others: [image()], links })).toEqual(['done', 3, 0.12, 0]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  'a response that a retry reuses is not paid again by its report',
+  async () => {
+    const first = world.node.when('First?', "={{ $('Trigger').first().json.swarm.attempt }}", 1);
+    const nodes = [text(), report(), first, world.node.stop()];
+    expect(await run('retried', nodes)).toEqual(['done', 1, 0.04, 0]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  'a budget ends an endless loop of images, although Report Usage continues on errors',
+  async () => {
+    const nodes = [image(), { ...report(), onError: 'continueRegularOutput' as const }];
+    const more = { trigger: { budget: { maxCostPerTask: 0.1 } }, links: inTurn('Report', 'Image') };
+    expect(await run('loop', nodes, more)).toEqual(['budget_exceeded', 3, 0.12, 0]);
+  },
+  150_000,
+);
+
+describe('a vector store', () => {
+  function insert(queue: string, after: NodeDraft[], trigger = {}) {
+    const memoryKey = { __rl: true, mode: 'id', value: queue };
+    const store = aiNode('Store', 'vectorStoreInMemory', 1.3, { mode: 'insert', memoryKey });
+    const loader = { jsonMode: 'expressionData', jsonData: '={{ $json.swarm.delivery }}' };
+    const others = [
+      aiNode('Embeddings', 'embeddingsOpenAi', 1.2, {}, { openAiApi: world.openAi }),
+      aiNode('Loader', 'documentDefaultDataLoader', 1.1, loader),
+    ];
+    const links = [
+      { from: 'Embeddings', to: 'Store', as: 'ai_embedding' },
+      { from: 'Loader', to: 'Store', as: 'ai_document' },
+    ] as unknown as Link[];
+    const nodes = [{ ...store, onError: 'continueRegularOutput' as const }, ...after];
+    return run(queue, nodes, { trigger, others, links });
+  }
+
+  test.concurrent(
+    'pays for its embeddings once in two attempts',
+    async () => {
+      const first = world.node.when('First?', "={{ $('Trigger').first().json.swarm.attempt }}", 1);
+      expect(await insert('embeds', [first, world.node.stop()])).toEqual(['done', 1, 0.00002, 0]);
+    },
+    150_000,
+  );
+
+  test.concurrent(
+    'ends its task when the budget refuses the embeddings',
+    async () => {
+      const ended = await insert('refused', [image()], { budget: { maxCostPerTask: 0 } });
+      expect(ended).toEqual(['budget_exceeded', undefined, undefined, 0]);
+    },
+    150_000,
+  );
+});

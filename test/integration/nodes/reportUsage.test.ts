@@ -1,0 +1,88 @@
+import type { IDataObject } from 'n8n-workflow';
+
+import { readCosts, withRedis } from '../../../src';
+import { reportUsageIn } from '../../../src/domain/usage';
+import { startOutcomeWorld, type OutcomeWorld } from './outcomeWorld';
+
+jest.setTimeout(120_000);
+
+let world: OutcomeWorld;
+beforeAll(async () => {
+  world = await startOutcomeWorld();
+});
+afterAll(() => world.end());
+beforeEach(() => world.keys.clear());
+
+const report = (parameters: IDataObject, items = [{ json: {} }], more = {}) =>
+  world.run('reportUsage', items, { resource: 'rateLimit', ...parameters }, more);
+const costs = () => withRedis(world.redis, (redis) => readCosts(redis));
+
+const MILLION = { inputTokens: 1e6, outputTokens: 1e6 };
+
+test.each<[IDataObject, number]>([
+  [{ cost: '0.04' }, 0.04],
+  [{ cost: '$0,04' }, 0.04],
+  [{ cost: '4 cents' }, 0.04],
+  [{ cost: '={{ 4 / 1e7 }}' }, 4e-7],
+  [{ cost: '0', model: 'gpt-5-mini', ...MILLION }, 0],
+  [{ cost: '={{ null }}', model: ' GPT-5-mini ', ...MILLION }, 2.25],
+  [{ model: 'openai/gpt-5-mini', ...MILLION, options: { cachedTokens: 1e6 } }, 2.025],
+  [{ model: 'text-embedding-3-small', inputTokens: 1e6 }, 0.02],
+  [{ model: 'llama-3.3-70b-versatile', ...MILLION, options: { provider: 'Groq' } }, 1.38],
+  // Each of these prompts is below the 200,000 tokens from which the model has higher rates.
+  [{ model: 'models/gemini-2.5-pro', inputTokens: 1e6, requests: 10 }, 1.25],
+])('Report Usage with %j books $%d for the day, without a task', async (parameters, dollars) => {
+  const { items, hints } = await report(parameters);
+  expect(items[0]?.json).toEqual({ result: 'booked', cost_usd: dollars, replaced_calls: 0 });
+  expect(hints).toEqual([]);
+  expect((await costs()).total).toMatchObject({
+    calls: parameters.requests ?? 1,
+    cost_usd: dollars,
+  });
+});
+
+test.each<[IDataObject, string]>([
+  [{ model: 'my-model', ...MILLION }, 'no price is published for it. Enter its Cost'],
+  [{ model: 'gpt-image-1' }, 'the report has no tokens. Enter its Cost'],
+])('Report Usage with %j counts as unpriced, and names the remedy', async (parameters, hint) => {
+  const { items, hints } = await report(parameters);
+  expect([items[0]?.json.cost_usd, hints]).toEqual([null, [expect.stringContaining(hint)]]);
+  expect((await costs()).total).toMatchObject({ calls: 1, unpriced_calls: 1 });
+});
+
+test.each<[IDataObject, string]>([
+  [{}, 'Rate Limit is empty'],
+  [{ cost: '={{ $json.missing }}' }, 'Cost has an expression that returned nothing'],
+  [{ cost: '={{ null }}' }, 'Cost has an expression without a value'],
+  [{ model: '={{ "" }}' }, 'Model has an expression without a value'],
+  [{ model: 'o3', outputTokens: '={{ null }}' }, 'Output Tokens has an expression without a value'],
+  [{ cost: '-1' }, 'Cost is not an amount of money'],
+  [{ cost: '4 €' }, 'Cost is not an amount of money in US dollars'],
+  [{ model: 'o3', options: { cachedTokens: 5 } }, 'Cached Tokens is not a part of Input Tokens'],
+])('Report Usage with %j fails, and books nothing', async (parameters, message) => {
+  expect((await report(parameters)).error?.message).toContain(message);
+  expect((await costs()).total).toBeUndefined();
+});
+
+test.each([1, 3])(
+  'in version %d each task of a batch pays for its own item',
+  async (typeVersion) => {
+    const { items, tasks, settled } = await world.deliveries(2);
+    await report({ cost: '={{ $itemIndex + 1 }}' }, items, { typeVersion });
+    const usages = await Promise.all(
+      tasks.map(async (key) => reportUsageIn(await world.keys.hash(key))),
+    );
+    expect(usages).toMatchObject([
+      { calls: 1, cost_usd: 1 },
+      { calls: 1, cost_usd: 2 },
+    ]);
+    await settled();
+  },
+);
+
+test('a cost is booked once although its rate limit does not exist and the node is retried', async () => {
+  const settings = { retryOnFail: true, waitBetweenTries: 1 };
+  const { error } = await report({ cost: '1', rateLimit: 'none' }, undefined, { settings });
+  expect(error?.message).toBe('Rate Limit "none" does not exist');
+  expect((await costs()).total).toMatchObject({ calls: 1, cost_usd: 1 });
+});
