@@ -184,3 +184,18 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
     },
   };
 }
+
+/**
+ * Simple Vector Store gives all of its stores the model that any execution in the process has passed last. Through the
+ * result a search uses this model instead.
+ *
+ * @param supplied the store, or with a reranker an object that has it
+ */
+export function withOwnModel(supplied: unknown, model: object): unknown {
+  const store = fieldsOf(supplied);
+  if (store.vectorStore) return { ...store, vectorStore: withOwnModel(store.vectorStore, model) };
+  if (!store.embeddings) return supplied;
+  return new Proxy(store, {
+    get: (target, name): unknown => Reflect.get(Object.assign(target, { embeddings: model }), name),
+  });
+}

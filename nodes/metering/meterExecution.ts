@@ -9,7 +9,7 @@ import { replaceNodeTypes } from '../internals/nodeTypes';
 import { reportMissing } from '../internals/report';
 import type { Adapter } from './adapter';
 import { chatModelAdapter } from './chatModels/adapter';
-import { embeddingsAdapter } from './embeddings/adapter';
+import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
 import { httpAdapter } from './http/adapter';
 
@@ -19,7 +19,12 @@ import { httpAdapter } from './http/adapter';
  * this package wraps them anew.
  */
 
-const ADAPTERS: readonly Adapter[] = [httpAdapter, chatModelAdapter, embeddingsAdapter];
+const ADAPTERS: readonly Adapter[] = [
+  httpAdapter,
+  chatModelAdapter,
+  embeddingsAdapter,
+  sharedStoreAdapter,
+];
 
 /** By `executionKey`. */
 const meters = new WeakMap<object, ExecutionMeter>();

@@ -1,14 +1,24 @@
 import { reportUsageIn } from '../../src/domain/usage';
 import { until } from '../support/until';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
-import { type AgentWorld, aiNode, equip, startAgentWorld, toolOf } from './agentWorld';
+import {
+  agentRoot,
+  type AgentWorld,
+  aiNode,
+  equip,
+  openAiModel,
+  startAgentWorld,
+  toolOf,
+} from './agentWorld';
 
 let world: AgentWorld;
 beforeAll(async () => {
   world = await startAgentWorld('single', {
     usage: () => ({ input: 1000, output: 1000 }),
     toolCalls: ({ tools, toolResults }) =>
-      toolResults.length === 0 ? tools.map((name) => ({ name, arguments: {} })) : [],
+      toolResults.length === 0
+        ? tools.map((name) => ({ name, arguments: { input: 'a cat' } }))
+        : [],
   });
 });
 afterAll(() => world?.stop());
@@ -145,6 +155,45 @@ test.concurrent(
 );
 
 describe('a vector store', () => {
+  test.concurrent(
+    'that all executions share charges a search to its own task',
+    async () => {
+      const parameters = (mode: string) => ({
+        mode,
+        memoryKey: { __rl: true, mode: 'id', value: 'shared' },
+      });
+      const embeddings = (name: string, model: string) =>
+        aiNode(name, 'embeddingsOpenAi', 1.2, { model }, { openAiApi: world.openAi });
+      // The second store takes the place of another execution: n8n gives its model to the first store too.
+      const others = [
+        openAiModel(world, 'gpt-5-mini', 1.2),
+        aiNode('Search', 'toolVectorStore', 1.1, { description: 'Facts' }),
+        aiNode('Store', 'vectorStoreInMemory', 1.3, parameters('retrieve')),
+        embeddings('Own', 'text-embedding-3-small'),
+        aiNode('Second', 'vectorStoreInMemory', 1.3, {
+          ...parameters('retrieve-as-tool'),
+          toolDescription: 'More',
+        }),
+        embeddings('Other', 'text-embedding-3-large'),
+      ];
+      const links = [
+        ...equip('Root', 'Search', 'Second'),
+        { from: 'Model', to: 'Search', as: 'ai_languageModel' },
+        { from: 'Store', to: 'Search', as: 'ai_vectorStore' },
+        { from: 'Own', to: 'Store', as: 'ai_embedding' },
+        { from: 'Other', to: 'Second', as: 'ai_embedding' },
+      ] as unknown as Link[];
+      // Three chat requests, and one query to each model.
+      expect(await run('shared', [agentRoot(2.2)], { others, links })).toEqual([
+        'done',
+        5,
+        0.0069,
+        0,
+      ]);
+    },
+    150_000,
+  );
+
   function insert(queue: string, after: NodeDraft[], trigger = {}) {
     const memoryKey = { __rl: true, mode: 'id', value: queue };
     const store = aiNode('Store', 'vectorStoreInMemory', 1.3, { mode: 'insert', memoryKey });

@@ -1,8 +1,16 @@
 import { markMetered } from '../../executions/meteredRuns';
-import { identifyEmbeddings, interceptEmbeddings } from '../../internals/embeddingsModels';
+import {
+  identifyEmbeddings,
+  interceptEmbeddings,
+  withOwnModel,
+} from '../../internals/embeddingsModels';
+import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
 import { EmbeddingsRequests } from './requests';
+
+/** The model that each execution has supplied last. A vector store asks for its model just before it is supplied itself. */
+const lastModels = new WeakMap<object, object>();
 
 /** Meters the embeddings models of any node, whichever vector store uses them. */
 export const embeddingsAdapter: Adapter = {
@@ -28,9 +36,20 @@ export const embeddingsAdapter: Adapter = {
         await closeIfIdle();
       }
     });
+    lastModels.set(executionKey(context) ?? {}, model);
     return closingWith(supplied, () => {
       isClosed = true;
       return closeIfIdle();
     });
+  },
+};
+
+/** Keeps concurrent tasks from paying for each other's searches in Simple Vector Store. */
+export const sharedStoreAdapter: Adapter = {
+  matches: (name) => /\.vectorStoreInMemory(?:Load)?$/.test(name),
+  supplied(_meter, context, supplied) {
+    const model = lastModels.get(executionKey(context) ?? {});
+    const response = model ? withOwnModel(supplied.response, model) : supplied.response;
+    return Promise.resolve({ ...supplied, response });
   },
 };
