@@ -1,6 +1,7 @@
 import type { IDataObject, NodeExecutionHint } from 'n8n-workflow';
 
 import { formatDollars } from '../../src';
+import { recordOf, setWarning } from '../internals/nodeRuns';
 import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';
 import type { MeteredContext } from './nodeMeter';
@@ -13,6 +14,14 @@ interface Summary {
   waitedSeconds: number;
   /** n8n keeps this object, and reads its message when it saves the execution. */
   readonly hint: NodeExecutionHint;
+}
+
+const UNPRICED = 'No price is known for the request to';
+
+/** Call it when Report Usage has priced all requests of a node. */
+export function withdrawUnpricedWarning(context: object, node: string): void {
+  const record = recordOf(context);
+  if (record) setWarning(record, node, UNPRICED);
 }
 
 /** By the context of a run. */
@@ -46,7 +55,7 @@ export function summaryView(
           show();
           const limit = cost === null ? limitOf() : undefined;
           if (limit === undefined) return;
-          const message = `${limit} does not cover the request to "${model as string}", because its price is unknown. Add Rate Limit: Report Usage with its Cost after this node.`;
+          const message = `${UNPRICED} "${model as string}", so ${limit} does not cover it. Add Rate Limit: Report Usage with its Cost after this node.`;
           hintOnce(context, message, 'warning');
         },
       };

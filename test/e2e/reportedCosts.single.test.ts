@@ -51,13 +51,17 @@ interface More {
   readonly links?: Link[];
 }
 
+/** IDs by queue. */
+const workflows = new Map<string, string>();
+
 /** Runs one task through the nodes, in turn. @returns how it ended, and its usage */
 async function run(queue: string, nodes: NodeDraft[], more: More = {}) {
   const { others = [], links = [] } = more;
   const options = { initialBackoffSeconds: 0.05 };
   const path = [world.node.trigger(queue, { options, ...more.trigger }), ...nodes];
   const main = inTurn(...path.map(({ name }) => name));
-  await publish(world.n8n, draft(queue, [...path, ...others], [...main, ...links]));
+  const { id } = await publish(world.n8n, draft(queue, [...path, ...others], [...main, ...links]));
+  workflows.set(queue, id);
   await world.plain.publish(queue, { task_id: 't', intent: 'work' });
   const task = await until(
     `the end of the task in "${queue}"`,
@@ -74,7 +78,6 @@ async function run(queue: string, nodes: NodeDraft[], more: More = {}) {
 }
 
 test.concurrent.each<[string, () => NodeDraft[], calls: number, cost: number, unpriced: number]>([
-  ['completes an image', () => [image(), world.node.forget(), report()], 1, 0.04, 0],
   ['completes the image of each item', () => [...threeItems(), image(), report()], 3, 0.12, 0],
   ['adds no call for further items', () => [image(), ...threeItems(), report()], 1, 0.12, 0],
   ['replaces a priced request', () => [text(), report()], 1, 0.04, 0],
@@ -85,6 +88,27 @@ test.concurrent.each<[string, () => NodeDraft[], calls: number, cost: number, un
   'Report Usage %s',
   async (name, nodes, ...usage) => {
     expect(await run(name.replaceAll(' ', '-'), nodes())).toEqual(['done', ...usage]);
+  },
+  150_000,
+);
+
+test.concurrent(
+  'under a budget an image without a price passes with a warning, unless a report completes it',
+  async () => {
+    const nodes = [image(), world.node.forget(), report(), { ...image(), name: 'Unreported' }];
+    const trigger = { budget: { maxCostPerTask: 1 } };
+    expect(await run('warned', nodes, { trigger })).toEqual(['done', 2, 0.04, 1]);
+    const { api } = world.n8n;
+    const [execution] = await api.recorded(1, { workflowId: workflows.get('warned') ?? '' });
+    const { data } = await api.executionEnd(execution?.id ?? '');
+    const warningsOf = (node: string) =>
+      data?.resultData.runData[node]?.[0]?.hints?.filter(({ type }) => type === 'warning');
+    expect(warningsOf('Image')).toEqual([]);
+    expect(warningsOf('Unreported')).toMatchObject([
+      {
+        message: expect.stringContaining('"dall-e-3", so Max Cost per Task of "Trigger" does not'),
+      },
+    ]);
   },
   150_000,
 );

@@ -16,7 +16,9 @@ import { hintOnce } from '../../shared/hints';
 import { inheritBudgets } from '../budgetFields';
 import { meterOf } from '../meterExecution';
 import { endAfterRefusal, type MoneySource, readMoney } from '../modelCosts';
+import { withdrawUnpricedWarning } from '../summaryView';
 import { type CallTasks, tasksOfCall } from '../tasksOfCall';
+import { type BookedRequest, bookedRequests } from './bookedRequests';
 import { ReportOrigin } from './reportOrigin';
 
 /** How long the check of the budgets waits for an unavailable Redis, ms. */
@@ -59,7 +61,8 @@ export class CostReports {
     }
     const price = await costs.report(report, earlier);
     if (!claimed) origin.markReported(report);
-    if (!price) hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
+    if (price) this.withdrawWarnings(claimed ?? []);
+    else hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
     return {
       dollars: price ? price.cost / DOLLAR : null,
       replaced: earlier?.length ?? 0,
@@ -76,6 +79,15 @@ export class CostReports {
         }
       },
     };
+  }
+
+  private withdrawWarnings(claimed: readonly BookedRequest[]): void {
+    for (const name of new Set(claimed.map(({ node }) => node))) {
+      const lacksPrice = ({ node, paid, isReported }: BookedRequest) =>
+        node === name && !isReported && Boolean(paid?.used.unpriced);
+      if (!bookedRequests(this.context).some(lacksPrice))
+        withdrawUnpricedWarning(this.context, name);
+    }
   }
 
   private tasksOf(index?: number): Promise<CallTasks> {
