@@ -1,0 +1,216 @@
+import { getTask, queueIdOfQueue, withRedis } from '../../src';
+import type { ExecutionRecord } from '../support/n8nRecords';
+import { until } from '../support/until';
+import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
+
+let world: AgentWorld;
+beforeAll(async () => {
+  world = await startAgentWorld('queue', {
+    toolCalls: ({ tools, toolResults }) =>
+      toolResults.length > 0 ? [] : tools.map((name) => ({ name, arguments: { input: 'x' } })),
+  });
+});
+afterAll(() => world?.stop());
+
+const UNSAVED = { saveDataSuccessExecution: 'none', saveDataErrorExecution: 'all' } as const;
+const BUDGET = { budget: { maxCostPerTask: 5 } };
+const MODEL = { __rl: true, mode: 'id', value: 'gpt-5-mini' };
+
+const named = (name: string, node: NodeDraft, more: Partial<NodeDraft> = {}) => ({ ...node, name, ...more });
+
+/** OpenAI's "Message a Model". */
+const vendor = (name: string) =>
+  aiNode(name, 'openAi', 1.8, { modelId: MODEL, messages: { values: [{ content: 'Hi' }] }, options: {} }, { openAiApi: world.openAi });
+
+const request = () => ({
+  method: 'POST',
+  url: `${world.provider.url}/chat/completions`,
+  authentication: 'predefinedCredentialType',
+  nodeCredentialType: 'openAiApi',
+  sendBody: true,
+  specifyBody: 'json',
+  jsonBody: '{"model":"gpt-5-mini","messages":[{"role":"user","content":"Hi"}]}',
+});
+const http = (name: string, type = 'httpRequest'): NodeDraft => ({
+  name,
+  type: `n8n-nodes-base.${type}`,
+  typeVersion: 4.2,
+  parameters: request(),
+  credentials: { openAiApi: world.openAi },
+});
+const chain = (name: string) => aiNode(name, 'chainLlm', 1.7, { promptType: 'define', text: 'Hi', batching: {} });
+const model = (name: string) => named(name, world.node.model(world.openAi));
+const feeds = (from: string, to: string, as: Link['as'] = 'ai_languageModel'): Link => ({ from, to, as });
+const progress = () => world.node.task('Progress', 'reportProgress', { message: 'busy' });
+/** Output 0 is never taken. */
+const never = () => world.node.when('Never?', 'a', 'b');
+
+interface More {
+  readonly nodes?: NodeDraft[];
+  readonly links?: Link[];
+  readonly settings?: object;
+}
+
+/** @param path nodes that are connected in turn */
+async function published(name: string, path: NodeDraft[], more: More = {}): Promise<string> {
+  const links = [...inTurn(...path.map((node) => node.name)), ...(more.links ?? [])];
+  const nodes = [...path, ...(more.nodes ?? [])];
+  return (await publish(world.n8n, draft(name, nodes, links, more.settings))).id;
+}
+
+const sub = (name: string, path: NodeDraft[], more: More = {}) =>
+  published(name, [world.node.called(), ...path], { settings: UNSAVED, ...more });
+
+/** Publishes a workflow with the trigger, and sends it a task. */
+async function sendTo(queue: string, form: object, path: NodeDraft[], more: More & { version?: number } = {}) {
+  const trigger = world.node.trigger(queue, { retries: { maxAttempts: 1 }, ...form });
+  const typeVersion = more.version ?? trigger.typeVersion;
+  const workflowId = await published(queue, [{ ...trigger, typeVersion }, ...path], more);
+  await world.plain.publish(queue, { task_id: 'a', intent: 'work' });
+  return {
+    /** As soon as the task is in this state: the names must not come later. */
+    async usageWhen(state = 'done') {
+      const stored = await world.tasks.named(`|${queue}}:task:a`, state);
+      const { usage } = await withRedis(world.redis, async (redis) =>
+        getTask(redis, { queueId: await queueIdOfQueue(redis, queue), key: 'a' }),
+      );
+      const names = Object.keys(JSON.parse(stored.used_unmetered ?? '{}') as object).sort();
+      expect(usage?.unmetered_nodes ?? []).toEqual(names);
+      return usage;
+    },
+    warnings: async (status: 'success' | 'error' = 'success') =>
+      warningsIn((await world.n8n.api.recorded(1, { workflowId, status }))[0]),
+  };
+}
+
+/** By node, above its last run. */
+function warningsIn(execution: ExecutionRecord | undefined): Record<string, string> {
+  const all = Object.entries(execution?.data?.resultData.runData ?? {}).flatMap(([node, runs]) =>
+    (runs.at(-1)?.hints ?? []).map(({ message }) => [node, message] as const),
+  );
+  return Object.fromEntries(all.filter(([, message]) => message.includes('does not apply')));
+}
+
+/** Nodes that suspend the execution until `resume` is called with the same name. */
+const waitFor = (name: string): NodeDraft[] => [
+  world.node.effect(name, '={{ JSON.stringify({ url: $execution.resumeUrl }) }}'),
+  world.node.wait(),
+];
+
+async function resume(name: string): Promise<void> {
+  const { url } = JSON.parse(world.witness.bodies(name)[0] ?? '') as { url: string };
+  const { pathname, search } = new URL(url);
+  await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
+}
+
+test.concurrent('before version 3, the paid nodes that ran are named and warn of the budget, and no others', async () => {
+  const { node } = world;
+  const always = node.when('', 'a', 'a').parameters.conditions;
+  const selector = aiNode('Selector', 'modelSelector', 1, { rules: { rule: [{ modelIndex: 1, conditions: always }] } });
+  const path = [vendor('Vendor'), chain('Limited'), chain('Selected'), chain('Plain'), agentRoot(), http('HTTP')];
+  path.push(named('Off', vendor(''), { disabled: true }), node.effect('old'), never(), vendor('Skipped'));
+  const task = await sendTo('old', {}, path, {
+    version: 2.1,
+    nodes: [
+      ...[node.limitedModel('old', BUDGET), node.limitedModel('old', {}, 'Second Limit'), selector],
+      ...[model('Shared'), model('Below'), http('Tool', 'httpRequestTool')],
+    ],
+    links: [
+      ...[feeds('Shared', 'Limited Model'), feeds('Limited Model', 'Limited'), feeds('Shared', 'Plain')],
+      ...[feeds('Below', 'Selector'), feeds('Selector', 'Second Limit'), feeds('Second Limit', 'Selected')],
+      ...[feeds('Second Limit', 'Root'), feeds('Tool', 'Root', 'ai_tool')],
+    ],
+  });
+  const names = ['HTTP', 'Shared', 'Tool', 'Vendor'];
+  expect(await task.usageWhen()).toMatchObject({ calls: 4, unmetered_nodes: names });
+  const warnings = await task.warnings();
+  expect(Object.keys(warnings).sort()).toEqual(names);
+  expect(warnings.Vendor).toContain('Update "Trigger" to version 3');
+});
+
+test.concurrent('a task that a node ends in mid-execution has the names in its end, and without a budget nothing warns', async () => {
+  const path = [vendor('Vendor'), world.node.task('Complete', 'complete'), world.node.stop()];
+  const task = await sendTo('off', { meterRequests: false }, path);
+  expect(await task.usageWhen()).toEqual({
+    ...{ calls: 0, input_tokens: 0, cached_tokens: 0, output_tokens: 0, cost_usd: null },
+    unmetered_nodes: ['Vendor'],
+  });
+  expect(await task.warnings('error')).toEqual({});
+});
+
+test.concurrent('nested, failed and unsaved sub-workflows name what ran in them before a node of the package', async () => {
+  const { node } = world;
+  const inner = await sub('Inner', [vendor('Vendor'), never(), vendor('Skipped')], {
+    nodes: [node.stop()],
+    links: [{ from: 'Never?', to: 'Break', output: 1 }],
+  });
+  const call = named('Call', node.call(inner), { onError: 'continueRegularOutput' });
+  const outer = await sub('Outer', [chain('Early'), progress(), chain('Late'), call], {
+    nodes: [model('Before'), model('After')],
+    links: [feeds('Before', 'Early'), feeds('After', 'Late')],
+  });
+  const task = await sendTo('nested', BUDGET, [agentRoot()], {
+    nodes: [model('Model'), node.callTool(outer)],
+    links: [feeds('Model', 'Root'), feeds('Ask', 'Root', 'ai_tool')],
+  });
+  expect(await task.usageWhen()).toMatchObject({ calls: 3, unmetered_nodes: ['Inner / Vendor', 'Outer / Before'] });
+  expect(await task.warnings()).toEqual({ Ask: expect.stringMatching(/"Outer \/ Before".*first in the sub-workflow/) });
+});
+
+test.concurrent('a detached sub-workflow names what may run in it, and one that fails the task what has run', async () => {
+  const { node } = world;
+  const detached = node.call(await sub('Detached', [node.wait(), vendor('Later')]));
+  detached.parameters.options = { waitForSubWorkflow: false };
+  const fails = await sub('Fails', [vendor('Vendor'), node.task('End', 'deadLetter', { reason: 'no' })]);
+  const task = await sendTo('detached', {}, [detached, named('Second', node.call(fails))]);
+  expect((await task.usageWhen('dead_lettered'))?.unmetered_nodes).toEqual(['Detached / Later', 'Fails / Vendor']);
+});
+
+test.concurrent('after a Wait node, the nodes before the next node of the package are named and warn', async () => {
+  const path = [chain('First'), ...waitFor('resumed'), chain('Second'), progress(), chain('Third')];
+  const task = await sendTo('resumed', BUDGET, path, {
+    nodes: [model('Twice'), model('Metered')],
+    links: [feeds('Twice', 'First'), feeds('Twice', 'Second'), feeds('Metered', 'Third')],
+  });
+  expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
+  await resume('resumed');
+  expect(await task.usageWhen()).toMatchObject({ calls: 2, unmetered_nodes: ['Twice'] });
+  expect(await task.warnings()).toEqual({ Twice: expect.stringContaining('right after the node that waits') });
+});
+
+test.concurrent.each([
+  ['all', ['After all / Vendor', 'Vendor']],
+  ['none', ['After none / Skipped', 'After none / Vendor', 'Skipped', 'Vendor']],
+])('without a node of the package after a Wait node, when n8n saves %s executions, the task names %j', async (kept, names) => {
+  const queue = `alone-${kept}`;
+  const settings = { saveDataSuccessExecution: kept };
+  const rest = [vendor('Vendor'), never(), vendor('Skipped')];
+  const call = named('Call', world.node.call(await sub(`After ${kept}`, rest, { settings })), { alwaysOutputData: true });
+  const task = await sendTo(queue, BUDGET, [chain('First'), ...waitFor(queue), call, ...rest], {
+    settings,
+    nodes: [model('Metered')],
+    links: [feeds('Metered', 'First')],
+  });
+  expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
+  await resume(queue);
+  expect(await task.usageWhen()).toMatchObject({ calls: 1, unmetered_nodes: names });
+  if (kept === 'all') expect(await task.warnings()).toEqual({ Trigger: expect.stringContaining('"Vendor"') });
+});
+
+test.concurrent('a sub-workflow that waits names its nodes from before the wait at once, and the others at the end', async () => {
+  const id = await sub('Approval', [vendor('Draft'), ...waitFor('approval'), vendor('Send')]);
+  const task = await sendTo('approval', {}, [world.node.call(id)]);
+  expect((await task.usageWhen('waiting'))?.unmetered_nodes).toEqual(['Approval / Draft']);
+  await resume('approval');
+  expect((await task.usageWhen())?.unmetered_nodes).toEqual(['Approval / Draft', 'Approval / Send']);
+});
+
+test.concurrent('without the trigger, a paid node warns of the budget of a Rate-Limited Chat Model', async () => {
+  const limited = world.node.limitedModel('by hand', { budget: { maxCostPerDay: 5 } });
+  const execution = await world.run(
+    [vendor('Before'), chain('Chain'), http('After'), limited, model('Model')],
+    [...inTurn('Start', 'Before', 'Chain', 'After'), feeds('Model', 'Limited Model'), feeds('Limited Model', 'Chain')],
+  );
+  expect(Object.keys(warningsIn(execution)).sort()).toEqual(['After', 'Before']);
+});
