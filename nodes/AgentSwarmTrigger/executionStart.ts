@@ -57,7 +57,10 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   checkExecutionStart(context);
   if (isVersion3(context)) requestOutput(context);
   // Nothing would ever stop the renewal of the leases.
-  if (!canFollowExecution(context)) return items;
+  if (!canFollowExecution(context)) {
+    await watchPaidNodes(context, undefined, items);
+    return items;
+  }
   keepConnections(context);
   takeOwnNodes(context);
   registerCaller(context);

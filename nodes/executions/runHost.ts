@@ -92,7 +92,10 @@ async function readExecutionEnd(
   const { record } = saved;
   const end = endOfSaved(execution, saved);
   if (!end || !record) return end;
-  return { ...end, readUnmetered: () => readUnmeteredAfterWait(context, execution, record) };
+  return {
+    ...end,
+    readUnmetered: (key) => readUnmeteredAfterWait(context, execution, record, key),
+  };
 }
 
 function endOfSaved(execution: string, saved: SavedExecution): ExecutionEnd | undefined {

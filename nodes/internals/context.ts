@@ -34,7 +34,7 @@ interface AdditionalData {
     /** The workflow as this execution runs it. */
     readonly workflowData?: IWorkflowBase;
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
-    addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => void): void;
+    addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;
   };
   /** In a sub-workflow: the mode of the outermost execution. */

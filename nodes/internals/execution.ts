@@ -22,6 +22,11 @@ export function afterExecution(context: object, handler: (run: IRun) => Promise<
   additionalData(context).hooks?.addHandler?.('workflowExecuteAfter', handler);
 }
 
+/** n8n calls the handler when a run of a node starts. It awaits the handler, except for sub-nodes. */
+export function beforeNode(context: object, handler: (node: string) => Promise<void>): void {
+  additionalData(context).hooks?.addHandler?.('nodeExecuteBefore', handler);
+}
+
 /** n8n calls the handler when it has recorded a run of a node. It awaits the handler, except for sub-nodes. */
 export function afterNode(context: object, handler: (node: string) => Promise<void>): void {
   additionalData(context).hooks?.addHandler?.('nodeExecuteAfter', handler);

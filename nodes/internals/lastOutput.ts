@@ -66,11 +66,7 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
   if (!plan) return undefined;
   const { runData, lastNodeExecuted } = record.resultData;
   const starts = runData[plan.trigger]?.[0]?.data?.main?.[0] ?? [];
-  // Sub-nodes and tools have no main output.
-  const runs = Object.entries(runData)
-    .flatMap(([node, tasks]) => tasks.map((task, index) => ({ node, index, task })))
-    .filter(({ task }) => task?.data?.main)
-    .sort(byStart);
+  const runs = mainRunsOf(record);
   const finalItems = finalItemsOf(runs, plan);
   if (starts.length === 1) {
     const items = runs.filter(({ node }) => node === lastNodeExecuted).flatMap(finalItems);
@@ -88,6 +84,31 @@ export function lastOutputs(record: IRunExecutionData): LastOutput[] | undefined
     return { start, items: items.every((one) => origins.get(one)?.size === 1) ? items : undefined };
   });
 }
+
+/**
+ * The indexes of the trigger's items that some main nodes have worked on, in failed runs too.
+ *
+ * @returns undefined when the record has no run of these nodes
+ */
+export function startItemsHandledBy(
+  record: IRunExecutionData,
+  trigger: string,
+  nodes: readonly string[],
+): Origins | undefined {
+  const starts = record.resultData.runData[trigger]?.[0]?.data?.main?.[0] ?? [];
+  const { handled } = traceOrigins(mainRunsOf(record, nodes), trigger, new Set(starts.keys()));
+  const found = [...handled].flatMap(([{ node }, origins]) =>
+    nodes.includes(node) ? origins : [],
+  );
+  return found.length > 0 ? union(found) : undefined;
+}
+
+/** Sub-nodes, tools and failed runs have no main output. @param also nodes whose failed runs are wanted */
+const mainRunsOf = ({ resultData }: IRunExecutionData, also: readonly string[] = []): NodeRun[] =>
+  Object.entries(resultData.runData)
+    .flatMap(([node, tasks]) => tasks.map((task, index) => ({ node, index, task })))
+    .filter(({ node, task }) => task?.data?.main ?? (task && also.includes(node)))
+    .sort(byStart);
 
 /** `executionIndex` alone does not do: it starts again after a Wait node. */
 const byStart = ({ task: one }: NodeRun, { task: other }: NodeRun): number =>

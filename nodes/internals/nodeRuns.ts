@@ -8,6 +8,7 @@ import {
 } from 'n8n-workflow';
 
 import { undeclared } from './context';
+import { runningWorkflow } from './execution';
 import { nodesOfWorkflow } from './workflowNodes';
 
 /* Reads from the record of an execution which nodes have run, for which node, and which sub-workflows they started. */
@@ -20,10 +21,15 @@ export interface WorkflowGraph {
   readonly connections: IConnections;
 }
 
-export const graphOf = (context: object): WorkflowGraph => ({
-  nodes: nodesOfWorkflow(context),
-  connections: undeclared(context).workflow?.connectionsBySourceNode ?? {},
-});
+/** The workflow that is running. */
+export function graphOf(context: object): WorkflowGraph {
+  const nodes = nodesOfWorkflow(context);
+  const stored = runningWorkflow(context);
+  return {
+    nodes: nodes.length > 0 ? nodes : (stored?.nodes ?? []),
+    connections: undeclared(context).workflow?.connectionsBySourceNode ?? stored?.connections ?? {},
+  };
+}
 
 export const recordOf = (context: object): IRunExecutionData | undefined =>
   undeclared(context).runExecutionData;

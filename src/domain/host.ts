@@ -68,7 +68,7 @@ export type Readiness = 'ready' | 'not_ready' | 'foreign';
 /** The end of an execution after a Wait node. */
 export type SavedEnd = ExecutionEnd & {
   /** Finds the paid nodes that ran unmetered after the Wait node. Absent when the host has no record of the execution. */
-  readonly readUnmetered?: () => Promise<UnmeteredChange | undefined>;
+  readonly readUnmetered?: (taskKey: string) => Promise<UnmeteredChange | undefined>;
 };
 
 /** Starts workflows: n8n, or a stand-in in benchmarks. */

@@ -125,7 +125,7 @@ export class WaitingTasks extends Sweeper {
       const token = tokenOf(queueId, { key, fence }, fingerprint);
       // Before the end, from which the callback and the result of a group are built.
       const unmetered = end?.readUnmetered
-        ? await end.readUnmetered()
+        ? await end.readUnmetered(key)
         : expected?.fence === fence && expected;
       if (unmetered) await recordUnmetered((operation) => operation(redis), [token], unmetered);
       if (!end) endUnknown(key, execution);

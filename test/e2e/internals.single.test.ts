@@ -156,6 +156,41 @@ test('a model whose retries cannot be throttled is reported, and its budget stil
   await reported('onFailedAttempt');
 });
 
+test.each<[InternalId, string, string]>([
+  ['node_types', 'workflow.nodeTypes', 'Model'],
+  ['sub_executions', 'a sub-workflow cannot be observed', 'Called by sub_executions / Model'],
+])(
+  'without %s, the workflow runs, and its unmetered nodes are named and warn of the budget',
+  async (internal, text, name) => {
+    const paid = [
+      { ...node().chain(), parameters: { promptType: 'define', text: 'Hi' } },
+      node().model(openAi),
+    ];
+    const feeds = { from: 'Model', to: 'Chain', as: 'ai_languageModel' } as const;
+    const create = (title: string, nodes: NodeDraft[]) => {
+      const links = [
+        ...inTurn(...namesOf(nodes.slice(0, 2))),
+        ...(nodes.length > 2 ? [feeds] : []),
+      ];
+      return publish(world.n8n, draft(title, nodes, links));
+    };
+    const calls = internal === 'sub_executions';
+    const rest = calls
+      ? [node().call((await create(`Called by ${internal}`, [node().called(), ...paid])).id)]
+      : paid;
+    const trigger = node().trigger(internal, { budget: { maxCostPerTask: 5 } });
+    const { id: workflowId } = await create(`without ${internal}`, [trigger, ...rest]);
+    await world.plain.publish(internal, { task_id: internal, intent: 'ask' });
+    const task = await tasks.inState(internal, 'done');
+    expect(Object.keys(JSON.parse(task.used_unmetered ?? '{}') as object)).toEqual([name]);
+    const [execution] = await world.n8n.api.recorded(1, { workflowId, status: 'success' });
+    expect(execution?.data?.resultData.runData[calls ? 'Call' : 'Model']?.[0]?.hints).toMatchObject(
+      [{ message: expect.stringContaining('The budget does not apply') }],
+    );
+    await reported(text);
+  },
+);
+
 test("an n8n that does not call the trigger's execute method is reported", async () => {
   const nodes = [node().trigger('skipped'), node().effect()];
   await publish(world.n8n, draft('without trigger_execute', nodes, inTurn(...namesOf(nodes))));

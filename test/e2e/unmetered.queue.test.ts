@@ -17,11 +17,21 @@ const UNSAVED = { saveDataSuccessExecution: 'none', saveDataErrorExecution: 'all
 const BUDGET = { budget: { maxCostPerTask: 5 } };
 const MODEL = { __rl: true, mode: 'id', value: 'gpt-5-mini' };
 
-const named = (name: string, node: NodeDraft, more: Partial<NodeDraft> = {}) => ({ ...node, name, ...more });
+const named = (name: string, node: NodeDraft, more: Partial<NodeDraft> = {}) => ({
+  ...node,
+  name,
+  ...more,
+});
 
 /** OpenAI's "Message a Model". */
 const vendor = (name: string) =>
-  aiNode(name, 'openAi', 1.8, { modelId: MODEL, messages: { values: [{ content: 'Hi' }] }, options: {} }, { openAiApi: world.openAi });
+  aiNode(
+    name,
+    'openAi',
+    1.8,
+    { modelId: MODEL, messages: { values: [{ content: 'Hi' }] }, options: {} },
+    { openAiApi: world.openAi },
+  );
 
 const request = () => ({
   method: 'POST',
@@ -39,9 +49,14 @@ const http = (name: string, type = 'httpRequest'): NodeDraft => ({
   parameters: request(),
   credentials: { openAiApi: world.openAi },
 });
-const chain = (name: string) => aiNode(name, 'chainLlm', 1.7, { promptType: 'define', text: 'Hi', batching: {} });
+const chain = (name: string) =>
+  aiNode(name, 'chainLlm', 1.7, { promptType: 'define', text: 'Hi', batching: {} });
 const model = (name: string) => named(name, world.node.model(world.openAi));
-const feeds = (from: string, to: string, as: Link['as'] = 'ai_languageModel'): Link => ({ from, to, as });
+const feeds = (from: string, to: string, as: Link['as'] = 'ai_languageModel'): Link => ({
+  from,
+  to,
+  as,
+});
 const progress = () => world.node.task('Progress', 'reportProgress', { message: 'busy' });
 /** Output 0 is never taken. */
 const never = () => world.node.when('Never?', 'a', 'b');
@@ -63,7 +78,12 @@ const sub = (name: string, path: NodeDraft[], more: More = {}) =>
   published(name, [world.node.called(), ...path], { settings: UNSAVED, ...more });
 
 /** Publishes a workflow with the trigger, and sends it a task. */
-async function sendTo(queue: string, form: object, path: NodeDraft[], more: More & { version?: number } = {}) {
+async function sendTo(
+  queue: string,
+  form: object,
+  path: NodeDraft[],
+  more: More & { version?: number } = {},
+) {
   const trigger = world.node.trigger(queue, { retries: { maxAttempts: 1 }, ...form });
   const typeVersion = more.version ?? trigger.typeVersion;
   const workflowId = await published(queue, [{ ...trigger, typeVersion }, ...path], more);
@@ -104,113 +124,223 @@ async function resume(name: string): Promise<void> {
   await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
 }
 
-test.concurrent('before version 3, the paid nodes that ran are named and warn of the budget, and no others', async () => {
-  const { node } = world;
-  const always = node.when('', 'a', 'a').parameters.conditions;
-  const selector = aiNode('Selector', 'modelSelector', 1, { rules: { rule: [{ modelIndex: 1, conditions: always }] } });
-  const path = [vendor('Vendor'), chain('Limited'), chain('Selected'), chain('Plain'), agentRoot(), http('HTTP')];
-  path.push(named('Off', vendor(''), { disabled: true }), node.effect('old'), never(), vendor('Skipped'));
-  const task = await sendTo('old', {}, path, {
-    version: 2.1,
-    nodes: [
-      ...[node.limitedModel('old', BUDGET), node.limitedModel('old', {}, 'Second Limit'), selector],
-      ...[model('Shared'), model('Below'), http('Tool', 'httpRequestTool')],
-    ],
-    links: [
-      ...[feeds('Shared', 'Limited Model'), feeds('Limited Model', 'Limited'), feeds('Shared', 'Plain')],
-      ...[feeds('Below', 'Selector'), feeds('Selector', 'Second Limit'), feeds('Second Limit', 'Selected')],
-      ...[feeds('Second Limit', 'Root'), feeds('Tool', 'Root', 'ai_tool')],
-    ],
-  });
-  const names = ['HTTP', 'Shared', 'Tool', 'Vendor'];
-  expect(await task.usageWhen()).toMatchObject({ calls: 4, unmetered_nodes: names });
-  const warnings = await task.warnings();
-  expect(Object.keys(warnings).sort()).toEqual(names);
-  expect(warnings.Vendor).toContain('Update "Trigger" to version 3');
-});
+test.concurrent(
+  'before version 3, the paid nodes that ran are named and warn of the budget, and no others',
+  async () => {
+    const { node } = world;
+    const always = node.when('', 'a', 'a').parameters.conditions;
+    const selector = aiNode('Selector', 'modelSelector', 1, {
+      rules: { rule: [{ modelIndex: 1, conditions: always }] },
+    });
+    const path = [
+      vendor('Vendor'),
+      chain('Limited'),
+      chain('Selected'),
+      chain('Plain'),
+      agentRoot(),
+      http('HTTP'),
+    ];
+    path.push(
+      named('Off', vendor(''), { disabled: true }),
+      node.effect('old'),
+      never(),
+      vendor('Skipped'),
+    );
+    const task = await sendTo('old', {}, path, {
+      version: 2.1,
+      nodes: [
+        ...[
+          node.limitedModel('old', BUDGET),
+          node.limitedModel('old', {}, 'Second Limit'),
+          selector,
+        ],
+        ...[model('Shared'), model('Below'), model('Unselected'), http('Tool', 'httpRequestTool')],
+      ],
+      links: [
+        ...[
+          feeds('Shared', 'Limited Model'),
+          feeds('Limited Model', 'Limited'),
+          feeds('Shared', 'Plain'),
+        ],
+        ...[
+          feeds('Below', 'Selector'),
+          { ...feeds('Unselected', 'Selector'), input: 1 },
+          feeds('Selector', 'Second Limit'),
+          feeds('Second Limit', 'Selected'),
+        ],
+        ...[feeds('Second Limit', 'Root'), feeds('Tool', 'Root', 'ai_tool')],
+      ],
+    });
+    const names = ['HTTP', 'Shared', 'Tool', 'Vendor'];
+    expect(await task.usageWhen()).toMatchObject({ calls: 4, unmetered_nodes: names });
+    const warnings = await task.warnings();
+    expect(Object.keys(warnings).sort()).toEqual(names);
+    expect(warnings.Vendor).toContain('Update "Trigger" to version 3');
+  },
+);
 
-test.concurrent('a task that a node ends in mid-execution has the names in its end, and without a budget nothing warns', async () => {
-  const path = [vendor('Vendor'), world.node.task('Complete', 'complete'), world.node.stop()];
-  const task = await sendTo('off', { meterRequests: false }, path);
-  expect(await task.usageWhen()).toEqual({
-    ...{ calls: 0, input_tokens: 0, cached_tokens: 0, output_tokens: 0, cost_usd: null },
-    unmetered_nodes: ['Vendor'],
-  });
-  expect(await task.warnings('error')).toEqual({});
-});
+test.concurrent(
+  'a task that a node ends in mid-execution has the names in its end, and without a budget nothing warns',
+  async () => {
+    const path = [vendor('Vendor'), world.node.task('Complete', 'complete'), world.node.stop()];
+    const task = await sendTo('off', { meterRequests: false }, path);
+    expect(await task.usageWhen()).toEqual({
+      ...{ calls: 0, input_tokens: 0, cached_tokens: 0, output_tokens: 0, cost_usd: null },
+      unmetered_nodes: ['Vendor'],
+    });
+    expect(await task.warnings('error')).toEqual({});
+  },
+);
 
-test.concurrent('nested, failed and unsaved sub-workflows name what ran in them before a node of the package', async () => {
-  const { node } = world;
-  const inner = await sub('Inner', [vendor('Vendor'), never(), vendor('Skipped')], {
-    nodes: [node.stop()],
-    links: [{ from: 'Never?', to: 'Break', output: 1 }],
-  });
-  const call = named('Call', node.call(inner), { onError: 'continueRegularOutput' });
-  const outer = await sub('Outer', [chain('Early'), progress(), chain('Late'), call], {
-    nodes: [model('Before'), model('After')],
-    links: [feeds('Before', 'Early'), feeds('After', 'Late')],
-  });
-  const task = await sendTo('nested', BUDGET, [agentRoot()], {
-    nodes: [model('Model'), node.callTool(outer)],
-    links: [feeds('Model', 'Root'), feeds('Ask', 'Root', 'ai_tool')],
-  });
-  expect(await task.usageWhen()).toMatchObject({ calls: 3, unmetered_nodes: ['Inner / Vendor', 'Outer / Before'] });
-  expect(await task.warnings()).toEqual({ Ask: expect.stringMatching(/"Outer \/ Before".*first in the sub-workflow/) });
-});
+test.concurrent(
+  'nested, failed and unsaved sub-workflows name what ran in them before a node of the package',
+  async () => {
+    const { node } = world;
+    const inner = await sub('Inner', [vendor('Vendor'), never(), vendor('Skipped')], {
+      nodes: [node.stop()],
+      links: [{ from: 'Never?', to: 'Break', output: 1 }],
+    });
+    const call = named('Call', node.call(inner), { onError: 'continueRegularOutput' });
+    const outer = await sub('Outer', [chain('Early'), progress(), chain('Late'), call], {
+      nodes: [model('Before'), model('After')],
+      links: [feeds('Before', 'Early'), feeds('After', 'Late')],
+    });
+    const task = await sendTo('nested', BUDGET, [agentRoot()], {
+      nodes: [model('Model'), node.callTool(outer)],
+      links: [feeds('Model', 'Root'), feeds('Ask', 'Root', 'ai_tool')],
+    });
+    expect(await task.usageWhen()).toMatchObject({
+      calls: 3,
+      unmetered_nodes: ['Inner / Vendor', 'Outer / Before'],
+    });
+    expect(await task.warnings()).toEqual({
+      Ask: expect.stringMatching(/"Outer \/ Before".*first in the sub-workflow/),
+    });
+  },
+);
 
-test.concurrent('a detached sub-workflow names what may run in it, and one that fails the task what has run', async () => {
-  const { node } = world;
-  const detached = node.call(await sub('Detached', [node.wait(), vendor('Later')]));
-  detached.parameters.options = { waitForSubWorkflow: false };
-  const fails = await sub('Fails', [vendor('Vendor'), node.task('End', 'deadLetter', { reason: 'no' })]);
-  const task = await sendTo('detached', {}, [detached, named('Second', node.call(fails))]);
-  expect((await task.usageWhen('dead_lettered'))?.unmetered_nodes).toEqual(['Detached / Later', 'Fails / Vendor']);
-});
+test.concurrent(
+  'a detached sub-workflow names what may run in it, and one that fails the task what has run',
+  async () => {
+    const { node } = world;
+    const detached = node.call(await sub('Detached', [node.wait(), vendor('Later')]));
+    detached.parameters.options = { waitForSubWorkflow: false };
+    const fails = await sub('Fails', [
+      vendor('Vendor'),
+      node.task('End', 'deadLetter', { reason: 'no' }),
+    ]);
+    const task = await sendTo('detached', {}, [detached, named('Second', node.call(fails))]);
+    expect((await task.usageWhen('dead_lettered'))?.unmetered_nodes).toEqual([
+      'Detached / Later',
+      'Fails / Vendor',
+    ]);
+  },
+);
 
-test.concurrent('after a Wait node, the nodes before the next node of the package are named and warn', async () => {
-  const path = [chain('First'), ...waitFor('resumed'), chain('Second'), progress(), chain('Third')];
-  const task = await sendTo('resumed', BUDGET, path, {
-    nodes: [model('Twice'), model('Metered')],
-    links: [feeds('Twice', 'First'), feeds('Twice', 'Second'), feeds('Metered', 'Third')],
-  });
-  expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
-  await resume('resumed');
-  expect(await task.usageWhen()).toMatchObject({ calls: 2, unmetered_nodes: ['Twice'] });
-  expect(await task.warnings()).toEqual({ Twice: expect.stringContaining('right after the node that waits') });
-});
+test.concurrent(
+  'after a Wait node, the nodes before the next node of the package are named and warn',
+  async () => {
+    const path = [
+      chain('First'),
+      ...waitFor('resumed'),
+      chain('Second'),
+      progress(),
+      chain('Third'),
+    ];
+    const task = await sendTo('resumed', BUDGET, path, {
+      nodes: [model('Twice'), model('Metered')],
+      links: [feeds('Twice', 'First'), feeds('Twice', 'Second'), feeds('Metered', 'Third')],
+    });
+    expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
+    await resume('resumed');
+    expect(await task.usageWhen()).toMatchObject({ calls: 2, unmetered_nodes: ['Twice'] });
+    expect(await task.warnings()).toEqual({
+      Twice: expect.stringContaining('right after the node that waits'),
+    });
+  },
+);
 
 test.concurrent.each([
   ['all', ['After all / Vendor', 'Vendor']],
   ['none', ['After none / Skipped', 'After none / Vendor', 'Skipped', 'Vendor']],
-])('without a node of the package after a Wait node, when n8n saves %s executions, the task names %j', async (kept, names) => {
-  const queue = `alone-${kept}`;
-  const settings = { saveDataSuccessExecution: kept };
-  const rest = [vendor('Vendor'), never(), vendor('Skipped')];
-  const call = named('Call', world.node.call(await sub(`After ${kept}`, rest, { settings })), { alwaysOutputData: true });
-  const task = await sendTo(queue, BUDGET, [chain('First'), ...waitFor(queue), call, ...rest], {
-    settings,
-    nodes: [model('Metered')],
-    links: [feeds('Metered', 'First')],
+])(
+  'without a node of the package after a Wait node, when n8n saves %s executions, the task names %j',
+  async (kept, names) => {
+    const queue = `alone-${kept}`;
+    const settings = { saveDataSuccessExecution: kept };
+    const rest = [vendor('Vendor'), never(), vendor('Skipped')];
+    const call = named('Call', world.node.call(await sub(`After ${kept}`, rest, { settings })), {
+      alwaysOutputData: true,
+    });
+    const task = await sendTo(queue, BUDGET, [chain('First'), ...waitFor(queue), call, ...rest], {
+      settings,
+      nodes: [model('Metered')],
+      links: [feeds('Metered', 'First')],
+    });
+    expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
+    await resume(queue);
+    expect(await task.usageWhen()).toMatchObject({ calls: 1, unmetered_nodes: names });
+    if (kept === 'all')
+      expect(await task.warnings()).toEqual({ Trigger: expect.stringContaining('"Vendor"') });
+  },
+);
+
+test.concurrent(
+  'a sub-workflow that waits names its nodes from before the wait at once, and the others at the end',
+  async () => {
+    const id = await sub('Approval', [vendor('Draft'), ...waitFor('approval'), vendor('Send')]);
+    const task = await sendTo('approval', {}, [world.node.call(id)]);
+    expect((await task.usageWhen('waiting'))?.unmetered_nodes).toEqual(['Approval / Draft']);
+    await resume('approval');
+    expect((await task.usageWhen())?.unmetered_nodes).toEqual([
+      'Approval / Draft',
+      'Approval / Send',
+    ]);
+  },
+);
+
+test.concurrent(
+  'without the trigger, a paid node warns of the budget of a Rate-Limited Chat Model',
+  async () => {
+    const limited = world.node.limitedModel('by hand', { budget: { maxCostPerDay: 5 } });
+    const execution = await world.run(
+      [vendor('Before'), chain('Chain'), http('After'), limited, model('Model')],
+      [
+        ...inTurn('Start', 'Before', 'Chain', 'After'),
+        feeds('Model', 'Limited Model'),
+        feeds('Limited Model', 'Chain'),
+      ],
+    );
+    expect(Object.keys(warningsIn(execution)).sort()).toEqual(['After', 'Before']);
+  },
+);
+
+test.concurrent('in a batch, only the tasks whose items reached a paid node name it', async () => {
+  const path = [world.node.when('Paid?', '={{ $json.task_id }}', 'b'), chain('Chain')];
+  const form = { meterRequests: false, batching: { batchSize: 2, batchWaitMs: 60_000 } };
+  const task = await sendTo('batch', form, path, {
+    nodes: [model('Model')],
+    links: [feeds('Model', 'Chain')],
   });
-  expect(await task.usageWhen('waiting')).not.toHaveProperty('unmetered_nodes');
-  await resume(queue);
-  expect(await task.usageWhen()).toMatchObject({ calls: 1, unmetered_nodes: names });
-  if (kept === 'all') expect(await task.warnings()).toEqual({ Trigger: expect.stringContaining('"Vendor"') });
+  await world.plain.publish('batch', { task_id: 'b', intent: 'work' });
+  expect(await task.usageWhen()).toBeUndefined();
+  expect(await world.tasks.named('|batch}:task:b', 'done')).toMatchObject({
+    tasks: '2',
+    used_unmetered: '{"Model":1}',
+  });
 });
 
-test.concurrent('a sub-workflow that waits names its nodes from before the wait at once, and the others at the end', async () => {
-  const id = await sub('Approval', [vendor('Draft'), ...waitFor('approval'), vendor('Send')]);
-  const task = await sendTo('approval', {}, [world.node.call(id)]);
-  expect((await task.usageWhen('waiting'))?.unmetered_nodes).toEqual(['Approval / Draft']);
-  await resume('approval');
-  expect((await task.usageWhen())?.unmetered_nodes).toEqual(['Approval / Draft', 'Approval / Send']);
-});
-
-test.concurrent('without the trigger, a paid node warns of the budget of a Rate-Limited Chat Model', async () => {
-  const limited = world.node.limitedModel('by hand', { budget: { maxCostPerDay: 5 } });
-  const execution = await world.run(
-    [vendor('Before'), chain('Chain'), http('After'), limited, model('Model')],
-    [...inTurn('Start', 'Before', 'Chain', 'After'), feeds('Model', 'Limited Model'), feeds('Limited Model', 'Chain')],
-  );
-  expect(Object.keys(warningsIn(execution)).sort()).toEqual(['After', 'Before']);
-});
+test.concurrent(
+  'a resumed execution whose sub-workflow ends the task names the nodes that nobody could observe',
+  async () => {
+    const ends = await sub('Ends', [world.node.task('Complete', 'complete')]);
+    const task = await sendTo('unobserved', {}, [
+      ...waitFor('unobserved'),
+      vendor('Vendor'),
+      world.node.call(ends),
+    ]);
+    expect(await task.usageWhen('waiting')).toBeUndefined();
+    await resume('unobserved');
+    expect((await task.usageWhen())?.unmetered_nodes).toEqual(['Vendor']);
+  },
+);

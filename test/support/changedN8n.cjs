@@ -22,6 +22,10 @@ function changeCore({ ExecuteContext, SupplyDataContext, TriggerContext, Workflo
   override(WorkflowExecute, 'executeNode', (original, workflow, node, ...rest) => {
     const isSkipped = lacks(workflow, 'trigger_execute') && node.type.endsWith('Trigger');
     const inputData = rest[7];
+    if (lacks(workflow, 'node_types'))
+      Object.defineProperty(workflow, 'nodeTypes', { writable: false });
+    if (lacks(workflow, 'sub_executions'))
+      Object.defineProperty(rest[2], 'executeWorkflow', { writable: false });
     return isSkipped ? { data: inputData.main } : original();
   });
   override(SupplyDataContext, 'getWorkflowDataProxy', function (original) {

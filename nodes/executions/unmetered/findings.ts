@@ -2,10 +2,12 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { dayIn, MAX_UNMETERED, type UnmeteredChange } from '../../../src';
 import type { ExecutionRecord } from '../../internals/executionRecord';
+import { startItemsHandledBy } from '../../internals/lastOutput';
 import { flowIn, graphOf, runsIn } from '../../internals/nodeRuns';
-import { readExecution } from '../../internals/subExecutions';
+import { type ObservedExecution, readExecution } from '../../internals/subExecutions';
 import { coverageIn } from '../meteredRuns';
 import { METERING_PLAN } from '../meteringPlan';
+import { rootsOf } from './paidNodes';
 import {
   labelOf,
   type PaidNodes,
@@ -18,11 +20,18 @@ import {
 /** Name of the findings in the flow context. Only a workflow with paid nodes or sub-workflows has them. */
 export const FINDINGS = 'agentSwarmUnmetered';
 
+export const ALL = '';
+
 /** What is known of the unmetered nodes of an execution. It is plain data in the record, so it survives a Wait node. */
 export interface Findings extends Pick<UnmeteredChange, 'workflow' | 'timeZone'> {
-  /** The names that this execution has added in Redis, and the date of the cost report that has them. */
-  recorded: string[];
+  /** Of an execution with several tasks: its trigger, and the key of each item's task. */
+  readonly batch?: { readonly trigger: string; readonly keys: readonly string[] } | undefined;
+  /** The names that this execution has added in Redis: by task key in a batch, else under `ALL`. */
+  readonly recorded: Record<string, string[]>;
+  /** The date of the cost report that has them. */
   day?: string;
+  /** While it is suspended: the nodes that may run unobserved when it resumes. */
+  ahead?: string[];
   /** By the node that calls them. */
   readonly calls: Record<string, Calls>;
 }
@@ -72,30 +81,66 @@ export async function readUnobserved(
   }
 }
 
-/** What Redis must be told so that it has these names, after which they count as recorded. Undefined for nothing. */
-export function changeTo(findings: Findings, all: readonly string[]): UnmeteredChange | undefined {
-  const { recorded, workflow, timeZone } = findings;
-  const names = [...new Set(all)].sort().slice(0, MAX_UNMETERED);
-  const added = names.filter((name) => !recorded.includes(name));
-  const removed = recorded.filter((name) => !names.includes(name));
-  if (added.length + removed.length === 0) return undefined;
-  findings.recorded = names;
-  return { added, removed, workflow, timeZone, day: (findings.day ??= dayIn(timeZone)) };
+/** A node of the execution, with its name in `usage`, or those of the unmetered nodes in its sub-workflows. */
+export interface Found {
+  readonly node: string;
+  readonly names: readonly string[];
 }
 
-/** For the consumer: what ran unmetered after a Wait node, by the saved record of an execution that has ended. */
+/**
+ * What Redis must be told so that it has these names, after which they count as recorded.
+ *
+ * @param namesAll whether a node of a batch that cannot be traced to its tasks yet is named in all of them
+ * @returns by the keys of `recorded`
+ */
+export function changesTo(
+  findings: Findings,
+  { workflow, record }: ObservedExecution,
+  found: readonly Found[],
+  namesAll: boolean,
+): Map<string, UnmeteredChange> {
+  const { batch, recorded, timeZone } = findings;
+  const traced = found.map(({ node, names }) => ({
+    names,
+    items: batch && startItemsHandledBy(record, batch.trigger, rootsOf(workflow, node)),
+  }));
+  const changes = new Map<string, UnmeteredChange>();
+  for (const [at, key] of (batch?.keys ?? [ALL]).entries()) {
+    const before = recorded[key] ?? [];
+    const own = traced.flatMap(({ names, items }) => {
+      if (items) return items.has(at) ? names : [];
+      return !batch || namesAll ? names : names.filter((name) => before.includes(name));
+    });
+    const names = [...new Set(own)].sort().slice(0, MAX_UNMETERED);
+    const added = names.filter((name) => !before.includes(name));
+    const removed = before.filter((name) => !names.includes(name));
+    if (added.length + removed.length === 0) continue;
+    recorded[key] = names;
+    findings.day ??= dayIn(timeZone);
+    changes.set(key, { added, removed, workflow: findings.workflow, timeZone, day: findings.day });
+  }
+  return changes;
+}
+
+/** For the consumer: what ran unmetered for a task after a Wait node, by the saved record of an execution that has ended. */
 export async function readUnmeteredAfterWait(
   context: ITriggerFunctions,
   execution: string,
   record: ExecutionRecord,
+  taskKey: string,
 ): Promise<UnmeteredChange | undefined> {
   const findings = flowIn(record)[FINDINGS] as Findings | undefined;
   if (!findings) return undefined;
   // The workflow may have been edited while the execution waited.
-  const nodes = paidNodesOf((await readExecution(execution))?.workflow ?? graphOf(context));
+  const workflow = (await readExecution(execution))?.workflow ?? graphOf(context);
+  const nodes = paidNodesOf(workflow);
   await readUnobserved(findings, record, nodes);
-  return changeTo(findings, [
-    ...unmeteredIn(record, nodes).map((name) => labelOf(name)),
-    ...Object.keys(findings.calls).flatMap((caller) => namesBelow(findings, record, caller)),
-  ]);
+  const found = [
+    ...unmeteredIn(record, nodes).map((node) => ({ node, names: [labelOf(node)] })),
+    ...Object.keys(findings.calls).map((node) => ({
+      node,
+      names: namesBelow(findings, record, node),
+    })),
+  ];
+  return changesTo(findings, { workflow, record }, found, true).get(findings.batch ? taskKey : ALL);
 }

@@ -76,12 +76,25 @@ export const callsWorkflow = (node: INode): boolean =>
 const OWN_TYPE = /\.(?:agentSwarm|runInParallel|rateLimitedChatModel)(?:Tool)?$/;
 export const isOwn = ({ type, disabled }: INode): boolean => OWN_TYPE.test(type) && !disabled;
 
+const ENDING = ['complete', 'deadLetter', 'fail', 'fanOut', 'handOff', 'retryLater'];
+
+/** Whether a node of this package ends the attempt, after which the consumer no longer follows the execution. */
+export const endsTask = ({ parameters }: INode): boolean =>
+  ENDING.includes(parameters.operation as string);
+
 /** The nodes that a node's outputs lead to: its main outputs, or else those of a sub-node. */
 function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean): string[] {
   return Object.entries(connections[node] ?? {})
     .filter(([type]) => (type === 'main') === isMain)
     .flatMap(([, outputs]) => outputs.flatMap((targets) => targets ?? []))
     .map((target) => target.node);
+}
+
+/** The main nodes for which a node works: itself, unless it is a sub-node. */
+export function rootsOf(workflow: WorkflowGraph, node: string): string[] {
+  const all = new Set([node]);
+  for (const name of all) for (const target of targetsOf(workflow, name, false)) all.add(target);
+  return [...all].filter((name) => targetsOf(workflow, name, false).length === 0);
 }
 
 /** The enabled sub-nodes of a node at any depth, without the models below a Rate-Limited Chat Model. */

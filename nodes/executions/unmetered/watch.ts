@@ -8,17 +8,26 @@ import type {
 import {
   expectUnmetered,
   isTimeZone,
+  MAX_UNMETERED,
   type LiveToken,
   recordUnmetered,
   type RedisSettings,
+  type UnmeteredChange,
   UTC,
   withRedis,
   type WithRedis,
   withTimeout,
 } from '../../../src';
-import { afterNode, canFollowExecution, executionKey, isTest } from '../../internals/execution';
+import {
+  afterNode,
+  beforeNode,
+  canFollowExecution,
+  executionKey,
+  isTest,
+} from '../../internals/execution';
 import {
   callerIn,
+  callersOf,
   type ExecutionRecord,
   firstCallerOf,
   flowContextOf,
@@ -34,19 +43,22 @@ import {
 import { parentContext } from '../../internals/subNode';
 import { redisCredential, redisOf } from '../../shared/credentials';
 import { isVersion3 } from '../../shared/versions';
-import { deliveryOf, isStartedByTask, liveTokenOf } from '../deliveryFinder';
+import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
+import { fatalErrorOf } from '../failExecution';
 import { planOf } from '../meteringPlan';
 import {
   addNames,
+  ALL,
   callsOf,
-  changeTo,
+  changesTo,
   FINDINGS,
   type Findings,
+  type Found,
   namesBelow,
   readUnobserved,
 } from './findings';
-import { isOwn, isPaid, reachableNodes } from './paidNodes';
+import { endsTask, isModel, isOwn, isPaid, reachableNodes } from './paidNodes';
 import { labelOf, type PaidNodes, paidNodesOf, SavedCalls, unmeteredIn } from './paidRuns';
 import {
   declaresBudget,
@@ -84,10 +96,22 @@ export async function watchPaidNodes(
   items?: readonly INodeExecutionData[],
 ): Promise<void> {
   const record = recordOf(context);
-  if (!record?.resultData?.runData || !canFollowExecution(context)) return;
-  if (!watches.has(record)) watches.set(record, startWatch(context, record, items));
+  if (!record?.resultData?.runData) return;
+  if (!watches.has(record) || (!watches.get(record) && endsCaller(context))) {
+    watches.set(record, startWatch(context, record, items));
+  }
   await watches.get(record)?.join(context, redis);
 }
+
+/** Whether this node of a sub-workflow ends the task of its caller. */
+const endsCaller = (context: Context): boolean =>
+  context.getMode() === 'integrated' && endsTask(context.getNode());
+
+const tasksIn = (items: readonly INodeExecutionData[]): LiveToken[] =>
+  items.flatMap(({ json }) => {
+    const delivery = deliveryOf(json);
+    return (delivery && liveTokenOf(delivery)) || [];
+  });
 
 function startWatch(
   context: Context,
@@ -97,16 +121,18 @@ function startWatch(
   const workflow = { ...graphOf(context), name: context.getWorkflow().name };
   const nodes = paidNodesOf(workflow);
   const flow = flowContextOf(context);
-  if (!flow || nodes.paid.length + nodes.callers.length === 0) return undefined;
+  if (!flow || (nodes.paid.length + nodes.callers.length === 0 && !endsCaller(context)))
+    return undefined;
   const main = parentContext(context);
   const mode = context.getMode();
   // n8n before 2.5 does not tell a sub-workflow which trigger started its caller.
   const isUnknown = mode === 'integrated' && !context.getExecutionContext?.()?.triggerNode;
   const hasTasks =
     items !== undefined || (mode !== 'error' && (isUnknown || isStartedByTask(main)));
-  const trigger = workflow.nodes.find(
+  const triggers = workflow.nodes.filter(
     ({ type, disabled }) => type.endsWith('.agentSwarmTrigger') && !disabled,
   );
+  const trigger = triggers.find(({ name }) => name === startNode(main).name) ?? triggers[0];
   if (!hasTasks && nodes.limiters.length === 0) return undefined;
   // A test is not metered, which says nothing about the published workflow.
   const isMeteredLater =
@@ -117,16 +143,17 @@ function startWatch(
   const findings = (flow[FINDINGS] ??= {
     workflow: { id: context.getWorkflow().id ?? '', name: workflow.name ?? '' },
     timeZone: isTimeZone(timeZone) ? timeZone : UTC,
-    recorded: [],
+    batch:
+      items && items.length > 1
+        ? { trigger: context.getNode().name, keys: tasksIn(items).map(({ key }) => key) }
+        : undefined,
+    recorded: {},
     calls: {},
   } satisfies Findings) as Findings;
   const readTasks = async (): Promise<LiveToken[]> => {
     if (!hasTasks) return [];
     const first = mode === 'integrated' ? await firstCallerOf(main) : callerIn('', record);
-    const deliveries = (items ?? first?.startItems() ?? []).flatMap(
-      ({ json }) => deliveryOf(json) ?? [],
-    );
-    return deliveries.flatMap((delivery) => liveTokenOf(delivery) ?? []);
+    return tasksIn(items ?? first?.startItems() ?? []);
   };
   const start: Place = items ? 'observed' : mode === 'integrated' ? 'sub_workflow' : 'after_wait';
   return new Watch(context, { workflow, record, nodes, findings, trigger, start, readTasks });
@@ -149,6 +176,11 @@ class Watch {
   private readonly ranBefore: readonly string[];
   private readonly observesCalls: boolean;
   private warned: readonly string[] = [];
+  /** A paid main node that is certain to run unmetered. If the execution is stopped or crashes, n8n records no run of it. */
+  private inProgress: string | undefined;
+  /** The names of nodes that nobody will be able to observe. */
+  private readonly unobservable: string[] = [];
+  private hasEndedTask = false;
   private hasBudget: boolean;
   private readRedis: (() => Promise<RedisSettings>) | undefined;
   private tasks: Promise<LiveToken[]> | undefined;
@@ -162,11 +194,17 @@ class Watch {
   ) {
     const { workflow, record, nodes, findings, trigger } = watched;
     this.hasBudget = plansBudget(planOf(context)) || declaresBudget(workflow.nodes);
-    this.ranBefore = unmeteredIn(record, nodes).filter((name) => !findings.recorded.includes(name));
+    const recorded = Object.values(findings.recorded).flat();
+    this.ranBefore = unmeteredIn(record, nodes).filter((name) => !recorded.includes(name));
     // From here on the warnings are about what has run, not about what may.
     if (trigger) withdrawWarning(record, trigger.name);
-    if (findings.recorded.length > 0)
+    delete findings.ahead;
+    if (recorded.length > 0)
       this.warned = [...nodes.paid, ...nodes.callers].map(({ name }) => name);
+    if (!canFollowExecution(context)) {
+      const all = reachableNodes(workflow, { waiting: trigger?.name, next: [] }, false);
+      this.read(async () => this.unobservable.push(...(await new SavedCalls(false).couldRun(all))));
+    }
     this.read(() => readUnobserved(findings, record, nodes));
     this.observesCalls = observeSubExecutions(context, {
       started: (call, execution) => this.started(call, execution),
@@ -185,18 +223,41 @@ class Watch {
       this.readRedis ??= async () => await (settings ??= redisOf(context));
     }
     const key = executionKey(context) ?? {};
-    if (!this.joined.has(key)) {
-      this.joined.add(key);
-      const isWatched = recordOf(context) === this.watched.record;
-      afterNode(context, async (node) => {
-        if (isWatched) this.ran(node);
-        await this.update(false);
-        if (isWatched && this.watched.record.waitTill)
-          await this.suspending().catch(() => undefined);
+    if (!this.joined.has(key)) this.follow(context);
+    this.joined.add(key);
+    this.hasEndedTask ||= endsTask(context.getNode());
+    if (this.watched.start === 'sub_workflow' && endsCaller(context)) {
+      // No watch covers the callers, so they were resumed, and n8n has not saved what has run in them since.
+      this.read(async () => {
+        for await (const { flow } of callersOf(parentContext(context))) {
+          this.unobservable.push(...((flow[FINDINGS] as Findings | undefined)?.ahead ?? []));
+        }
       });
-      beforeExecutionEnd(context, () => this.update(true));
     }
     await this.update(true);
+  }
+
+  private follow(context: Context): void {
+    const { record, nodes, findings } = this.watched;
+    const isWatched = recordOf(context) === record;
+    afterNode(context, async (node) => {
+      if (isWatched) this.ran(node);
+      if (isWatched && record.waitTill) this.read(() => this.suspending());
+      await this.update(false);
+    });
+    beforeExecutionEnd(context, async () => {
+      await this.update(true);
+      // n8n keeps the record of a suspended execution in memory.
+      if (isWatched) watches.delete(record);
+    });
+    if (!isWatched || planOf(context) || findings.batch) return;
+    beforeNode(context, async (node) => {
+      const isPaidMain = nodes.paid.some((one) => one.name === node && !isModel(one));
+      // After a fatal error the next node does not start.
+      if (!isPaidMain || fatalErrorOf(context)) return;
+      this.inProgress = node;
+      await this.update(false);
+    });
   }
 
   private started(call: SubExecution, execution: ObservedExecution): void {
@@ -221,6 +282,7 @@ class Watch {
     } else {
       const names = this.namesIn(call);
       this.running.delete(call);
+      watches.delete(execution.record);
       if (!execution.record.waitTill) addNames(calls, names, run);
       else calls.unread.push({ ...ids, names, pending: pendingNodes(execution.record) });
     }
@@ -228,6 +290,7 @@ class Watch {
 
   private ran(node: string): void {
     const { findings, record, nodes } = this.watched;
+    if (node === this.inProgress) this.inProgress = undefined;
     if (!nodes.callers.some(({ name }) => name === node)) return;
     if (this.observesCalls) callsOf(findings, node).runs = runsIn(record, node).length;
     else this.read(() => readUnobserved(findings, record, nodes));
@@ -238,18 +301,15 @@ class Watch {
     return sub ? unmeteredIn(sub.record, sub.nodes).map((name) => labelOf(name, sub.workflow)) : [];
   }
 
-  /** @param awaitsEarlier whether to wait also for a write that an earlier update has started */
-  private async update(awaitsEarlier: boolean): Promise<void> {
+  /** @param mayEndTask whether Redis must have all names afterwards, also those that an earlier update is writing */
+  private async update(mayEndTask: boolean): Promise<void> {
     await this.reads;
     try {
-      const names = this.compare();
-      const change = this.readRedis && changeTo(this.watched.findings, names);
-      if (change) {
-        this.write(async (redis, tasks) => {
-          if (await recordUnmetered(redis, tasks, change)) this.hasBudget = true;
-        });
-      }
-      if (!this.writes || !(change || awaitsEarlier)) return;
+      const found = this.compare();
+      const changes =
+        this.readRedis && changesTo(this.watched.findings, this.watched, found, mayEndTask);
+      if (changes?.size) this.write((redis, tasks) => this.send(redis, tasks, changes));
+      if (!this.writes || !(changes?.size || mayEndTask)) return;
       await withTimeout(WRITE_WAIT_MS, this.writes, () => new Error('Redis is unavailable'));
       // The write may have found an inherited budget.
       this.compare();
@@ -258,8 +318,23 @@ class Watch {
     }
   }
 
-  /** Brings the warnings up to date. @returns the names of all unmetered nodes */
-  private compare(): string[] {
+  private async send(
+    redis: WithRedis,
+    tasks: LiveToken[],
+    changes: Map<string, UnmeteredChange>,
+  ): Promise<void> {
+    const writes = [...changes].map(([key, change]) =>
+      recordUnmetered(
+        redis,
+        key === ALL ? tasks : tasks.filter((task) => task.key === key),
+        change,
+      ),
+    );
+    if ((await Promise.all(writes)).includes(true)) this.hasBudget = true;
+  }
+
+  /** Finds the unmetered nodes, and brings the warnings up to date. */
+  private compare(): Found[] {
     const { workflow, record, nodes, findings, trigger, start } = this.watched;
     const own = unmeteredIn(record, nodes);
     const running = [...this.running.keys()];
@@ -268,54 +343,67 @@ class Watch {
       ...running.map(({ caller }) => caller),
     ]);
     const below = [...callers]
-      .map((caller) => ({
-        caller,
+      .map((node) => ({
+        node,
         names: [
-          ...namesBelow(findings, record, caller),
-          ...running.flatMap((call) => (call.caller === caller ? this.namesIn(call) : [])),
+          ...namesBelow(findings, record, node),
+          ...running.flatMap((call) => (call.caller === node ? this.namesIn(call) : [])),
         ],
       }))
       .filter(({ names }) => names.length > 0);
-    const affected = [...own, ...below.map(({ caller }) => caller)];
+    const affected = [...own, ...below.map(({ node }) => node)];
     for (const node of this.warned) if (!affected.includes(node)) withdrawWarning(record, node);
     if (this.hasBudget) {
       this.warned = affected;
       const remedy = (place: Place) => remedyFor(place, planOf(this.context), trigger);
-      for (const node of own)
+      for (const node of own) {
         warn(record, node, undefined, remedy(this.ranBefore.includes(node) ? start : 'observed'));
-      for (const { caller, names } of below) warn(record, caller, names, remedy('sub_workflow'));
+      }
+      for (const { node, names } of below) warn(record, node, names, remedy('sub_workflow'));
     }
     const within = start === 'sub_workflow' ? workflow : undefined;
-    return [...own.map((name) => labelOf(name, within)), ...below.flatMap(({ names }) => names)];
+    if (this.inProgress !== undefined) own.push(this.inProgress);
+    return [
+      ...own.map((node) => ({ node, names: [labelOf(node, within)] })),
+      ...below,
+      ...(this.unobservable.length > 0
+        ? [{ node: trigger?.name ?? '', names: this.unobservable }]
+        : []),
+    ];
   }
 
   /** Nothing observes the nodes that run between the resume and the next node of this package. */
   private async suspending(): Promise<void> {
     const { workflow, record, findings, trigger } = this.watched;
     const pending = pendingNodes(record);
-    if (!trigger || workflow.nodes.some((node) => node.name === pending.waiting && isOwn(node)))
-      return;
+    const isOwnWait = workflow.nodes.some((node) => node.name === pending.waiting && isOwn(node));
+    if (!trigger || isOwnWait) return;
     const plan = planOf(this.context);
     const ahead = reachableNodes(workflow, pending, true);
     const paid = ahead.filter(isPaid).map(({ name }) => name);
-    // n8n discards this run of the waiting node, so the warning is shown on the trigger.
-    if (this.hasBudget && paid.length > 0)
+    findings.ahead = paid.map((name) => labelOf(name));
+    if (this.hasBudget && paid.length > 0) {
+      // n8n discards this run of the waiting node, so the warning is shown on the trigger.
       warn(record, trigger.name, paid, remedyFor('after_wait', plan, trigger));
-    if (!Object.values(deletedExecutions(this.context)).includes(true)) return;
+    }
+    // Normally the consumer reads what has run from the saved execution.
+    const { successes, errors } = deletedExecutions(this.context);
+    if (!successes && !errors && !this.hasEndedTask) return;
     const saved = new SavedCalls(plan !== undefined);
     const names = await saved.couldRun(ahead);
     for (const [caller, { unread }] of Object.entries(findings.calls)) {
       for (const call of unread) names.push(...(await saved.ofCall(call, labelOf(caller))));
     }
-    const change = changeTo({ ...findings }, [...findings.recorded, ...names]);
-    if (!change) return;
-    const expected = { ...change, removed: [], day: undefined };
+    if (this.hasEndedTask && !findings.batch) return void this.unobservable.push(...names);
+    if (names.length === 0) return;
+    const added = [...new Set(names)].slice(0, MAX_UNMETERED);
+    const change = { added, removed: [], workflow: findings.workflow, timeZone: findings.timeZone };
     this.write((redis, tasks) =>
-      Promise.all(tasks.map((task) => expectUnmetered(redis, task, expected))),
+      Promise.all(tasks.map((task) => expectUnmetered(redis, task, change))),
     );
   }
 
-  private read(operation: () => Promise<void>): void {
+  private read(operation: () => Promise<unknown>): void {
     this.reads = this.reads.then(operation).catch(() => undefined);
   }
 

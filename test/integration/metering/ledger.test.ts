@@ -6,6 +6,7 @@ import { reserveBudgets } from '../../../src/costs/budgets';
 import { addDays, daysOfMonth, endOf, monthOf } from '../../../src/costs/periods';
 import { dayOf, type PaidCall, recordCosts } from '../../../src/costs/recordCosts';
 import { readBudgets, readCosts } from '../../../src/costs/report';
+import { recordUnmetered } from '../../../src/costs/unmetered';
 import type { DeliveryItem } from '../../../src/domain/host';
 import { DOLLAR } from '../../../src/domain/usage';
 import { BudgetRefusal } from '../../../src/metering/budgetRules';
@@ -112,6 +113,8 @@ test('whatever happens to requests in whatever order, the books match the bill a
       'sweep',
       'report',
       'report again',
+      'run unmetered',
+      'withdraw a name',
     ),
     which: fc.nat(5),
     tokens: fc.integer({ min: 1, max: 40 }),
@@ -141,9 +144,23 @@ test('whatever happens to requests in whatever order, the books match the bill a
       const paid: PaidCall[] = [];
       let hasReported = false;
       const sweep = () => bookAbandonedRequests(withRedisOf(world.redis));
+      /** A name for each execution in which the node ran unmetered, and was not reported later. */
+      const unmetered: string[] = [];
+      const change = (added: string[], removed: string[]) =>
+        recordUnmetered(withRedisOf(world.redis), [task], {
+          added,
+          removed,
+          workflow: payer.workflow,
+          timeZone: 'UTC',
+        });
       for (const { kind, which, tokens } of events) {
         const request = open[which % open.length];
-        if (kind === 'send') {
+        if (kind === 'run unmetered') {
+          unmetered.push(`Node ${which % 3}`);
+          await change(unmetered.slice(-1), []);
+        } else if (kind === 'withdraw a name') {
+          await change([], unmetered.splice(which % (unmetered.length + 1), 1));
+        } else if (kind === 'send') {
           const sent = await send({ [limit]: LIMIT * CENT }, tokens, payer).catch(
             (error: unknown) => {
               if (!(error instanceof BudgetRefusal)) throw error;
@@ -199,6 +216,7 @@ test('whatever happens to requests in whatever order, the books match the bill a
       for (const found of [usage, report.workflows.find(({ id }) => id === name)]) {
         const { calls = 0, cost_usd: cost, is_estimated: isEstimated = false } = found ?? {};
         expect([calls, Math.round((cost ?? 0) * 100), isEstimated]).toEqual(expected);
+        expect(found?.unmetered_nodes ?? []).toEqual([...new Set(unmetered)].sort());
       }
       // A report is booked even above the budget.
       if (!hasReported) expect(bill.cents).toBeLessThanOrEqual(LIMIT);

@@ -78,7 +78,7 @@ test('the editor offers the fields that each operation returns before its first 
   const options = { joinQueue: QUEUE };
   const [group] = await run('task/fanOut', { ...work, childrenFrom: 'list', children, options });
   await completeAll(3);
-  const used = { used_calls: 1, used_list_date: 20261015 };
+  const used = { used_calls: 1, used_list_date: 20261015, used_unmetered: '{"OpenAI":1}' };
   for (const task of await world.keys.tasks()) await world.keys.client.hset(task, used);
   await run('task/get', { ...queue, task: 'key' }, [...dispatched, { key: dead?.key }]);
   await run('group/get', { groupId: group?.group_id });

@@ -351,12 +351,14 @@ test('every answer matches the OpenAPI description', async () => {
 
   const { settled } = await world.consume({});
   await settled(5);
-  for (const task of await world.keys.tasks()) await world.keys.client.hset(task, 'used_calls', 1);
+  const used = { used_calls: 1, used_unmetered: '{"OpenAI":1}' };
+  const usage = { calls: 1, cost_usd: 0, unmetered_nodes: ['OpenAI'] };
+  for (const task of await world.keys.tasks()) await world.keys.client.hset(task, used);
   for (const address of [status_url, `${status_url}x`]) {
     const answer = await fetch(String(address));
     const told = { status: answer.status, json: (await answer.json()) as Answer['json'] };
     expect(isAnswer('/tasks/{address}', 'get', told)).toBe(true);
-    if (answer.ok) expect(told.json).toMatchObject({ usage: { calls: 1, cost_usd: 0 } });
+    if (answer.ok) expect(told.json).toMatchObject({ usage });
   }
 });
 

@@ -44,6 +44,15 @@ test('the failure in the header of a dead letter is JSON of at most 6 KiB, whate
   );
 });
 
+test('a long list of unmetered nodes is cut, so that the failure stays within 6 KiB', () => {
+  const names = Array.from({ length: 20 }, () => '模'.repeat(100));
+  const tokens = { input_tokens: 0, cached_tokens: 0, output_tokens: 0 };
+  const usage = { calls: 0, ...tokens, cost_usd: null, unmetered_nodes: names };
+  const text = failureContext({ ...source, usage });
+  expect(Buffer.byteLength(text)).toBeLessThanOrEqual(6 * 1024);
+  expect(JSON.parse(text)).toMatchObject({ usage: { unmetered_nodes: names.slice(0, 3) } });
+});
+
 test('the dead letter of an invalid message has the same ID when the message is delivered again', () => {
   const again = { ...delivery, tag: { epoch: 2, number: 9 }, redelivered: true };
   const id = deadLetterIdOf(delivery, 'work');

@@ -1,0 +1,91 @@
+import type { INode } from 'n8n-workflow';
+
+import { isPaid, reachableNodes } from '../../../../../nodes/executions/unmetered/paidNodes';
+import { draft, inTurn, type Link } from '../../../../support/workflowNodes';
+
+const AI = '@n8n/n8n-nodes-langchain.';
+const BASE = 'n8n-nodes-base.';
+const nodeOf = (type: string, parameters: object = {}, name = type) =>
+  ({ name, type, parameters }) as INode;
+const post = (url: string, more: object = {}) => ({ method: 'POST', url, ...more });
+const using = (nodeCredentialType: string) => ({
+  authentication: 'predefinedCredentialType',
+  nodeCredentialType,
+});
+const CHAT = 'https://api.openai.com/v1/chat/completions';
+
+test.each<[string, object?]>([
+  [`${AI}lmChatAnthropic`],
+  [`${AI}lmOpenHuggingFaceInference`],
+  [`${AI}embeddingsOpenAi`],
+  [`${AI}rerankerCohere`],
+  [`${AI}openAi`],
+  [`${AI}openAi`, { resource: 'assistant' }],
+  [`${AI}openAi`, { resource: 'audio', operation: 'transcribe' }],
+  [`${AI}googleGeminiTool`, { resource: 'image' }],
+  [`${BASE}perplexityTool`],
+  [`${BASE}mistralAi`],
+  [`${BASE}messageAnAgent`],
+  [`${BASE}httpRequest`, post(CHAT)],
+  [
+    `${BASE}httpRequest`,
+    { requestMethod: 'POST', url: ' HTTPS://API.OPENAI.COM:443/v1/responses' },
+  ],
+  [`${BASE}httpRequest`, post("={{ 'https://api.anthropic.com' + $json.path }}")],
+  [`${BASE}httpRequestTool`, post('=https://{{$json.name}}.openai.azure.com/openai/v1/responses')],
+  [`${AI}toolHttpRequest`, post('={{ $json.url }}', using('groqApi'))],
+])('%s with %j is paid, unless it is disabled', (type, parameters = {}) => {
+  expect(isPaid(nodeOf(type, parameters))).toBe(true);
+  expect(isPaid({ ...nodeOf(type, parameters), disabled: true })).toBe(false);
+});
+
+test.each<[string, object?]>([
+  [`${AI}lmChatOllama`],
+  [`${AI}embeddingsLemonade`],
+  [`${AI}ollamaTool`],
+  [`${AI}modelSelector`],
+  [`${AI}agent`],
+  ['n8n-nodes-other.openAi'],
+  [`${AI}anthropic`, { resource: 'file' }],
+  [`${AI}openAi`, { resource: 'assistant', operation: 'list' }],
+  [`${AI}openAi`, { operation: 'classify' }],
+  [`${AI}googleGemini`, { resource: 'fileSearch' }],
+  [`${AI}googleGemini`, { resource: 'video', operation: 'download' }],
+  [`${BASE}httpRequest`, { url: CHAT }],
+  [`${BASE}httpRequest`, post('https://api.openai.com/v1/files')],
+  [`${BASE}httpRequest`, post('https://api.anthropic.com/v1/messages/count_tokens?beta=true')],
+  [`${BASE}httpRequest`, post(`https://api.openai.com.example.org/?next=${CHAT}`)],
+  [`${BASE}httpRequest`, post('http://gpu:11434/api/chat', using('ollamaApi'))],
+  [
+    `${BASE}httpRequest`,
+    post('https://example.org', { ...using('openAiApi'), authentication: 'none' }),
+  ],
+])('%s with %j is not paid', (type, parameters = {}) => {
+  expect(isPaid(nodeOf(type, parameters))).toBe(false);
+});
+
+test('the nodes that could run are those that are connected, with their sub-nodes, up to a node of the package', () => {
+  const nodes = Object.entries({
+    Start: `${BASE}executeWorkflowTrigger`,
+    Agent: `${AI}agent`,
+    Ask: `${AI}toolWorkflow`,
+    Model: `${AI}lmChatOpenAi`,
+    Chain: `${AI}chainLlm`,
+    Limit: 'n8n-nodes-agent-swarm.rateLimitedChatModel',
+    Limited: `${AI}lmChatOpenAi`,
+    Last: `${AI}openAi`,
+    Unconnected: `${AI}openAi`,
+  }).map(([name, type]) => nodeOf(type, {}, name));
+  const links: Link[] = [
+    ...inTurn('Start', 'Agent', 'Chain', 'Last', 'Agent'),
+    { from: 'Ask', to: 'Agent', as: 'ai_tool' },
+    { from: 'Model', to: 'Agent', as: 'ai_languageModel' },
+    { from: 'Limited', to: 'Limit', as: 'ai_languageModel' },
+    { from: 'Limit', to: 'Chain', as: 'ai_languageModel' },
+  ];
+  const reached = (...more: [{ waiting: string; next: string[] } | undefined, boolean]) =>
+    reachableNodes(draft('', nodes, links), ...more).map(({ name }) => name);
+  expect(reached(undefined, false)).toEqual(['Ask', 'Model', 'Last']);
+  expect(reached(undefined, true)).toEqual(['Ask', 'Model']);
+  expect(reached({ waiting: 'Agent', next: ['Unconnected'] }, true)).toEqual(['Unconnected']);
+});
