@@ -55,15 +55,16 @@ export const wasCalled = (run: ITaskData): boolean => run.inputOverride !== unde
  */
 export function consumerOf(
   record: IRunExecutionData,
-  { source, startTime }: ITaskData,
+  { source, startTime, executionTime }: ITaskData,
   relays: readonly string[],
 ): string | undefined {
   const node = source[0]?.previousNode;
   if (node === undefined || !relays.includes(node)) return node;
-  // `previousNodeRun` does not identify the run of the relay (seen in 2.40), which starts right after that of the model.
-  const next = runsIn(record, node).find((run) => run && run.startTime >= startTime);
+  // `previousNodeRun` does not identify the run of the relay (seen in 2.40). Both runs span the same request, and either may start first.
+  const endTime = startTime + (executionTime || 1);
+  const relayed = runsIn(record, node).findLast((run) => run && run.startTime < endTime);
   const others = relays.filter((relay) => relay !== node);
-  return next ? consumerOf(record, next, others) : node;
+  return relayed ? consumerOf(record, relayed, others) : node;
 }
 
 /** Of a suspended execution: the node that waits, and those that have their input but have not run. */

@@ -115,8 +115,8 @@ test('a Model Selector that serves a limited and a plain consumer names its mode
     ['Limit', []],
     ['Agent', ['+Model']],
   ] as const) {
-    add('Model', requestFor('Selector'));
     add('Selector', requestFor(consumer));
+    add('Model', requestFor('Selector'));
     await emit('nodeExecuteAfter', 'Model');
     expect(changes()).toEqual(expected);
   }
