@@ -35,7 +35,7 @@ export function markMetered(context: Pick<IExecuteFunctions, 'getNode'>): void {
 export function markMeteredByName(context: object, node: string): void {
   countsOf(context, REPORTED_RUNS)[node] = recordedRuns(context, node);
   // Only later runs are compared with this count from now on.
-  delete countsOf(context, METERED_RUNS)[node];
+  countsOf(context, METERED_RUNS)[node] = 0;
 }
 
 /** The first `reported` runs of the node are covered, and `metered` of those that follow. */

@@ -125,7 +125,7 @@ test('a Model Selector that serves a limited and a plain consumer names its mode
 test('a model that could not be supplied, and a tool call that never ran, are not named', async () => {
   const { add, emit } = await start([MODEL, VENDOR]);
   add('Model', { executionStatus: 'error' });
-  add('Vendor', { ...requestFor('Agent'), executionStatus: undefined } as object);
+  add('Vendor', { ...requestFor('Agent'), executionStatus: undefined });
   await emit('workflowExecuteAfter', '');
   expect(changes()).toEqual([]);
 });
