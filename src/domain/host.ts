@@ -65,7 +65,7 @@ export interface WaitingExecution {
  */
 export type Readiness = 'ready' | 'not_ready' | 'foreign';
 
-/** The end of an execution after a Wait node. */
+/** What `RunHost.endOf` may return: the end of an execution after a Wait node. */
 export type SavedEnd = ExecutionEnd & {
   /** Finds the paid nodes that ran unmetered after the Wait node. Absent when the host has no record of the execution. */
   readonly readUnmetered?: (taskKey: string) => Promise<UnmeteredChange | undefined>;
@@ -88,7 +88,7 @@ export interface RunHost {
    * How an execution ended that had stopped at a Wait node; `waiting` until it ends. Undefined when the host will never
    * know. A host without this method knows no such end.
    */
-  endOf?(execution: string): Promise<SavedEnd | undefined>;
+  endOf?(execution: string): Promise<ExecutionEnd | undefined>;
   /** Whether this host's execution of that ID belongs to other work, so that the task runs in another installation. */
   isForeign?(execution: string, taskKey: string): Promise<boolean>;
   /** Asked before `resume`. Without this method every execution counts as ready. */

@@ -104,7 +104,7 @@ export class WaitingTasks extends Sweeper {
       const heartbeat = inPlace?.fence === fence ? inPlace.until : undefined;
       const aliveMs = heartbeat === undefined ? 0 : this.aliveFor(key, heartbeat);
       if (aliveMs > 0) return await this.checkIn(key, aliveMs);
-      const saved = execution
+      const saved: SavedEnd | undefined = execution
         ? await host.endOf?.(execution).catch((error: unknown): SavedEnd => {
             unreadable(execution, error);
             // n8n's database may be unavailable, so it is checked again, ever less often.
