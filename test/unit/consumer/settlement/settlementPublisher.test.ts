@@ -48,7 +48,7 @@ test('a long list of unmetered nodes is cut, so that the failure stays within 6 
   const names = Array.from({ length: 20 }, () => '模'.repeat(100));
   const tokens = { input_tokens: 0, cached_tokens: 0, output_tokens: 0 };
   const usage = { calls: 0, ...tokens, cost_usd: null, unmetered_nodes: names };
-  const text = failureContext({ ...source, usage });
+  const text = failureContext({ ...source, ran: true, usage });
   expect(Buffer.byteLength(text)).toBeLessThanOrEqual(6 * 1024);
   expect(JSON.parse(text)).toMatchObject({ usage: { unmetered_nodes: names.slice(0, 3) } });
 });
