@@ -1,3 +1,5 @@
+import type { AINodeConnectionType } from 'n8n-workflow';
+
 import type { RunningN8n } from './n8n';
 import type { SavedWorkflow, WorkflowDraft } from './n8nRecords';
 import { newestAgent } from './newestAgent';
@@ -16,7 +18,7 @@ export interface Link {
   readonly output?: number;
   /** The index among several inputs of one type, such as the fallback model of an agent. */
   readonly input?: number;
-  readonly as?: 'ai_tool' | 'ai_languageModel' | 'ai_memory' | 'ai_outputParser';
+  readonly as?: AINodeConnectionType;
 }
 
 /** `a -> b -> c` */

@@ -1,0 +1,117 @@
+/**
+ * Whether the trigger meters the LLM requests of unchanged workflows in a real n8n, and what that costs. The log of a mock
+ * provider is the reference. Every missed target is listed in `misses`, and makes the exit code 1.
+ *
+ * - shapes: each kind of workflow runs a plain task, a task that is retried, and a task whose budget is too small.
+ *   `counted_vs_answered` is the requests in `usage` over those that the provider answered. Responses with HTTP 500 count
+ *   on both sides, because they may have been billed; rejections with HTTP 429 count on neither
+ * - beside_limited_model: the same for workflows with Rate-Limited Chat Model
+ * - unmetered_shapes: sub-workflows and resumed executions without a node of the package, which `usage` must name
+ * - not_available: shapes that need a node which this n8n lacks
+ * - cpu: the CPU time that metering adds to an agent execution, in regular mode
+ * - rate_limit: a backlog for "Message a Model" against a provider with a request limit, in regular mode
+ *
+ * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 50 (of cpu)
+ * --control 1 (cpu with neither side metered) --tasks 500 --rpm 240 (of rate_limit) --json (the last line alone)
+ */
+import { n8nVersion } from '../support/programs';
+import { runMain } from '../support/runMain';
+import { BESIDE_LIMITED_MODEL, METERED, SHAPE_WITNESS, UNMETERED } from '../support/shapes';
+import type { Shape } from '../support/shapes';
+import { startSwarmWorld, type OwnSwarmWorld } from '../support/swarmWorld';
+import { measureCpu } from './metering/cpu';
+import { measureRateLimit } from './metering/rateLimit';
+import {
+  measureMetered,
+  measureShapes,
+  measureUnmetered,
+  type MeteredResult,
+  type Mode,
+  type Results,
+  type UnmeteredResult,
+} from './metering/shapes';
+import { machine, readOptions } from './shared/benchmark';
+
+const { say, rounds, control, tasks, rpm, ...lists } = readOptions({
+  ...{ parts: '', modes: '', shapes: '' },
+  ...{ rounds: 50, control: 0, tasks: 500, rpm: 240 },
+});
+
+/** Reads a comma-separated list. An empty one selects everything. */
+function selected<Name extends string>(
+  option: 'parts' | 'modes' | 'shapes',
+  known: readonly Name[],
+): readonly Name[] {
+  const names = lists[option].split(',').flatMap((name) => name.trim() || []) as Name[];
+  const unknown = names.filter((name) => !known.includes(name));
+  if (unknown.length === 0) return names.length > 0 ? names : known;
+  throw new Error(`--${option} has no ${unknown.join(', ')}. Choose from ${known.join(', ')}.`);
+}
+
+/** Each part gets a new n8n, so that the triggers of one do not use the CPU of the next. */
+async function inWorld<T>(mode: Mode, measure: (world: OwnSwarmWorld) => Promise<T>): Promise<T> {
+  const n8n = mode === 'queue' ? { mode, workers: 2 } : { mode: 'single' as const };
+  const world = await startSwarmWorld({ ...n8n, witness: SHAPE_WITNESS });
+  try {
+    return await measure(world);
+  } finally {
+    await world.stop();
+  }
+}
+
+async function measureAllShapes(modes: readonly Mode[], names: readonly string[]) {
+  const pick = (shapes: Record<string, Shape>) =>
+    Object.entries(shapes).filter(([name]) => names.includes(name));
+  const empty = <Result>(): Results<Result> => ({ measured: [], notAvailable: [], broken: [] });
+  const [metered, beside] = [empty<MeteredResult>(), empty<MeteredResult>()];
+  const unmetered = empty<UnmeteredResult>();
+  for (const mode of modes) {
+    await inWorld(mode, async (world) => {
+      const place = { world, mode, say };
+      await measureShapes(place, pick(METERED), measureMetered, metered);
+      await measureShapes(place, pick(BESIDE_LIMITED_MODEL), measureMetered, beside);
+      await measureShapes(place, pick(UNMETERED), measureUnmetered, unmetered);
+    });
+  }
+  const total = (side: 'answered' | 'counted') =>
+    metered.measured.reduce((sum, { requests }) => sum + requests[side], 0);
+  const groups = [metered, beside, unmetered];
+  return {
+    counted_vs_answered: total('counted') / total('answered'),
+    requests: { answered: total('answered'), counted: total('counted') },
+    shapes: metered.measured,
+    beside_limited_model: beside.measured,
+    unmetered_shapes: unmetered.measured,
+    not_available: groups.flatMap(({ notAvailable }) => notAvailable),
+    misses: groups
+      .flatMap(({ measured, broken }) => [...measured, ...broken])
+      .flatMap(({ name, mode, misses }) => misses.map((miss) => `${name} (${mode}): ${miss}`)),
+  };
+}
+
+async function main(): Promise<void> {
+  const parts = selected('parts', ['shapes', 'cpu', 'rate_limit']);
+  const modes = selected('modes', ['regular', 'queue']);
+  const all = { ...METERED, ...BESIDE_LIMITED_MODEL, ...UNMETERED };
+  const names = selected('shapes', Object.keys(all));
+  if (!(rounds >= 2)) throw new Error('--rounds must be at least 2.');
+
+  const shapes = parts.includes('shapes') ? await measureAllShapes(modes, names) : undefined;
+  const cpu = parts.includes('cpu')
+    ? await inWorld('regular', (world) => measureCpu(world, rounds, control === 1))
+    : undefined;
+  const rateLimit = parts.includes('rate_limit')
+    ? await inWorld('regular', (world) => measureRateLimit(world, tasks, rpm))
+    : undefined;
+
+  const misses = [shapes, cpu, rateLimit].flatMap((part) => part?.misses ?? []);
+  const settings = { n8n: n8nVersion(), parts, modes, ...machine() };
+  const result = { bench: 'metering', settings, ...shapes, cpu, rate_limit: rateLimit, misses };
+  // The process exits next, which would cut off a long line on its way into a pipe.
+  await new Promise((flushed) => process.stdout.write(`${JSON.stringify(result)}\n`, flushed));
+  if (misses.length === 0) return;
+  console.error(`Missed targets:\n${misses.map((miss) => `- ${miss}`).join('\n')}`);
+  process.exitCode = 1;
+}
+
+runMain(main);

@@ -1,0 +1,66 @@
+import { cpuMsOf } from '../../support/childProcess';
+import { Flow, startStage, succeeded } from '../../support/shapes';
+import { messageModel } from '../../support/shapes/steps';
+import type { OwnSwarmWorld } from '../../support/swarmWorld';
+import { rounded } from '../shared/benchmark';
+import { endOfTasks, sendTasks, TEXT } from './tasks';
+
+const TARGETS = { rejected_share: 0.02, limit_used: 0.9 };
+const LATENCY_MS = 500;
+const PREFETCH = 50;
+
+/**
+ * A backlog for a workflow that has only the trigger and "Message a Model", and is told no limit. The provider counts as
+ * OpenAI does: a bucket that holds the requests of one minute, is full at first, and refills evenly.
+ */
+export async function measureRateLimit(world: OwnSwarmWorld, tasks: number, perMinute: number) {
+  const stage = await startStage(world, 'backlog', {
+    countsAs: 'openai',
+    requestsPerMinute: perMinute,
+    latencyMs: LATENCY_MS,
+    jitter: 0.5,
+  });
+  const { provider, name: queue } = stage;
+  try {
+    const flow = new Flow(stage, TEXT);
+    messageModel(flow);
+    await flow.publish(flow.node.trigger(queue, { prefetch: PREFETCH }));
+    const keys = Array.from({ length: tasks }, (_, index) => String(index));
+    const [cpuBefore, began] = [await cpuMsOf(world.n8n.pid('main')), Date.now()];
+    await sendTasks(world, queue, keys);
+    const { done, counted } = await endOfTasks(world, queue, keys);
+    const cpuShare = ((await cpuMsOf(world.n8n.pid('main'))) - cpuBefore) / (Date.now() - began);
+
+    const { calls } = provider;
+    const accepted = succeeded(calls);
+    const minutes = ((accepted.at(-1)?.at ?? NaN) - (calls[0]?.at ?? NaN)) / 60_000;
+    const rejected = calls.filter(({ status }) => status === 429).length;
+    const rejectedShare = rejected / calls.length;
+    const limitUsed = accepted.length / (perMinute * (1 + minutes));
+    const misses = [
+      done < tasks && `${done} of ${tasks} tasks are done`,
+      counted !== accepted.length && `${counted} of ${accepted.length} requests were counted`,
+      tasks <= perMinute && 'the tasks fit into the first minute, so the limit was not tested',
+      !(rejectedShare <= TARGETS.rejected_share) && `${rejected} requests were rejected`,
+      !(limitUsed >= TARGETS.limit_used) && `${rounded(limitUsed * 100)} % of the limit was used`,
+    ];
+    return {
+      rejected_share: rounded(rejectedShare, 4),
+      /** Of all that the provider would have accepted from the first request to the last: the full bucket and its refill. */
+      limit_used: rounded(limitUsed, 4),
+      tasks,
+      done,
+      requests: { answered: accepted.length, counted, rejected },
+      seconds: rounded(minutes * 60),
+      /** The shortest time that the limit allows. */
+      least_seconds: rounded((tasks / perMinute - 1) * 60),
+      /** Of one core. Well below 1 when the limit is the bottleneck. */
+      n8n_cpu_share: rounded(cpuShare, 2),
+      targets: TARGETS,
+      settings: { requests_per_minute: perMinute, latency_ms: LATENCY_MS, prefetch: PREFETCH },
+      misses: misses.filter((miss) => miss !== false),
+    };
+  } finally {
+    await provider.stop();
+  }
+}

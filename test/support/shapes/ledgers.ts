@@ -1,0 +1,53 @@
+import type { Call } from '../provider';
+import { costOf } from './mockModels';
+import type { TaskRun } from './publishedShape';
+
+/** The requests of some tasks, according to the provider or to their `usage`. */
+export interface Ledger {
+  readonly requests: number;
+  readonly input_tokens: number;
+  readonly output_tokens: number;
+  readonly cost_usd: number;
+}
+
+const sum = <T>(list: readonly T[], read: (one: T) => number | null | undefined): number =>
+  list.reduce((total, one) => total + (read(one) ?? 0), 0);
+const dollars = (value: number) => Number(value.toFixed(9));
+
+export const succeeded = (calls: readonly Call[]): Call[] =>
+  calls.filter(({ status }) => status === 200);
+
+/**
+ * Every request that the provider received, except those that it rejected with 429. A request that failed with HTTP 500
+ * counts, with no tokens: the package cannot know whether it was billed, so `usage` lists it as unpriced.
+ */
+export function answered(...runs: readonly Pick<TaskRun, 'calls'>[]): Ledger {
+  const calls = runs.flatMap((run) => run.calls).filter(({ status }) => status !== 429);
+  const input = sum(calls, (call) => call.inputTokens);
+  const output = sum(calls, (call) => call.outputTokens);
+  return {
+    requests: calls.length,
+    input_tokens: input,
+    output_tokens: output,
+    cost_usd: dollars(costOf({ input, output })),
+  };
+}
+
+export function counted(...runs: readonly TaskRun[]): Ledger {
+  const usages = runs.flatMap(({ task }) => task.usage ?? []);
+  return {
+    requests: sum(usages, (usage) => usage.calls),
+    input_tokens: sum(usages, (usage) => usage.input_tokens),
+    output_tokens: sum(usages, (usage) => usage.output_tokens),
+    cost_usd: dollars(sum(usages, (usage) => usage.cost_usd)),
+  };
+}
+
+/** The budget that pays for the first successful requests of such a run, and leaves less than the price of one token. */
+export function budgetFor({ calls }: TaskRun, requests: number): number {
+  return dollars(answered({ calls: succeeded(calls).slice(0, requests) }).cost_usd + 1e-6);
+}
+
+export function unmeteredNodes({ task }: TaskRun): readonly string[] {
+  return (task.usage as { unmetered_nodes?: string[] } | undefined)?.unmetered_nodes ?? [];
+}

@@ -1,0 +1,68 @@
+import type { Fault, LlmRequest, Provider, ProviderOptions, ToolCall, Usage } from '../provider';
+
+/**
+ * The usage of every request. It is far from any estimate by the length of a prompt, so equal token counts prove that the
+ * reported usage was read. It is also below the 16,384 tokens that a budget reserves, so parallel requests cannot overspend.
+ */
+const USAGE: Usage = { input: 10_000, output: 100 };
+/** Dollars per million tokens. */
+export const PRICES = { input: 10, output: 10 };
+
+export const costOf = ({ input, output }: Usage): number =>
+  (input * PRICES.input + output * PRICES.output) / 1e6;
+
+export interface Behaviour {
+  readonly answer?: string | ((request: LlmRequest) => string);
+  readonly fault?: Fault;
+}
+
+/** The tool through which an agent returns structured output. */
+const OUTPUT_TOOL = 'format_final_json_response';
+
+/** Calls the first tool once, with a sum for each argument. */
+function oneToolCall({ offered, toolResults }: LlmRequest): ToolCall[] {
+  const tool = offered.find(({ name }) => name !== OUTPUT_TOOL);
+  if (!tool || toolResults.length > 0) return [];
+  const names = Object.keys(tool.parameters?.properties ?? {});
+  return [{ name: tool.name, arguments: Object.fromEntries(names.map((one) => [one, '2 + 2'])) }];
+}
+
+export const PROVIDER_OPTIONS: Partial<ProviderOptions> = {
+  gzip: true,
+  usage: () => USAGE,
+  toolCalls: oneToolCall,
+};
+
+/** Gives each node a model of its own at the provider, so that any shapes can be combined in one workflow. */
+export class MockModels {
+  private readonly behaviours = new Map<string, Behaviour>();
+
+  /** @param prefix of the model names */
+  constructor(
+    private readonly provider: Provider,
+    private readonly prefix: string,
+  ) {
+    provider.configure({ answer: (request) => this.answer(request) });
+  }
+
+  /** @returns the name of the model */
+  add(behaviour: Behaviour = {}): string {
+    const name = `${this.prefix}-${this.behaviours.size + 1}`;
+    this.behaviours.set(name, behaviour);
+    const faults = [...this.behaviours].flatMap(([model, { fault }]) =>
+      fault ? [{ ...fault, models: [model] }] : [],
+    );
+    this.provider.configure({ faults });
+    return name;
+  }
+
+  /** The rows of the trigger's field Prices. */
+  get prices(): object[] {
+    return [...this.behaviours.keys()].map((model) => ({ model, ...PRICES }));
+  }
+
+  private answer(request: LlmRequest): string {
+    const { answer = 'It is late.' } = this.behaviours.get(request.model) ?? {};
+    return typeof answer === 'string' ? answer : answer(request);
+  }
+}

@@ -1,0 +1,306 @@
+import { ai, core, type Flow } from './flow';
+import {
+  agent,
+  bareAgent,
+  calculator,
+  chain,
+  chatModel,
+  firstItem,
+  generateImage,
+  httpRequest,
+  insertDocuments,
+  limitedModel,
+  memory,
+  messageModel,
+  packageNode,
+  prompt,
+  rateLimit,
+  searchDocuments,
+  selector,
+  setItem,
+  speakAndTranscribe,
+  suspend,
+  type ModelOptions,
+} from './steps';
+
+/** A kind of workflow that users put behind the trigger. */
+export interface Shape {
+  /** Adds its nodes to the workflow. @throws NotAvailable */
+  build(flow: Flow): unknown;
+  /** The successful requests of a task. It guards against a shape that ends before it has done what it is for. */
+  readonly requests: number;
+  /** The requests that a retry cannot reuse; none by default. */
+  readonly paidAgain?: number;
+  /** The successful requests for which the budget has room; by default all but the last. */
+  readonly withinBudget?: number;
+  /** The nodes that `usage` must name as unmetered. */
+  readonly unmetered?: readonly string[];
+}
+
+const shape = (requests: number, build: Shape['build'], more: Partial<Shape> = {}): Shape => ({
+  requests,
+  build,
+  ...more,
+});
+
+/** One workflow that runs these shapes in turn. */
+export const combine = (...shapes: readonly Shape[]): Shape => ({
+  async build(flow) {
+    for (const one of shapes) await one.build(flow);
+  },
+  requests: shapes.reduce((sum, { requests }) => sum + requests, 0),
+  paidAgain: shapes.reduce((sum, { paidAgain = 0 }) => sum + paidAgain, 0),
+  unmetered: shapes.flatMap(({ unmetered = [] }) => unmetered),
+});
+
+const fenced = (value: object) => `\`\`\`json\n${JSON.stringify(value)}\n\`\`\``;
+const SUM_SCHEMA = { schemaType: 'fromJson', jsonSchemaExample: '{"sum": 4}' };
+const COMPLETIONS: ModelOptions = { vendor: 'completions' };
+
+function subAgent(flow: Flow, version: number, model?: ModelOptions): string {
+  const root = bareAgent(flow, version);
+  chatModel(flow, root, model);
+  const text = "={{ $fromAI('question', '', 'string') }}";
+  const part = ai('Expert', 'agentTool', version, { toolDescription: 'Adds', text, options: {} });
+  const expert = flow.attach(part, root, 'ai_tool');
+  chatModel(flow, expert, model);
+  return expert;
+}
+
+/** The default method, Map Reduce, is left out: LangChain downloads a tokenizer for it, and tests stay on this machine. */
+function summarise(flow: Flow, summarizationMethod: 'stuff' | 'refine'): void {
+  const options = { summarizationMethodAndPrompts: { values: { summarizationMethod } } };
+  chatModel(flow, flow.append(ai('Summary', 'chainSummarization', 2.1, { options })));
+}
+
+async function subWorkflowTool(flow: Flow, build: (inner: Flow) => void): Promise<void> {
+  const root = bareAgent(flow);
+  chatModel(flow, root);
+  flow.attach(flow.node.callTool(await flow.subWorkflow(build)), root, 'ai_tool');
+}
+
+function meteredSubWorkflow(inner: Flow): void {
+  packageNode(inner);
+  chain(inner);
+}
+
+const REPORTED_TOKENS = {
+  inputTokens: '={{ $json.usage.prompt_tokens }}',
+  outputTokens: '={{ $json.usage.completion_tokens }}',
+};
+
+const CHAT_MODELS = {
+  chain: shape(1, (flow) => chain(flow)),
+  agent: shape(2, (flow) => agent(flow)),
+  agent2: shape(2, (flow) => agent(flow, 2.2, COMPLETIONS)),
+  agent1: shape(2, (flow) => agent(flow, 1.9)),
+  agentAnthropic: shape(2, (flow) => agent(flow, undefined, { vendor: 'anthropic' })),
+  agentGemini: shape(2, (flow) => agent(flow, undefined, { vendor: 'gemini' })),
+  agentOpenRouter: shape(2, (flow) => agent(flow, undefined, { vendor: 'openRouter' })),
+  parserAutoFix: shape(3, (flow) => {
+    const root = bareAgent(flow, undefined, { hasOutputParser: true });
+    chatModel(flow, root, { answer: 'four' });
+    calculator(flow, root);
+    memory(flow, root);
+    const parser = ai('Parser', 'outputParserStructured', 1.3, { ...SUM_SCHEMA, autoFix: true });
+    const answer = fenced({ output: { sum: 4 } });
+    chatModel(flow, flow.attach(parser, root, 'ai_outputParser'), { ...COMPLETIONS, answer });
+  }),
+  subAgent: shape(4, (flow) => calculator(flow, subAgent(flow, 3.1))),
+  subAgent2: shape(3, (flow) => subAgent(flow, 2.2, COMPLETIONS)),
+  extractor: shape(1, (flow) => {
+    const root = ai('Extractor', 'informationExtractor', 1.2, { text: flow.text, ...SUM_SCHEMA });
+    chatModel(flow, flow.append(root), { answer: fenced({ sum: 4 }) });
+  }),
+  classifierAutoFix: shape(2, (flow) => {
+    const root = ai('Classifier', 'textClassifier', 1.1, {
+      inputText: flow.text,
+      categories: { categories: [{ category: 'bill' }, { category: 'other' }] },
+      options: { enableAutoFixing: true },
+    });
+    chatModel(flow, flow.append(root), {
+      // The prompt that asks for a fix quotes the first completion.
+      answer: ({ input }) =>
+        input.includes('Completion') ? fenced({ bill: true, other: false }) : 'a bill',
+    });
+  }),
+  sentiment: shape(1, (flow) => {
+    const root = ai('Sentiment', 'sentimentAnalysis', 1.1, { inputText: flow.text });
+    const answer = fenced({ sentiment: 'Positive', strength: 1, confidence: 1 });
+    chatModel(flow, flow.append(root), { answer });
+  }),
+  summary: shape(2, (flow) => {
+    setItem(flow, { first: 'The invoice is late.', second: 'The customer is unhappy.' });
+    summarise(flow, 'refine');
+  }),
+  // The prompt has the delivery token of the item, which differs in each attempt.
+  summaryOfWholeItem: shape(1, (flow) => summarise(flow, 'stuff'), { paidAgain: 1 }),
+  guardrails: shape(2, (flow) => {
+    const check = { value: { threshold: 0.7 } };
+    const root = ai('Guardrails', 'guardrails', 2, {
+      operation: 'classify',
+      text: flow.text,
+      guardrails: { jailbreak: check, nsfw: check },
+    });
+    const answer = JSON.stringify({ confidenceScore: 0, flagged: false });
+    chatModel(flow, flow.append(root), { answer });
+  }),
+  modelSelector: shape(2, (flow) => {
+    const root = bareAgent(flow);
+    calculator(flow, root);
+    selector(flow, root);
+  }),
+  fallbackModel: shape(2, (flow) => {
+    const root = bareAgent(flow, undefined, { needsFallback: true });
+    calculator(flow, root);
+    chatModel(flow, root, { fault: { kind: 'status', status: 500 } });
+    chatModel(flow, root, { input: 1 });
+  }),
+  twoChains: shape(2, (flow) => [chain(flow), chain(flow)]),
+};
+
+const EMBEDDINGS = {
+  insertDocuments: shape(1, insertDocuments),
+  questionAndAnswer: shape(3, (flow) => {
+    insertDocuments(flow);
+    const root = flow.append(ai('Answer', 'chainRetrievalQa', 1.7, prompt(flow)));
+    chatModel(flow, root);
+    const retriever = ai('Retriever', 'retrieverVectorStore', 1);
+    searchDocuments(flow, flow.attach(retriever, root, 'ai_retriever'));
+  }),
+  vectorStoreTool: shape(4, (flow) => {
+    const root = bareAgent(flow);
+    chatModel(flow, root);
+    const part = ai('Lookup', 'toolVectorStore', 1.1, { description: 'Invoices' });
+    const tool = flow.attach(part, root, 'ai_tool');
+    chatModel(flow, tool);
+    searchDocuments(flow, tool);
+  }),
+};
+
+/** A budget lets unpriced images and audio pass, so a request for text follows them. */
+const VENDOR_NODES = {
+  messageOpenAi: shape(1, (flow) => messageModel(flow)),
+  messageOpenAi1: shape(1, (flow) => messageModel(flow, 'openAi1')),
+  messageAnthropic: shape(1, (flow) => messageModel(flow, 'anthropic')),
+  messageGemini: shape(1, (flow) => messageModel(flow, 'gemini')),
+  messageAfter429: shape(1, (flow) => {
+    const fault = { kind: 'status', status: 429, times: 1, retryAfterSeconds: 1 } as const;
+    messageModel(flow, 'openAi', { fault });
+  }),
+  image: shape(2, (flow) => [generateImage(flow), messageModel(flow)], { paidAgain: 1 }),
+  audio: shape(3, (flow) => [speakAndTranscribe(flow), messageModel(flow)], { paidAgain: 2 }),
+};
+
+const HTTP_REQUESTS = {
+  http: shape(1, (flow) => httpRequest(flow)),
+  // HTTP Request starts the requests of all items at once.
+  httpFiveItems: shape(5, (flow) => {
+    setItem(flow, { list: [1, 2, 3, 4, 5] });
+    flow.append(core('Split', 'splitOut', 1, { fieldToSplitOut: 'list' }));
+    httpRequest(flow);
+    firstItem(flow);
+  }),
+  httpWithWaitForCapacity: shape(2, (flow) => {
+    chain(flow);
+    const wait = rateLimit(flow, 'waitForCapacity', { inputTokens: 1000, maxOutputTokens: 100 });
+    httpRequest(flow);
+    const reservation = `={{ $('${wait}').item.json.rate_limit.reservation }}`;
+    rateLimit(flow, 'reportUsage', { ...REPORTED_TOKENS, reservation });
+  }),
+};
+
+const CONTINUED = {
+  subWorkflow: shape(2, async (flow) => {
+    chain(flow);
+    flow.append(flow.node.call(await flow.subWorkflow(meteredSubWorkflow)));
+  }),
+  subWorkflowTool: shape(3, (flow) => subWorkflowTool(flow, meteredSubWorkflow), {
+    withinBudget: 1,
+  }),
+  afterWait: shape(3, (flow) => {
+    messageModel(flow);
+    suspend(flow);
+    packageNode(flow);
+    chain(flow);
+    messageModel(flow, 'openAi1');
+  }),
+};
+
+const { messageOpenAi, messageOpenAi1, messageAnthropic, messageGemini, image } = VENDOR_NODES;
+const vendors = combine(CHAT_MODELS.chain, messageOpenAi1, messageAnthropic, messageGemini, image);
+
+const MIXED = {
+  chainAndVendors: vendors,
+  chainAndHttp: combine(CHAT_MODELS.chain, HTTP_REQUESTS.http),
+  embeddingsChainVendorHttp: combine(
+    ...[EMBEDDINGS.insertDocuments, CHAT_MODELS.chain, messageOpenAi, HTTP_REQUESTS.http],
+  ),
+  everyKind: combine(
+    ...[EMBEDDINGS.insertDocuments, CONTINUED.subWorkflowTool, vendors, HTTP_REQUESTS.http],
+  ),
+  // The budget runs out in an agent that continues after errors.
+  continueOnError: shape(
+    4,
+    (flow) => {
+      const root = bareAgent(flow, undefined, {}, { onError: 'continueRegularOutput' });
+      chatModel(flow, root);
+      calculator(flow, root);
+      messageModel(flow);
+      httpRequest(flow);
+    },
+    { withinBudget: 1 },
+  ),
+};
+
+/** Workflows without Rate-Limited Chat Model, in which the trigger meters every request. */
+export const METERED = {
+  ...CHAT_MODELS,
+  ...EMBEDDINGS,
+  ...VENDOR_NODES,
+  ...HTTP_REQUESTS,
+  ...CONTINUED,
+  ...MIXED,
+};
+
+/** Workflows with a Rate-Limited Chat Model, in which no request may be counted twice. */
+export const BESIDE_LIMITED_MODEL = {
+  limitedAgent: shape(2, (flow) => agent(flow, undefined, { isLimited: true })),
+  oneOfTwoLimited: shape(2, (flow) => [chain(flow, { isLimited: true }), chain(flow)]),
+  limitedAboveSelector: shape(2, (flow) => {
+    const root = bareAgent(flow);
+    calculator(flow, root);
+    selector(flow, limitedModel(flow, root));
+  }),
+  limitedBelowSelector: shape(2, (flow) => {
+    const root = bareAgent(flow);
+    calculator(flow, root);
+    selector(flow, root, { isLimited: true });
+  }),
+};
+
+/** Workflows whose requests run where no node of the package has started the metering. */
+export const UNMETERED = {
+  plainSubWorkflow: shape(
+    1,
+    async (flow) => {
+      const id = await flow.subWorkflow((inner) => chain(inner, { name: 'Inner Model' }));
+      flow.append(flow.node.call(id));
+    },
+    { unmetered: ['Inner Model'] },
+  ),
+  plainSubWorkflowTool: shape(
+    3,
+    (flow) => subWorkflowTool(flow, (inner) => chain(inner, { name: 'Tool Model' })),
+    { unmetered: ['Tool Model'] },
+  ),
+  plainAfterWait: shape(
+    2,
+    (flow) => {
+      messageModel(flow);
+      suspend(flow);
+      messageModel(flow, 'openAi1', { name: 'Resumed Message' });
+    },
+    { unmetered: ['Resumed Message'] },
+  ),
+};

@@ -1,0 +1,201 @@
+import { ai, core, type Flow, type Part } from './flow';
+import { PRICES, type Behaviour } from './mockModels';
+
+/** The pieces from which shapes are built. Each step on the main path outputs one item. */
+
+export const byId = (value: string) => ({ __rl: true, mode: 'id', value });
+export const prompt = ({ text }: Flow) => ({ promptType: 'define', text });
+
+const CHAT_MODELS = {
+  /** With the Responses API, its default. */
+  openAi: (model: string, options: object) =>
+    ai('Model', 'lmChatOpenAi', 1.3, { model: byId(model), options }, 'openAiApi'),
+  /** With chat completions. AI Agent 2.2 and a parser's Auto-Fix do not work with the Responses API. */
+  completions: (model: string, options: object) =>
+    ai('Model', 'lmChatOpenAi', 1.2, { model: byId(model), options }, 'openAiApi'),
+  anthropic: (model: string, options: object) =>
+    ai('Model', 'lmChatAnthropic', 1.3, { model: byId(model), options }, 'anthropicApi'),
+  gemini: (model: string, options: object) =>
+    ai(
+      'Model',
+      'lmChatGoogleGemini',
+      1.1,
+      { modelName: `models/${model}`, options },
+      'googlePalmApi',
+    ),
+  openRouter: (model: string, options: object) =>
+    ai('Model', 'lmChatOpenRouter', 1, { model, options }, 'openRouterApi'),
+};
+
+export interface ModelOptions extends Behaviour {
+  readonly vendor?: keyof typeof CHAT_MODELS;
+  /** The input of the parent. */
+  readonly input?: number;
+  /** Puts a Rate-Limited Chat Model between the model and its parent. */
+  readonly isLimited?: boolean;
+  readonly name?: string;
+}
+
+export function chatModel(flow: Flow, parent: string, given: ModelOptions = {}): void {
+  const { vendor = 'openAi', input = 0, isLimited, name = 'Model', ...behaviour } = given;
+  const options = behaviour.fault ? { maxRetries: 0 } : {};
+  const model = { ...CHAT_MODELS[vendor](flow.stage.models.add(behaviour), options), name };
+  if (isLimited) flow.attach(model, limitedModel(flow, parent, input), 'ai_languageModel');
+  else flow.attach(model, parent, 'ai_languageModel', input);
+}
+
+export function limitedModel(flow: Flow, parent: string, input = 0): string {
+  const limited = flow.node.limitedModel('', { prices: PRICES, reuseAnswers: true });
+  return flow.attach(limited, parent, 'ai_languageModel', input);
+}
+
+export function chain(flow: Flow, model?: ModelOptions): void {
+  const root = ai('Chain', 'chainLlm', 1.9, { ...prompt(flow), batching: {} });
+  chatModel(flow, flow.append(root), model);
+}
+
+/** An agent without a model. @returns its name */
+export function bareAgent(flow: Flow, version = 3.1, parameters = {}, more: Partial<Part> = {}) {
+  const root = ai('Agent', 'agent', version, { ...prompt(flow), options: {}, ...parameters });
+  return flow.append({ ...root, ...more });
+}
+
+export function calculator(flow: Flow, parent: string): void {
+  flow.attach(ai('Calculator', 'toolCalculator', 1), parent, 'ai_tool');
+}
+
+export function memory(flow: Flow, parent: string): void {
+  const sessionKey = `=${flow.stage.name} ${parent} {{ $('Trigger').first().json.task_id }}`;
+  const parameters = { sessionIdType: 'customKey', sessionKey };
+  flow.attach(ai('Memory', 'memoryBufferWindow', 1.3, parameters), parent, 'ai_memory');
+}
+
+/** An agent with memory that calls a tool once, and so makes two requests. */
+export function agent(flow: Flow, version?: number, model?: ModelOptions): void {
+  const root = bareAgent(flow, version);
+  chatModel(flow, root, model);
+  calculator(flow, root);
+  memory(flow, root);
+}
+
+/** A Model Selector that chooses the second of two models. */
+export function selector(flow: Flow, parent: string, model: ModelOptions = {}): void {
+  const { conditions } = flow.node.when('', 'same', 'same').parameters;
+  const part = ai('Selector', 'modelSelector', 1, {
+    rules: { rule: [{ modelIndex: 2, conditions }] },
+  });
+  const name = flow.attach(part, parent, 'ai_languageModel');
+  for (const input of [0, 1]) chatModel(flow, name, { ...model, input });
+}
+
+function embeddings(flow: Flow, store: string): void {
+  const parameters = { model: flow.stage.models.add(), options: {} };
+  const part = ai('Embeddings', 'embeddingsOpenAi', 1.2, parameters, 'openAiApi');
+  flow.attach(part, store, 'ai_embedding');
+}
+
+const vectorStore = ({ stage }: Flow, parameters: object) =>
+  ai('Store', 'vectorStoreInMemory', 1.3, { memoryKey: byId(stage.name), ...parameters });
+
+/** Replaces the documents of the vector store, so that a retry finds the same ones. */
+export function insertDocuments(flow: Flow): void {
+  const store = flow.append(vectorStore(flow, { mode: 'insert', clearStore: true }));
+  embeddings(flow, store);
+  const parameters = { jsonMode: 'expressionData', jsonData: flow.text, options: {} };
+  flow.attach(ai('Loader', 'documentDefaultDataLoader', 1.1, parameters), store, 'ai_document');
+  firstItem(flow);
+}
+
+export function searchDocuments(flow: Flow, parent: string): void {
+  embeddings(flow, flow.attach(vectorStore(flow, { mode: 'retrieve' }), parent, 'ai_vectorStore'));
+}
+
+export function firstItem(flow: Flow): void {
+  flow.append(core('First', 'limit', 1));
+}
+
+export function setItem(flow: Flow, json: object): void {
+  flow.append(core('Set', 'set', 3.4, { mode: 'raw', jsonOutput: JSON.stringify(json) }));
+}
+
+const VENDOR_NODES = {
+  openAi: (model: string, values: object) =>
+    ai('OpenAI', 'openAi', 2.3, { modelId: byId(model), responses: values }, 'openAiApi'),
+  openAi1: (model: string, messages: object) =>
+    ai('OpenAI', 'openAi', 1.8, { modelId: byId(model), messages }, 'openAiApi'),
+  anthropic: (model: string, messages: object) =>
+    ai('Anthropic', 'anthropic', 1, { modelId: byId(model), messages }, 'anthropicApi'),
+  gemini: (model: string, messages: object) =>
+    ai(
+      'Gemini',
+      'googleGemini',
+      1.2,
+      { modelId: byId(`models/${model}`), messages },
+      'googlePalmApi',
+    ),
+};
+
+/** "Message a Model" of a vendor node. @returns its name */
+export function messageModel(
+  flow: Flow,
+  vendor: keyof typeof VENDOR_NODES = 'openAi',
+  { name, ...behaviour }: Behaviour & { readonly name?: string } = {},
+): string {
+  const messages = { values: [{ content: flow.text }] };
+  const part = VENDOR_NODES[vendor](flow.stage.models.add(behaviour), messages);
+  return flow.append({ ...part, name: name ?? part.name });
+}
+
+export function generateImage(flow: Flow): void {
+  const parameters = { resource: 'image', model: 'dall-e-3', prompt: flow.text };
+  flow.append(ai('Image', 'openAi', 1.8, parameters, 'openAiApi'));
+}
+
+/** Generates speech and transcribes it. */
+export function speakAndTranscribe(flow: Flow): void {
+  const audio = (name: string, parameters: object) =>
+    flow.append(ai(name, 'openAi', 2.3, { resource: 'audio', ...parameters }, 'openAiApi'));
+  audio('Speech', { operation: 'generate', input: flow.text });
+  audio('Transcript', { operation: 'transcribe' });
+}
+
+/** HTTP Request for a chat completion. Without OpenAI's credential nothing marks the mock as a provider. */
+export function httpRequest(flow: Flow, { hasCredential = true, body = {} } = {}): void {
+  const { url, models } = flow.stage;
+  const messages = [{ role: 'user', content: 'Is it late?' }];
+  const part = core('HTTP', 'httpRequest', 4.2, {
+    method: 'POST',
+    url: `${url}/chat/completions`,
+    ...(hasCredential && {
+      authentication: 'predefinedCredentialType',
+      nodeCredentialType: 'openAiApi',
+    }),
+    sendBody: true,
+    specifyBody: 'json',
+    jsonBody: JSON.stringify({ model: models.add(), messages, ...body }),
+  });
+  flow.append({ ...part, credential: hasCredential ? 'openAiApi' : undefined });
+}
+
+/** An operation of Agent Swarm on the rate limit of this shape. @returns its name */
+export function rateLimit(flow: Flow, operation: string, parameters: object): string {
+  const name = { __rl: true, mode: 'name', value: flow.stage.name };
+  return flow.append(
+    flow.node.task(operation, operation, { resource: 'rateLimit', rateLimit: name, ...parameters }),
+  );
+}
+
+/** Any node of the package starts the metering of a sub-workflow or of a resumed execution. */
+export function packageNode(flow: Flow): void {
+  flow.append(flow.node.task('Get Task', 'get'));
+}
+
+/** The witness's key for the resume URLs of a shape. */
+export const resumeKey = (name: string): string => `${name}-resume`;
+
+/** Suspends the execution until its resume URL is called. */
+export function suspend(flow: Flow): void {
+  const tell = flow.node.effect(resumeKey(flow.stage.name), '={{ { url: $execution.resumeUrl } }}');
+  flow.append({ ...tell, name: 'Send Resume URL' });
+  flow.append(flow.node.wait());
+}
