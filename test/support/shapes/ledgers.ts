@@ -44,7 +44,7 @@ export function counted(...runs: readonly TaskRun[]): Ledger {
 }
 
 /** The budget that pays for the first successful requests of such a run, and leaves less than the price of one token. */
-export function budgetFor({ calls }: TaskRun, requests: number): number {
+export function budgetFor({ calls }: Pick<TaskRun, 'calls'>, requests: number): number {
   return dollars(answered({ calls: succeeded(calls).slice(0, requests) }).cost_usd + 1e-6);
 }
 

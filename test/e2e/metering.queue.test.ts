@@ -1,0 +1,3 @@
+import { testMeteringInBothModes } from './meteringInBothModes';
+
+testMeteringInBothModes('queue');

@@ -1,0 +1,166 @@
+import { closeIdleRedisClients } from '../../src/redis/client';
+import type { Provider } from '../support/provider';
+import {
+  answered,
+  BESIDE_LIMITED_MODEL,
+  budgetFor,
+  combine,
+  counted,
+  Flow,
+  METERED,
+  publishShape,
+  SHAPE_WITNESS,
+  startStage,
+  succeeded,
+  UNMETERED,
+  unmeteredNodes,
+  type PublishedShape,
+  type Shape,
+  type TaskRun,
+} from '../support/shapes';
+import { packageNode } from '../support/shapes/steps';
+import type { SharedMode } from '../support/sharedN8n';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+
+/** One workflow with a request of every kind, because publishing takes longer than running. The benchmark has each shape alone. */
+const KINDS = {
+  embeddings: METERED.insertDocuments,
+  'AI Agent 1': METERED.agent1,
+  'a chat model of Gemini': METERED.agentGemini,
+  'a vendor node': METERED.messageOpenAi,
+  'HTTP Request': METERED.http,
+  'a sub-workflow': METERED.subWorkflow,
+  'a Rate-Limited Chat Model': BESIDE_LIMITED_MODEL.limitedAboveSelector,
+};
+const EVERY_KIND = combine(
+  ...Object.values(KINDS),
+  ...[METERED.messageAnthropic, METERED.messageGemini, METERED.image, METERED.audio],
+);
+const FEW_KINDS = combine(
+  ...[METERED.insertDocuments, METERED.chain, METERED.messageOpenAi, METERED.http],
+);
+
+/** The requests of `EVERY_KIND` before the last request of this kind. */
+function requestsBefore(kind: Shape): number {
+  const kinds = Object.values(KINDS);
+  return combine(...kinds.slice(0, kinds.indexOf(kind) + 1)).requests - 1;
+}
+
+function expectAllCounted(run: TaskRun, requests: number): void {
+  expect(succeeded(run.calls)).toHaveLength(requests);
+  expect(counted(run)).toEqual(answered(run));
+  expect(unmeteredNodes(run)).toEqual([]);
+}
+
+function expectStoppedAfter(run: TaskRun, requests: number): void {
+  expect(run).toMatchObject({
+    task: { state: 'dead_lettered', reason: 'budget_exceeded' },
+    effects: 0,
+  });
+  expectAllCounted(run, requests);
+}
+
+export function testMeteringInBothModes(mode: SharedMode): void {
+  let world: SwarmWorld;
+  const providers: Provider[] = [];
+  beforeAll(async () => {
+    world = await joinSwarmWorld(mode, SHAPE_WITNESS);
+  });
+  afterAll(async () => {
+    await Promise.all([closeIdleRedisClients(), ...providers.map((one) => one.stop())]);
+    await world?.stop();
+  });
+
+  async function stageOf(name: string) {
+    const stage = await startStage(world, name);
+    providers.push(stage.provider);
+    return stage;
+  }
+  const published = async (name: string, shape: Shape, parameters?: object) =>
+    await publishShape(await stageOf(name), shape, parameters);
+
+  describe('a workflow with every kind of LLM request', () => {
+    let flow: PublishedShape;
+    let plain: TaskRun;
+    beforeAll(async () => {
+      flow = await published('kinds', EVERY_KIND);
+      plain = await flow.run();
+    });
+
+    test('counts each request once, with the tokens that the provider reported', () => {
+      expect(plain).toMatchObject({ task: { state: 'done', failed_attempts: 0 }, effects: 1 });
+      expectAllCounted(plain, EVERY_KIND.requests);
+      expect(plain.task.usage).toMatchObject({ unpriced_calls: 3 });
+    });
+
+    test('pays again only for images and audio when its task is retried', async () => {
+      const run = await flow.run({ failsOnce: true });
+      expect(run).toMatchObject({ task: { state: 'done', failed_attempts: 1 }, effects: 2 });
+      const again = run.calls.slice(EVERY_KIND.requests).map(({ api }) => api);
+      expect(again).toEqual(['image', 'speech', 'transcription']);
+      expect(counted(run)).toEqual(answered(run));
+    });
+
+    test.each(Object.entries(KINDS))('stops when the budget runs out at %s', async (_, kind) => {
+      const requests = requestsBefore(kind);
+      expectStoppedAfter(await flow.run({ budget: budgetFor(plain, requests) }), requests);
+    });
+
+    test('does not meter another workflow that runs meanwhile', async () => {
+      const stage = await stageOf('other');
+      const other = new Flow(stage, 'Is it late?');
+      await FEW_KINDS.build(other);
+      const path = `${world.keys.prefix}-other`;
+      await other.publish(other.node.webhook(path));
+      let status: number | undefined;
+      // The metered execution is in the middle of its first request for as long as the other workflow runs.
+      flow.provider.configure({
+        async hold() {
+          flow.provider.configure({ hold: undefined });
+          ({ status } = await fetch(`${world.n8n.url}/webhook/${path}`, { method: 'POST' }));
+        },
+      });
+
+      expectStoppedAfter(await flow.run({ budget: budgetFor(plain, 1) }), 1);
+      expect(status).toBe(200);
+      expect(succeeded(stage.provider.calls)).toHaveLength(FEW_KINDS.requests);
+      // A metered request creates the rate limit of its model.
+      const keys = (await world.keys.keys()).join('\n');
+      expect(keys).toContain('mock-kinds');
+      expect(keys).not.toContain('mock-other');
+    });
+  });
+
+  test('a resumed execution is metered from its first node of the package, and usage names what ran unmetered', async () => {
+    const unmetered = combine(UNMETERED.plainSubWorkflow, UNMETERED.plainAfterWait);
+    const flow = await published('resumed', {
+      requests: unmetered.requests + FEW_KINDS.requests,
+      async build(made) {
+        await unmetered.build(made);
+        packageNode(made);
+        await FEW_KINDS.build(made);
+      },
+    });
+    const run = await flow.run();
+    expect(run).toMatchObject({ task: { state: 'done' }, effects: 1 });
+    expect([...unmeteredNodes(run)].sort()).toEqual(unmetered.unmetered);
+    // The first request is in the sub-workflow, and the third follows the Wait node.
+    const calls = run.calls.filter((_, index) => index !== 0 && index !== 2);
+    expect(calls).toHaveLength(1 + FEW_KINDS.requests);
+    expect(counted(run)).toEqual(answered({ calls }));
+
+    const limited = await flow.run({ budget: budgetFor({ calls }, 2) });
+    expect(limited).toMatchObject({ task: { reason: 'budget_exceeded' }, effects: 0 });
+    expect(limited.calls).toHaveLength(unmetered.requests + 1);
+  });
+
+  test('with Meter LLM Requests off, nothing is counted, reused or refused, and usage names the paid nodes', async () => {
+    const flow = await published('off', FEW_KINDS, { meterRequests: false });
+    const run = await flow.run({ budget: 0.01, failsOnce: true });
+    expect(run).toMatchObject({ task: { state: 'done' }, effects: 2 });
+    expect(succeeded(run.calls)).toHaveLength(2 * FEW_KINDS.requests);
+    expect(counted(run).requests).toBe(0);
+    expect([...unmeteredNodes(run)].sort()).toEqual(['Embeddings', 'HTTP', 'Model', 'OpenAI']);
+  });
+}
