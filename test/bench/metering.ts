@@ -3,8 +3,8 @@
  * provider is the reference. Every missed target is listed in `misses`, and makes the exit code 1.
  *
  * - shapes: each kind of workflow runs a plain task, a task that is retried, and a task whose budget is too small.
- *   `counted_vs_answered` is the requests in `usage` over those that the provider answered. Responses with HTTP 500 count
- *   on both sides, because they may have been billed; rejections with HTTP 429 count on neither
+ *   `counted_vs_answered` is the requests in `usage` over those that the provider answered. Responses with HTTP 429 or
+ *   500 count on both sides, without tokens, and each shape lists them as `rejected` and `failed`
  * - beside_limited_model: the same for workflows with Rate-Limited Chat Model
  * - unmetered_shapes: sub-workflows and resumed executions without a node of the package, which `usage` must name
  * - not_available: shapes that need a node which this n8n lacks

@@ -144,7 +144,7 @@ export function testMeteringInBothModes(mode: SharedMode): void {
     });
     const run = await flow.run();
     expect(run).toMatchObject({ task: { state: 'done' }, effects: 1 });
-    expect([...unmeteredNodes(run)].sort()).toEqual(unmetered.unmetered);
+    expect(new Set(unmeteredNodes(run))).toEqual(new Set(unmetered.unmetered));
     // The first request is in the sub-workflow, and the third follows the Wait node.
     const calls = run.calls.filter((_, index) => index !== 0 && index !== 2);
     expect(calls).toHaveLength(1 + FEW_KINDS.requests);

@@ -39,7 +39,7 @@ export async function measureRateLimit(world: OwnSwarmWorld, tasks: number, perM
     const limitUsed = accepted.length / (perMinute * (1 + minutes));
     const misses = [
       done < tasks && `${done} of ${tasks} tasks are done`,
-      counted !== accepted.length && `${counted} of ${accepted.length} requests were counted`,
+      counted !== calls.length && `${counted} of ${calls.length} requests were counted`,
       tasks <= perMinute && 'the tasks fit into the first minute, so the limit was not tested',
       !(rejectedShare <= TARGETS.rejected_share) && `${rejected} requests were rejected`,
       !(limitUsed >= TARGETS.limit_used) && `${rounded(limitUsed * 100)} % of the limit was used`,
@@ -50,7 +50,7 @@ export async function measureRateLimit(world: OwnSwarmWorld, tasks: number, perM
       limit_used: rounded(limitUsed, 4),
       tasks,
       done,
-      requests: { answered: accepted.length, counted, rejected },
+      requests: { answered: calls.length, counted, rejected },
       seconds: rounded(minutes * 60),
       /** The shortest time that the limit allows. */
       least_seconds: rounded((tasks / perMinute - 1) * 60),

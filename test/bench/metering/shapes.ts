@@ -25,7 +25,7 @@ interface Checked {
 
 /** The sums are those of three tasks: a plain one, one that is retried, and one that exceeds its budget. */
 export interface MeteredResult extends Checked {
-  /** `failed` (HTTP 500) is part of `answered`; `rejected` (HTTP 429) is not. */
+  /** `answered` includes `failed` (HTTP 500) and `rejected` (HTTP 429). */
   readonly requests: Record<'answered' | 'counted' | 'failed' | 'rejected', number>;
   readonly counted_vs_answered: number;
   readonly tokens: Record<'answered' | 'counted', Record<'input' | 'output', number>>;
@@ -143,6 +143,7 @@ export async function measureMetered(flow: PublishedShape, shape: Shape): Promis
   const all = Object.values(runs);
   const [provider, usage] = [answered(...all), counted(...all)];
   const calls = all.flatMap((run) => run.calls);
+  const rejected = calls.filter(({ status }) => status === 429).length;
   const budget = budgetResult(limited, limit, withinBudget);
   const sent = succeeded(limited.calls).length;
   const paidAgain = succeeded(retried.calls).length - succeeded(plain.calls).length;
@@ -151,8 +152,8 @@ export async function measureMetered(flow: PublishedShape, shape: Shape): Promis
     requests: {
       answered: provider.requests,
       counted: usage.requests,
-      failed: provider.requests - succeeded(calls).length,
-      rejected: calls.length - provider.requests,
+      failed: calls.length - succeeded(calls).length - rejected,
+      rejected,
     },
     counted_vs_answered: usage.requests / provider.requests,
     tokens: { answered: tokens(provider), counted: tokens(usage) },

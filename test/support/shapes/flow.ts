@@ -97,7 +97,7 @@ export class Flow {
     );
     const start = trigger && { from: trigger.name, to: parts[0]?.name ?? '' };
     const made = draft(
-      stage.name,
+      trigger ? stage.name : 'Sub-workflow',
       trigger ? [trigger, ...nodes] : nodes,
       start ? [start, ...links] : links,
     );

@@ -18,11 +18,11 @@ export const succeeded = (calls: readonly Call[]): Call[] =>
   calls.filter(({ status }) => status === 200);
 
 /**
- * Every request that the provider received, except those that it rejected with 429. A request that failed with HTTP 500
- * counts, with no tokens: the package cannot know whether it was billed, so `usage` lists it as unpriced.
+ * Every request that the provider responded to, with any status, because that is what `usage.calls` counts. A failed request
+ * has no tokens: `usage` books a 429 as free, and an HTTP 500 as unpriced.
  */
 export function answered(...runs: readonly Pick<TaskRun, 'calls'>[]): Ledger {
-  const calls = runs.flatMap((run) => run.calls).filter(({ status }) => status !== 429);
+  const calls = runs.flatMap((run) => run.calls);
   const input = sum(calls, (call) => call.inputTokens);
   const output = sum(calls, (call) => call.outputTokens);
   return {
@@ -49,5 +49,5 @@ export function budgetFor({ calls }: Pick<TaskRun, 'calls'>, requests: number): 
 }
 
 export function unmeteredNodes({ task }: TaskRun): readonly string[] {
-  return (task.usage as { unmetered_nodes?: string[] } | undefined)?.unmetered_nodes ?? [];
+  return task.usage?.unmetered_nodes ?? [];
 }

@@ -89,7 +89,8 @@ export async function publishShape(
   flow.append(flow.node.effect(`${queue}-{{ $('Trigger').first().json.task_id }}`, '{}'));
   const workflowId = await flow.publish(
     flow.node.trigger(queue, {
-      retries: { initialBackoffSeconds: 0.2, maxAttempts: 2 },
+      // The last attempt reuses no responses, so the retry must not be the last.
+      retries: { initialBackoffSeconds: 0.2, maxAttempts: 3 },
       budget: { maxCostPerTask: '={{ $json.data.budget }}' },
       prices: { models: models.prices },
       ...parameters,

@@ -89,6 +89,13 @@ const REPORTED_TOKENS = {
   outputTokens: '={{ $json.usage.completion_tokens }}',
 };
 
+const reportModel = (flow: Flow) =>
+  rateLimit(flow, 'reportUsage', {
+    ...REPORTED_TOKENS,
+    model: '={{ $json.model }}',
+    rateLimit: undefined,
+  });
+
 const CHAT_MODELS = {
   chain: shape(1, (flow) => chain(flow)),
   agent: shape(2, (flow) => agent(flow)),
@@ -203,11 +210,23 @@ const HTTP_REQUESTS = {
   }),
   httpWithWaitForCapacity: shape(2, (flow) => {
     chain(flow);
-    const wait = rateLimit(flow, 'waitForCapacity', { inputTokens: 1000, maxOutputTokens: 100 });
+    const wait = rateLimit(flow, 'waitForCapacity', {
+      inputTokens: 1000,
+      maxOutputTokens: 100,
+      initialLimits: { requestsPerMinute: 1000 },
+    });
     httpRequest(flow);
     const reservation = `={{ $('${wait}').item.json.rate_limit.reservation }}`;
     rateLimit(flow, 'reportUsage', { ...REPORTED_TOKENS, reservation });
   }),
+  // Report Usage repeats what metering has booked.
+  httpReportedAgain: shape(2, (flow) => [httpRequest(flow), reportModel(flow), chain(flow)]),
+  // Only Report Usage knows that this is an LLM request.
+  httpOnlyReported: shape(
+    2,
+    (flow) => [httpRequest(flow, { hasCredential: false }), reportModel(flow), chain(flow)],
+    { paidAgain: 1 },
+  ),
 };
 
 const CONTINUED = {
@@ -287,12 +306,12 @@ export const UNMETERED = {
       const id = await flow.subWorkflow((inner) => chain(inner, { name: 'Inner Model' }));
       flow.append(flow.node.call(id));
     },
-    { unmetered: ['Inner Model'] },
+    { unmetered: ['Sub-workflow / Inner Model'] },
   ),
   plainSubWorkflowTool: shape(
     3,
     (flow) => subWorkflowTool(flow, (inner) => chain(inner, { name: 'Tool Model' })),
-    { unmetered: ['Tool Model'] },
+    { unmetered: ['Sub-workflow / Tool Model'] },
   ),
   plainAfterWait: shape(
     2,

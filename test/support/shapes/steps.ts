@@ -160,7 +160,7 @@ export function speakAndTranscribe(flow: Flow): void {
 }
 
 /** HTTP Request for a chat completion. Without OpenAI's credential nothing marks the mock as a provider. */
-export function httpRequest(flow: Flow, { hasCredential = true, body = {} } = {}): void {
+export function httpRequest(flow: Flow, { hasCredential = true } = {}): void {
   const { url, models } = flow.stage;
   const messages = [{ role: 'user', content: 'Is it late?' }];
   const part = core('HTTP', 'httpRequest', 4.2, {
@@ -172,7 +172,7 @@ export function httpRequest(flow: Flow, { hasCredential = true, body = {} } = {}
     }),
     sendBody: true,
     specifyBody: 'json',
-    jsonBody: JSON.stringify({ model: models.add(), messages, ...body }),
+    jsonBody: JSON.stringify({ model: models.add(), messages }),
   });
   flow.append({ ...part, credential: hasCredential ? 'openAiApi' : undefined });
 }
