@@ -41,9 +41,9 @@ function unlessTakenOver(
   onRequest: () => void,
 ): BlockingCallback {
   const start = (begin: () => Promise<void>): Promise<void> => {
-    if (takenOver.has(model)) return Promise.resolve();
+    // A request that Rate-Limited Chat Model meters is covered too.
     onRequest();
-    return begin();
+    return takenOver.has(model) ? Promise.resolve() : begin();
   };
   // The other handlers ignore a request whose start they have not seen.
   return {
