@@ -130,8 +130,10 @@ async function endOfTask(world: SwarmWorld, queue: string, key: string): Promise
     const { state } = await readTask(world, queue, key);
     const sent = world.witness.bodies(resumeKey(queue)).at(-1);
     if (state === 'waiting' && sent && !resumed.has(sent)) {
+      // A worker does not know the address of the main process, and puts n8n's default port into the URL.
+      const { pathname, search } = new URL((JSON.parse(sent) as { url: string }).url);
       // n8n refuses the call until it has saved the execution.
-      const { ok } = await fetch((JSON.parse(sent) as { url: string }).url);
+      const { ok } = await fetch(`${world.n8n.url}${pathname}${search}`);
       if (ok) resumed.add(sent);
     }
     return state === 'done' || state === 'dead_lettered';
