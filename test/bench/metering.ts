@@ -94,7 +94,7 @@ async function main(): Promise<void> {
   const modes = selected('modes', ['regular', 'queue']);
   const all = { ...METERED, ...BESIDE_LIMITED_MODEL, ...UNMETERED };
   const names = selected('shapes', Object.keys(all));
-  if (!(rounds >= 2)) throw new Error('--rounds must be at least 2.');
+  if (!(rounds >= 4)) throw new Error('--rounds must be at least 4.');
 
   const shapes = parts.includes('shapes') ? await measureAllShapes(modes, names) : undefined;
   const cpu = parts.includes('cpu')

@@ -26,6 +26,9 @@ type Round = Record<Side, number>;
 
 const mean = (values: readonly number[]) => values.reduce((a, b) => a + b, 0) / values.length;
 
+/** Approximates the 97.5 % quantile of Student's t distribution, from three degrees of freedom on. */
+const studentT = (degrees: number) => 1.96 + 2.4 / degrees + 3.6 / degrees ** 2;
+
 /** @param isControl meters neither workflow, which shows the noise of the method */
 export async function measureCpu(world: OwnSwarmWorld, rounds: number, isControl: boolean) {
   const stage = await startStage(world, 'cpu');
@@ -86,11 +89,11 @@ function summarise(rounds: readonly Round[], settings: object) {
   const added = on / off - 1;
   const shares = rounds.map((one) => (one.on - one.off) / off);
   const variance = mean(shares.map((share) => (share - added) ** 2)) / (shares.length - 1);
-  const margin = 2 * Math.sqrt(variance);
+  const margin = studentT(shares.length - 1) * Math.sqrt(variance);
   const share = (value: number) => rounded(value, 4);
   return {
     added_share: share(added),
-    /** About 95 %: two standard errors of the mean. */
+    /** 95 %. */
     confidence_interval: [share(added - margin), share(added + margin)],
     quartiles_of_rounds: [0.25, 0.5, 0.75].map((at) => share(quantile(shares, at))),
     ms_per_execution: { metered: rounded(on, 2), unmetered: rounded(off, 2) },
