@@ -57,6 +57,12 @@ const fenced = (value: object) => `\`\`\`json\n${JSON.stringify(value)}\n\`\`\``
 const SUM_SCHEMA = { schemaType: 'fromJson', jsonSchemaExample: '{"sum": 4}' };
 const COMPLETIONS: ModelOptions = { vendor: 'completions' };
 
+function vendorAgent(flow: Flow, vendor: NonNullable<ModelOptions['vendor']>): void {
+  const root = bareAgent(flow);
+  chatModel(flow, root, { vendor });
+  calculator(flow, root);
+}
+
 function subAgent(flow: Flow, version: number, model?: ModelOptions): string {
   const root = bareAgent(flow, version);
   chatModel(flow, root, model);
@@ -101,9 +107,9 @@ const CHAT_MODELS = {
   agent: shape(2, (flow) => agent(flow)),
   agent2: shape(2, (flow) => agent(flow, 2.2, COMPLETIONS)),
   agent1: shape(2, (flow) => agent(flow, 1.9)),
-  agentAnthropic: shape(2, (flow) => agent(flow, undefined, { vendor: 'anthropic' })),
-  agentGemini: shape(2, (flow) => agent(flow, undefined, { vendor: 'gemini' })),
-  agentOpenRouter: shape(2, (flow) => agent(flow, undefined, { vendor: 'openRouter' })),
+  agentAnthropic: shape(2, (flow) => vendorAgent(flow, 'anthropic')),
+  agentGemini: shape(2, (flow) => vendorAgent(flow, 'gemini')),
+  agentOpenRouter: shape(2, (flow) => vendorAgent(flow, 'openRouter')),
   parserAutoFix: shape(3, (flow) => {
     const root = bareAgent(flow, undefined, { hasOutputParser: true });
     chatModel(flow, root, { answer: 'four' });
@@ -213,7 +219,7 @@ const HTTP_REQUESTS = {
     const wait = rateLimit(flow, 'waitForCapacity', {
       inputTokens: 1000,
       maxOutputTokens: 100,
-      initialLimits: { requestsPerMinute: 1000 },
+      options: { initialLimits: { requestsPerMinute: 1000 } },
     });
     httpRequest(flow);
     const reservation = `={{ $('${wait}').item.json.rate_limit.reservation }}`;
