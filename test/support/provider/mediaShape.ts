@@ -8,8 +8,11 @@ import type { MediaApi } from './routes';
 
 /** The audio of every speech request. It is not valid UTF-8, so a client that decodes it as text corrupts it. */
 export const SPEECH = Buffer.from([0x49, 0x44, 0x33, 0x04, 0x00, 0xff, 0xfb, 0x90, 0x00, 0x80]);
-/** The start of a PNG file, as the result of every image request. */
-export const IMAGE = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a]);
+/** A PNG of one pixel, as the result of every image request. */
+export const IMAGE = Buffer.from(
+  'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgAAAAAgABSK+kcQAAAABJRU5ErkJggg==',
+  'base64',
+);
 export const TRANSCRIPT = 'This is the transcript.';
 
 /** Eight dimensions that depend only on the text, and that are exact as 32-bit floats. */

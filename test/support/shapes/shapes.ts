@@ -123,7 +123,7 @@ const CHAT_MODELS = {
   subAgent2: shape(3, (flow) => subAgent(flow, 2.2, COMPLETIONS)),
   extractor: shape(1, (flow) => {
     const root = ai('Extractor', 'informationExtractor', 1.2, { text: flow.text, ...SUM_SCHEMA });
-    chatModel(flow, flow.append(root), { answer: fenced({ sum: 4 }) });
+    chatModel(flow, flow.append(root), { ...COMPLETIONS, answer: fenced({ sum: 4 }) });
   }),
   classifierAutoFix: shape(2, (flow) => {
     const root = ai('Classifier', 'textClassifier', 1.1, {
@@ -140,7 +140,7 @@ const CHAT_MODELS = {
   sentiment: shape(1, (flow) => {
     const root = ai('Sentiment', 'sentimentAnalysis', 1.1, { inputText: flow.text });
     const answer = fenced({ sentiment: 'Positive', strength: 1, confidence: 1 });
-    chatModel(flow, flow.append(root), { answer });
+    chatModel(flow, flow.append(root), { ...COMPLETIONS, answer });
   }),
   summary: shape(2, (flow) => {
     setItem(flow, { first: 'The invoice is late.', second: 'The customer is unhappy.' });

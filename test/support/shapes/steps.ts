@@ -10,7 +10,7 @@ const CHAT_MODELS = {
   /** With the Responses API, its default. */
   openAi: (model: string, options: object) =>
     ai('Model', 'lmChatOpenAi', 1.3, { model: byId(model), options }, 'openAiApi'),
-  /** With chat completions. AI Agent 2.2 and a parser's Auto-Fix do not work with the Responses API. */
+  /** With chat completions. AI Agent 2.2, Auto-Fix and some parsers of n8n 2.0 do not work with the Responses API. */
   completions: (model: string, options: object) =>
     ai('Model', 'lmChatOpenAi', 1.2, { model: byId(model), options }, 'openAiApi'),
   anthropic: (model: string, options: object) =>
