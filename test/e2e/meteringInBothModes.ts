@@ -35,7 +35,7 @@ const KINDS = {
 };
 const EVERY_KIND = combine(
   ...Object.values(KINDS),
-  ...[METERED.messageAnthropic, METERED.messageGemini, METERED.image, METERED.audio],
+  ...[METERED.messageAnthropic, METERED.messageGemini, METERED.imageAndText, METERED.audioAndText],
 );
 const FEW_KINDS = combine(
   ...[METERED.insertDocuments, METERED.chain, METERED.messageOpenAi, METERED.http],

@@ -201,8 +201,10 @@ const VENDOR_NODES = {
     const fault = { kind: 'status', status: 429, times: 1, retryAfterSeconds: 1 } as const;
     messageModel(flow, 'openAi', { fault });
   }),
-  image: shape(2, (flow) => [generateImage(flow), messageModel(flow)], { paidAgain: 1 }),
-  audio: shape(3, (flow) => [speakAndTranscribe(flow), messageModel(flow)], { paidAgain: 2 }),
+  imageAndText: shape(2, (flow) => [generateImage(flow), messageModel(flow)], { paidAgain: 1 }),
+  audioAndText: shape(3, (flow) => [speakAndTranscribe(flow), messageModel(flow)], {
+    paidAgain: 2,
+  }),
 };
 
 const HTTP_REQUESTS = {
@@ -252,8 +254,15 @@ const CONTINUED = {
   }),
 };
 
-const { messageOpenAi, messageOpenAi1, messageAnthropic, messageGemini, image } = VENDOR_NODES;
-const vendors = combine(CHAT_MODELS.chain, messageOpenAi1, messageAnthropic, messageGemini, image);
+const { messageOpenAi, messageOpenAi1, messageAnthropic, messageGemini, imageAndText } =
+  VENDOR_NODES;
+const vendors = combine(
+  CHAT_MODELS.chain,
+  messageOpenAi1,
+  messageAnthropic,
+  messageGemini,
+  imageAndText,
+);
 
 const MIXED = {
   chainAndVendors: vendors,
