@@ -16,6 +16,7 @@ const BENCHES = [
   'webhook',
   'intake',
   'cost',
+  'metering',
   'workers',
   'chats',
   'tenants',

@@ -31,6 +31,31 @@ type ManyBacklogs = Record<
   number
 >;
 
+interface MeteredShape {
+  name: string;
+  budget: { stopped: boolean };
+  retry: { paid_again: number };
+}
+
+interface Metering {
+  settings: { n8n: string };
+  requests: Record<'answered' | 'counted', number>;
+  shapes: MeteredShape[];
+  beside_limited_model: MeteredShape[];
+  unmetered_shapes: { name: string }[];
+  cpu: {
+    added_share: number;
+    confidence_interval: [number, number];
+    ms_per_execution: Record<'metered' | 'unmetered', number>;
+    settings: { executions_per_side: number };
+  };
+  rate_limit: Record<'tasks' | 'rejected_share' | 'limit_used' | 'seconds', number> & {
+    least_seconds: number;
+    settings: { requests_per_minute: number };
+  };
+  misses: string[];
+}
+
 interface Results {
   host: { rates: Figures };
   agents: { rates: Figures };
@@ -49,6 +74,7 @@ interface Results {
     > & {
       settings: Record<'tasks' | 'calls_each' | 'limited' | 'agents' | 'overlap_limit_usd', number>;
     };
+  metering: Metering;
   workers: { light: OfWorkers; waiting: OfWorkers };
   chats: Record<'answered' | 'missing' | 'duplicates' | 'chats_in_order' | 'runs', number> & {
     settings: Record<'chats' | 'triggers' | 'debounce' | 'run', number>;
@@ -104,6 +130,22 @@ function costText({ settings, ...cost }: Results['cost']): string {
     '| --- | --- | --- | --- | --- |',
     overlap('2,000', cost.overlapping),
     overlap('not set', cost.overlapping_without_maximum),
+  ].join('\n');
+}
+
+function meteringText({ requests, shapes, cpu, rate_limit: limit, ...rest }: Metering): string {
+  const kinds = (of: readonly { name: string }[]) => new Set(of.map(({ name }) => name)).size;
+  const percent = (share: number) => `${(share * 100).toFixed(1)} %`;
+  const unstopped = kinds(shapes.filter(({ budget }) => !budget.stopped));
+  const paidAgain = kinds(shapes.filter(({ retry }) => retry.paid_again > 0));
+  const { metered, unmetered } = cpu.ms_per_execution;
+  return [
+    `n8n ${rest.settings.n8n} with a mock provider, whose log is the reference.`,
+    '',
+    `- **Coverage.** ${kinds(shapes)} kinds of workflows without Rate-Limited Chat Model, in regular and queue mode: the provider answered ${requests.answered} requests, and \`usage\` counted ${requests.counted}. Responses with HTTP 429 or 500 count on both sides. A budget stopped ${kinds(shapes) - unstopped} kinds. In ${paidAgain}, a retry paid again for an image, audio or a prompt with the delivery token. ${kinds(rest.beside_limited_model)} more kinds have a Rate-Limited Chat Model, and ${kinds(rest.unmetered_shapes)} have unmetered nodes, which \`usage\` must name.`,
+    `- **CPU.** An agent execution with two requests takes ${metered.toFixed(1)} ms of n8n's CPU time with metering and ${unmetered.toFixed(1)} ms without: a difference of ${percent(cpu.added_share)} (95 % confidence interval: ${cpu.confidence_interval.map(percent).join(' to ')}; ${cpu.settings.executions_per_side.toLocaleString('en')} executions each, taking turns).`,
+    `- **Rate limit.** "Message a Model" processed ${limit.tasks} tasks in ${limit.seconds} s against a limit of ${limit.settings.requests_per_minute} requests a minute that only the response headers announced; the limit allows ${limit.least_seconds} s at best. The provider rejected ${percent(limit.rejected_share)} of the requests, and ${percent(limit.limit_used)} of its capacity was used.`,
+    ...rest.misses.map((miss) => `- **Missed target:** ${miss}`),
   ].join('\n');
 }
 
@@ -249,6 +291,11 @@ function sections(all: AllMeasured): Section[] {
       title: 'What models cost',
       bench: 'cost',
       text: costText(all.cost.result),
+    },
+    {
+      title: 'Metering unchanged workflows',
+      bench: 'metering',
+      text: meteringText(all.metering.result),
     },
     {
       title: 'Many chats at once',
