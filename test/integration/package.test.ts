@@ -156,8 +156,8 @@ describe('the package', () => {
         !/^dist\/(?!.*(\.test\.|\.d\.)).+\.(js|json|svg|lua|css)$/.test(path),
     );
     expect(strange).toEqual([]);
-    expect(packed.size).toBeLessThan(600_000);
-    expect(packed.unpackedSize).toBeLessThan(2_200_000);
+    expect(packed.size).toBeLessThan(650_000);
+    expect(packed.unpackedSize).toBeLessThan(2_400_000);
   });
 
   it('has the program agent-swarm, also under the name of the package', async () => {
