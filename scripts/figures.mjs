@@ -34,7 +34,10 @@ async function resultOf(bench) {
   let printed = '';
   running.stdout.setEncoding('utf8').on('data', (text) => (printed += text));
   const code = await new Promise((end) => running.on('close', end));
-  if (code !== 0) throw new Error(`The benchmark ${bench} ended with ${code}:\n${printed}`);
+  // A benchmark that misses a target ends with 1 too. Its figures are recorded with the miss.
+  const hasMissed = code === 1 && printed.includes('"misses":["');
+  if (code !== 0 && !hasMissed)
+    throw new Error(`The benchmark ${bench} ended with ${code}:\n${printed}`);
   return Object.assign(
     {},
     ...printed

@@ -12,7 +12,7 @@
  * - rate_limit: a backlog for "Message a Model" against a provider with a request limit, in regular mode
  *
  * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 50 (of cpu)
- * --control 1 (cpu with neither side metered) --tasks 500 --rpm 240 (of rate_limit) --json (the last line alone)
+ * --control 1 (cpu with neither side metered) --tasks 500 --rpm 150 (of rate_limit) --json (the last line alone)
  */
 import { n8nVersion } from '../support/programs';
 import { runMain } from '../support/runMain';
@@ -34,7 +34,7 @@ import { machine, readOptions } from './shared/benchmark';
 
 const { say, rounds, control, tasks, rpm, ...lists } = readOptions({
   ...{ parts: '', modes: '', shapes: '' },
-  ...{ rounds: 50, control: 0, tasks: 500, rpm: 240 },
+  ...{ rounds: 50, control: 0, tasks: 500, rpm: 150 },
 });
 
 /** Reads a comma-separated list. An empty one selects everything. */
