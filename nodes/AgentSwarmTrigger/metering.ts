@@ -3,6 +3,7 @@ import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n
 import { isTimeZone, readDollars, textIn, UTC, ValidationError } from '../../src';
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
+import { traceOfDelivery } from '../executions/origin';
 import { type Fields, fieldsOf } from '../internals/langchain';
 import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
 import { priceKeyOf } from '../metering/executionMeter';
@@ -85,6 +86,7 @@ export function readMeteringPlan(
       return {
         delivery: deliveryOf(json) ?? '',
         tenant: textIn(json.tenant),
+        traceparent: traceOfDelivery(json.swarm),
         // Named, because a sub-workflow spends from the budget of this workflow, not from its own.
         budget: { ...budget, name: budget.name ?? context.getWorkflow().id, declaredBy: trigger },
       };

@@ -12,7 +12,7 @@ import { takeOver } from '../metering/chatModels/adapter';
 import { meterModel } from '../metering/chatModels/meterModel';
 import { executionView } from '../metering/executionView';
 import { continueMetering, meterOf } from '../metering/meterExecution';
-import { NodeMeter } from '../metering/nodeMeter';
+import { NodeMeter, traceOfRun } from '../metering/nodeMeter';
 import { readGateSettings, readPrices } from '../metering/settings';
 import { tasksOfCall } from '../metering/tasksOfCall';
 import { readTenants, requireTenantOption } from '../metering/tenant';
@@ -73,6 +73,7 @@ async function openMeter(
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
     queueId: ofTrigger?.queueId ?? queueIdOf(context),
     reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Answers'),
+    traceparent: traceOfRun(context, itemIndex),
     view: executionView(context),
     timeZone: ofTrigger?.plan.timeZone ?? timeZoneOf(context),
     isStrict: isVersion3(context) || ofTrigger !== undefined,

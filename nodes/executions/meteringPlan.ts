@@ -22,6 +22,7 @@ export interface MeteringPlan {
 export interface PlannedTask {
   readonly delivery: string;
   readonly tenant?: string | undefined;
+  readonly traceparent?: string | undefined;
   /** Its expressions were evaluated with the item of this task. */
   readonly budget: BudgetSettings;
 }

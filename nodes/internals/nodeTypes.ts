@@ -6,7 +6,7 @@ import { undeclared } from './context';
  * Lets this execution run other node types than n8n has loaded. Each execution has a workflow object of its own, in which
  * only the reference to the registry is replaced. The registry itself belongs to the process and is not changed.
  *
- * @param replace called for every lookup, so it must be cheap
+ * @param replace called once for each type and version. n8n looks a type up for every parameter that a node reads
  * @returns false if this version of n8n looks node types up in another way
  */
 export function replaceNodeTypes(
@@ -16,8 +16,13 @@ export function replaceNodeTypes(
   const { workflow } = undeclared(context);
   const registry = workflow?.nodeTypes;
   if (!workflow || typeof registry?.getByNameAndVersion !== 'function') return false;
-  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) =>
-    replace(registry.getByNameAndVersion(name, version), name);
+  const known = new Map<string, INodeType>();
+  const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) => {
+    const key = `${version} ${name}`;
+    const type = known.get(key) ?? replace(registry.getByNameAndVersion(name, version), name);
+    known.set(key, type);
+    return type;
+  };
   const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });
   return Reflect.set(workflow, 'nodeTypes', value);
 }

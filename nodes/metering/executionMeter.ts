@@ -55,6 +55,7 @@ export class ExecutionMeter {
       itemIndex: index,
       redis: this.redis,
       queueId: this.queueId,
+      traceparent: this.tasks.find(({ token }) => token.key === tasks.tasks[0]?.key)?.traceparent,
       settings: {
         rateLimit: undefined,
         limits: undefined,

@@ -46,6 +46,7 @@ export interface MeterSource extends MoneySource {
   /** The queue whose automatic prefetch follows the rate limits of these requests. */
   readonly queueId: string | undefined;
   readonly reusesResponses: boolean;
+  readonly traceparent: string | undefined;
   readonly view: View;
 }
 
@@ -108,7 +109,7 @@ export class NodeMeter {
 
   gateOptions(endpoint: Endpoint): GateOptions {
     const { source } = this;
-    const { context, itemIndex, settings, tenants } = source;
+    const { context, settings, tenants, traceparent } = source;
     const node = context.getNode();
     const parent = context.getExecutionContext?.()?.parentExecutionId;
     return {
@@ -123,7 +124,7 @@ export class NodeMeter {
       tenant: tenants.first,
       endExecution: (error) => endAfterRefusal(source, error),
       fatalError: () => fatalErrorOf(context),
-      traced: { provider: endpoint.provider, traceparent: traceOfRun(context, itemIndex) },
+      traced: { provider: endpoint.provider, traceparent },
     };
   }
 }

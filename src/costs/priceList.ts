@@ -128,8 +128,23 @@ export function findEntry(
   modelName: string,
 ): ListEntry | undefined {
   const name = modelName.toLowerCase().trim();
-  const entries = lists.flatMap((list) => entryIn(list, endpoint, name) ?? []);
+  const entries = lists.flatMap((list) => knownEntryIn(list, endpoint, name) ?? []);
   return entries.find(({ isGuess }) => !isGuess) ?? entries[0];
+}
+
+/** A search matches hundreds of patterns, and a list never changes. */
+const knownEntries = new WeakMap<PriceList, Map<string, ListEntry | undefined>>();
+const MAX_KNOWN_ENTRIES = 1000;
+
+function knownEntryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {
+  const known = knownEntries.get(list) ?? new Map<string, ListEntry | undefined>();
+  knownEntries.set(list, known);
+  const key = JSON.stringify([endpoint.provider, endpoint.address, name]);
+  if (known.has(key)) return known.get(key);
+  if (known.size >= MAX_KNOWN_ENTRIES) known.clear();
+  const entry = entryIn(list, endpoint, name);
+  known.set(key, entry);
+  return entry;
 }
 
 function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {

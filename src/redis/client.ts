@@ -202,8 +202,17 @@ async function retryWhileMigrating<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
+/** An execution borrows its connection with the same settings for each command. */
+const poolNames = new WeakMap<RedisSettings, string>();
+
+function poolNameOf(settings: RedisSettings): string {
+  const name = poolNames.get(settings) ?? sha256(JSON.stringify(settings));
+  poolNames.set(settings, name);
+  return name;
+}
+
 const pool = new SharedPool<RedisSettings, RedisClient>({
-  name: (settings) => sha256(JSON.stringify(settings)),
+  name: poolNameOf,
   open: (settings) => RedisClient.open(settings, 'fail_fast'),
   close: async (redis) => redis.close(),
 });
@@ -259,16 +268,11 @@ class Subscriber {
   }
 
   listen(channel: string, onMessage: (message: string) => void): () => void {
-    const all = this.listeners.get(channel) ?? new Set();
+    const known = this.listeners.get(channel);
+    const all = known ?? new Set();
     this.listeners.set(channel, all.add(onMessage));
-    void this.subscribe([channel]);
-    return () => {
-      all.delete(onMessage);
-      if (all.size > 0 || this.listeners.get(channel) !== all) return;
-      this.listeners.delete(channel);
-      // Without a connection there is no subscription either.
-      if (this.client.status === 'ready') this.client.unsubscribe(channel).catch(() => undefined);
-    };
+    if (!known) void this.subscribe([channel]);
+    return () => void all.delete(onMessage);
   }
 
   close(): void {
@@ -276,7 +280,18 @@ class Subscriber {
     this.client.disconnect();
   }
 
+  /** Not when the last listener leaves, because each LLM request of a queue listens on the same channel. */
+  private unsubscribeUnused(): void {
+    for (const [channel, all] of this.listeners) {
+      if (all.size > 0) continue;
+      this.listeners.delete(channel);
+      // Without a connection there is no subscription either.
+      if (this.client.status === 'ready') this.client.unsubscribe(channel).catch(() => undefined);
+    }
+  }
+
   private async check(): Promise<void> {
+    this.unsubscribeUnused();
     const isReady = this.redis.status === 'ready';
     // A node that lost its slots may be leaving. Not ioredis' own interval, which survives a Cluster that is closed
     // meanwhile (read, 5.9.3).

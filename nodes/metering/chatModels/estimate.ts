@@ -56,7 +56,7 @@ export function readRequest(
   const maxOutput = firstOf(sources, (source) =>
     firstOf(OUTPUT_LIMITS, (name) => positive(source[name])),
   );
-  const name = firstOf(sources, modelNameIn) ?? 'unknown';
+  const name = requestedModel(params, model);
   // Where n8n puts Anthropic's Prompt Caching. Whether it is sent depends on the version of LangChain.
   const caching = request.cache_control ?? fieldsOf(settings.invocationKwargs).cache_control;
   return {
@@ -66,6 +66,12 @@ export function readRequest(
     output: maxOutput ?? maxOutputTokens,
     maxOutput,
   };
+}
+
+export function requestedModel(params: StartParams | undefined, model: unknown): string {
+  const settings = fieldsOf(model);
+  const sources = [params?.invocation_params, settings.modelKwargs, settings].map(fieldsOf);
+  return firstOf(sources, modelNameIn) ?? 'unknown';
 }
 
 /** The texts, files and calls of tools in a message. */

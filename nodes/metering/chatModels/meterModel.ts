@@ -13,7 +13,7 @@ import { reportMissing } from '../../internals/report';
 import { unenforceable } from '../modelCosts';
 import type { NodeMeter } from '../nodeMeter';
 import { observeResponse } from '../responseHeaders';
-import { type Estimating, readRequest } from './estimate';
+import { type Estimating, readRequest, requestedModel } from './estimate';
 import { RateLimitCallback } from './rateLimitCallback';
 import { TaskCalls } from './reuseAndStop';
 
@@ -84,7 +84,7 @@ export function attachToModel(
   checked = (callback: BlockingCallback) => callback,
 ): void {
   const limiting = callbackOf(gate, model, estimating);
-  const modelOf = (params?: StartParams) => readRequest([], params, model, estimating).model;
+  const modelOf = (params?: StartParams) => requestedModel(params, model);
   addCallback(model, node, announcing(checked(calls?.around(limiting, modelOf) ?? limiting)));
 }
 

@@ -129,7 +129,8 @@ export class RateLimitCallback {
   /** Ends all requests. Safe to call more than once. */
   readonly close = (): void => {
     this.context.cancelled?.removeEventListener('abort', this.close);
-    this.closing.abort();
+    // With a reason, because the default one captures a stack trace for every step of an agent.
+    this.closing.abort('closed');
     for (const { id, metered, entry } of this.pending.values()) {
       if (!metered.isInFlight) continue;
       this.take(id);
