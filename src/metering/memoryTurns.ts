@@ -92,12 +92,16 @@ function trailingTurns(messages: readonly PromptMessage[], hashes: readonly stri
     if (role === 'assistant' || role === 'tool') continue;
     if (role !== 'user') break;
     const question = hashes[at] ?? '';
-    const key = turnKey(question, textOfContent(last.content));
+    const key = turnKey(question, withoutToolLog(textOfContent(last.content)));
     turns.unshift({ key, question, start: at * SHORT_LENGTH });
     last = messages[at - 1];
   }
   return turns;
 }
+
+/** Early versions of n8n 2 store the tool calls in front of the response. A wrong cut matches no record, so it is safe. */
+const withoutToolLog = (stored: string): string =>
+  stored.startsWith('[Used tools: ') ? stored.slice(stored.lastIndexOf('] ') + 1) : stored;
 
 /** Agents trim a response before they store it, and an output parser rewrites its JSON. Neither changes the key. */
 function turnKey(question: string, response: string): string {

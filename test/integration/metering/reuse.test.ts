@@ -49,6 +49,11 @@ test.each<[string, PromptMessage[], Chat]>([
     },
   ],
   [
+    'lists the tool calls before the response, as in n8n 2.0',
+    [],
+    { saved: (text) => [assistant(`[Used tools: Tool: Sum, Input: {}, Result: [4]] ${text}`)] },
+  ],
+  [
     'stores what an output parser returned',
     [],
     {
