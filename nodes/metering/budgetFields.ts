@@ -148,14 +148,13 @@ function inherit(
   payer: string,
   declared: Declaration,
 ): BudgetSettings[] {
-  const self = context.getNode();
   const values = evaluatedIn(context);
   const ownName = readName(declared);
   const missing = BUDGET_FIELDS.filter((each) => !declares(declared, each));
   const declaresNothing = missing.length === BUDGET_FIELDS.length && ownName === undefined;
   const others = nodesOfWorkflow(context).filter(
     ({ name, type, disabled }) =>
-      type.endsWith('.rateLimitedChatModel') && name !== self.name && !disabled,
+      type.endsWith('.rateLimitedChatModel') && !disabled && name !== context.getNode().name,
   );
   return others.flatMap(({ name: node, parameters }): BudgetSettings[] => {
     const value =

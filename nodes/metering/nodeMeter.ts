@@ -1,4 +1,4 @@
-import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
+import type { IExecuteFunctions, INode, ISupplyDataFunctions } from 'n8n-workflow';
 
 import {
   beginCall,
@@ -63,11 +63,14 @@ export interface TaskOptions {
 /** Everything that an adapter needs to meter the requests of one node: who pays, which limits apply, where it shows. */
 export class NodeMeter {
   readonly withRedis: WithRedis;
+  /** Read once, because `getNode` makes a deep copy. */
+  readonly node: INode;
 
   private constructor(
     readonly source: MeterSource,
     readonly money: Money,
   ) {
+    this.node = source.context.getNode();
     this.withRedis = (operation) => withRedis(source.redis, operation);
   }
 
@@ -95,7 +98,7 @@ export class NodeMeter {
       await rateLimits.addToWorkflow(workflowId, rateLimit);
       if (queueId !== undefined) await rateLimits.addToQueue(queueId, rateLimit);
       if (!settings.limits) return;
-      await rateLimits.apply(rateLimit, settings.limits, `${workflowId}:${context.getNode().id}`);
+      await rateLimits.apply(rateLimit, settings.limits, `${workflowId}:${this.node.id}`);
     };
     return {
       async begin(options) {
@@ -108,9 +111,8 @@ export class NodeMeter {
   }
 
   gateOptions(endpoint: Endpoint): GateOptions {
-    const { source } = this;
+    const { source, node } = this;
     const { context, settings, tenants, traceparent } = source;
-    const node = context.getNode();
     const parent = context.getExecutionContext?.()?.parentExecutionId;
     return {
       node,

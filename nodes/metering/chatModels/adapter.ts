@@ -23,7 +23,7 @@ export const chatModelAdapter: Adapter = {
     const nodeMeter = await meter.open(context);
     try {
       const close = meterModel(nodeMeter, model, {
-        nodeTypes: [context.getNode().type],
+        nodeTypes: [nodeMeter.node.type],
         around: (callback) => unlessTakenOver(model, callback, () => markMetered(context)),
       });
       return closingWith(supplied, close);

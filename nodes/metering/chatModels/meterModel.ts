@@ -55,7 +55,7 @@ export function meterModel(
       { ...task, reusesResponses, model: model as object },
       view,
     );
-  attachToModel(model, context.getNode().name, gate, settings, calls, around);
+  attachToModel(model, meter.node.name, gate, settings, calls, around);
   intercept(model, {
     onBypass() {
       reportMissing(context, 'model_callbacks');
