@@ -1,3 +1,5 @@
+import { setImmediate } from 'node:timers/promises';
+
 import { Cluster, Redis } from 'ioredis';
 
 import { CredentialRefresher } from '../core/credentialRefresher';
@@ -325,5 +327,10 @@ export async function withRedisIfFast<T>(
   operation: (redis: RedisClient) => Promise<T>,
 ): Promise<T | undefined> {
   const late = () => new Error('Redis did not answer in time');
-  return await withTimeout(1000, withRedis(operation), late).catch(() => undefined);
+  const answer = withRedis(operation);
+  // After a stall of this process, timers run before the sockets are read, where the answer may be waiting.
+  const ifArrived = () => Promise.race([answer, setImmediate(undefined)]);
+  return await withTimeout(1000, answer, late)
+    .catch(ifArrived)
+    .catch(() => undefined);
 }

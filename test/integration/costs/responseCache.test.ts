@@ -70,6 +70,21 @@ test('the next attempt finds an answer by its exact prompt first, then by a simi
   expect(await read(second, named('late'))).toBeUndefined();
 });
 
+test('a response is found although the process stalls for longer than it waits for Redis', async () => {
+  const consumer = await running();
+  await storeAnswer(inRedis, tokenOf(consumer, 0), named('one'), 'paid');
+  const second = await failOnce(consumer);
+  expect(await read(second, named('one'))).toBe('paid');
+  // As when n8n loads the code of a node.
+  const stalling: WithRedis = (act) =>
+    inRedis((redis) => {
+      const sent = act(redis);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+      return sent;
+    });
+  expect(await readAnswer(stalling, second, named('one'))).toMatchObject({ answer: 'paid' });
+});
+
 test('after forgetSimilarPrompts only exactly the same prompt finds its response', async () => {
   const consumer = await running();
   const first = tokenOf(consumer, 0);
