@@ -42,7 +42,7 @@ export interface RecordedError {
 }
 
 export interface NodeRun {
-  readonly hints?: readonly { readonly message: string }[];
+  readonly hints?: readonly { readonly message: string; readonly type?: string }[];
   data?: Record<string, (INodeExecutionData[] | null)[]>;
 }
 
