@@ -47,7 +47,7 @@ describe('Fail on an error output', () => {
   });
 });
 
-test('HTTP 429 of a model uses no attempt, although the chain above it hides the status', async () => {
+test('HTTP 429 of an unmetered model uses no attempt, although the chain above it hides the status', async () => {
   await world.runTask(
     THROTTLED,
     [node.chain(), node.model(world.openAi), taskEffect()],
@@ -55,7 +55,7 @@ test('HTTP 429 of a model uses no attempt, although the chain above it hides the
       ...inTurn('Trigger', 'Chain', 'Effect'),
       { from: 'Model', to: 'Chain', as: 'ai_languageModel' },
     ],
-    { parameters: ONCE },
+    { parameters: { ...ONCE, meterRequests: false } },
   );
   expect(await world.effectOf(THROTTLED)).toMatchObject({ swarm: { attempt: 1 } });
   expect((await world.tasks.inState(THROTTLED, 'done')).snoozes).toBe('1');
