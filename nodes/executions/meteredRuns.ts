@@ -22,10 +22,14 @@ function recordedRuns(context: object, node: string): number {
 /**
  * Records that metering has covered one run of this node, as n8n's record counts runs: an execution of a main node or a
  * tool, a request of a chat model, or a call of an embeddings model. A paid node with more runs than these ran unmetered.
+ *
+ * @param name of the node, if the caller knows it. `getNode` makes a deep copy
  */
-export function markMetered(context: Pick<IExecuteFunctions, 'getNode'>): void {
+export function markMetered(
+  context: Pick<IExecuteFunctions, 'getNode'>,
+  name = context.getNode().name,
+): void {
   const counts = countsOf(context, METERED_RUNS);
-  const { name } = context.getNode();
   // All tries of Retry On Fail are one run. A surplus would hide an unmetered run after a Wait node.
   const most = runningNode(context)?.name === name ? recordedRuns(context, name) + 1 : Infinity;
   counts[name] = Math.min((counts[name] ?? 0) + 1, most);

@@ -16,11 +16,13 @@ export function replaceNodeTypes(
   const { workflow } = undeclared(context);
   const registry = workflow?.nodeTypes;
   if (!workflow || typeof registry?.getByNameAndVersion !== 'function') return false;
-  const known = new Map<string, INodeType>();
+  const known = new Map<string, Map<number | undefined, INodeType>>();
   const getByNameAndVersion: INodeTypes['getByNameAndVersion'] = (name, version) => {
-    const key = `${version} ${name}`;
-    const type = known.get(key) ?? replace(registry.getByNameAndVersion(name, version), name);
-    known.set(key, type);
+    const versions = known.get(name) ?? new Map<number | undefined, INodeType>();
+    const found = versions.get(version);
+    if (found) return found;
+    const type = replace(registry.getByNameAndVersion(name, version), name);
+    known.set(name, versions.set(version, type));
     return type;
   };
   const value = Object.assign(Object.create(registry) as INodeTypes, { getByNameAndVersion });

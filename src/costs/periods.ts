@@ -21,6 +21,7 @@ export function dayIn(timeZone: string, now = currentTime()): string {
 }
 
 export function isTimeZone(name: string): boolean {
+  if (formatters.has(name)) return true;
   try {
     dayIn(name);
     return true;

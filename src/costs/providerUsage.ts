@@ -67,10 +67,9 @@ export class ResponseUsage {
     const wrapped = typeof outer.type === 'string' ? (outer.response ?? outer.message) : undefined;
     const body = wrapped === undefined ? outer : fieldsIn(wrapped);
     const usage = fieldsIn(body.usage ?? body.usageMetadata ?? fieldsIn(body.x_groq).usage);
-    for (const [name, value] of Object.entries(usage)) {
-      // Some servers fill the fields that an event does not report with null or 0.
-      if (value || !this.usage[name]) this.usage = { ...this.usage, [name]: value };
-    }
+    // Some servers fill the fields that an event does not report with null or 0.
+    const reported = Object.entries(usage).filter(([name, value]) => value || !this.usage[name]);
+    if (reported.length > 0) this.usage = { ...this.usage, ...Object.fromEntries(reported) };
     this.model = textIn(body.model ?? body.modelVersion) ?? this.model;
     this.serviceTier =
       textIn(body.service_tier ?? fieldsIn(body.serviceTier).type) ?? this.serviceTier;

@@ -1,6 +1,4 @@
-import { setTimeout } from 'node:timers/promises';
-
-import { ClosedError, sleep } from '../core/retryWhileUnavailable';
+import { ClosedError, sleep, withTimeout } from '../core/retryWhileUnavailable';
 import type { PaidCall } from '../costs/recordCosts';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import { errorTypeOf, type RunError } from '../domain/outcome';
@@ -92,10 +90,8 @@ const UNPRICED: Booking = { used: {}, price: undefined };
 
 /** Waits until the next request can use what this one released, but not for an unavailable Redis. */
 async function recorded(...recordings: Promise<void>[]): Promise<void> {
-  await Promise.race([
-    Promise.all(recordings),
-    setTimeout(RECORD_WAIT_MS, undefined, { ref: false }),
-  ]);
+  const late = () => new Error('Redis did not answer in time');
+  await withTimeout(RECORD_WAIT_MS, Promise.all(recordings), late).catch(() => undefined);
 }
 
 interface Attempt {

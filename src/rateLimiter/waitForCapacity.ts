@@ -11,8 +11,7 @@ import {
 import { ClosedError, retryWhileUnavailable, sleep } from '../core/retryWhileUnavailable';
 import { readSettings } from '../core/validation';
 import type { RedisSettings } from '../domain/settings';
-import { sha256 } from '../core/json';
-import { withRedis } from '../redis/client';
+import { poolNameOf, withRedis } from '../redis/client';
 import { Keys } from '../redis/keys';
 import { Renewer } from '../redis/renewer';
 import {
@@ -37,7 +36,7 @@ const rateLimiters = new Map<string, RateLimiter>();
 
 /** Connects to Redis when first needed, and shares the connection with everything that uses the same settings. */
 export function rateLimiterFor(settings: RedisSettings): RateLimiter {
-  const name = sha256(JSON.stringify(settings));
+  const name = poolNameOf(settings);
   const known = rateLimiters.get(name);
   if (known) return known;
   const redis: RateLimitRedis = {

@@ -207,7 +207,8 @@ async function retryWhileMigrating<T>(call: () => Promise<T>): Promise<T> {
 /** An execution borrows its connection with the same settings for each command. */
 const poolNames = new WeakMap<RedisSettings, string>();
 
-function poolNameOf(settings: RedisSettings): string {
+/** The same for equal settings, without revealing them. */
+export function poolNameOf(settings: RedisSettings): string {
   const name = poolNames.get(settings) ?? sha256(JSON.stringify(settings));
   poolNames.set(settings, name);
   return name;

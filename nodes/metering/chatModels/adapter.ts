@@ -21,10 +21,11 @@ export const chatModelAdapter: Adapter = {
     const model = supplied.response as object;
     // Outside `try`, because a budget that cannot be enforced must end the execution.
     const nodeMeter = await meter.open(context);
+    const { name, type } = nodeMeter.node;
     try {
       const close = meterModel(nodeMeter, model, {
-        nodeTypes: [nodeMeter.node.type],
-        around: (callback) => unlessTakenOver(model, callback, () => markMetered(context)),
+        nodeTypes: [type],
+        around: (callback) => unlessTakenOver(model, callback, () => markMetered(context, name)),
       });
       return closingWith(supplied, close);
     } catch (error) {
