@@ -46,7 +46,8 @@ interface Metering {
   cpu: {
     added_share: number;
     confidence_interval: [number, number];
-    ms_per_execution: Record<'metered' | 'unmetered', number>;
+    ms_per_execution: Record<'metered' | 'baseline', number>;
+    main_thread: Record<'added_ms' | 'margin_ms', number>;
     settings: { executions_per_side: number };
   };
   rate_limit: Record<'tasks' | 'rejected_share' | 'limit_used' | 'seconds', number> & {
@@ -138,12 +139,12 @@ function meteringText({ requests, shapes, cpu, rate_limit: limit, ...rest }: Met
   const percent = (share: number) => `${(share * 100).toFixed(1)} %`;
   const unstopped = kinds(shapes.filter(({ budget }) => !budget.stopped));
   const paidAgain = kinds(shapes.filter(({ retry }) => retry.paid_again > 0));
-  const { metered, unmetered } = cpu.ms_per_execution;
+  const { metered, baseline } = cpu.ms_per_execution;
   return [
     `n8n ${rest.settings.n8n} with a mock provider, whose log is the reference.`,
     '',
     `- **Coverage.** ${kinds(shapes)} kinds of workflows without Rate-Limited Chat Model, in regular and queue mode: the provider answered ${requests.answered} requests, and \`usage\` counted ${requests.counted}. Responses with HTTP 429 or 500 count on both sides. A budget stopped ${kinds(shapes) - unstopped} kinds. In ${paidAgain}, a retry paid again for some requests, such as images and audio, which are never reused. ${kinds(rest.beside_limited_model)} more kinds have a Rate-Limited Chat Model, and ${kinds(rest.unmetered_shapes)} have unmetered nodes, which \`usage\` must name.`,
-    `- **CPU.** An agent execution with two requests takes ${metered.toFixed(1)} ms of n8n's CPU time with metering and ${unmetered.toFixed(1)} ms without: a difference of ${percent(cpu.added_share)} (95 % confidence interval: ${cpu.confidence_interval.map(percent).join(' to ')}; ${cpu.settings.executions_per_side.toLocaleString('en')} executions each, taking turns).`,
+    `- **CPU.** An agent execution with two requests takes ${metered.toFixed(1)} ms of n8n's CPU time with metering and ${baseline.toFixed(1)} ms without: a difference of ${percent(cpu.added_share)} (95 % confidence interval: ${cpu.confidence_interval.map(percent).join(' to ')}; ${cpu.settings.executions_per_side.toLocaleString('en')} executions each, taking turns). On the main thread alone, without the noise of the garbage collector's threads, it adds ${cpu.main_thread.added_ms.toFixed(1)} ± ${cpu.main_thread.margin_ms.toFixed(1)} ms.`,
     `- **Rate limit.** "Message a Model" processed ${limit.tasks} tasks in ${limit.seconds} s against a limit of ${limit.settings.requests_per_minute} requests a minute that only the response headers announced; the limit allows ${limit.least_seconds} s at best. The provider rejected ${percent(limit.rejected_share)} of the requests, and ${percent(limit.limit_used)} of its capacity was used.`,
     ...rest.misses.map((miss) => `- **Missed target:** ${miss}`),
   ].join('\n');

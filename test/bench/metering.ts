@@ -11,15 +11,15 @@
  * - cpu: the CPU time that metering adds to an agent execution, in regular mode
  * - rate_limit: a backlog for "Message a Model" against a provider with a request limit, in regular mode
  *
- * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 50 (of cpu)
- * --control 1 (cpu with neither side metered) --tasks 500 --rpm 150 (of rate_limit) --json (the last line alone)
+ * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 100 (of cpu)
+ * --baseline unmetered|rate_limited|metered (of cpu) --tasks 500 --rpm 150 (of rate_limit) --json (the last line alone)
  */
 import { n8nVersion } from '../support/programs';
 import { runMain } from '../support/runMain';
 import { BESIDE_LIMITED_MODEL, METERED, SHAPE_WITNESS, UNMETERED } from '../support/shapes';
 import type { Shape } from '../support/shapes';
 import { startSwarmWorld, type OwnSwarmWorld } from '../support/swarmWorld';
-import { measureCpu } from './metering/cpu';
+import { BASELINES, measureCpu } from './metering/cpu';
 import { measureRateLimit } from './metering/rateLimit';
 import {
   measureMetered,
@@ -32,9 +32,9 @@ import {
 } from './metering/shapes';
 import { machine, readOptions } from './shared/benchmark';
 
-const { say, rounds, control, tasks, rpm, ...lists } = readOptions({
+const { say, rounds, baseline, tasks, rpm, ...lists } = readOptions({
   ...{ parts: '', modes: '', shapes: '' },
-  ...{ rounds: 50, control: 0, tasks: 500, rpm: 150 },
+  ...{ rounds: 100, baseline: 'unmetered', tasks: 500, rpm: 150 },
 });
 
 /** Reads a comma-separated list. An empty one selects everything. */
@@ -95,10 +95,12 @@ async function main(): Promise<void> {
   const all = { ...METERED, ...BESIDE_LIMITED_MODEL, ...UNMETERED };
   const names = selected('shapes', Object.keys(all));
   if (!(rounds >= 4)) throw new Error('--rounds must be at least 4.');
+  const against = BASELINES.find((name) => name === baseline);
+  if (!against) throw new Error(`--baseline must be one of ${BASELINES.join(', ')}.`);
 
   const shapes = parts.includes('shapes') ? await measureAllShapes(modes, names) : undefined;
   const cpu = parts.includes('cpu')
-    ? await inWorld('regular', (world) => measureCpu(world, rounds, control === 1))
+    ? await inWorld('regular', (world) => measureCpu(world, rounds, against))
     : undefined;
   const rateLimit = parts.includes('rate_limit')
     ? await inWorld('regular', (world) => measureRateLimit(world, tasks, rpm))

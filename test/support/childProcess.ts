@@ -171,9 +171,12 @@ export async function peakMemory(pid: number): Promise<number> {
   return Math.round(Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024);
 }
 
-/** CPU that a process has used, ms. Source: proc_pid_stat(5), fields 14 and 15; the name in field 2 may have blanks. */
-export async function cpuMsOf(pid: number): Promise<number> {
-  const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
+/**
+ * CPU that a process or its main thread has used, ms.
+ * Source: proc_pid_stat(5), fields 14 and 15; the name in field 2 may have blanks.
+ */
+export async function cpuMsOf(pid: number, thread?: 'main'): Promise<number> {
+  const stat = await readFile(`/proc/${pid}${thread ? `/task/${pid}` : ''}/stat`, 'utf8');
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   // A clock tick of /proc is 10 ms on every Linux that Node runs on.
   return (Number(fields[11]) + Number(fields[12])) * 10;

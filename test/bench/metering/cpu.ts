@@ -1,114 +1,142 @@
 import { loadavg } from 'node:os';
 
 import { cpuMsOf } from '../../support/childProcess';
-import { quantile } from '../../support/quantile';
 import { Flow, startStage } from '../../support/shapes';
 import { ai } from '../../support/shapes/flow';
-import { bareAgent, byId, calculator } from '../../support/shapes/steps';
+import { bareAgent, byId, calculator, limitedModel } from '../../support/shapes/steps';
 import type { OwnSwarmWorld } from '../../support/swarmWorld';
 import { rounded } from '../shared/benchmark';
 import { endOfTasks, sendTasks, TEXT } from './tasks';
 
 /*
- * Two workflows that differ only in Meter LLM Requests take turns in one n8n. A round is four turns in the order on, off,
- * off, on, or the reverse, which cancels drift such as a growing database. Rounds are the samples of the confidence interval.
+ * A metered workflow and a baseline take turns in one n8n. A round is four turns in the order metered, baseline, baseline,
+ * metered, or the reverse, which cancels drift such as a growing database. Rounds are the samples of the confidence
+ * interval. Most of the noise comes from the garbage collector's threads, so the main thread is also reported alone.
  */
 
 const TARGET = 0.03;
-const TASKS_PER_TURN = 10;
+const TASKS_PER_TURN = 5;
 const PREFETCH = 5;
 const REQUESTS_PER_TASK = 2;
 /** Until V8 has optimised the hot code, each execution is cheaper than the one before. */
 const WARM_UP_SHARE = 0.15;
 
-type Side = 'on' | 'off';
-type Round = Record<Side, number>;
+/**
+ * - unmetered: Meter LLM Requests is off
+ * - rate_limited: it is off, and the model is wired through Rate-Limited Chat Model
+ * - metered: the same workflow again, which shows the noise of the method
+ */
+export const BASELINES = ['unmetered', 'rate_limited', 'metered'] as const;
+export type Baseline = (typeof BASELINES)[number];
+
+type Side = 'metered' | 'baseline';
+/** CPU time per execution, ms. */
+type CpuTime = Record<'process' | 'mainThread', number>;
+type Round = Record<Side, CpuTime[]>;
 
 const mean = (values: readonly number[]) => values.reduce((a, b) => a + b, 0) / values.length;
 
 /** Approximates the 97.5 % quantile of Student's t distribution, from three degrees of freedom on. */
 const studentT = (degrees: number) => 1.96 + 2.4 / degrees + 3.6 / degrees ** 2;
 
-/** @param isControl meters neither workflow, which shows the noise of the method */
-export async function measureCpu(world: OwnSwarmWorld, rounds: number, isControl: boolean) {
+export async function measureCpu(world: OwnSwarmWorld, rounds: number, baseline: Baseline) {
   const stage = await startStage(world, 'cpu');
   const { provider } = stage;
   // The limits are never reached, but the rate limiter follows their headers, as with a real provider.
   provider.configure({ requestsPerMinute: 1e6, tokensPerMinute: 1e10 });
-  const isMetered = (side: Side) => side === 'on' && !isControl;
+  const kindOf = (side: Side): Baseline => (side === 'metered' ? side : baseline);
   let turns = 0;
 
   async function publishSide(side: Side): Promise<void> {
     const flow = new Flow(stage, TEXT);
     const root = bareAgent(flow);
     const model = ai('Model', 'lmChatOpenAi', 1.3, { model: byId('gpt-5-mini') }, 'openAiApi');
-    flow.attach(model, root, 'ai_languageModel');
+    const parent = kindOf(side) === 'rate_limited' ? limitedModel(flow, root) : root;
+    flow.attach(model, parent, 'ai_languageModel');
     calculator(flow, root);
-    const parameters = { prefetch: PREFETCH, meterRequests: isMetered(side) };
+    const parameters = { prefetch: PREFETCH, meterRequests: kindOf(side) === 'metered' };
     await flow.publish(flow.node.trigger(`cpu-${side}`, parameters));
   }
 
-  /** @returns the CPU time of n8n per execution, ms */
-  async function turn(side: Side): Promise<number> {
+  async function cpuTime(): Promise<CpuTime> {
+    const pid = world.n8n.pid('main');
+    return { process: await cpuMsOf(pid), mainThread: await cpuMsOf(pid, 'main') };
+  }
+
+  async function turn(side: Side): Promise<CpuTime> {
     turns += 1;
     const queue = `cpu-${side}`;
     const keys = Array.from({ length: TASKS_PER_TURN }, (_, index) => `${turns}-${index}`);
     const requests = keys.length * REQUESTS_PER_TASK;
-    const [before, first] = [await cpuMsOf(world.n8n.pid('main')), provider.calls.length];
+    const [before, first] = [await cpuTime(), provider.calls.length];
     await sendTasks(world, queue, keys);
     await provider.waitFor((calls) => calls.length >= first + requests, 120_000);
     const { done, counted } = await endOfTasks(world, queue, keys);
-    const cpuMs = (await cpuMsOf(world.n8n.pid('main'))) - before;
-    if (done < keys.length || counted !== (isMetered(side) ? requests : 0)) {
+    const after = await cpuTime();
+    if (done < keys.length || counted !== (kindOf(side) === 'unmetered' ? 0 : requests)) {
       throw new Error(`In ${queue}, ${done} tasks are done and ${counted} requests counted`);
     }
-    return cpuMs / keys.length;
+    const used = (part: keyof CpuTime) => (after[part] - before[part]) / keys.length;
+    return { process: used('process'), mainThread: used('mainThread') };
   }
 
   async function round(index: number): Promise<Round> {
-    const [outer, inner]: [Side, Side] = index % 2 === 0 ? ['on', 'off'] : ['off', 'on'];
-    const cpuMs = { on: 0, off: 0 };
-    for (const side of [outer, inner, inner, outer]) cpuMs[side] += (await turn(side)) / 2;
-    return cpuMs;
+    const [outer, inner]: [Side, Side] =
+      index % 2 === 0 ? ['metered', 'baseline'] : ['baseline', 'metered'];
+    const times: Round = { metered: [], baseline: [] };
+    for (const side of [outer, inner, inner, outer]) times[side].push(await turn(side));
+    return times;
   }
 
   try {
-    await publishSide('on');
-    await publishSide('off');
+    await publishSide('metered');
+    await publishSide('baseline');
     const warmUp = Math.ceil(rounds * WARM_UP_SHARE);
     const all: Round[] = [];
     while (all.length < warmUp + rounds) all.push(await round(all.length));
-    return summarise(all.slice(warmUp), { warm_up_rounds: warmUp, is_control: isControl });
+    return summarise(all.slice(warmUp), baseline, warmUp);
   } finally {
     await provider.stop();
   }
 }
 
-function summarise(rounds: readonly Round[], settings: object) {
-  const [on, off] = [mean(rounds.map((one) => one.on)), mean(rounds.map((one) => one.off))];
-  const added = on / off - 1;
-  const shares = rounds.map((one) => (one.on - one.off) / off);
-  const variance = mean(shares.map((share) => (share - added) ** 2)) / (shares.length - 1);
-  const margin = studentT(shares.length - 1) * Math.sqrt(variance);
-  const share = (value: number) => rounded(value, 4);
+/** Mean times per execution, and the 95 % margin of their difference, ms. */
+function compare(rounds: readonly Round[], part: keyof CpuTime) {
+  const timesOf = (side: Side) => rounds.map((one) => mean(one[side].map((time) => time[part])));
+  const [metered, baseline] = [timesOf('metered'), timesOf('baseline')];
+  const differences = metered.map((time, at) => time - (baseline[at] ?? NaN));
+  const added = mean(differences);
+  const variance = mean(differences.map((one) => (one - added) ** 2)) / (rounds.length - 1);
+  const margin = studentT(rounds.length - 1) * Math.sqrt(variance);
+  return { metered: mean(metered), baseline: mean(baseline), added, margin };
+}
+
+function summarise(rounds: readonly Round[], against: Baseline, warmUp: number) {
+  const { metered, baseline, added, margin } = compare(rounds, 'process');
+  const main = compare(rounds, 'mainThread');
+  const share = (ms: number) => rounded(ms / baseline, 4);
+  const percent = (ms: number) => `${rounded((100 * ms) / baseline)} %`;
+  const isMissed = against === 'unmetered' && added / baseline > TARGET;
   return {
     added_share: share(added),
     /** 95 %. */
     confidence_interval: [share(added - margin), share(added + margin)],
-    quartiles_of_rounds: [0.25, 0.5, 0.75].map((at) => share(quantile(shares, at))),
-    ms_per_execution: { metered: rounded(on, 2), unmetered: rounded(off, 2) },
+    ms_per_execution: { metered: rounded(metered, 2), baseline: rounded(baseline, 2) },
+    main_thread: { added_ms: rounded(main.added, 2), margin_ms: rounded(main.margin, 2) },
     target: TARGET,
     settings: {
+      baseline: against,
       rounds: rounds.length,
+      warm_up_rounds: warmUp,
       executions_per_side: rounds.length * 2 * TASKS_PER_TURN,
       requests_per_execution: REQUESTS_PER_TASK,
       prefetch: PREFETCH,
       load_average: rounded(loadavg()[0] ?? 0),
-      ...settings,
     },
-    misses:
-      added <= TARGET
-        ? []
-        : [`metering adds ${rounded(added * 100)} % ± ${rounded(margin * 100)} % of CPU`],
+    misses: isMissed
+      ? [
+          `metering adds ${percent(added)} ± ${percent(margin)} of CPU; the target is ${TARGET * 100} %`,
+        ]
+      : [],
   };
 }
