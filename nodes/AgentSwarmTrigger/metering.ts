@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
-import { isTimeZone, readDollars, textIn, UTC, ValidationError } from '../../src';
+import { readDollars, textIn, ValidationError } from '../../src';
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { traceOfDelivery } from '../executions/origin';
@@ -11,6 +11,7 @@ import { inRange, readWaitAndOutput } from '../metering/settings';
 import { dollarsField } from '../shared/dollars';
 import { field, shownIf } from '../shared/fields';
 import { readFlagField, withoutExpressions } from '../shared/parameters';
+import { budgetTimeZone } from '../shared/timeZone';
 import { isVersion3 } from '../shared/versions';
 
 const SINCE_3 = { '@version': [{ _cnd: { gte: 3 } }] };
@@ -78,7 +79,6 @@ export function readMeteringPlan(
   const { name: trigger } = context.getNode();
   const options = fieldsOf(read('llmRequests', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);
-  const timeZone = context.getTimezone();
   return {
     trigger,
     tasks: items.map(({ json }, index) => {
@@ -91,7 +91,7 @@ export function readMeteringPlan(
         budget: { ...budget, name: budget.name ?? context.getWorkflow().id, declaredBy: trigger },
       };
     }),
-    timeZone: isTimeZone(timeZone) ? timeZone : UTC,
+    timeZone: budgetTimeZone(context),
     maxMs,
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Answers'),

@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { isTimeZone, type RedisSettings, UTC, withRedis } from '../../src';
+import { type RedisSettings, withRedis } from '../../src';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
@@ -19,6 +19,7 @@ import { readTenants, requireTenantOption } from '../metering/tenant';
 import { redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { readFlagField } from '../shared/parameters';
+import { budgetTimeZone } from '../shared/timeZone';
 import { isVersion3 } from '../shared/versions';
 import { refuseFixedPrompts } from './fixedPrompts';
 
@@ -75,7 +76,7 @@ async function openMeter(
     reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Answers'),
     traceparent: traceOfRun(context, itemIndex),
     view: executionView(context),
-    timeZone: ofTrigger?.plan.timeZone ?? timeZoneOf(context),
+    timeZone: ofTrigger?.plan.timeZone ?? budgetTimeZone(context),
     isStrict: isVersion3(context) || ofTrigger !== undefined,
     readBudgets: (payer) => [
       ...readBudgets(context, itemIndex, payer),
@@ -90,12 +91,6 @@ async function openMeter(
       return 'Send the task with a tenant, or set the option Tenant.';
     },
   });
-}
-
-/** Earlier node versions were released with days in UTC. */
-function timeZoneOf(context: ISupplyDataFunctions): string {
-  const timeZone = isVersion3(context) ? context.getTimezone?.() : undefined;
-  return timeZone && isTimeZone(timeZone) ? timeZone : UTC;
 }
 
 /** The items of the node that uses the model. */

@@ -7,13 +7,11 @@ import type {
 
 import {
   expectUnmetered,
-  isTimeZone,
   MAX_UNMETERED,
   type LiveToken,
   recordUnmetered,
   type RedisSettings,
   type UnmeteredChange,
-  UTC,
   withRedis,
   type WithRedis,
   withTimeout,
@@ -42,7 +40,7 @@ import {
 } from '../../internals/subExecutions';
 import { parentContext } from '../../internals/subNode';
 import { redisCredential, redisOf } from '../../shared/credentials';
-import { isVersion3 } from '../../shared/versions';
+import { budgetTimeZone } from '../../shared/timeZone';
 import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
@@ -139,10 +137,9 @@ function startWatch(
     trigger && trigger.typeVersion >= 3 && trigger.parameters.meterRequests !== false;
   if (isTest(context) && (isMeteredLater || (hasTasks && mode === 'integrated'))) return undefined;
 
-  const timeZone = planOf(context)?.timeZone ?? (isVersion3(context) ? context.getTimezone() : UTC);
   const findings = (flow[FINDINGS] ??= {
     workflow: { id: context.getWorkflow().id ?? '', name: workflow.name ?? '' },
-    timeZone: isTimeZone(timeZone) ? timeZone : UTC,
+    timeZone: planOf(context)?.timeZone ?? budgetTimeZone(context),
     batch:
       items && items.length > 1
         ? { trigger: context.getNode().name, keys: tasksIn(items).map(({ key }) => key) }

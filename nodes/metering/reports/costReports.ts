@@ -5,14 +5,13 @@ import {
   type CostReport,
   DOLLAR,
   endpointNamed,
-  isTimeZone,
   textIn,
-  UTC,
   type WithRedis,
 } from '../../../src';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 import { nodeErrorOf } from '../../shared/errors';
 import { hintOnce } from '../../shared/hints';
+import { budgetTimeZone } from '../../shared/timeZone';
 import { inheritBudgets } from '../budgetFields';
 import { meterOf } from '../meterExecution';
 import { endAfterRefusal, type MoneySource, readMoney } from '../modelCosts';
@@ -118,11 +117,10 @@ export class CostReports {
   }
 }
 
-/** That of the budgets of Rate-Limited Chat Model, whose days are in UTC before node version 3. */
+/** Reports count towards the budgets of Rate-Limited Chat Model, so the version of that node decides when their days begin. */
 function timeZoneOf(context: IExecuteFunctions): string {
   const model = nodesOfWorkflow(context).find(({ type }) => type.endsWith('.rateLimitedChatModel'));
-  const timeZone = (model ?? context.getNode()).typeVersion >= 3 && context.getTimezone?.();
-  return timeZone && isTimeZone(timeZone) ? timeZone : UTC;
+  return budgetTimeZone(context, model);
 }
 
 function explainUnpriced(
