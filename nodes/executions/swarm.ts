@@ -8,6 +8,7 @@ import { requireValue } from '../shared/dollars';
 import { DeliveryFinder, deliveryOf } from './deliveryFinder';
 import { planOf } from './meteringPlan';
 import { nameOfCaller, nameOfExecution } from './origin';
+import { isLimiter } from './unmetered/paidNodes';
 
 /** By execution. Finding a caller reads n8n's database. */
 const roots = new WeakMap<object, Promise<string>>();
@@ -38,7 +39,7 @@ export function swarmLimitOf(context: IExecuteFunctions, index: number): number 
     context.getNodeParameter('options.maxCostPerSwarm', index, '', options) as unknown;
   const own = readDollars(requireValue(read({ rawExpressions: true }), read(), label), label);
   const ofModels = nodesOfWorkflow(context)
-    .filter(({ type, disabled }) => type.endsWith('.rateLimitedChatModel') && !disabled)
+    .filter(isLimiter)
     .map(({ parameters }) => (parameters.budget as IDataObject | undefined)?.maxCostPerSwarm)
     .filter((limit) => typeof limit !== 'string' || !limit.startsWith('='))
     .flatMap((limit) => readDollars(limit, label) ?? []);

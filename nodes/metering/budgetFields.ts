@@ -12,6 +12,7 @@ import {
   textIn,
   ValidationError,
 } from '../../src';
+import { isLimiter } from '../executions/unmetered/paidNodes';
 import { executionKey } from '../internals/execution';
 import { type Fields, fieldsOf } from '../internals/langchain';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
@@ -153,8 +154,7 @@ function inherit(
   const missing = BUDGET_FIELDS.filter((each) => !declares(declared, each));
   const declaresNothing = missing.length === BUDGET_FIELDS.length && ownName === undefined;
   const others = nodesOfWorkflow(context).filter(
-    ({ name, type, disabled }) =>
-      type.endsWith('.rateLimitedChatModel') && !disabled && name !== context.getNode().name,
+    (node) => isLimiter(node) && node.name !== context.getNode().name,
   );
   return others.flatMap(({ name: node, parameters }): BudgetSettings[] => {
     const value =

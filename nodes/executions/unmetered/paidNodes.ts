@@ -64,6 +64,7 @@ function postsToProvider({ parameters }: INode): boolean {
   return isUsed && isProviderCredential(credential) && !LOCAL.test(credential);
 }
 
+/** Whether the node is an enabled Rate-Limited Chat Model. */
 export const isLimiter = ({ type, disabled }: INode): boolean =>
   type.endsWith('.rateLimitedChatModel') && !disabled;
 

@@ -1,5 +1,6 @@
 import { ValidationError } from '../../../src';
 import { markMetered } from '../../executions/meteredRuns';
+import { isLimiter } from '../../executions/unmetered/paidNodes';
 import type { BlockingCallback } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
@@ -17,7 +18,7 @@ export function takeOver(model: unknown): void {
 export const chatModelAdapter: Adapter = {
   matches: (_name, type) => isSourceOf('ai_languageModel', type),
   async supplied(meter, context, supplied) {
-    if (parentContext(context).getNode().type.endsWith('.rateLimitedChatModel')) return supplied;
+    if (isLimiter(parentContext(context).getNode())) return supplied;
     const model = supplied.response as object;
     // Outside `try`, because a budget that cannot be enforced must end the execution.
     const nodeMeter = await meter.open(context);

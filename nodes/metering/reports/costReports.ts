@@ -8,6 +8,7 @@ import {
   textIn,
   type WithRedis,
 } from '../../../src';
+import { isLimiter } from '../../executions/unmetered/paidNodes';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 import { nodeErrorOf } from '../../shared/errors';
 import { hintOnce } from '../../shared/hints';
@@ -119,7 +120,7 @@ export class CostReports {
 
 /** Reports count towards the budgets of Rate-Limited Chat Model, so the version of that node decides when their days begin. */
 function timeZoneOf(context: IExecuteFunctions): string {
-  const model = nodesOfWorkflow(context).find(({ type }) => type.endsWith('.rateLimitedChatModel'));
+  const model = nodesOfWorkflow(context).find(isLimiter);
   return budgetTimeZone(context, model);
 }
 
