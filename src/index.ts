@@ -16,7 +16,7 @@ export { classifyError } from './domain/failures';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export * from './costs/budgets';
 export { formatDollars, formatNames } from './costs/format';
-export { endpointNamed } from './costs/priceList';
+export { endpointNamed, withoutModelsPrefix } from './costs/priceList';
 export * from './costs/priceListAge';
 export {
   costAt,

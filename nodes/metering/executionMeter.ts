@@ -1,4 +1,10 @@
-import { type BudgetSettings, type LiveToken, type OwnPrices, type RedisSettings } from '../../src';
+import {
+  type BudgetSettings,
+  type LiveToken,
+  type OwnPrices,
+  type RedisSettings,
+  withoutModelsPrefix,
+} from '../../src';
 import { liveTokenOf } from '../executions/deliveryFinder';
 import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';
@@ -7,12 +13,9 @@ import { DEFAULTS } from './settings';
 import { summaryView } from './summaryView';
 import { type CallTasks, tasksOfCall } from './tasksOfCall';
 
-/** Gemini's API puts a folder before the names of its models. */
+/** The name under which a model is looked up in the trigger's Prices. */
 export const priceKeyOf = (model: string): string =>
-  model
-    .trim()
-    .toLowerCase()
-    .replace(/^models\//, '');
+  withoutModelsPrefix(model.trim().toLowerCase());
 
 /** The settings of Agent Swarm Trigger, applied to the nodes of an execution or of one of its sub-workflows. */
 export class ExecutionMeter {

@@ -180,7 +180,7 @@ const TRACED: Readonly<Record<string, string>> = {
  * @param provider in any usual spelling. By default the maker of the model
  */
 export function endpointNamed(model: string, provider = ''): Endpoint {
-  const name = model.toLowerCase().replace(/^models\//, '');
+  const name = withoutModelsPrefix(model.toLowerCase());
   const given = provider.toLowerCase().replaceAll(' ', '');
   const listed = given
     ? bundledList.findProvider({ providerId: given })
@@ -189,9 +189,12 @@ export function endpointNamed(model: string, provider = ''): Endpoint {
   return { provider: isClosedModel(name) ? 'openai_compatible' : given || 'unknown' };
 }
 
-/** Gemini's API puts a folder before its names, and Mistral's accepts some without the suffix that the list has. */
+/** Gemini's API names its models `models/<name>`. */
+export const withoutModelsPrefix = (model: string): string => model.replace(/^models\//, '');
+
+/** Mistral's API accepts some names without the suffix that they have in the price list. */
 function spellings(name: string): string[] {
-  const plain = name.replace(/^models\//, '');
+  const plain = withoutModelsPrefix(name);
   return [plain, `${plain}-latest`];
 }
 

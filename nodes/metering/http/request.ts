@@ -9,6 +9,7 @@ import {
   type PromptMessage,
   restoredBody,
   settingsOfBody,
+  withoutModelsPrefix,
 } from '../../../src';
 import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
@@ -30,7 +31,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
   const { api, options } = target;
   const body = bodyOf(options);
   const named = api.model ?? (typeof body.model === 'string' ? body.model : '');
-  const model = named.replace(/^models\//, '') || api.operation;
+  const model = withoutModelsPrefix(named) || api.operation;
   if (api.kind === 'images' || api.kind === 'other') {
     const request = { model, input: 0, output: 0, mayBeUnpriced: true };
     return { ...target, body, request, reuse: undefined };
