@@ -28,7 +28,7 @@ export {
 export * from './costs/pricing';
 export { readBilledOptions } from './costs/providerRequest';
 export * from './costs/providerUsage';
-export { dayOf, type PaidCall, recordCosts } from './costs/recordCosts';
+export { dayOf, type PaidCall, recordCosts, withoutGrants } from './costs/recordCosts';
 export type * from './domain/llmRequest';
 export { bookAbandonedRequests } from './costs/inFlight';
 export { dayIn, isTimeZone, UTC } from './costs/periods';

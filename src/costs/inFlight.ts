@@ -2,7 +2,14 @@ import { randomUUID } from 'node:crypto';
 
 import type { WithRedis } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
-import { KEEP_MS, type PaidCall, persist, recordNotSent, recordTracked } from './recordCosts';
+import {
+  KEEP_MS,
+  type PaidCall,
+  persist,
+  recordNotSent,
+  recordTracked,
+  withoutGrants,
+} from './recordCosts';
 
 /*
  * A provider may bill a request whose process dies before the response arrives. So each request is stored with an
@@ -28,9 +35,7 @@ export interface InFlightRequest {
 /** Does not delay the request: while Redis is unavailable, each heartbeat tries to register it again. */
 export function trackRequest(withRedis: WithRedis, estimate: PaidCall): InFlightRequest {
   const id = randomUUID();
-  // A token also has the task's grants, which a booking does not need.
-  const tasks = estimate.tasks.map((task) => ({ ...task, rights: undefined }));
-  let unregistered = JSON.stringify({ ...estimate, tasks });
+  let unregistered = JSON.stringify(withoutGrants(estimate));
   const beat = async (): Promise<void> => {
     const abandoned = await withRedis((redis) =>
       redis.run(trackScript, redis.keys.inFlightRequests(), [id, LEASE_MS, KEEP_MS, unregistered]),

@@ -35,6 +35,12 @@ export interface PaidCall {
   readonly timeZone?: string | undefined;
 }
 
+/** A request as it is stored: without the grants in the tokens of its tasks, which a booking does not need. */
+export const withoutGrants = (call: PaidCall): PaidCall => ({
+  ...call,
+  tasks: call.tasks.map((task) => ({ ...task, rights: undefined })),
+});
+
 /** The date in UTC, such as `2026-12-24`. */
 export const dayOf = (now = currentTime()): string => new Date(now).toISOString().slice(0, 10);
 

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
-import type { PaidCall } from '../../../src';
+import { type PaidCall, withoutGrants } from '../../../src';
 import { planOf } from '../../executions/meteringPlan';
 import { isLimiter, isModel } from '../../executions/unmetered/paidNodes';
 import { flowContextOf } from '../../internals/executionRecord';
@@ -34,11 +34,7 @@ export function rememberRequest(context: Context, call: PaidCall | undefined): v
   const { name: node, type } = own;
   const isTool = /Tool$|\.tool/.test(type);
   const kind = isTool ? 'tool' : isModel(own) || isLimiter(own) ? 'model' : 'main';
-  // A token also has the task's grants, which a booking does not need.
-  const paid = call && {
-    ...call,
-    tasks: call.tasks.map((task) => ({ ...task, rights: undefined })),
-  };
+  const paid = call && withoutGrants(call);
   const requests = bookedRequests(context);
   if (requests.push({ node, kind, at: Date.now(), paid }) > MAX_REQUESTS) requests.shift();
 }
