@@ -37,7 +37,6 @@ export async function redisSettingsIfChosen(
 
 /** Undefined when no credential is chosen. */
 export async function redisIfChosen(context: IExecuteFunctions): Promise<WithRedis | undefined> {
-  return context.getNode().credentials?.[redisCredential.name]
-    ? await requireRedis(context)
-    : undefined;
+  const settings = await redisSettingsIfChosen(context);
+  return settings && ((use) => withRedis(settings, use));
 }
