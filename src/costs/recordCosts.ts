@@ -87,6 +87,11 @@ export async function recordTracked(
 /** Amounts of a booking, with the number of requests whose cost is an estimate. */
 export type Amounts = Omit<RequestUsage, 'list_date'>;
 
+export const bookedAmounts = ({ used, isEstimate }: PaidCall): Amounts => ({
+  ...used,
+  estimated: isEstimate ? used.calls : 0,
+});
+
 /** Adds amounts for the payers of a request, which may be booked already. Negative amounts are subtracted. */
 export async function recordAmounts(
   withRedis: WithRedis,
@@ -123,10 +128,8 @@ const listDateOf = ({ listDate = '' }: Pick<PaidCall, 'listDate'>): number =>
   Number(listDate.replaceAll('-', ''));
 
 function usageOf(call: PaidCall, sign: 1 | -1): RequestUsage {
-  const { used, isEstimate } = call;
-  const amounts = { ...used, estimated: isEstimate ? used.calls : 0 };
   return {
-    ...mapAmounts(amounts, (amount) => sign * amount),
+    ...mapAmounts(bookedAmounts(call), (amount) => sign * amount),
     list_date: listDateOf(call),
   };
 }

@@ -1,5 +1,5 @@
 import { loadPricing, type Price, type PricingOptions } from '../costs/pricing';
-import { type Amounts, type PaidCall, recordAmounts } from '../costs/recordCosts';
+import { type Amounts, bookedAmounts, type PaidCall, recordAmounts } from '../costs/recordCosts';
 
 /** What a user reports about requests that have been made. All amounts are their totals. */
 export interface CostReport {
@@ -19,11 +19,6 @@ const REPLACED = ['input', 'cached', 'output', 'cost', 'unpriced', 'estimated'] 
 const amountsOf = (amount: (name: (typeof REPLACED)[number]) => number): Amounts =>
   ({ calls: 0, ...Object.fromEntries(REPLACED.map((name) => [name, amount(name)])) }) as Amounts;
 
-const booked = ({ used, isEstimate }: PaidCall): Amounts => ({
-  ...used,
-  estimated: isEstimate ? used.calls : 0,
-});
-
 /**
  * @param earlier undefined for requests that nothing has counted. Otherwise their bookings, whose tokens and cost the report
  * replaces; it then adds no request, even if the list is empty
@@ -36,7 +31,7 @@ export async function bookReport(
   earlier?: readonly PaidCall[],
 ): Promise<Price | undefined> {
   const olds = earlier ?? [];
-  const before = amountsOf((name) => olds.reduce((sum, old) => sum + booked(old)[name], 0));
+  const before = amountsOf((name) => olds.reduce((sum, old) => sum + bookedAmounts(old)[name], 0));
   const tokens = report.input + report.output > 0 ? report : before;
   const price = await priceOf(options, report, tokens);
   const [first] = olds;
@@ -58,11 +53,11 @@ export async function bookReport(
   const added = amountsOf((name) => after[name]);
   const subtracted = olds.map((old) => {
     const kept = amountsOf((name) =>
-      ledgersOf(old) === ledgersOf(call) ? Math.min(added[name], booked(old)[name]) : 0,
+      ledgersOf(old) === ledgersOf(call) ? Math.min(added[name], bookedAmounts(old)[name]) : 0,
     );
     const left = amountsOf((name) => added[name] - kept[name]);
     Object.assign(added, left);
-    return [old, amountsOf((name) => kept[name] - booked(old)[name])] as const;
+    return [old, amountsOf((name) => kept[name] - bookedAmounts(old)[name])] as const;
   });
   // Added first, so that no request finds room in a budget in between.
   await recordAmounts(options.withRedis, call, { ...added, calls: earlier ? 0 : calls });
