@@ -1,35 +1,12 @@
-import { join } from 'node:path';
-
-import { brokerSchema, redisSchema } from '../../src/domain/settings';
-import { startForked, type Forked } from '../support/forked';
 import { CHAT_MODELS } from '../support/limitedModels';
-import { startOwning, type Resources } from '../support/owned';
-import { node24 } from '../support/programs';
-import { deleteVhost, newVhost } from '../support/rabbitMqNode';
-import { shared } from '../support/sharedN8n';
-import type { Servers, TaskReport } from '../support/taskModelsHost';
-
-const NAME = 'chat-models';
+import { modelHostForAllTests } from '../support/modelHost';
+import type { TaskReport } from '../support/taskModelsHost';
 
 /** The chat models of n8n behind Rate-Limited Chat Model, in the attempts of a task. */
-let resources: Resources;
-let host: Forked<string, Record<string, TaskReport>>;
-beforeAll(async () => {
-  resources = await startOwning(async (all) => {
-    const { broker, redisServer } = await shared('servers');
-    const vhostUrl = await newVhost(broker, NAME);
-    all.onStop(() => deleteVhost(broker, vhostUrl));
-    const hosts = [{ host: '127.0.0.1', port: broker.port }];
-    const servers: Servers = {
-      broker: brokerSchema.parse({ hosts, vhost: NAME }),
-      redis: redisSchema.parse({ kind: 'standalone', port: redisServer.port, prefix: NAME }),
-    };
-    const file = join(__dirname, '../support/taskModelsHost.ts');
-    host = await all.own(startForked(file, servers, { execPath: node24() }));
-    return all;
-  });
-}, 120_000);
-afterAll(() => resources?.stop());
+const host = modelHostForAllTests<string, Record<string, TaskReport>>(
+  'taskModelsHost.ts',
+  'chat-models',
+);
 
 const STOPPED = 'This task was stopped, so the model is no longer called';
 const once: TaskReport = {

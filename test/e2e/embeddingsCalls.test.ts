@@ -1,36 +1,12 @@
-import { join } from 'node:path';
-
-import { brokerSchema, redisSchema } from '../../src/domain/settings';
 import type { EmbeddingsReport, RetryReport } from '../support/embeddingsHost';
 import { TOKEN_LIMIT, TOKENS_PER_TEXT } from '../support/embeddingsModels';
-import { startForked, type Forked } from '../support/forked';
-import { startOwning, type Resources } from '../support/owned';
-import { node24 } from '../support/programs';
-import { deleteVhost, newVhost } from '../support/rabbitMqNode';
-import { shared } from '../support/sharedN8n';
-import type { Servers } from '../support/taskModelsHost';
-
-const NAME = 'embeddings';
+import { modelHostForAllTests } from '../support/modelHost';
 
 /** The embeddings models of n8n under the trigger's metering, in the attempts of a task. */
-let resources: Resources;
-let host: Forked<readonly [string, string], EmbeddingsReport | RetryReport>;
-beforeAll(async () => {
-  resources = await startOwning(async (all) => {
-    const { broker, redisServer } = await shared('servers');
-    const vhostUrl = await newVhost(broker, NAME);
-    all.onStop(() => deleteVhost(broker, vhostUrl));
-    const hosts = [{ host: '127.0.0.1', port: broker.port }];
-    const servers: Servers = {
-      broker: brokerSchema.parse({ hosts, vhost: NAME }),
-      redis: redisSchema.parse({ kind: 'standalone', port: redisServer.port, prefix: NAME }),
-    };
-    const file = join(__dirname, '../support/embeddingsHost.ts');
-    host = await all.own(startForked(file, servers, { execPath: node24() }));
-    return all;
-  });
-}, 120_000);
-afterAll(() => resources?.stop());
+const host = modelHostForAllTests<readonly [string, string], EmbeddingsReport | RetryReport>(
+  'embeddingsHost.ts',
+  'embeddings',
+);
 
 const STOPPED = 'This task was stopped, so the model is no longer called';
 const TOKENS = 4 * TOKENS_PER_TEXT;
