@@ -177,7 +177,8 @@ export class RequestCosts {
   ): Promise<void> {
     if (budgets.length === 0) return;
     const { withRedis, timeZone } = this.options;
-    // The scripts of all releases fail to end a reservation of 0.
+    // Not 0: if this process died now, a process of release 1.1.0 could find the expired reservation, and its script fails
+    // to remove a reservation of 0.
     const asked = { budgets, cost: 1, required, timeZone };
     const ask = () => waitForBudgets(withRedis, asked, { maxMs: 0, signal });
     const result = await retryWhileUnavailable(ask, { limitMs: maxMs, signal });

@@ -227,3 +227,8 @@ describe('a tenant whose name imitates another budget', () => {
     await reserved([{ ...ofTenant, task: { queueId: 'queue', key: 'key' } }], 0.6);
   });
 });
+
+test('a reservation of 0 ends like any other, and the request is booked', async () => {
+  await endCall(await reserved([budget('w', 1)], 0), 0.6);
+  expect(await reserve([budget('w', 1)], 0.5)).toMatchObject({ spent: 0.6 * DOLLAR });
+});

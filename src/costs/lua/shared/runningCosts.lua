@@ -1,10 +1,10 @@
--- Sums what running calls of models may cost, by budget, so that no call has to read all others. `running` is the sorted set
--- of reservations: each begins with its cost, and has the names of its budgets, with a zero byte around each. `sums` is a
--- hash: `of:<budget>`, the `count` of reservations, and when all were counted (`at`, ms since 1970).
+-- Sums the reservations of the LLM requests in flight by budget, so that a request need not read all reservations. `running`
+-- is the sorted set of reservations: each begins with its cost, and has the names of its budgets, with a zero byte around
+-- each. `sums` is a hash: `of:<budget>`, the `count` of reservations, and the time of the last recount (`at`, ms since 1970).
 --
--- `add_running(sums, reservation, sign)` counts one that came (1) or went (-1); `end_running(running, sums, reservation)`
--- removes it. `refresh_running(running, sums)` removes those that have expired, and counts all again after ten seconds, or
--- when another version of this package has changed their number.
+-- `add_running(sums, reservation, sign)` adds (1) or subtracts (-1) a reservation; `end_running(running, sums, reservation)`
+-- also removes it from the set. `refresh_running(running, sums)` removes expired reservations, and recounts after ten
+-- seconds, or when another version of this package has changed their number.
 -- include redis/clock
 local RECOUNT_MS, KEEP_MS = 10000, 60000
 local function budgets_of(reservation)
@@ -15,6 +15,8 @@ local function add_running(sums, reservation, sign)
   redis.call('HINCRBY', sums, 'count', sign)
   extend_ttl(sums, KEEP_MS)
   local cost, names = budgets_of(reservation)
+  -- Lua would write the negative of 0 as `-0`, which HINCRBY rejects.
+  if cost == 0 then return end
   for name in names do
     if redis.call('HINCRBY', sums, 'of:' .. name, int(sign * cost)) == 0 then redis.call('HDEL', sums, 'of:' .. name) end
   end
