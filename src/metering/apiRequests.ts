@@ -4,7 +4,16 @@ import type { PromptMessage } from './promptMessages';
 /* Reads the JSON body of a request for text or embeddings, in the formats of OpenAI, Anthropic, Gemini, Ollama and Cohere. */
 
 const SYSTEM_FIELDS = ['system', 'instructions', 'systemInstruction', 'system_instruction'];
-const PROMPT_FIELDS = ['messages', 'contents', 'input', 'prompt', 'content', 'requests', 'texts'];
+const PROMPT_FIELDS = [
+  'messages',
+  'contents',
+  'input',
+  'inputs',
+  'prompt',
+  'content',
+  'requests',
+  'texts',
+];
 /** They identify the caller, and do not shape the response. */
 const LABEL_FIELDS = ['user', 'safety_identifier', 'prompt_cache_key', 'metadata'];
 const NOT_SETTINGS = new Set([...SYSTEM_FIELDS, ...PROMPT_FIELDS, ...LABEL_FIELDS]);
@@ -23,7 +32,8 @@ export function messagesOfBody(body: Fields): PromptMessage[] {
 
 function messageOf(entry: unknown, defaultRole: string): PromptMessage {
   const { content, parts, tool_calls: toolCalls, ...others } = fieldsIn(entry);
-  const given = content ?? parts;
+  // A request in a batch of Gemini's embeddings has its parts inside its content.
+  const given = fieldsIn(content).parts ?? content ?? parts;
   // A text, a content block, or an item of the Responses API such as a function call.
   if (given == null && !toolCalls) return { role: defaultRole, content: entry };
   const role = ROLES.get(others.role) ?? textIn(others.role) ?? defaultRole;

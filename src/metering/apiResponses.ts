@@ -115,6 +115,6 @@ export function restoredBody({ message }: PlainResponse, request: Fields): Field
 export function factsOfStored(kind: ApiKind, { message }: PlainResponse): ResponseFacts {
   if (kind !== 'embeddings') return factsOfBody(message.body);
   const { data, embedding, embeddings } = fieldsIn(message.body);
-  const isFaulty = (data ?? embedding ?? embeddings) == null;
+  const isFaulty = Object.keys(fieldsIn(data ?? embedding ?? embeddings)).length === 0;
   return { text: kind, callsTools: false, finishReasons: [], isFaulty, finalText: undefined };
 }

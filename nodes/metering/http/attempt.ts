@@ -81,7 +81,10 @@ class Wire implements ObservedCall {
     this.wasUsed = true;
     // n8n may send other requests meanwhile, such as one for a token.
     if (!(request instanceof ClientRequest) || !request.path.includes(this.url.pathname)) return;
-    request.once('response', ({ statusCode, headers }) => (this.head = { statusCode, headers }));
+    request.once('response', ({ statusCode = 200, headers }) => {
+      // The helper follows a redirect, possibly to a path that is not observed here.
+      if (statusCode < 300 || statusCode >= 400) this.head = { statusCode, headers };
+    });
     const abort = () => void request.destroy();
     if (this.signal.aborted) queueMicrotask(abort);
     this.signal.addEventListener('abort', abort);

@@ -41,7 +41,8 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
   const isMedia = estimated.outputModalities !== undefined || MEDIA_MODELS.test(model);
   const request: ModelRequest = {
     ...estimated,
-    ...(api.kind === 'embeddings' && { output: 0, maxOutput: 0 }),
+    // At least one token, because no budget refuses a request that is estimated to be free.
+    ...(api.kind === 'embeddings' && { input: estimated.input || 1, output: 0, maxOutput: 0 }),
     // Without a name there is no price that the user could enter.
     mayBeUnpriced: isMedia || named === '',
   };

@@ -1,17 +1,13 @@
+import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import { json, text } from 'node:stream/consumers';
 
 import type { IExecuteFunctions, NodeOutput } from 'n8n-workflow';
 
-import type { MeteringPlan } from '../../../nodes/executions/meteringPlan';
-import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
 import { httpAdapter } from '../../../nodes/metering/http/adapter';
-import { type BudgetSettings, DOLLAR, stopTask, withRedis } from '../../../src';
-import type { DeliveryItem } from '../../../src/domain/host';
-import { reportUsageIn } from '../../../src/domain/usage';
-import { failure } from '../../support/failingRuns';
-import { liveToken } from '../../support/groupWorld';
-import { TestHost, worldForEachTest } from '../../support/world';
+import { listenOnLoopback, sendJson } from '../../support/loopback';
+import { type MeterSetup, startMeteredTask } from '../../support/meteredTask';
+import { worldForEachTest } from '../../support/world';
 
 /* The helpers are stand-ins, so nothing is sent to the hosts that these requests name. */
 
@@ -40,27 +36,20 @@ interface Helpers {
   request: Request;
   requestOAuth2(type: string, options: object): Promise<unknown>;
 }
-interface Setup {
+interface Setup extends MeterSetup {
   readonly type?: string;
   readonly parameters?: object;
-  readonly perTask?: number;
-  readonly plan?: Partial<MeteringPlan>;
 }
 
 async function startTask() {
-  const host = new TestHost(() => undefined);
-  await world.consume({ retry: { baseMs: 0 } }, host);
-  await world.plain.publish('work', { task_id: 'a', intent: 'b' });
-  await host.started(1);
-  const item = () => host.runs.at(-1)?.items[0] as DeliveryItem;
-  const flow: Record<string, Record<string, number>> = {};
+  const task = await startMeteredTask(world);
   const sent: unknown[] = [];
 
   /** One run of a node, which `act` stands for. */
   async function run(
     respond: (nth: number) => unknown,
     act: (request: Request, helpers: Helpers) => Promise<unknown>,
-    { type = HTTP, parameters = {}, perTask, plan }: Setup = {},
+    { type = HTTP, parameters = {}, ...setup }: Setup = {},
   ) {
     const node = { id: 'n', name: 'Node', type, typeVersion: 1, parameters };
     const helpers: Helpers = {
@@ -68,46 +57,20 @@ async function startTask() {
       requestOAuth2: (_type, options) => request(options),
     };
     const context = {
+      ...task.execution(),
       helpers,
-      runExecutionData: { resultData: { runData: {} }, executionData: { contextData: { flow } } },
-      additionalData: { hooks: { addHandler: () => undefined } },
       getNode: () => node,
-      getWorkflow: () => ({ id: 'w', name: 'A test' }),
-      getMode: () => 'trigger',
-      getExecutionId: () => String(host.runs.length),
-      getInputData: () => [{ json: item() }],
     } as unknown as IExecuteFunctions;
     const request: Request = (options) => helpers.request(options);
-    const budget: BudgetSettings = {
-      ifUsedUp: 'dead_letter',
-      ...(perTask && { perTask: perTask * DOLLAR }),
-    };
-    const meter = new ExecutionMeter(
-      {
-        ...{ trigger: 'Trigger', timeZone: 'UTC', maxMs: 30_000, reusesResponses: true },
-        ...{ prices: [], tasks: [{ delivery: item().swarm.delivery, budget }], ...plan },
-      },
-      world.redis,
-    );
     let result: unknown;
-    await httpAdapter.execute?.(meter, context, async (): Promise<NodeOutput> => {
+    await httpAdapter.execute?.(task.meter(setup), context, async (): Promise<NodeOutput> => {
       result = await act(request, helpers);
       return [[{ json: {} }]];
     });
     return result;
   }
 
-  return {
-    ...{ run, sent },
-    marked: () => flow.agentSwarmMeteredRuns?.Node ?? 0,
-    usage: async () => reportUsageIn(await world.keys.hash((await world.keys.tasks())[0] ?? '')),
-    stop: () => withRedis(world.redis, (redis) => stopTask(redis, liveToken(item()))),
-    async retry() {
-      const count = host.runs.length;
-      host.runs.at(-1)?.end(failure());
-      await host.started(count + 1);
-    },
-  };
+  return { ...task, run, sent };
 }
 
 test("a request to a provider's host is priced once, also through OAuth, and the next attempt reuses it in each format", async () => {
@@ -229,4 +192,51 @@ test('a run counts as metered unless it may have paid past the helpers', async (
   expect(await isMarked(async () => undefined, { type: VENDOR })).toBe(false);
   expect(await isMarked((request) => request(post('/fine_tuning/jobs')))).toBe(false);
   expect(await task.usage()).toBeUndefined();
+});
+
+test('a request that the helper follows to another path is booked with the usage of the final response', async () => {
+  const server = await listenOnLoopback(async ({ url }, response) =>
+    url === '/moved' ? sendJson(response, 200, CHAT) : sendJson(response, 308, {}),
+  );
+  const send = (path: string) =>
+    new Promise<IncomingMessage>((resolve) => httpRequest(server.url + path, resolve).end());
+  const task = await startTask();
+  await task
+    .run(
+      async () => {
+        await json(await send('/v1/chat/completions'));
+        return await json(await send('/moved'));
+      },
+      (request) => request(post()),
+    )
+    .finally(() => server.stop());
+  expect(await task.usage()).toMatchObject({ calls: 1, input_tokens: 1000, cost_usd: 0.00225 });
+});
+
+test('a budget that is used up refuses embeddings whose input cannot be estimated', async () => {
+  const task = await startTask();
+  const running = task.run(
+    () => ({ embeddings: [[1]], usage: { total_tokens: 1000 } }),
+    async (request) => {
+      const embed = () => request(post('/embeddings', { model: 'e', images: ['data:'] }));
+      return [await embed(), await embed()];
+    },
+    { perTask: 0.5, plan: { prices: [{ model: 'e', input: 1000, output: 0 }] } },
+  );
+  await expect(running).rejects.toThrow('Max Cost per Task');
+  expect(task.sent).toHaveLength(1);
+});
+
+test('the next attempt sends a request for embeddings again whose response had no vectors', async () => {
+  const task = await startTask();
+  const attempt = () =>
+    task.run(
+      (nth) => ({ data: nth === 1 ? [] : [{ embedding: [nth] }] }),
+      (request) => request(post('/embeddings', { model: 'e', input: 'a' })),
+    );
+  await attempt();
+  await task.retry();
+  expect(await attempt()).toEqual({ data: [{ embedding: [2] }] });
+  await task.retry();
+  expect(await attempt()).toEqual({ data: [{ embedding: [2] }] });
 });

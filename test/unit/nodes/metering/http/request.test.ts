@@ -48,6 +48,15 @@ test("Gemini's files count as files, and its nested maximum is read", () => {
   });
 });
 
+test("the texts and files in a batch of Gemini's embeddings, and in Cohere's inputs, are estimated like messages", () => {
+  const text = 'a'.repeat(400);
+  const parts = [{ text }, { inline_data: { mime_type: 'image/png', data: 'A'.repeat(1e6) } }];
+  const batch = GEMINI.replace('generateContent', 'batchEmbedContents');
+  expect(read({ requests: [{ content: { parts } }] }, batch).request.input).toBe(1104);
+  const inputs = [{ content: [{ type: 'text', text }, { type: 'image_url' }] }];
+  expect(read({ model: 'm', inputs }, 'https://api.cohere.com/v2/embed').request.input).toBe(1104);
+});
+
 test.each([
   [true, {}],
   [true, { tools: [{ type: 'function' }, { input_schema: {} }, { functionDeclarations: [] }] }],
