@@ -49,6 +49,7 @@ const BEDROCK: ModelClass = {
 /** By the name of the class, or of one that it extends. */
 const CLASSES: Readonly<Record<string, ModelClass>> = {
   OpenAIEmbeddings: { methods: WITH_RETRY },
+  NvidiaEmbeddings: { methods: WITH_RETRY },
   AzureOpenAIEmbeddings: { provider: 'azure.ai.openai', methods: WITH_RETRY },
   MistralAIEmbeddings: { provider: 'mistral_ai', methods: WITH_RETRY },
   CohereEmbeddings: {
@@ -88,13 +89,19 @@ const methodOf = (holder: object, name: string): unknown =>
 const hasMethods = (holder: unknown, names: readonly string[]): boolean =>
   names.every((name) => typeof methodOf(fieldsOf(holder), name) === 'function');
 
-function classOf(model: unknown): ModelClass | undefined {
-  const parent: unknown = Object.getPrototypeOf(model);
-  return parent ? (CLASSES[parent.constructor.name] ?? classOf(parent)) : undefined;
+/** The nearest class of `CLASSES` in the prototype chain of a model. */
+function classOf(model: unknown): (ModelClass & { readonly prototype: object }) | undefined {
+  const prototype = Object.getPrototypeOf(model) as object | null;
+  if (!prototype) return undefined;
+  const known = CLASSES[prototype.constructor.name];
+  return known ? { ...known, prototype } : classOf(prototype);
 }
 
 /** The running call. One of `CALLS` may call the other. */
-const running = new AsyncLocalStorage<{ readonly model: object; readonly send?: SendRequest }>();
+const running = new AsyncLocalStorage<{
+  readonly model: object;
+  readonly send: SendRequest | undefined;
+}>();
 
 /**
  * Passes the calls of a model through `around`. In a class that is unknown or has changed, a whole call is one request.
@@ -113,7 +120,8 @@ export function interceptEmbeddings(
     (model as Methods)[method] = async function (...given) {
       if (running.getStore()?.model === model) return await original.apply(this, given);
       return await around((send) => {
-        const call = () => running.run({ model, send }, () => original.apply(this, given));
+        const current = { model, send: hasRequests ? send : undefined };
+        const call = () => running.run(current, () => original.apply(this, given));
         return hasRequests || !send ? call() : send({ ...AS_IS, method, input: given, send: call });
       });
     };
@@ -132,6 +140,8 @@ function interceptRequests(model: object): boolean {
   const { caller, client } = model as Record<string, Methods>;
   const holder = (known?.holder ? fieldsOf(model)[known.holder] : model) as Methods;
   if (!known || !caller?.call || !hasMethods(holder, known.methods)) return false;
+  // A subclass with `CALLS` of its own may bypass the wrapped method, and its requests would then go uncounted.
+  if (CALLS.some((name) => methodOf(model, name) !== methodOf(known.prototype, name))) return false;
   const retry = caller.call.bind(caller) as EmbeddingsRequest['withRetries'];
   caller.call = (send, ...given) => (send as Method)(...given);
   caller.callWithOptions = (_options, send, ...given) => (send as Method)(...given);
@@ -159,6 +169,18 @@ export interface EmbeddingsIdentity {
   readonly provider: string;
   /** The model, with its name, key and location in the fields in which a chat model has them. */
   readonly fields: Fields;
+  /** Whatever may shape its vectors, such as the server and the dimensions. It includes the key, so store only its hash. */
+  readonly settings: unknown;
+}
+
+/** The primitive values in an object and in the plain objects within it. Clients and other instances are left out. */
+function primitivesIn(fields: Fields, depth = 3): Fields {
+  const entries = Object.entries(fields).flatMap(([name, value]): [string, unknown][] => {
+    if (['string', 'number', 'boolean'].includes(typeof value)) return [[name, value]];
+    const isPlain = Array.isArray(value) || (value && value.constructor?.name === 'Object');
+    return isPlain && depth > 1 ? [[name, primitivesIn(fieldsOf(value), depth - 1)]] : [];
+  });
+  return Object.fromEntries(entries);
 }
 
 /** @throws for a base URL that is none */
@@ -170,18 +192,21 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
   const first = (...paths: string[]) => firstOf(paths, (path) => at(path) ?? undefined);
   const region = at('client.config.region');
   const isOpenAi = known && own.clientConfig;
+  const fields = {
+    ...own,
+    // Azure's class keeps the default of OpenAI's in `model`.
+    model: first('azureOpenAIApiDeploymentName', 'model'),
+    apiKey: first('apiKey', 'client._options.token'),
+    baseUrl: first('baseUrl', 'azureOpenAIBasePath', 'endpointUrl'),
+    location: at('connection.location'),
+    projectId: at('connection.client.gauth._cachedProjectId'),
+    region: typeof region === 'function' ? await (region as () => unknown)() : region,
+  };
   return {
     provider: known?.provider ?? (isOpenAi ? providerAt(baseUrlOf(model)) : 'unknown'),
-    fields: {
-      ...own,
-      // Azure's class keeps the default of OpenAI's in `model`.
-      model: first('azureOpenAIApiDeploymentName', 'model'),
-      apiKey: first('apiKey', 'client._options.token'),
-      baseUrl: first('baseUrl', 'azureOpenAIBasePath', 'endpointUrl'),
-      location: at('connection.location'),
-      projectId: at('connection.client.gauth._cachedProjectId'),
-      region: typeof region === 'function' ? await (region as () => unknown)() : region,
-    },
+    fields,
+    // Only Gemini's client has its base URL.
+    settings: [primitivesIn(fields), at('client._requestOptions.baseUrl')],
   };
 }
 

@@ -6,11 +6,19 @@ import {
 } from '../../internals/embeddingsModels';
 import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
+import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
 import { EmbeddingsRequests } from './requests';
 
-/** The model that each execution has supplied last. A vector store asks for its model just before it is supplied itself. */
-const lastModels = new WeakMap<object, object>();
+/** By execution and by the name of a vector store: the metered model that was last supplied to that store. */
+const suppliedModels = new WeakMap<object, Map<string, object>>();
+
+function modelsByStore(context: object): Map<string, object> {
+  const key = executionKey(context) ?? {};
+  const models = suppliedModels.get(key) ?? new Map<string, object>();
+  suppliedModels.set(key, models);
+  return models;
+}
 
 /** Meters the embeddings models of any node, whichever vector store uses them. */
 export const embeddingsAdapter: Adapter = {
@@ -36,7 +44,7 @@ export const embeddingsAdapter: Adapter = {
         await closeIfIdle();
       }
     });
-    lastModels.set(executionKey(context) ?? {}, model);
+    modelsByStore(context).set(parentContext(context).getNode().name, model);
     return closingWith(supplied, () => {
       isClosed = true;
       return closeIfIdle();
@@ -48,7 +56,7 @@ export const embeddingsAdapter: Adapter = {
 export const sharedStoreAdapter: Adapter = {
   matches: (name) => /\.vectorStoreInMemory(?:Load)?$/.test(name),
   supplied(_meter, context, supplied) {
-    const model = lastModels.get(executionKey(context) ?? {});
+    const model = modelsByStore(context).get(context.getNode().name);
     const response = model ? withOwnModel(supplied.response, model) : supplied.response;
     return Promise.resolve({ ...supplied, response });
   },

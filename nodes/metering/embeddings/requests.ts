@@ -25,15 +25,17 @@ export class EmbeddingsRequests {
   private readonly plain: PlainRequests;
   private readonly model: string;
   private readonly endpoint: Endpoint;
+  private readonly modelSettings: unknown;
 
   /** @param execution any object that is the same for all nodes of the execution */
   constructor(
     private readonly meter: NodeMeter,
-    { provider, fields }: EmbeddingsIdentity,
+    { provider, fields, settings }: EmbeddingsIdentity,
     private readonly execution: object,
   ) {
     this.plain = new PlainRequests(meter);
     this.model = modelNameIn(fields) ?? 'unknown';
+    this.modelSettings = settings;
     this.endpoint = {
       provider,
       address: baseUrlOf(fields),
@@ -58,7 +60,7 @@ export class EmbeddingsRequests {
 
   private async send(request: EmbeddingsRequest, refusals: unknown[]): Promise<unknown> {
     const { endpoint, model } = this;
-    const { context, settings } = this.meter.source;
+    const { settings } = this.meter.source;
     const input = tokensOf(charsIn(request.input), settings.charsPerToken);
     const errors = new Set<unknown>();
     const plain: PlainRequest<unknown> = {
@@ -68,7 +70,7 @@ export class EmbeddingsRequests {
       reuse: {
         content: {
           model,
-          settings: [context.getNode().name, endpoint.address, request.method],
+          settings: [this.meter.node.name, this.modelSettings, request.method],
           messages: [{ role: 'user', content: JSON.stringify(request.input) }],
         },
         isNeverAtFault: true,

@@ -1,0 +1,128 @@
+import type { ISupplyDataFunctions } from 'n8n-workflow';
+
+import { embeddingsAdapter, sharedStoreAdapter } from '../../../nodes/metering/embeddings/adapter';
+import { startMeteredTask } from '../../support/meteredTask';
+import { worldForEachTest } from '../../support/world';
+
+/* The models are stand-ins with the names and fields of LangChain's classes, and send nothing. */
+
+const world = worldForEachTest();
+
+let sent = 0;
+beforeEach(() => void (sent = 0));
+/** No two vectors are equal, so an equal vector was reused. */
+const newVectors = (texts: string[]) => Promise.resolve(texts.map(() => [(sent += 1), 0.5]));
+
+class Embeddings {
+  readonly model = 'm';
+  readonly caller = { call: <T>(send: () => Promise<T>) => send() };
+
+  embedDocuments(texts: string[]): Promise<number[][]> {
+    return newVectors(texts);
+  }
+
+  async embedQuery(text: string) {
+    return (await this.embedDocuments([text]))[0];
+  }
+}
+
+class OpenAIEmbeddings extends Embeddings {
+  readonly clientConfig = {};
+
+  override async embedDocuments(input: string[]) {
+    return (await this.embeddingWithRetry({ input })).data;
+  }
+
+  async embeddingWithRetry({ input }: { input: string[] }) {
+    return { data: await newVectors(input), usage: { prompt_tokens: 100 } };
+  }
+}
+
+class AzureOpenAIEmbeddings extends OpenAIEmbeddings {}
+class MistralAIEmbeddings extends OpenAIEmbeddings {}
+
+async function startTask() {
+  const task = await startMeteredTask(world);
+  function begin() {
+    const [execution, meter] = [task.execution(), task.meter()];
+    const contextOf = (name: string, parent: string) =>
+      ({
+        ...execution,
+        parentNode: { name: parent, type: 'parent', typeVersion: 1 },
+        getNode: () => ({ id: name, name, type: name, typeVersion: 1, parameters: {} }),
+      }) as unknown as ISupplyDataFunctions;
+    return {
+      async supplyModel(response: Embeddings, store = 'Store') {
+        await embeddingsAdapter.supplied?.(meter, contextOf('Node', store), { response });
+        return response;
+      },
+      async supplyStore(name: string, response: { embeddings: object }) {
+        const context = contextOf(name, 'Retriever');
+        const supplied = await sharedStoreAdapter.supplied?.(meter, context, { response });
+        return supplied?.response as typeof response;
+      },
+    };
+  }
+  return { ...task, begin };
+}
+
+test('the next attempt reuses a vector only if the model has the same server, key and settings', async () => {
+  const changes: [new () => Embeddings, (value: string) => object][] = [
+    [AzureOpenAIEmbeddings, (value) => ({ azureOpenAIApiInstanceName: value })],
+    [MistralAIEmbeddings, (value) => ({ serverURL: `https://${value}.invalid` })],
+    [OpenAIEmbeddings, (value) => ({ apiKey: value })],
+    [Embeddings, (value) => ({ endpointUrl: `https://${value}.invalid` })],
+    [Embeddings, (value) => ({ dimensions: value.length })],
+    [Embeddings, (value) => ({ options: { taskType: value } })],
+  ];
+  const task = await startTask();
+  const embedWith = async (value: string) => {
+    const { supplyModel } = task.begin();
+    const vectors = [];
+    for (const [at, [Model, fieldsWith]] of changes.entries()) {
+      const model = await supplyModel(Object.assign(new Model(), fieldsWith(value)));
+      vectors.push(await model.embedQuery(`text ${at}`));
+    }
+    return vectors;
+  };
+  const first = await embedWith('one');
+  await task.retry();
+  await embedWith('another');
+  expect(sent).toBe(2 * changes.length);
+  await task.retry();
+  expect(await embedWith('one')).toEqual(first);
+});
+
+test('a subclass of a known class that sends its requests itself is counted, and keeps its retries', async () => {
+  class Extended extends OpenAIEmbeddings {
+    override embedDocuments(texts: string[]) {
+      return this.caller.call(() => newVectors(texts));
+    }
+  }
+  const task = await startTask();
+  const model = new Extended();
+  const withRetries = jest.spyOn(model.caller, 'call');
+  await (await task.begin().supplyModel(model)).embedQuery('a'.repeat(40));
+  expect(await task.usage()).toMatchObject({ calls: 1, input_tokens: 10 });
+  expect(withRetries).toHaveBeenCalledTimes(1);
+});
+
+test('Simple Vector Store searches with the model that is connected to it, never with that of another store', async () => {
+  const { supplyModel, supplyStore } = (await startTask()).begin();
+  const model = await supplyModel(new OpenAIEmbeddings(), 'First');
+  const shared = { embeddings: {} };
+  const first = await supplyStore('First', shared);
+  shared.embeddings = { of: 'another execution' };
+  expect(first.embeddings).toBe(model);
+
+  // No adapter sees the model of LangChain Code, or of a node that wraps another model.
+  const unmetered = new Embeddings();
+  expect((await supplyStore('Second', { embeddings: unmetered })).embeddings).toBe(unmetered);
+});
+
+test('a model that its node supplies a second time is counted once for each request', async () => {
+  const task = await startTask();
+  const { supplyModel } = task.begin();
+  await (await supplyModel(await supplyModel(new OpenAIEmbeddings()))).embedQuery('a');
+  expect(await task.usage()).toMatchObject({ calls: 1 });
+});
