@@ -12,12 +12,13 @@ import { baseUrlOf, providerAt } from './modelIdentity';
 /** One request of an embeddings model. */
 export interface EmbeddingsRequest {
   readonly method: string;
-  /** Plain data that has the texts and the options. */
+  /** The texts and the options, as plain data. */
   readonly input: unknown;
   /** Makes one attempt. */
   send(): Promise<unknown>;
-  /** The plain data of a response. */
+  /** Extracts the plain data from the result of `send`. */
   bodyOf(response: unknown): unknown;
+  /** Rebuilds the result of `send` from what `bodyOf` has extracted. */
   responseOf(body: unknown): unknown;
   /** Runs the attempts with the model's own concurrency limit, retries and backoff. */
   withRetries<T>(attempt: () => Promise<T>): Promise<T>;
@@ -26,10 +27,11 @@ export interface EmbeddingsRequest {
 export type SendRequest = (request: EmbeddingsRequest) => Promise<unknown>;
 
 interface ModelClass extends Partial<Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf'>> {
-  /** By default that of the URL. The names are those that the provider's chat models have. */
+  /** The name that the provider's chat models use. By default it is derived from the base URL. */
   readonly provider?: string;
-  /** The property whose object has `methods`, unless the model has them. */
+  /** The property of the model that holds the object with `methods`. By default they are the model's own. */
   readonly holder?: string;
+  /** The methods that send one request. */
   readonly methods: readonly string[];
   readonly inputOf?: (given: readonly unknown[]) => unknown;
 }
@@ -46,7 +48,7 @@ const BEDROCK: ModelClass = {
   responseOf: (body) => ({ body: Buffer.from(JSON.stringify(body)) }),
 };
 
-/** By the name of the class, or of one that it extends. */
+/** By class name. An entry also applies to subclasses. */
 const CLASSES: Readonly<Record<string, ModelClass>> = {
   OpenAIEmbeddings: { methods: WITH_RETRY },
   NvidiaEmbeddings: { methods: WITH_RETRY },
@@ -55,7 +57,7 @@ const CLASSES: Readonly<Record<string, ModelClass>> = {
   CohereEmbeddings: {
     provider: 'cohere',
     methods: WITH_RETRY,
-    // The response repeats the texts.
+    // The response repeats the input texts, which must not be stored.
     bodyOf: (response) => ({ ...fieldsOf(response), texts: undefined }),
   },
   GoogleGenerativeAIEmbeddings: {
@@ -81,7 +83,7 @@ const CALLS = ['embedDocuments', 'embedQuery'];
 type Method = (this: unknown, ...given: unknown[]) => Promise<unknown>;
 type Methods = Record<string, Method>;
 
-/** n8n's proxy returns logging functions for `CALLS`, which would call their own replacement. */
+/** Reads a method past n8n's logging proxy, whose wrappers for `CALLS` would call our replacement and so recurse forever. */
 const methodOf = (holder: object, name: string): unknown =>
   Object.getOwnPropertyDescriptor(holder, name)?.value ??
   fieldsOf(Object.getPrototypeOf(holder))[name];
@@ -97,7 +99,7 @@ function classOf(model: unknown): (ModelClass & { readonly prototype: object }) 
   return known ? { ...known, prototype } : classOf(prototype);
 }
 
-/** The running call. One of `CALLS` may call the other. */
+/** The call in progress. `embedQuery` may call `embedDocuments`, which must not count as a second call. */
 const running = new AsyncLocalStorage<{
   readonly model: object;
   readonly send: SendRequest | undefined;
@@ -105,9 +107,9 @@ const running = new AsyncLocalStorage<{
 
 /**
  * Passes the calls of a model through `around`. In a class that is unknown or has changed, a whole call is one request.
- * An object that is no embeddings model of LangChain is left alone.
+ * An object that is not a LangChain embeddings model is left alone.
  *
- * @param around `run` makes the call, and gives its requests to `send`. Without `send` the model sends them itself
+ * @param around its argument `run` makes the call and passes each request to `send`, or sends it unmetered without `send`
  */
 export function interceptEmbeddings(
   model: object,
@@ -134,7 +136,12 @@ const AS_IS: Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf' | 'withRetries'> = 
   withRetries: (attempt) => attempt(),
 };
 
-/** Moves the model's retries around `SendRequest`, so that each of them is admitted and booked. */
+/**
+ * Wraps the methods that send one request. The model's retry loop moves outside of `SendRequest`, so that each retry is
+ * admitted and booked.
+ *
+ * @returns false if the class is unknown or has changed, in which case the model is left unchanged
+ */
 function interceptRequests(model: object): boolean {
   const known = classOf(model);
   const { caller, client } = model as Record<string, Methods>;
@@ -146,13 +153,13 @@ function interceptRequests(model: object): boolean {
   caller.call = (send, ...given) => (send as Method)(...given);
   caller.callWithOptions = (_options, send, ...given) => (send as Method)(...given);
   if (known.provider === 'cohere' && client?.embed) {
-    // Its SDK has retries of its own below those of LangChain.
+    // Cohere's SDK would retry below LangChain, where the retries cannot be metered.
     const embed = client.embed.bind(client);
     client.embed = (request) => embed(request, { maxRetries: 0 });
   }
   for (const method of known.methods) {
     const original = holder[method] as Method;
-    // LangChain does not retry a batch of Gemini. It returns empty vectors.
+    // LangChain does not retry a failed batch of Gemini, but returns empty vectors for it.
     const withRetries = method === 'batchEmbedContents' ? AS_IS.withRetries : retry;
     holder[method] = async function (...given) {
       const send = () => original.apply(this, given);
@@ -167,7 +174,7 @@ function interceptRequests(model: object): boolean {
 
 export interface EmbeddingsIdentity {
   readonly provider: string;
-  /** The model, with its name, key and location in the fields in which a chat model has them. */
+  /** The model's properties, with its name, key and location under the property names that chat models use. */
   readonly fields: Fields;
   /** Whatever may shape its vectors, such as the server and the dimensions. It includes the key, so store only its hash. */
   readonly settings: unknown;
@@ -183,7 +190,7 @@ function primitivesIn(fields: Fields, depth = 3): Fields {
   return Object.fromEntries(entries);
 }
 
-/** @throws for a base URL that is none */
+/** @throws TypeError for an invalid base URL */
 export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdentity> {
   const known = classOf(model);
   const own = fieldsOf(model);
@@ -194,7 +201,7 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
   const isOpenAi = known && own.clientConfig;
   const fields = {
     ...own,
-    // Azure's class keeps the default of OpenAI's in `model`.
+    // In Azure's class, `model` only holds OpenAI's default.
     model: first('azureOpenAIApiDeploymentName', 'model'),
     apiKey: first('apiKey', 'client._options.token'),
     baseUrl: first('baseUrl', 'azureOpenAIBasePath', 'endpointUrl'),
@@ -211,10 +218,10 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
 }
 
 /**
- * Simple Vector Store gives all of its stores the model that any execution in the process has passed last. Through the
- * result a search uses this model instead.
+ * Simple Vector Store assigns all of its stores the model that any execution in the process has passed last. This returns a
+ * proxy of the store that always searches with `model`.
  *
- * @param supplied the store, or with a reranker an object that has it
+ * @param supplied the store, or `{ vectorStore, reranker }` if a reranker is connected
  */
 export function withOwnModel(supplied: unknown, model: object): unknown {
   const store = fieldsOf(supplied);

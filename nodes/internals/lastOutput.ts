@@ -103,7 +103,7 @@ export function startItemsHandledBy(
   return found.length > 0 ? union(found) : undefined;
 }
 
-/** Sub-nodes, tools and failed runs have no main output. @param also nodes whose failed runs are wanted */
+/** Leaves out sub-nodes, tools and failed runs, which have no main output. @param also nodes whose failed runs are included */
 const mainRunsOf = ({ resultData }: IRunExecutionData, also: readonly string[] = []): NodeRun[] =>
   Object.entries(resultData.runData)
     .flatMap(([node, tasks]) => tasks.map((task, index) => ({ node, index, task })))

@@ -98,7 +98,7 @@ export function limitNameOf(
   return limitName(provider, modelName, keyOf(model), urlOf(model));
 }
 
-/** The same for a request that no LangChain model sends. @param url takes the place of a key that is missing or changes */
+/** The name of the automatic rate limit from its parts. @param url identifies the account if the key is missing or changes */
 export function limitName(
   provider: string,
   modelName: string,

@@ -11,7 +11,7 @@ import { undeclared } from './context';
 import { runningWorkflow } from './execution';
 import { nodesOfWorkflow } from './workflowNodes';
 
-/* Reads from the record of an execution which nodes have run, for which node, and which sub-workflows they started. */
+/* Reads n8n's record of an execution: which nodes have run, which node used a sub-node, and which sub-workflows were started. */
 
 export interface WorkflowGraph {
   readonly id?: string | undefined;
@@ -67,7 +67,7 @@ export function consumerOf(
   return relayed ? consumerOf(record, relayed, others) : node;
 }
 
-/** Of a suspended execution: the node that waits, and those that have their input but have not run. */
+/** For a suspended execution: the node that waits, and the nodes that have their input but have not run. */
 export function pendingNodes({ resultData, executionData }: IRunExecutionData): {
   readonly waiting: string | undefined;
   readonly next: string[];

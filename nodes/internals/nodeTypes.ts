@@ -3,7 +3,7 @@ import type { INodeType, INodeTypes } from 'n8n-workflow';
 import { undeclared } from './context';
 
 /**
- * Lets this execution run other node types than n8n has loaded. Each execution has a workflow object of its own, in which
+ * Replaces the node types for this execution only. Each execution has a workflow object of its own, in which
  * only the reference to the registry is replaced. The registry itself belongs to the process and is not changed.
  *
  * @param replace called once for each type and version. n8n looks a type up for every parameter that a node reads

@@ -26,7 +26,7 @@ export interface HelperCall {
   send(): Promise<unknown>;
 }
 
-/** Whether the first argument is a credential type, by helper. */
+/** The request helpers, and whether each takes a credential type as its first argument. */
 const HELPERS = {
   request: false,
   httpRequest: false,
@@ -36,7 +36,7 @@ const HELPERS = {
   requestOAuth2: true,
 };
 
-/** Gives one object a method that calls the original through `around`. @returns false if the object does not allow it */
+/** Replaces a method of one object with a wrapper that calls `around`. @returns false if the property is read-only */
 function wrapMethod(
   owner: object,
   name: string,
@@ -61,12 +61,12 @@ export function interceptRequests(
   let highestIndex: number | undefined;
   let paginates = false;
 
-  // Nodes work through their items in order, but read some parameters from the first item throughout.
+  // The highest index read so far is the current item: nodes process items in order, but read some parameters at index 0.
   wrapMethod(context, 'getNodeParameter', ([, index], original) => {
     if (typeof index === 'number') highestIndex = Math.max(index, highestIndex ?? 0);
     return original();
   });
-  // Reading a credential again would query n8n's database.
+  // Keep the credentials that the node reads, because reading them again would query n8n's database.
   wrapMethod(context, 'getCredentials', ([type], original) => {
     if (!isProviderCredential(String(type))) return original();
     return Promise.resolve(original()).then((credential) => {
@@ -74,7 +74,7 @@ export function interceptRequests(
       return credential;
     });
   });
-  // The pages of several items are requested in any order.
+  // With pagination the requests of several items interleave, so the current item is unknown.
   wrapMethod(helpers, 'requestWithAuthenticationPaginated', (_given, original) => {
     paginates = true;
     return original();
@@ -113,14 +113,14 @@ export function urlOf({ uri, url, baseURL }: Fields): URL | undefined {
 
 export const isStream = (value: unknown): boolean => typeof fieldsOf(value).pipe === 'function';
 
-/** The package form-data keeps the header of each field before its value. */
+/** The field `model` of a multipart body. The package form-data lists each field's header directly before its value. */
 export function modelInForm({ _streams: parts }: Fields): unknown {
   if (!Array.isArray(parts)) return undefined;
   const at = parts.findIndex((part) => typeof part === 'string' && part.includes(' name="model"'));
   return at < 0 ? undefined : parts[at + 1];
 }
 
-/** False if sending consumes the body. The package form-data makes a stream too. */
+/** False if sending consumes the body. A multipart body of the package form-data is a stream too. */
 export function canSendAgain({ body, formData }: Fields): boolean {
   const files = Object.values(fieldsOf(formData)).flat();
   return ![body, formData, ...files, ...files.map((file) => fieldsOf(file).value)].some(isStream);

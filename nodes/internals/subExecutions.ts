@@ -20,6 +20,7 @@ export interface ObservedExecution {
 export interface SubExecution {
   /** The node of the observed execution that led to this call. */
   readonly caller: string;
+  /** Whether the calling node, or a node above it, does not wait for the sub-workflow. */
   readonly isDetached: boolean;
   /** Undefined if it did not start, or if this version of n8n keeps its running executions elsewhere. */
   execution?: ObservedExecution | undefined;
@@ -29,16 +30,16 @@ export interface SubExecution {
 }
 
 export interface SubExecutionObserver {
-  /** Before the first node of the sub-workflow runs. */
+  /** Called before the first node of the sub-workflow runs. */
   started(call: SubExecution, execution: ObservedExecution): void;
-  /** Before the calling node goes on, also after an error. */
+  /** Called before the calling node continues, also after an error. */
   returned(call: SubExecution): void;
 }
 
 type ExecuteWorkflow = IWorkflowExecuteAdditionalData['executeWorkflow'];
 
 /**
- * Observes the sub-workflows of this execution, and theirs. Each execution has `additionalData` of its own, and n8n copies
+ * Observes the sub-workflows of this execution, at any depth. Each execution has `additionalData` of its own, and n8n copies
  * `executeWorkflow` from it to that of a sub-workflow just before the sub-workflow starts (seen in 2.0 to 2.40). At that
  * moment its record is among n8n's active executions, whether or not n8n will save it.
  *
@@ -97,7 +98,7 @@ interface ActiveExecutions {
 
 let service: Partial<ActiveExecutions> | undefined;
 
-/** @param given an object of the call that n8n puts into the new record */
+/** Finds a sub-workflow among n8n's active executions. @param given an argument of the call that n8n puts into its record */
 function findActive(given: object | undefined): ObservedExecution | undefined {
   service ??= n8nService<ActiveExecutions>('../dist/active-executions', 'ActiveExecutions') ?? {};
   for (const active of given ? Object.values(service.activeExecutions ?? {}) : []) {

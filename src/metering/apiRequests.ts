@@ -14,7 +14,7 @@ const PROMPT_FIELDS = [
   'requests',
   'texts',
 ];
-/** They identify the caller, and do not shape the response. */
+/** Fields that identify the caller without shaping the response. */
 const LABEL_FIELDS = ['user', 'safety_identifier', 'prompt_cache_key', 'metadata'];
 const NOT_SETTINGS = new Set([...SYSTEM_FIELDS, ...PROMPT_FIELDS, ...LABEL_FIELDS]);
 
@@ -23,7 +23,7 @@ const ROLES: ReadonlyMap<unknown, string> = new Map([
   ['model', 'assistant'],
 ]);
 
-/** The prompt as messages. Each keeps all its other fields in `name`, so that different prompts stay different. */
+/** The prompt as messages. `name` holds the remaining fields of each message, so that they are part of the request's hash. */
 export function messagesOfBody(body: Fields): PromptMessage[] {
   const read = (fields: readonly string[], role: string) =>
     fields.flatMap((field) => [body[field] ?? []].flat().map((entry) => messageOf(entry, role)));
@@ -56,7 +56,7 @@ function typed(part: unknown): unknown {
 export const settingsOfBody = (body: Fields): Fields =>
   Object.fromEntries(Object.entries(body).filter(([name]) => !NOT_SETTINGS.has(name)));
 
-/** The body with the options that Gemini and Ollama nest, such as the maximum of output tokens, at its top level. */
+/** Copies the options that Gemini and Ollama nest, such as the output token limit, to the top level of the body. */
 export const flatOptionsOf = (body: Fields): Fields => ({
   ...body,
   ...fieldsIn(body.generationConfig ?? body.generation_config ?? body.options),
@@ -71,7 +71,7 @@ const STATEFUL_FIELDS = [
 const SEARCHING_MODELS = /sonar|compound|search|:online/;
 const CLIENT_TOOL_FIELDS = ['functionDeclarations', 'function_declarations'];
 
-/** Whether sending the request again would have no other effect than a new response from the same input. */
+/** Whether the response depends only on the request, and the request has no side effects. Only then may it be reused. */
 export function isStateless(model: string, body: Fields): boolean {
   const isSet = (value: unknown) => (Array.isArray(value) ? value.length > 0 : Boolean(value));
   return (
@@ -82,7 +82,7 @@ export function isStateless(model: string, body: Fields): boolean {
   );
 }
 
-/** Providers keep adding tools that they run themselves, so an unknown tool counts as one. */
+/** Providers keep adding tools that they run themselves, so an unknown tool counts as server-side. */
 function isClientTool(tool: Fields): boolean {
   if (tool.type !== undefined) return tool.type === 'function' || tool.type === 'custom';
   return (

@@ -52,7 +52,7 @@ export function usageOfBody(
   return { tokens: readReportedTokens(usages), charges, model };
 }
 
-/** Adds what goes without saying for an API. */
+/** Adds the counts that an API leaves implicit: the output of an image API is image tokens, and embeddings have no output. */
 function completed(kind: ApiKind, usage: Fields): Fields {
   if (kind === 'images') {
     return { output_tokens_details: { image_tokens: usage.output_tokens }, ...usage };
@@ -63,7 +63,7 @@ function completed(kind: ApiKind, usage: Fields): Fields {
 
 const TOOL_CALLS: readonly unknown[] = ['function_call', 'custom_tool_call', 'tool_use'];
 
-/** Of a generated text, or of one event of its stream. */
+/** Reads the response of a text API, or one event of its stream. */
 export function factsOfBody(body: unknown): ResponseFacts {
   const fields = fieldsIn(body);
   const choices = listIn(fields.choices ?? fields.candidates ?? [fields]);
@@ -98,7 +98,7 @@ const ECHOED = [
   ...['user', 'safety_identifier', 'prompt_cache_key'],
 ];
 
-/** @returns undefined for a stream */
+/** The response as it is stored for reuse. @returns undefined for a stream, and for a response that contains its prompt */
 export function storedBody(body: unknown, request: Fields): PlainResponse | undefined {
   // Ollama's `context` is the prompt as tokens.
   if (!isObject(body) || body.context !== undefined) return undefined;

@@ -20,7 +20,7 @@ export interface PaidApi {
   readonly operation: string;
 }
 
-/** By the end of the path. The first match applies. */
+/** Patterns for the path of a POST request. The first match applies. */
 const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free' | 'unknown'])[] = [
   [/\/threads\/[^/]+\/messages$/, 'free'],
   [/\/threads\/(?:[^/]+\/)?runs$|\/submit_tool_outputs$/, 'other'],

@@ -20,8 +20,10 @@ const amountsOf = (amount: (name: (typeof REPLACED)[number]) => number): Amounts
   ({ calls: 0, ...Object.fromEntries(REPLACED.map((name) => [name, amount(name)])) }) as Amounts;
 
 /**
- * @param earlier undefined for requests that nothing has counted. Otherwise their bookings, whose tokens and cost the report
- * replaces; it then adds no request, even if the list is empty
+ * Books a report, either as new requests or as a correction of metered requests.
+ *
+ * @param earlier the bookings whose tokens and cost the report replaces. With a list, even an empty one, the number of
+ * requests stays the same. Undefined if the reported requests were not metered
  * @returns what the requests cost now; undefined if that is unknown
  */
 export async function bookReport(
@@ -46,10 +48,10 @@ export async function bookReport(
     unpriced: price ? 0 : earlier ? before.unpriced : calls,
     estimated: price?.isEstimate ? calls : 0,
   };
-  // The cost belongs to the day and the model that have counted the request.
+  // A correction is booked under the same day and model as the original request.
   const { day, provider, model } = first ?? payers;
   const call = { ...payers, day, provider, model, listDate: price?.listDate };
-  // Counters for Prometheus cannot fall, so what stays the same for a payer is neither added nor subtracted.
+  // Only the difference is booked. Prometheus counters ignore subtractions, so adding the full amount would count it twice.
   const added = amountsOf((name) => after[name]);
   const subtracted = olds.map((old) => {
     const kept = amountsOf((name) =>
@@ -59,7 +61,7 @@ export async function bookReport(
     Object.assign(added, left);
     return [old, amountsOf((name) => kept[name] - bookedAmounts(old)[name])] as const;
   });
-  // Added first, so that no request finds room in a budget in between.
+  // Add before subtracting. Otherwise another request could briefly find room in a budget that is used up.
   await recordAmounts(options.withRedis, call, { ...added, calls: earlier ? 0 : calls });
   for (const [old, amounts] of subtracted) {
     await recordAmounts(options.withRedis, { ...old, reservation: undefined }, amounts);
@@ -79,9 +81,9 @@ async function priceOf(
   { input, cached, output }: Tokens,
 ): Promise<Price | undefined> {
   if (cost !== undefined) return { cost, isEstimate: false };
-  // Such as an image, which would otherwise be free.
+  // A report without tokens, such as that of an image, is unpriced instead of free.
   if (model === undefined || input + output === 0) return undefined;
-  // The average request, because long prompts have higher rates, and some models have a fee for each request.
+  // Price the average request instead of the total, because long prompts have higher rates, and some models have a fee for each request.
   const each = { input: input / requests, cached: cached / requests, output: output / requests };
   const pricing = await loadPricing(options);
   const price = pricing.price({ model, ...each }, { ...each, by: 'provider' });

@@ -17,22 +17,23 @@ import {
   unmeteredIn,
 } from './paidRuns';
 
-/** Name of the findings in the flow context. Only a workflow with paid nodes or sub-workflows has them. */
+/** The key of `Findings` in n8n's flow context. It is set only for a workflow with paid nodes or sub-workflows. */
 export const FINDINGS = 'agentSwarmUnmetered';
 
+/** The key in `Findings.recorded` for an execution that is not a batch. */
 export const ALL = '';
 
 /** What is known of the unmetered nodes of an execution. It is plain data in the record, so it survives a Wait node. */
 export interface Findings extends Pick<UnmeteredChange, 'workflow' | 'timeZone'> {
-  /** Of an execution with several tasks: its trigger, and the key of each item's task. */
+  /** For an execution with several tasks: the name of its trigger, and the key of each item's task. */
   readonly batch?: { readonly trigger: string; readonly keys: readonly string[] } | undefined;
   /** The names that this execution has added in Redis: by task key in a batch, else under `ALL`. */
   readonly recorded: Record<string, string[]>;
-  /** The date of the cost report that has them. */
+  /** The date under which the cost report lists these names. */
   day?: string;
-  /** While it is suspended: the nodes that may run unobserved when it resumes. */
+  /** While the execution is suspended: the nodes that may run unobserved when it resumes. */
   ahead?: string[];
-  /** By the node that calls them. */
+  /** The sub-workflows, by the name of the calling node. */
   readonly calls: Record<string, Calls>;
 }
 
@@ -40,9 +41,9 @@ export interface Findings extends Pick<UnmeteredChange, 'workflow' | 'timeZone'>
 export interface Calls {
   /** How many runs of the node are accounted for. */
   runs: number;
-  /** The unmetered nodes of those that have ended, each with the number of the last run in which it was found. */
+  /** The unmetered nodes of the sub-workflows that have ended, each with the last run of the calling node that had it. */
   readonly names: Record<string, number>;
-  /** Those whose end must be read from n8n's database. */
+  /** Sub-workflows that were suspended, whose remaining runs must be read from n8n's database. */
   unread: SavedCall[];
 }
 
@@ -63,7 +64,7 @@ export function namesBelow(findings: Findings, record: ExecutionRecord, caller: 
   ];
 }
 
-/** Catches up on the sub-workflows that ran, or went on, while no node of this package observed the execution. */
+/** Catches up on the sub-workflows that ran or resumed while no node of this package observed the execution. */
 export async function readUnobserved(
   findings: Findings,
   record: ExecutionRecord,
@@ -81,17 +82,17 @@ export async function readUnobserved(
   }
 }
 
-/** A node of the execution, with its name in `usage`, or those of the unmetered nodes in its sub-workflows. */
+/** A node of the execution, and what it adds to `usage`: its own label, or those of unmetered nodes in its sub-workflows. */
 export interface Found {
   readonly node: string;
   readonly names: readonly string[];
 }
 
 /**
- * What Redis must be told so that it has these names, after which they count as recorded.
+ * The changes that bring Redis up to date with `found`. Also updates `findings.recorded`, so the caller must send them.
  *
- * @param namesAll whether a node of a batch that cannot be traced to its tasks yet is named in all of them
- * @returns by the keys of `recorded`
+ * @param namesAll in a batch, whether a node that cannot yet be traced to its tasks is listed for all tasks
+ * @returns the changes, with the same keys as `findings.recorded`
  */
 export function changesTo(
   findings: Findings,
@@ -122,7 +123,7 @@ export function changesTo(
   return changes;
 }
 
-/** For the consumer: what ran unmetered for a task after a Wait node, by the saved record of an execution that has ended. */
+/** Tells the consumer which nodes ran unmetered for a task after a Wait node. Reads the saved record of the ended execution. */
 export async function readUnmeteredAfterWait(
   context: ITriggerFunctions,
   execution: string,

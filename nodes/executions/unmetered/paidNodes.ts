@@ -3,11 +3,14 @@ import type { INode } from 'n8n-workflow';
 import { isProviderCredential, isProviderHost } from '../../../src';
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
-/* Which nodes of n8n send requests that an AI provider bills. A stored workflow lacks the parameters that have their default. */
+/*
+ * Recognizes the nodes of n8n whose requests an AI provider bills. A stored workflow omits parameters that have their default
+ * value, so any parameter may be missing.
+ */
 
 const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
 
-/** The type of one of n8n's own nodes, without its package and without the suffix of its tool variant. Else empty. */
+/** The type of one of n8n's own nodes, without its package and without the suffix of its tool variant. Empty for other nodes. */
 const kindOf = ({ type }: INode): string => N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
 
 const MODEL = /^(?:lm|embeddings|reranker)[A-Z]/;
@@ -73,7 +76,7 @@ export const isSelector = (node: INode): boolean => kindOf(node) === 'modelSelec
 export const callsWorkflow = (node: INode): boolean =>
   /^(?:execute|tool|retriever)Workflow$/.test(kindOf(node)) && !node.disabled;
 
-/** Any node of this package continues metering. */
+/** The nodes of this package at which metering resumes in a sub-workflow or after a Wait node. */
 const OWN_TYPE = /\.(?:agentSwarm|runInParallel|rateLimitedChatModel)(?:Tool)?$/;
 export const isOwn = ({ type, disabled }: INode): boolean => OWN_TYPE.test(type) && !disabled;
 
@@ -83,7 +86,7 @@ const ENDING = ['complete', 'deadLetter', 'fail', 'fanOut', 'handOff', 'retryLat
 export const endsTask = ({ parameters }: INode): boolean =>
   ENDING.includes(parameters.operation as string);
 
-/** The nodes that a node's outputs lead to: its main outputs, or else those of a sub-node. */
+/** The nodes connected to a node's outputs. @param isMain whether to follow its main outputs or its AI outputs */
 function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean): string[] {
   return Object.entries(connections[node] ?? {})
     .filter(([type]) => (type === 'main') === isMain)
@@ -91,7 +94,7 @@ function targetsOf({ connections }: WorkflowGraph, node: string, isMain: boolean
     .map((target) => target.node);
 }
 
-/** The main nodes for which a node works: itself, unless it is a sub-node. */
+/** The root nodes that use a sub-node, at any depth. A main node is its own root. */
 export function rootsOf(workflow: WorkflowGraph, node: string): string[] {
   const all = new Set([node]);
   for (const name of all) for (const target of targetsOf(workflow, name, false)) all.add(target);
@@ -114,8 +117,8 @@ function subNodesOf(workflow: WorkflowGraph, root: INode): INode[] {
 /**
  * The paid nodes and the calls of sub-workflows that may run from some point on.
  *
- * @param from `next` and what follows `waiting`; by default the start of a sub-workflow
- * @param endsAtOwn whether to leave out what runs from a node of this package on
+ * @param from the search starts at the nodes in `next` and after the node `waiting`; by default at a sub-workflow's trigger
+ * @param endsAtOwn whether the search stops at a node of this package, where metering resumes
  */
 export function reachableNodes(
   workflow: WorkflowGraph,
@@ -131,7 +134,7 @@ export function reachableNodes(
   for (const name of names) {
     const node = workflow.nodes.find((one) => one.name === name);
     const together = node && !node.disabled ? [node, ...subNodesOf(workflow, node)] : [];
-    // A tool of this package may never be called.
+    // A tool of this package does not count, because the agent may never call it.
     const isCovered =
       endsAtOwn && together.some((one) => isLimiter(one) || (one === node && isOwn(one)));
     if (isCovered) continue;

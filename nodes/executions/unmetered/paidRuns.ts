@@ -15,13 +15,16 @@ import { type ObservedExecution, readExecution, readWorkflow } from '../../inter
 import { coverageIn } from '../meteredRuns';
 import { callsWorkflow, isLimiter, isModel, isPaid, isSelector, reachableNodes } from './paidNodes';
 
-/* Finds the paid nodes that ran unmetered, or that could have where n8n has no record of what ran. */
+/* Finds the paid nodes that ran unmetered. Where n8n has no record of an execution, it finds those that could have run. */
 
-/** The nodes of a workflow that matter here. */
+/** The nodes of a workflow that determine which requests are unmetered. */
 export interface PaidNodes {
   readonly paid: readonly INode[];
+  /** Nodes that call a sub-workflow. */
   readonly callers: readonly INode[];
+  /** Names of the Rate-Limited Chat Model nodes. */
   readonly limiters: readonly string[];
+  /** Names of the Model Selector nodes. */
   readonly selectors: readonly string[];
 }
 
@@ -59,19 +62,23 @@ export const labelOf = (node: string, workflow?: WorkflowGraph): string =>
     ? `${shorten(workflow.name || 'Sub-workflow', 40)} / ${shorten(node, 60)}`
     : shorten(node, 100);
 
-/** Where a suspended execution goes on. */
+/** The nodes with which a suspended execution resumes. */
 export type Pending = ReturnType<typeof pendingNodes>;
 
 /** An execution of a sub-workflow that was not observed to its end. */
 export interface SavedCall {
   readonly executionId?: string | undefined;
   readonly workflowId?: string | undefined;
-  /** Where it was last seen, and which nodes were unmetered by then. */
+  /** Where the execution was suspended when it was last observed. */
   readonly pending?: Pending | undefined;
+  /** The nodes that had run unmetered by then. */
   readonly names?: readonly string[];
 }
 
-/** Reads sub-workflows from n8n's database. Never rejects. */
+/**
+ * Finds the unmetered nodes of sub-workflows in n8n's database: in the saved execution if it has ended, and otherwise in
+ * the workflow's graph. All methods return labels as `labelOf` writes them, and never reject.
+ */
 export class SavedCalls {
   private readonly executions = new Set<string>();
   /** Each workflow is searched once, which also ends a recursion. */
@@ -80,7 +87,7 @@ export class SavedCalls {
   /** @param isMetered whether a node of this package would have continued metering in a sub-workflow */
   constructor(private readonly isMetered: boolean) {}
 
-  /** @param from the first run of the calling node to read */
+  /** Searches the sub-workflows that a node has called. @param from index of the first run of that node to read */
   async ofRuns(
     record: ExecutionRecord,
     caller: INode,
@@ -98,7 +105,7 @@ export class SavedCalls {
     return names;
   }
 
-  /** @param label names the calling node, for a sub-workflow of which nothing can be read */
+  /** Searches one sub-workflow. @param label of the calling node, which is returned if the sub-workflow cannot be read */
   async ofCall(
     { executionId, workflowId, pending, names = [] }: SavedCall,
     label: string,
@@ -117,11 +124,12 @@ export class SavedCalls {
     return [...names, ...(workflow ? await this.couldRunIn(workflow, pending) : [label])];
   }
 
+  /** The paid nodes that could run unmetered in a workflow, from its start or from where it resumes. */
   couldRunIn(workflow: WorkflowGraph, from?: Pending): Promise<string[]> {
     return this.couldRun(reachableNodes(workflow, from, this.isMetered), workflow);
   }
 
-  /** @param nodes paid nodes, and calls of sub-workflows */
+  /** Labels these paid nodes, and replaces each call of a sub-workflow with the paid nodes that could run in it. */
   async couldRun(nodes: readonly INode[], workflow?: WorkflowGraph): Promise<string[]> {
     const names: string[] = [];
     for (const node of nodes) {

@@ -24,7 +24,7 @@ export const declaresBudget = (nodes: readonly INode[]): boolean =>
     );
   });
 
-/** The place of an unmetered node: a sub-workflow, a resumed execution, or one that was observed from its start. */
+/** Where an unmetered node ran: in a sub-workflow, in a resumed execution, or in an execution observed from its start. */
 export type Place = 'sub_workflow' | 'after_wait' | 'observed';
 
 /** @param trigger Agent Swarm Trigger, if this workflow has one */
@@ -48,7 +48,7 @@ export function remedyFor(
   return `Put an Agent Swarm node, such as Task: Report Progress, ${where}, or ${REPORT}.`;
 }
 
-/** @param names nodes other than the one that shows the warning */
+/** Shows the warning on `node`. @param names the unmetered nodes; undefined if `node` itself is meant */
 export function warn(
   record: ExecutionRecord,
   node: string,

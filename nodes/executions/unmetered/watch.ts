@@ -68,10 +68,12 @@ import {
 } from './warnings';
 
 /*
- * Names the paid nodes that run unmetered in `usage`, and warns if a budget is set. After each node the record is compared
- * with the runs that metering has covered, and a difference goes to Redis at once: a task may end at any time, through
- * a node, a budget or a crash. The first node of this package in an execution starts its watch, which also covers its
- * sub-workflows. After a Wait node without such a node, the consumer reads the saved record instead (findings.ts).
+ * Lists the paid nodes that run unmetered in `usage`, and warns if a budget is set. After each node, the runs in n8n's record
+ * of the execution are compared with those that metering has covered. Any difference is written to Redis at once, because
+ * a node, a budget or a crash may end the task at any time.
+ *
+ * The first node of this package in an execution starts a watch, which also covers the execution's sub-workflows. If no
+ * node of this package runs after a Wait node, the consumer reads the saved record instead (findings.ts).
  */
 
 type Context = IExecuteFunctions | ISupplyDataFunctions;
@@ -79,14 +81,14 @@ type Context = IExecuteFunctions | ISupplyDataFunctions;
 /** How long a workflow waits for names to reach an unavailable Redis, ms. The write itself is retried for longer. */
 const WRITE_WAIT_MS = 3000;
 
-/** By the record of an execution, or of a sub-workflow that it has called. Undefined: there is nothing to watch. */
+/** By the record of an execution, or of a sub-workflow that it has called. Undefined if there is nothing to watch. */
 const watches = new WeakMap<object, Watch | undefined>();
 
 /**
  * Resolves when Redis has the unmetered nodes that have run so far, so that the calling node may end the task. Never rejects.
  *
  * @param redis the credential of the node, if it has been read
- * @param items of the trigger: the tasks that the execution works on
+ * @param items the tasks of the execution. Only the trigger passes them
  */
 export async function watchPaidNodes(
   context: Context,
@@ -132,7 +134,7 @@ function startWatch(
   );
   const trigger = triggers.find(({ name }) => name === startNode(main).name) ?? triggers[0];
   if (!hasTasks && nodes.limiters.length === 0) return undefined;
-  // A test is not metered, which says nothing about the published workflow.
+  // A test in the editor is never metered, so a warning would mislead if the published workflow is metered.
   const isMeteredLater =
     trigger && trigger.typeVersion >= 3 && trigger.parameters.meterRequests !== false;
   if (isTest(context) && (isMeteredLater || (hasTasks && mode === 'integrated'))) return undefined;
@@ -160,13 +162,13 @@ interface Watched extends ObservedExecution {
   readonly nodes: PaidNodes;
   readonly findings: Findings;
   readonly trigger: INode | undefined;
-  /** The place of the nodes that ran before the watch started. */
+  /** Where the nodes ran that preceded the start of the watch. It selects the remedy in their warning. */
   readonly start: Place;
   readTasks(): Promise<LiveToken[]>;
 }
 
 class Watch {
-  /** The sub-workflows that are running. Detached ones stay, because their end is not seen. */
+  /** The sub-workflows that are running. Those that the caller does not wait for stay here, because their end is not observed. */
   private readonly running = new Map<SubExecution, ObservedExecution & { nodes: PaidNodes }>();
   /** By `executionKey`: this execution, and its sub-workflows with a node of this package. */
   private readonly joined = new WeakSet<object>();
@@ -175,13 +177,13 @@ class Watch {
   private warned: readonly string[] = [];
   /** A paid main node that is certain to run unmetered. If the execution is stopped or crashes, n8n records no run of it. */
   private inProgress: string | undefined;
-  /** The names of nodes that nobody will be able to observe. */
+  /** Paid nodes that may run where no watch can observe them. They are listed as a precaution. */
   private readonly unobservable: string[] = [];
   private hasEndedTask = false;
   private hasBudget: boolean;
   private readRedis: (() => Promise<RedisSettings>) | undefined;
   private tasks: Promise<LiveToken[]> | undefined;
-  /** Reads of n8n's database, and writes to Redis, each in their order. Neither rejects. */
+  /** Promise chains that serialize the reads of n8n's database and the writes to Redis. Neither rejects. */
   private reads: Promise<unknown> = Promise.resolve();
   private writes: Promise<unknown> | undefined;
 
@@ -193,7 +195,7 @@ class Watch {
     this.hasBudget = plansBudget(planOf(context)) || declaresBudget(workflow.nodes);
     const recorded = Object.values(findings.recorded).flat();
     this.ranBefore = unmeteredIn(record, nodes).filter((name) => !recorded.includes(name));
-    // From here on the warnings are about what has run, not about what may.
+    // The trigger's warning listed nodes that might run after a resume. From now on, only nodes that did run get one.
     if (trigger) withdrawWarning(record, trigger.name);
     delete findings.ahead;
     if (recorded.length > 0)
@@ -210,7 +212,7 @@ class Watch {
     if (!this.observesCalls && nodes.callers.length > 0) reportMissing(context, 'sub_executions');
   }
 
-  /** A node of this package runs, in this execution or in one of its sub-workflows. */
+  /** Called whenever a node of this package runs in this execution or in one of its sub-workflows. */
   async join(
     context: Context,
     redis: RedisSettings | Promise<RedisSettings> | undefined,
@@ -224,7 +226,8 @@ class Watch {
     this.joined.add(key);
     this.hasEndedTask ||= endsTask(context.getNode());
     if (this.watched.start === 'sub_workflow' && endsCaller(context)) {
-      // No watch covers the callers, so they were resumed, and n8n has not saved what has run in them since.
+      // The callers have no watch, so they were resumed after a wait. n8n has not saved their runs since then, so list
+      // the nodes that could have run.
       this.read(async () => {
         for await (const { flow } of callersOf(parentContext(context))) {
           this.unobservable.push(...((flow[FINDINGS] as Findings | undefined)?.ahead ?? []));
@@ -244,7 +247,7 @@ class Watch {
     });
     beforeExecutionEnd(context, async () => {
       await this.update(true);
-      // n8n keeps the record of a suspended execution in memory.
+      // n8n keeps the record of a suspended execution in memory, so the WeakMap would not release the watch.
       if (isWatched) watches.delete(record);
     });
     if (!isWatched || planOf(context) || findings.batch) return;
@@ -298,7 +301,7 @@ class Watch {
     return sub ? unmeteredIn(sub.record, sub.nodes).map((name) => labelOf(name, sub.workflow)) : [];
   }
 
-  /** @param mayEndTask whether Redis must have all names afterwards, also those that an earlier update is writing */
+  /** @param mayEndTask whether to wait until Redis has all names, including those that an earlier update is still writing */
   private async update(mayEndTask: boolean): Promise<void> {
     await this.reads;
     try {
@@ -369,7 +372,7 @@ class Watch {
     ];
   }
 
-  /** Nothing observes the nodes that run between the resume and the next node of this package. */
+  /** Prepares for a suspension: nothing observes the nodes that run between the resume and the next node of this package. */
   private async suspending(): Promise<void> {
     const { workflow, record, findings, trigger } = this.watched;
     const pending = pendingNodes(record);
@@ -383,7 +386,8 @@ class Watch {
       // n8n discards this run of the waiting node, so the warning is shown on the trigger.
       warn(record, trigger.name, paid, remedyFor('after_wait', plan, trigger));
     }
-    // Normally the consumer reads what has run from the saved execution.
+    // Normally the consumer finds these nodes in the saved execution. That fails if n8n does not save it, or if the task
+    // has already ended, so then list the nodes that could run.
     const { successes, errors } = deletedExecutions(this.context);
     if (!successes && !errors && !this.hasEndedTask) return;
     const saved = new SavedCalls(plan !== undefined);

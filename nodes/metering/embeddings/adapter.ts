@@ -30,8 +30,8 @@ export const embeddingsAdapter: Adapter = {
     const requests = new EmbeddingsRequests(await meter.open(context), identity, meter);
     let openCalls = 0;
     let isClosed = false;
-    // Simple Vector Store keeps the model that it got last, and uses it for other executions and workflows. The end of
-    // this node must neither abort nor refuse their calls.
+    // Simple Vector Store keeps the last model that it received, and also uses it for other executions and workflows. So
+    // when this node has ended, open calls finish and later calls pass through unmetered.
     const closeIfIdle = async () => (isClosed && openCalls === 0 ? requests.close() : undefined);
     interceptEmbeddings(model, async (run) => {
       if (isClosed) return await run();

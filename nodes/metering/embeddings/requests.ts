@@ -15,12 +15,12 @@ import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
 import { charsIn, readUsage } from './usage';
 
-/** Half of what a task may store. The rest is left to chat responses, which cost far more for their size. */
+/** Half of a task's response cache. The rest is left for chat responses, which cost far more per byte. */
 const MAX_STORED_BYTES = 4 * 1024 * 1024;
-/** By execution. */
+/** The size of the vectors that each execution has stored. */
 const storedBytes = new WeakMap<object, number>();
 
-/** The requests of one embeddings model. */
+/** Meters the requests of one embeddings model. */
 export class EmbeddingsRequests {
   private readonly plain: PlainRequests;
   private readonly model: string;
@@ -44,7 +44,10 @@ export class EmbeddingsRequests {
     };
   }
 
-  /** One call of `embedDocuments` or `embedQuery`. A refusal fails it, although Gemini's class catches all errors. */
+  /**
+   * Runs one call of `embedDocuments` or `embedQuery`. The call fails if metering refuses any of its requests, even with
+   * Gemini's class, which swallows errors and returns empty vectors.
+   */
   async call(run: (send: SendRequest) => Promise<unknown>): Promise<unknown> {
     const refusals: unknown[] = [];
     const vectors = await run((request) => this.send(request, refusals)).catch((error: unknown) => {
@@ -62,7 +65,7 @@ export class EmbeddingsRequests {
     const { endpoint, model } = this;
     const { settings } = this.meter.source;
     const input = tokensOf(charsIn(request.input), settings.charsPerToken);
-    const errors = new Set<unknown>();
+    const providerErrors = new Set<unknown>();
     const plain: PlainRequest<unknown> = {
       endpoint,
       request: { model, input, output: 0, maxOutput: 0 },
@@ -77,14 +80,14 @@ export class EmbeddingsRequests {
         factsOf: factsOfVectors,
         restore: (stored) => request.responseOf(unpackVectors(stored)),
       },
-      send: () => this.attempt(request, input, errors),
+      send: () => this.attempt(request, input, providerErrors),
     };
     const response = await request.withRetries(async () => {
       try {
         return refusals.length > 0 ? undefined : await this.plain.send(plain);
       } catch (error) {
-        // LangChain would retry a refusal, so it sees only the errors of the provider.
-        if (errors.has(error)) throw error;
+        // Only the provider's errors are thrown into LangChain's retry loop, which would also retry a refusal.
+        if (providerErrors.has(error)) throw error;
         return void refusals.push(error);
       }
     });
@@ -95,7 +98,7 @@ export class EmbeddingsRequests {
   private async attempt(
     request: EmbeddingsRequest,
     estimate: number,
-    errors: Set<unknown>,
+    providerErrors: Set<unknown>,
   ): Promise<Attempt<unknown>> {
     const observed = observeCall(randomUUID());
     try {
@@ -106,7 +109,7 @@ export class EmbeddingsRequests {
       const model = textIn(fieldsOf(body).model);
       return { outcome: { used, model, response, stored: this.pack(body) }, deliver: () => result };
     } catch (error) {
-      errors.add(error);
+      providerErrors.add(error);
       return {
         outcome: { error, response: observed.response },
         deliver() {

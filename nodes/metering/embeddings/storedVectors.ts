@@ -2,14 +2,14 @@ import type { PlainResponse, ResponseFacts } from '../../../src';
 import { fieldsOf } from '../../internals/langchain';
 
 /*
- * A stored response has its vectors as base64, in 32 bits for each number where that loses nothing: 8 KB for a vector of
- * text-embedding-3-small, instead of 32 KB as JSON.
+ * Vectors are stored as base64: as 32-bit floats where that is lossless, otherwise as 64-bit floats. A vector of
+ * text-embedding-3-small takes 8 KB instead of 32 KB as JSON.
  */
 
 const isVector = (value: unknown): value is number[] =>
   Array.isArray(value) && value.length > 0 && value.every((one) => typeof one === 'number');
 
-/** @returns undefined for a response without vectors, or with data that JSON would change */
+/** @returns undefined for a response without vectors, or with typed arrays, which do not survive JSON */
 export function packVectors(body: unknown): PlainResponse | undefined {
   let hasVectors = false;
   let isPlain = true;
@@ -29,7 +29,7 @@ export function unpackVectors({ message }: PlainResponse): unknown {
     const { $f32, $f64 } = fieldsOf(value);
     const base64 = $f32 ?? $f64;
     if (typeof base64 !== 'string') return value;
-    // A copy, because a small Buffer is a part of a shared one.
+    // Copy the bytes, because a small Buffer is a slice of Node's shared pool.
     const { buffer } = new Uint8Array(Buffer.from(base64, 'base64'));
     return Array.from($f32 ? new Float32Array(buffer) : new Float64Array(buffer));
   });

@@ -2,7 +2,7 @@ import { type CallUsage, readCharges } from '../../../src';
 import { fieldsOf } from '../../internals/langchain';
 import { firstOf } from '../../shared/errors';
 
-/** Fields of a request that are not embedded. */
+/** Names of request fields that hold options instead of text to embed. */
 const OPTION = /model|type|format|role|keep_alive|truncate/i;
 
 /** Characters of the texts in a request of any provider. */
@@ -14,7 +14,7 @@ export function charsIn(input: unknown): number {
   );
 }
 
-/** Where providers report the tokens of a request. Vertex AI gets one text in each request. */
+/** Where providers report the tokens of a request. LangChain sends Vertex AI one text per request, so there is one prediction. */
 const TOKENS = [
   'usage.prompt_tokens',
   'usage.promptTokens',

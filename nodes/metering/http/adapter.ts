@@ -26,10 +26,11 @@ export const httpAdapter: Adapter = {
     try {
       output = await run();
     } catch (error) {
-      // The node's error in place of a refusal lacks the reason, and the time for which the task is snoozed.
+      // Nodes replace a refusal with an error of their own, which lacks the reason and the time for which to snooze the task.
       throw http.fatalError ?? http.refusal ?? error;
     } finally {
       await http.close();
+      // A vendor node that has results without having called a helper must have sent its requests in another way.
       const isBypassed =
         isVendor && (usesSdk(context) || (!http.hasRequested && hasResults(output)));
       if (!isBypassed && !http.hasUnknownRequest) markMetered(context);
@@ -38,7 +39,7 @@ export const httpAdapter: Adapter = {
     return output;
   },
 
-  /** The older HTTP Request Tool, which sends its requests when the agent calls it. */
+  /** Meters the older HTTP Request Tool, which sends its requests when the agent calls it. */
   supplied(meter, context, supplied) {
     const http = start(meter, context, false);
     if (!http) return Promise.resolve(supplied);

@@ -16,13 +16,13 @@ import { DEFAULTS } from '../settings';
 import { peek } from './peek';
 import type { ApiRequest } from './request';
 
-/** A longer response counts with its estimate. */
+/** A longer response is not parsed, and its request is booked with an estimate. */
 const MAX_RESPONSE_BYTES = 32 * 2 ** 20;
 /** HTTP Request's default timeout. */
 const IDLE_MS = 300_000;
 const CALL_ID = 'http';
 
-/** Whether a helper was called by another helper whose request is metered already, as with OAuth. */
+/** Whether the caller is a helper whose request is already metered. The OAuth helpers call other helpers. */
 export const isWithinAttempt = (): boolean => observedCall()?.id === CALL_ID;
 
 /** One call of a request helper. */
@@ -32,16 +32,17 @@ export interface HttpAttempt {
   readonly body?: unknown;
   /** How much of a response stream is now held in memory. */
   readonly bufferedBytes?: number | undefined;
+  /** Returns or throws what the helper did. */
   deliver(): unknown;
   /** Frees the connection of a response that the node will not get. */
   discard?(): void;
 }
 
 /**
- * Never rejects.
+ * Calls the helper once, and reads the outcome from its response or its error. Never rejects.
  *
  * @param signal aborts the request
- * @param mayBuffer whether a successful response stream may be read ahead
+ * @param mayBuffer whether a successful response stream may be buffered before the node reads it
  */
 export async function attempt(
   sent: ApiRequest,
@@ -64,7 +65,10 @@ export async function attempt(
   }
 }
 
-/** Sees the status and the headers that a helper does not return, and aborts requests of helpers that take no signal. */
+/**
+ * Observes the HTTP requests below one call of a helper. Most helpers return neither the status nor the headers, and take
+ * no abort signal, so this class records the former and aborts the request itself.
+ */
 class Wire implements ObservedCall {
   readonly id = CALL_ID;
   response: ProviderResponse | undefined;
@@ -79,7 +83,7 @@ class Wire implements ObservedCall {
 
   onRequest(request: object): void {
     this.wasUsed = true;
-    // n8n may send other requests meanwhile, such as one for a token.
+    // The helper may also send other requests, for example to refresh an OAuth token.
     if (!(request instanceof ClientRequest) || !request.path.includes(this.url.pathname)) return;
     request.once('response', ({ statusCode = 200, headers }) => {
       // The helper follows a redirect, possibly to a path that is not observed here.
@@ -131,17 +135,18 @@ function parsed(body: unknown): unknown {
   return body.length < MAX_RESPONSE_BYTES ? parseResponseBody(body.toString()) : undefined;
 }
 
-/** Of a response with a status of success. */
+/** The outcome of a response with a 2xx status, whose body may still report an error. */
 export function outcomeOf(sent: ApiRequest, body: unknown, response?: ProviderResponse): Outcome {
   const { tokens, charges, model } = usageOfBody(sent.api.kind, body, response?.headers);
   const { error } = fieldsOf(body);
-  // OpenRouter sends the status before the model has answered. A code in the error takes precedence over this message.
+  // OpenRouter sends 200 before the model has responded, and reports a later failure in the body. That counts as a 502,
+  // unless the error has a status code of its own.
   if (error && !tokens) return { error: { message: 'HTTP 502', error }, response };
   const used = { ...(tokens ?? estimate(sent, body)), ...charges };
   return { used, model, response, stored: sent.reuse && storedBody(body, sent.body) };
 }
 
-/** Without `output`, the request counts as unpriced. */
+/** The tokens of a response that reports none. If the result has no `output`, the request cannot be priced. */
 function estimate({ api, request }: ApiRequest, body: unknown) {
   const estimated = { input: request.input, by: 'estimate' } as const;
   if (request.mayBeUnpriced) return { ...estimated, input: 0 };

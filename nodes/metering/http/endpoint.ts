@@ -4,7 +4,7 @@ import { limitName, providerAt } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../nodeMeter';
 
-/** Providers that have a chat model of their own, by credential type and by host. It gives them these names. */
+/** Providers with a chat model node of their own. The names must match those of the chat models, to share their rate limits. */
 const PROVIDERS: readonly (readonly [provider: string, credentialType: string, host: RegExp])[] = [
   ['anthropic', 'anthropicApi', /^api\.anthropic\.com$/],
   ['gcp.gemini', 'googlePalmApi', /^generativelanguage\.googleapis\.com$/],
@@ -18,19 +18,20 @@ const PROVIDERS: readonly (readonly [provider: string, credentialType: string, h
 
 const KEY_HEADERS = ['x-api-key', 'x-goog-api-key', 'api-key', 'authorization'];
 
+/** Where a request to a paid API goes, and with which options and credential. */
 export interface Target {
   readonly api: PaidApi;
   readonly url: URL;
   readonly options: Fields;
   readonly credentialType: string | undefined;
-  /** Empty unless it is a provider's. */
+  /** Empty unless the request uses a provider's credential. */
   readonly credential: Fields;
 }
 
-/** Its rate limits have the same names as those of a chat model with the same key. */
+/** The request shares its automatic rate limit with chat models that use the same key and model. */
 export function endpointOf(target: Target): Endpoint {
   const provider = providerOf(target);
-  // Ollama's chat model does not reveal its key.
+  // The key of Ollama's chat model cannot be read, so its rate limits are named by URL.
   const key = provider === 'ollama' ? undefined : keyOf(target);
   const account = azureResourceOf(target) ?? target.api.baseUrl;
   return {
@@ -57,23 +58,23 @@ function keyOf({ url, options, credential }: Target): string | undefined {
   );
 }
 
-/** As Azure OpenAI Chat Model names it. */
+/** The Azure resource, spelled as in the rate limits of Azure OpenAI Chat Model. */
 function azureResourceOf({ api, url, credential }: Target): string | undefined {
   if (!api.baseUrl.includes('/openai/deployments/')) return undefined;
   const named = [credential.endpoint, credential.resourceName].filter(Boolean).join(' ');
   return named || url.hostname.replace(/\.openai\.azure\.com$/, '');
 }
 
-/** With names in lower case. */
+/** The request headers, with their names in lower case. */
 function headersOf({ headers }: Fields): Fields {
   const entries = Object.entries(fieldsOf(headers));
   return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]));
 }
 
-/** They may change from one attempt of a task to the next, without an effect on the response. */
+/** Headers that may change between the attempts of a task without affecting the response. */
 const INCIDENTAL_HEADERS = new Set([...KEY_HEADERS, 'traceparent', 'tracestate', 'x-request-id']);
 
-/** What shapes the response apart from the body. It may contain a key, so only its hash may be stored. */
+/** The URL, query and headers that shape the response. They may contain an API key, so store only their hash. */
 export function envelopeOf({ url, options }: Target): object {
   const headers = Object.entries(headersOf(options));
   return [url.href, options.qs, headers.filter(([name]) => !INCIDENTAL_HEADERS.has(name))];

@@ -9,13 +9,17 @@ import { attempt, type HttpAttempt, isWithinAttempt, outcomeOf } from './attempt
 import { endpointOf } from './endpoint';
 import { type ApiRequest, readApiRequest } from './request';
 
-/** For the images of one run, which n8n would otherwise stream to files. Later ones count as unpriced. */
+/**
+ * How much of its media responses one run may buffer to read their usage. n8n would otherwise stream them to files. Beyond
+ * this limit a response is not read, and counts as unpriced.
+ */
 const MAX_MEDIA_BYTES = 128 * 2 ** 20;
-/** Statuses of a response in background mode that has no usage yet. */
+/** In the background mode of the Responses API, a response with one of these statuses has no usage yet. */
 const UNFINISHED: readonly unknown[] = ['queued', 'in_progress'];
 
 const TOOL = /Tool$|\.tool/;
 
+/** Meters the requests that are charged to the same tasks. */
 interface Payer {
   readonly meter: NodeMeter;
   readonly requests: PlainRequests;
@@ -25,33 +29,35 @@ interface Payer {
 export class HttpRun {
   /** Whether the node has called a request helper. */
   hasRequested = false;
-  /** Whether it has sent a provider a request that may be billed, but is not recognised. */
+  /** Whether the node has sent a request that the provider may bill, but whose API is not recognized. */
   hasUnknownRequest = false;
-  /** The first error for which a request was not sent, such as a wait beyond Max Wait. */
+  /** The first error with which metering refused a request, for example because its wait would exceed Max Wait. */
   refusal: Error | undefined;
 
-  /** By item in a batch of tasks. */
+  /** By item index if the execution has several tasks. Otherwise there is one entry, under `undefined`. */
   private readonly payers = new Map<number | undefined, Promise<Payer>>();
   private readonly opened: PlainRequests[] = [];
   private readonly pending = new Set<Promise<unknown>>();
   private readonly credentials = new Map<string, Promise<Fields>>();
+  /** The response in background mode that the node is polling. `end` books it with the body of the last poll. */
   private background: { readonly id: string; end(body: unknown): void } | undefined;
   private mediaBytes = 0;
   private isClosed = false;
 
-  /** @param polls whether the node waits for a response in background mode before it sends its next request */
+  /** @param polls whether the node polls a response in background mode to its end before it sends another paid request */
   constructor(
     private readonly meter: ExecutionMeter,
     private readonly context: MeteredContext,
     private readonly polls: boolean,
   ) {}
 
-  /** The error of a budget or a stop, which must end the execution. */
+  /** Set when a budget or a stop has refused a request. It must end the execution even if the node continues on errors. */
   get fatalError(): Error | undefined {
     if (!this.refusal) return undefined;
     return fatalErrorOf(this.context) ?? this.opened.find((one) => one.stopError)?.stopError;
   }
 
+  /** Meters a call of a request helper if it goes to a paid API, and passes any other call through. */
   readonly intercept = (call: HelperCall): Promise<unknown> => {
     this.hasRequested = true;
     const { options, credentialType = '' } = call;
@@ -62,7 +68,8 @@ export class HttpRun {
     const api = recognizeApi(typeof options.method === 'string' ? options.method : 'GET', url);
     if (api === 'unknown') this.hasUnknownRequest = true;
     if (typeof api === 'string') return this.background ? this.poll(call) : call.send();
-    // The node has given up polling, and the reservation could hold up this request.
+    // A new paid request means that the node has stopped polling. Book the background response now, or this request could
+    // wait for its reservation.
     this.background?.end(undefined);
     const sending = this.send(call, api, url);
     const forget = () => this.pending.delete(sending);
@@ -109,14 +116,14 @@ export class HttpRun {
       if (isDelivered) throw error;
       last?.discard?.();
       if (!this.isClosed) this.refusal ??= error as Error;
-      // HTTP Request starts the requests of all its items at once.
+      // HTTP Request starts the requests of all its items at once, so others may still be waiting.
       if (this.fatalError) void this.withdraw();
       throw error;
     }
   }
 
   private payerOf(itemIndex: number | undefined): Promise<Payer> {
-    // The only item of a tool is its call, whose index says nothing about the items of the agent.
+    // A tool's only input item is the tool call, so its index does not identify an item of the agent.
     const isTraced = this.meter.plan.tasks.length > 1 && !TOOL.test(this.context.getNode().type);
     const index = isTraced ? itemIndex : undefined;
     const payer =
@@ -131,7 +138,7 @@ export class HttpRun {
     return payer;
   }
 
-  /** If that fails, the helper reports it. */
+  /** Reads a provider's credential for its API key. An error is ignored here, because the helper throws it too. */
   private async readCredential({ credentialType: type, itemIndex }: HelperCall): Promise<Fields> {
     if (type === undefined || !isProviderCredential(type)) return {};
     const reading =
@@ -141,7 +148,7 @@ export class HttpRun {
     return await reading;
   }
 
-  /** The usage of a response in background mode arrives with the last poll. */
+  /** Defers the outcome of a response in background mode, whose usage arrives with the last poll. */
   private finalOutcome(
     sent: ApiRequest,
     { outcome, body }: HttpAttempt,

@@ -9,9 +9,10 @@ export interface Peeked {
 }
 
 /**
- * Reads a response to its end and puts it back. HTTP Request reads its responses only after all its requests have been
- * answered, so waiting for the node would keep permits and reservations that its other requests wait for. The node gets
- * the same object, from which n8n takes the charset and the file name. Never rejects.
+ * Reads a response stream to its end and puts the content back, so that the request can be booked at once. HTTP Request reads
+ * its responses only after all its requests have been answered. Waiting for that would deadlock, because its other requests
+ * may need the permit and the reservation of this request. The node gets the same stream object, from which n8n takes the
+ * charset and the file name. Never rejects.
  *
  * @param idleMs after this long without data, the stream is left to the node and its timeouts
  */
@@ -28,7 +29,7 @@ export function peek(stream: Readable, maxBytes: number, idleMs: number): Promis
       // Returns null until that many bytes have arrived or the stream has ended.
       const content = stream.read(maxBytes) as Buffer | null;
       if (content === null) return;
-      // In the same tick, or the stream would emit its end.
+      // Put the content back in the same tick. Otherwise the stream would emit `end`.
       stream.unshift(content);
       finish({ stream, content: content.length < maxBytes ? content : undefined });
     };

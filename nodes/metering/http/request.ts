@@ -19,7 +19,7 @@ import { envelopeOf, type Target } from './endpoint';
 
 /** An HTTP request to a paid API, before it is sent. */
 export interface ApiRequest extends Target {
-  /** Empty if it cannot be read, as when it is a stream. */
+  /** Empty if the body cannot be read, for example because it is a stream. */
   readonly body: Fields;
   readonly request: ModelRequest;
   readonly reuse: Reuse<unknown> | undefined;
@@ -43,7 +43,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
     ...estimated,
     // At least one token, because no budget refuses a request that is estimated to be free.
     ...(api.kind === 'embeddings' && { input: estimated.input || 1, output: 0, maxOutput: 0 }),
-    // Without a name there is no price that the user could enter.
+    // If the request names no model, the user could not enter a price for it.
     mayBeUnpriced: isMedia || named === '',
   };
   const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);

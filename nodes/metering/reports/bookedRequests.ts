@@ -10,7 +10,7 @@ import { nodesOfWorkflow } from '../../internals/workflowNodes';
 export interface BookedRequest {
   readonly node: string;
   readonly kind: 'main' | 'tool' | 'model';
-  /** When it ended, by the clock of n8n's runs. */
+  /** When the request ended, ms since 1970, by the same clock as `startTime` in n8n's run data. */
   readonly at: number;
   /** Undefined for a response that an earlier attempt of the task has paid for. */
   readonly paid: PaidCall | undefined;
@@ -21,7 +21,7 @@ const MAX_REQUESTS = 10_000;
 
 type Context = Pick<IExecuteFunctions, 'getNode' | 'getMode'>;
 
-/** The oldest first. They are kept in the plan, if there is one, because sub-workflows share that object. */
+/** The requests of this execution, oldest first. They are kept in the metering plan, if any, which sub-workflows share. */
 export function bookedRequests(context: object): BookedRequest[] {
   const holder: { agentSwarmRequests?: BookedRequest[] } =
     (planOf(context) as object | undefined) ?? flowContextOf(context) ?? {};
@@ -42,7 +42,7 @@ export function rememberRequest(context: Context, call: PaidCall | undefined): v
 const reportsCosts = ({ parameters: { operation, model, cost = '' } }: INode): boolean =>
   operation === 'reportUsage' && (Boolean(model) || cost !== '');
 
-/** Other executions must not grow by requests that nobody reads. */
+/** Whether a Report Usage node here, in a caller or in a sub-workflow may read the requests. Otherwise they only waste space. */
 function mayBeReported(context: Context): boolean {
   const nodes = nodesOfWorkflow(context);
   if (nodes.some(reportsCosts)) return true;

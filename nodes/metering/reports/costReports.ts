@@ -55,7 +55,7 @@ export class CostReports {
     const costs = (await readMoney(source, this.withRedis)).costsOf(endpoint, model);
     const claimed = origin.claim(report, source.tasks.tasks);
     const earlier = claimed?.flatMap(({ paid }) => paid ?? []);
-    // A response that was reused is not paid again, and the attempt that paid for it has reported it.
+    // A reused response costs nothing, and the attempt that paid for it has already reported it.
     if (earlier?.length === 0 && claimed?.length !== 0) {
       return { dollars: 0, replaced: 0, enforceBudgets: () => Promise.resolve() };
     }
@@ -105,7 +105,7 @@ export class CostReports {
       settings: {},
       tenants: { first: tenant, payer: tenant, areSeveral },
       timeZone: meter?.plan.timeZone ?? timeZoneOf(context),
-      // The money is spent, so it is booked even if a budget cannot tell whose it is.
+      // The money is already spent, so book it even if the tenant of a budget is unknown.
       isStrict: false,
       pricesIn: meter?.plan.trigger,
       readBudgets: (payer) => [

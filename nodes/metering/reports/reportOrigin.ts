@@ -10,15 +10,16 @@ import { priceKeyOf } from '../executionMeter';
 import { type BookedRequest, bookedRequests } from './bookedRequests';
 
 /*
- * A report is about the nearest earlier node that can have made a request. If that node was metered, the report replaces
- * its booking. Replacing the wrong booking would lose a cost, so each node in between narrows what can be replaced:
+ * A report refers to the nearest upstream node that could have made an LLM request. If that node was metered, the report
+ * replaces its booking. Replacing the wrong booking would lose a cost, so the nodes between that node and Report Usage
+ * restrict which bookings may be replaced. This restriction is called the reach:
  *
- * | in between | replaces |
- * |---|---|
- * | only nodes that pass on or reshape items | any request of the node |
- * | another built-in node, such as an upload | an unpriced request |
- * | Code | an unpriced request to the reported model |
- * | HTTP Request, an AI node, a community node | nothing: the report is about that node |
+ * | nodes in between | reach | the report may replace |
+ * |---|---|---|
+ * | only nodes that pass on or reshape items | any | any request of the node |
+ * | another built-in node, such as an upload | unpriced | an unpriced request |
+ * | Code | named | an unpriced request to the reported model |
+ * | HTTP Request, an AI node, a community node | none | nothing, because the report refers to that node |
  */
 
 const REACHES = ['any', 'unpriced', 'named'] as const;
@@ -35,7 +36,7 @@ const PASSING = new Set(
   ),
 );
 
-/** Undefined for a node beyond which nothing is replaced. */
+/** The reach of a report upstream of this node. Undefined if the search ends at the node. */
 function reachBeyond(node: INode): Reach | undefined {
   const { type, disabled } = node;
   if (disabled) return 'any';
@@ -48,15 +49,15 @@ function reachBeyond(node: INode): Reach | undefined {
 
 interface Candidate {
   readonly request: BookedRequest;
-  /** `under`: a model, tool or sub-workflow of the node has made it. */
+  /** `under` for a request made by a model, tool or sub-workflow of the node that the report refers to. */
   readonly reach: Reach | 'under';
 }
 
-/** Where the requests of one run of Report Usage were made. */
+/** Finds the nodes and the booked requests that one run of Report Usage refers to. */
 export class ReportOrigin {
-  /** The nearest nodes that can have made requests, and were not metered. */
+  /** The nearest upstream nodes that could have made requests, but were not metered. */
   private readonly unmetered = new Set<string>();
-  /** The latest first. */
+  /** The bookings that a report may replace, latest first. */
   private readonly candidates: Candidate[] = [];
 
   constructor(private readonly context: IExecuteFunctions) {
@@ -70,9 +71,10 @@ export class ReportOrigin {
   }
 
   /**
-   * Takes the bookings that a report replaces. No other report gets them.
+   * Claims the bookings that a report replaces, so that no other report replaces them again.
    *
-   * @returns undefined if its requests were not metered. Empty for a further item of a request, such as its second image
+   * @returns undefined if the reported requests were not metered; an empty list if they are claimed already, as when
+   * one request has returned several images and each is reported
    */
   claim(report: CostReport, tasks: readonly LiveToken[]): BookedRequest[] | undefined {
     const model = report.model && priceKeyOf(report.model);
@@ -89,7 +91,7 @@ export class ReportOrigin {
     return claimed.length > 0 || fitting.some(({ reach }) => reach === 'any') ? claimed : undefined;
   }
 
-  /** Keeps the nodes that a report is about out of `usage.unmetered_nodes`. A report with a model covers their models. */
+  /** Keeps the nodes that a report refers to out of `usage.unmetered_nodes`, and their model sub-nodes if it names a model. */
   markReported({ model }: CostReport): void {
     const { context } = this;
     const connections = model ? (['ai_languageModel', 'ai_embedding'] as const) : [];
@@ -109,6 +111,7 @@ export class ReportOrigin {
     for (const request of requests) this.candidates.push({ request, reach });
   }
 
+  /** Searches upstream through the runs that led to this node, breadth first. */
   private follow(requests: readonly BookedRequest[]): void {
     const { context } = this;
     const nodes = new Map(nodesOfWorkflow(context).map((node) => [node.name, node]));
@@ -134,7 +137,7 @@ export class ReportOrigin {
       const until = endOf(run) ?? 0;
       const during = beyond === 'any' ? [] : requests.filter(({ at }) => at > from && at <= until);
       if (during.some(({ node }) => node === name)) {
-        // With its earlier runs, for a report after a loop.
+        // Include the node's earlier runs, because a report after a loop refers to all of them.
         this.add(
           requests.filter(({ node, at }) => node === name && at <= until),
           reach,
