@@ -198,6 +198,7 @@ export { type PaidApi, recognizeApi } from './metering/providerApis';
 export { isProviderCredential, isProviderHost } from './metering/providerHosts';
 export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
 export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
+export { ParsedResponses } from './metering/parsedResponses';
 export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { checkToken, readToken } from './tasks/token';

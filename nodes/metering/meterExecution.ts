@@ -9,6 +9,7 @@ import { replaceNodeTypes } from '../internals/nodeTypes';
 import { reportMissing } from '../internals/report';
 import type { Adapter } from './adapter';
 import { chatModelAdapter } from './chatModels/adapter';
+import { outputParserAdapter } from './chatModels/outputParsers';
 import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
 import { httpAdapter } from './http/adapter';
@@ -22,6 +23,7 @@ import { httpAdapter } from './http/adapter';
 const ADAPTERS: readonly Adapter[] = [
   httpAdapter,
   chatModelAdapter,
+  outputParserAdapter,
   embeddingsAdapter,
   sharedStoreAdapter,
 ];

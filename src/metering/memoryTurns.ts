@@ -103,10 +103,13 @@ function trailingTurns(messages: readonly PromptMessage[], hashes: readonly stri
 const withoutToolLog = (stored: string): string =>
   stored.startsWith('[Used tools: ') ? stored.slice(stored.lastIndexOf('] ') + 1) : stored;
 
-/** Agents trim a response before they store it, and an output parser rewrites its JSON. Neither changes the key. */
 function turnKey(question: string, response: string): string {
-  return sha256(question + canonicalJson(response).replace(/\s/g, '')).slice(0, 32);
+  return sha256(question + canonicalResponse(response)).slice(0, 32);
 }
+
+/** Agents trim a response and reformat its JSON before they parse or store it. Neither changes the result. */
+export const canonicalResponse = (response: string): string =>
+  canonicalJson(response).replace(/\s/g, '');
 
 /** With sorted keys, and without a code fence or a wrapper such as `{ "output": … }`. Other text is returned as it is. */
 function canonicalJson(text: string): string {

@@ -46,6 +46,8 @@ export interface OpenTaskRequest {
   readonly names: CallNames | undefined;
   /** Stores the response for later attempts, if it is reusable. Call it for a reused response too. */
   complete(response: PlainResponse, facts: ResponseFacts): Promise<void>;
+  /** Records that a memory will store this text in place of the response. */
+  rememberAs(text: string): Promise<void>;
   /** Stops watching the task. Call it however the request ends. */
   close(): void;
 }
@@ -76,6 +78,7 @@ export async function beginTaskRequest(
         facts.finalText !== undefined && recordTurn(withRedis, token, source, facts.finalText),
       ]);
     },
+    rememberAs: async (text) => source && (await recordTurn(withRedis, token, source, text)),
     close:
       onStop && !reused ? watchBatchForStop(withRedis, batch ?? [token], onStop) : () => undefined,
   };

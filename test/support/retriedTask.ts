@@ -1,5 +1,6 @@
 import type { DeliveryItem } from '../../src/domain/host';
 import type { LiveToken } from '../../src/domain/task';
+import type { ParsedResponses } from '../../src/metering/parsedResponses';
 import { type PromptMessage, textOfContent } from '../../src/metering/promptMessages';
 import { nameRequest } from '../../src/metering/requestNames';
 import type { PlainResponse, ResponseFacts } from '../../src/metering/storedResponses';
@@ -14,7 +15,7 @@ export interface RetriedTask {
   /** The item of the current attempt. */
   item(): DeliveryItem;
   /** Makes an LLM request through the metering core. `respond` is not called when a response is reused. */
-  request(messages: readonly PromptMessage[], respond: () => string): Promise<string>;
+  request(messages: readonly PromptMessage[], respond: () => string, parsed?: ParsedResponses): Promise<string>;
   /** Fails the current attempt, and waits for the next. */
   retry(): Promise<void>;
 }
@@ -57,13 +58,14 @@ async function consume(world: World): Promise<RetriedTasks['start']> {
   const item = () => host.runs.at(-1)?.items[0] as DeliveryItem;
   const task: RetriedTask = {
     item,
-    async request(messages, respond) {
+    async request(messages, respond, parsed) {
       const token = readToken(item().swarm.delivery) as LiveToken;
       const request = nameRequest({ token }, { model: 'm', settings: {}, messages });
       const open = await beginTaskRequest(inRedis, { token, request, factsOf });
       if (open.kind === 'stopped') throw new Error('the task was stopped');
       const text = open.reused?.text ?? respond();
       const response = { text, message: { content: text } };
+      parsed?.add(open, factsOf(response));
       await open.complete(response, factsOf(response));
       return text;
     },

@@ -15,6 +15,7 @@ import { FinalResponses } from '../finalResponses';
 import type { MeteredContext, TaskOptions } from '../nodeMeter';
 import { observeCall } from '../responseHeaders';
 import { attemptOf, stopExecution } from '../taskScope';
+import { parsedResponsesOf } from './outputParsers';
 import { nameCall } from './promptHashes';
 
 interface Call {
@@ -135,6 +136,7 @@ export class TaskCalls {
     const request = this.take(id)?.request;
     if (!request?.names || !read) return;
     this.finalResponses.add(request.names, read.response);
+    parsedResponsesOf(this.context)?.add(request, read.facts);
     await request.complete(read.response, read.facts);
   }
 

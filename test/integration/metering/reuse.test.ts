@@ -1,3 +1,4 @@
+import { ParsedResponses } from '../../../src/metering/parsedResponses';
 import type { PromptMessage } from '../../../src/metering/promptMessages';
 import { type RetriedTask, retriedTasksForEachTest } from '../../support/retriedTask';
 
@@ -21,17 +22,24 @@ interface Chat {
   readonly response?: string;
   /** What the memory stores for a response. */
   readonly saved?: (text: string) => PromptMessage[];
+  /** An output parser, whose result the memory stores as JSON. */
+  readonly parser?: (text: string) => unknown;
+  /** Shared by the items of one node. */
+  readonly parsed?: ParsedResponses;
 }
 
 /** An agent with a memory, and the time in its system message. */
-function chatWith(memory: PromptMessage[], { window = 10, response, saved }: Chat = {}) {
+function chatWith(memory: PromptMessage[], chat: Chat = {}) {
+  const { window = 10, response, saved, parser, parsed = new ParsedResponses() } = chat;
   return async (question: string) => {
     const system = { role: 'system', content: `It is ${new Date().toISOString()}` };
-    const text = await task.request([system, ...memory.slice(-window), user(question)], () => {
+    const respond = () => {
       paid += 1;
       return response ?? `#${paid}`;
-    });
-    memory.push(user(question), ...(saved?.(text) ?? [assistant(text)]));
+    };
+    const text = await task.request([system, ...memory.slice(-window), user(question)], respond, parsed);
+    const stored = parser ? JSON.stringify(await parsed.parse(text, async () => parser(text))) : text;
+    memory.push(user(question), ...(saved?.(text) ?? [assistant(stored)]));
     return text;
   };
 }
@@ -61,6 +69,8 @@ test.each<[string, PromptMessage[], Chat]>([
       saved: () => [assistant('{"output":{"a":2,"b":1}}')],
     },
   ],
+  ['stores what Auto-Fix has rewritten', turns('a'), { parser: () => ({ output: { sum: 4 } }) }],
+  ['stores a list that a parser has cut', [], { response: 'a,b,c', parser: (text) => text.split(',', 2) }],
 ])('three attempts pay once when the memory %s', async (_what, memory, options) => {
   const ask = chatWith(memory, options);
   for (let attempt = 1; attempt <= 3; attempt += 1) {
@@ -123,6 +133,26 @@ test('a chat does not pass for another one because both have the same recurring 
   await task.retry();
   await chatWith(turns('I am Bob', 'Write', 'Write'), options)('Write');
   expect(paid).toBe(2);
+});
+
+test('a turn with the same question is not taken for its own unless its parser returned that result', async () => {
+  const parser = () => ({ sum: 4 });
+  await chatWith([], { parser })('Add');
+  await task.retry();
+  expect(await chatWith([user('Add'), assistant('{"sum":5}')], { parser })('Add')).toBe('#2');
+});
+
+test.each<[string, Chat, Chat]>([
+  ['different responses', {}, {}],
+  ['equal responses', { response: 'four' }, { response: 'four' }],
+  ['a response and an empty one', {}, { response: '' }],
+])('chats that look the same after a parser gave %s one result are asked again', async (_what, ...chats) => {
+  const shared = { window: 4, parser: () => ({ sum: 4 }), parsed: new ParsedResponses() };
+  const asks = chats.map((chat, at) => chatWith(turns(`I am ${at}`, 'Thanks'), { ...shared, ...chat }));
+  await Promise.all(asks.map((ask) => ask('Add')));
+  await task.retry();
+  await asks[1]?.('Add');
+  expect(paid).toBe(3);
 });
 
 test('a response that quotes the delivery token is not reused with the next token', async () => {

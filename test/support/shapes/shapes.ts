@@ -119,6 +119,19 @@ const CHAT_MODELS = {
     const answer = fenced({ output: { sum: 4 } });
     chatModel(flow, flow.attach(parser, root, 'ai_outputParser'), { ...COMPLETIONS, answer });
   }),
+  parserDropsField: shape(1, (flow) => {
+    const root = bareAgent(flow, 2.2, { hasOutputParser: true });
+    const answer = `Here it is:\n${fenced({ output: { sum: 4, steps: 1 } })}`;
+    chatModel(flow, root, { ...COMPLETIONS, answer });
+    memory(flow, root);
+    flow.attach(ai('Parser', 'outputParserStructured', 1.3, SUM_SCHEMA), root, 'ai_outputParser');
+  }),
+  parserItemList: shape(1, (flow) => {
+    const root = bareAgent(flow, undefined, { hasOutputParser: true });
+    chatModel(flow, root, { answer: 'one\ntwo\nthree\nfour' });
+    memory(flow, root);
+    flow.attach(ai('Parser', 'outputParserItemList', 1, { options: {} }), root, 'ai_outputParser');
+  }),
   subAgent: shape(4, (flow) => calculator(flow, subAgent(flow, 3.1))),
   subAgent2: shape(3, (flow) => subAgent(flow, 2.2, COMPLETIONS)),
   extractor: shape(1, (flow) => {
