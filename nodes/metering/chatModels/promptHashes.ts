@@ -1,5 +1,6 @@
 import {
   type CurrentAttempt,
+  isStateless,
   type LiveToken,
   type NamedRequest,
   nameRequest,
@@ -28,6 +29,16 @@ export function nameCall(
   const { metadata: _metadata, user: _user, ...stated } = fieldsOf(params?.invocation_params);
   const settings = { ...geminiSettings(fieldsOf(llm)), ...stated };
   return nameRequest({ ...attempt, token }, { model, settings, messages: messages.map(messageOf) });
+}
+
+/** False if the provider runs a tool, such as a web search, or keeps the conversation. */
+export function isStatelessCall(model: string, params: StartParams | undefined): boolean {
+  const stated = fieldsOf(params?.invocation_params);
+  // Some models, such as Cohere's, describe the agent's own tools by a name without a type.
+  const tools = [stated.tools ?? []]
+    .flat()
+    .filter((tool) => fieldsOf(tool).type !== undefined || fieldsOf(tool).name === undefined);
+  return isStateless(model, { ...stated, tools });
 }
 
 /** Gemini's model leaves its sampling settings out of the parameters that it passes to callbacks. */

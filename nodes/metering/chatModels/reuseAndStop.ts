@@ -4,6 +4,7 @@ import {
   type OpenTaskRequest,
   type WithRedis,
 } from '../../../src';
+import { isLimiter } from '../../executions/unmetered/paidNodes';
 import { planCall, untilAborted, wasFollowed } from '../../internals/interceptModel';
 import type { BlockingCallback, Message, StartParams } from '../../internals/langchain';
 import { factsOf, type ReadResponse, readResponse } from '../../internals/modelResponses';
@@ -16,7 +17,7 @@ import type { MeteredContext, TaskOptions } from '../nodeMeter';
 import { observeCall } from '../responseHeaders';
 import { attemptOf, stopExecution } from '../taskScope';
 import { parsedResponsesOf } from './outputParsers';
-import { nameCall } from './promptHashes';
+import { isStatelessCall, nameCall } from './promptHashes';
 
 interface Call {
   readonly request: OpenTaskRequest;
@@ -100,7 +101,7 @@ export class TaskCalls {
     const { signal } = stopping;
     const request = await beginTaskRequest(this.withRedis, {
       token: task.token,
-      request: task.reusesResponses
+      request: this.mayReuse(model, params)
         ? nameCall(task.token, model, messages, params, {
             ...attemptOf(context, task.token),
             llm: task.model,
@@ -130,6 +131,14 @@ export class TaskCalls {
     }
     this.calls.set(id, call);
     await untilAborted(signal, enter());
+  }
+
+  private mayReuse(model: string, params: StartParams | undefined): boolean {
+    if (!this.task.reusesResponses) return false;
+    if (isStatelessCall(model, params)) return true;
+    // Before version 3, Rate-Limited Chat Model reuses these responses too.
+    const node = this.context.getNode();
+    return isLimiter(node) && node.typeVersion < 3;
   }
 
   private async ended(id: string, read: ReadResponse | undefined): Promise<void> {

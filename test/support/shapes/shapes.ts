@@ -104,6 +104,7 @@ const reportModel = (flow: Flow) =>
 
 const CHAT_MODELS = {
   chain: shape(1, (flow) => chain(flow)),
+  chainWebSearch: shape(1, (flow) => chain(flow, { vendor: 'webSearch' }), { paidAgain: 1 }),
   agent: shape(2, (flow) => agent(flow)),
   agent2: shape(2, (flow) => agent(flow, 2.2, COMPLETIONS)),
   agent1: shape(2, (flow) => agent(flow, 1.9)),

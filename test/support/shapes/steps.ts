@@ -10,6 +10,16 @@ const CHAT_MODELS = {
   /** With the Responses API, its default. */
   openAi: (model: string, options: object) =>
     ai('Model', 'lmChatOpenAi', 1.3, { model: byId(model), options }, 'openAiApi'),
+  webSearch: (model: string, options: object) => {
+    const builtInTools = { webSearch: { searchContextSize: 'low' } };
+    return ai(
+      'Model',
+      'lmChatOpenAi',
+      1.3,
+      { model: byId(model), builtInTools, options },
+      'openAiApi',
+    );
+  },
   /** With chat completions. AI Agent 2.2, Auto-Fix and some parsers of n8n 2.0 do not work with the Responses API. */
   completions: (model: string, options: object) =>
     ai('Model', 'lmChatOpenAi', 1.2, { model: byId(model), options }, 'openAiApi'),
@@ -193,9 +203,14 @@ export function packageNode(flow: Flow): void {
 /** The witness's key for the resume URLs of a shape. */
 export const resumeKey = (name: string): string => `${name}-resume`;
 
-/** Suspends the execution until its resume URL is called. */
-export function suspend(flow: Flow): void {
+/**
+ * Suspends the execution until its resume URL is called.
+ *
+ * @param before adds nodes right before the Wait node
+ */
+export function suspend(flow: Flow, before?: (flow: Flow) => void): void {
   const tell = flow.node.effect(resumeKey(flow.stage.name), '={{ { url: $execution.resumeUrl } }}');
   flow.append({ ...tell, name: 'Send Resume URL' });
+  before?.(flow);
   flow.append(flow.node.wait());
 }

@@ -1,4 +1,4 @@
-import { nameCall } from '../../../../../nodes/metering/chatModels/promptHashes';
+import { isStatelessCall, nameCall } from '../../../../../nodes/metering/chatModels/promptHashes';
 import type { Message } from '../../../../../nodes/internals/langchain';
 import type { LiveToken } from '../../../../../src';
 
@@ -50,4 +50,17 @@ test('a Gemini model with another temperature makes another request', () => {
   };
   expect(ask(0, 2)).toBe(ask(0, 1));
   expect(ask(1, 3)).not.toBe(ask(0, 4));
+});
+
+test.each<[boolean, object]>([
+  [true, { tools: undefined, previous_response_id: undefined, container: undefined }],
+  [true, { tools: [{ type: 'function', name: 'sum' }] }],
+  [true, { tools: [{ name: 'sum', parameterDefinitions: {} }] }],
+  [true, { tools: [{ functionDeclarations: [{ name: 'sum' }] }] }],
+  [false, { tools: [{ type: 'function', name: 'sum' }, { type: 'code_interpreter' }] }],
+  [false, { tools: [{ type: 'web_search_20250305', name: 'web_search' }] }],
+  [false, { tools: [{ googleSearch: {} }] }],
+  [false, { conversation: 'c' }],
+])('whether the request of a chat model is stateless is %s with %j', (expected, params) => {
+  expect(isStatelessCall('m', { invocation_params: { ...params } })).toBe(expected);
 });

@@ -61,6 +61,9 @@ test.each([
   [true, {}],
   [true, { tools: [{ type: 'function' }, { input_schema: {} }, { functionDeclarations: [] }] }],
   [true, { background: false, previous_response_id: null }],
+  [true, { model: 'nousresearch/hermes-4-70b' }],
+  [false, { model: 'gpt-4o-search-preview' }],
+  [false, { model: 'o3-deep-research' }],
   [false, { stream: true }],
   [false, { background: true }],
   [false, { conversation: 'c' }],
@@ -74,6 +77,17 @@ test.each([
 ])('reuse is %s for a request with %j', (expected, more) => {
   expect(read({ model: 'm', input: 'a', ...more }).reuse !== undefined).toBe(expected);
 });
+
+test.each(['batches', 'threads/t/runs', 'audio/speech', 'images/generations'])(
+  'a request to %s is not reused although it has a prompt, and passes without a price',
+  (path) => {
+    const { reuse, request } = read(
+      { model: 'm', input: 'a' },
+      `https://api.openai.com/v1/${path}`,
+    );
+    expect([reuse, request.mayBeUnpriced]).toEqual([undefined, true]);
+  },
+);
 
 test('requests are named apart by URL, headers, settings, roles and files, but not by their key or user', () => {
   const message = (role: string, data = 'a') => ({ role, parts: [{ inlineData: { data } }] });

@@ -1,0 +1,90 @@
+import type { ISupplyDataFunctions } from 'n8n-workflow';
+
+import type { BlockingCallback } from '../../../nodes/internals/langchain';
+import { forgetMissing } from '../../../nodes/internals/report';
+import { chatModelAdapter, takeOver } from '../../../nodes/metering/chatModels/adapter';
+import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
+import type { DeliveryItem } from '../../../src/domain/host';
+import { reportUsageIn } from '../../../src/domain/usage';
+import { Keys } from '../../../src/redis/keys';
+import { liveToken } from '../../support/groupWorld';
+import { TestHost, worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+afterEach(forgetMissing);
+
+const LIMITER = 'n8n-nodes-agent-swarm.rateLimitedChatModel';
+
+/** As much of a LangChain model as the adapter needs. The tests call its callbacks themselves. */
+class Model {
+  callbacks: BlockingCallback[] = [];
+  static _convertInputToPromptValue = () => undefined;
+  _generate = () => undefined;
+}
+
+async function startTask() {
+  const { host } = await world.consume({}, new TestHost(() => undefined));
+  await world.plain.publish('work', { task_id: 'a', intent: 'b' });
+  await host.started(1);
+  const item = host.runs[0]?.items[0] as DeliveryItem;
+  const { queueId, key } = liveToken(item);
+  const keys = new Keys(world.redis.prefix);
+  const tasks = [{ delivery: item.swarm.delivery, budget: { ifUsedUp: 'dead_letter' as const } }];
+  const plan = { trigger: 'Trigger', timeZone: 'UTC', maxMs: 30_000, reusesResponses: true };
+  const meter = new ExecutionMeter({ ...plan, tasks, prices: [] }, world.redis);
+  let requests = 0;
+  return {
+    async supply(model: object, { parent = 'agent', type = 'model', typeVersion = 1 } = {}) {
+      const context = {
+        parentNode: { name: 'Parent', type: parent },
+        getNode: () => ({ id: 'm', name: 'Model', type, typeVersion }),
+        getWorkflow: () => ({ id: 'w' }),
+        getMode: () => 'trigger',
+        getExecutionId: () => '1',
+        getInputData: () => [{ json: item }],
+      } as unknown as ISupplyDataFunctions;
+      return await chatModelAdapter.supplied?.(meter, context, { response: model });
+    },
+    async request({ callbacks }: Model, settings = {}) {
+      const id = `request ${(requests += 1)}`;
+      const params = { invocation_params: { model: 'm', ...settings } };
+      const message = { content: 'Hello', toDict: () => ({ data: { content: 'Hello' } }) };
+      for (const callback of callbacks) {
+        await callback.handleChatModelStart({}, [[{ content: id }]], id, undefined, params);
+        await callback.handleLLMEnd({ generations: [[{ text: 'Hello', message }]] }, id);
+      }
+    },
+    calls: async () => reportUsageIn(await world.keys.hash(keys.task(queueId, key)))?.calls ?? 0,
+    hasResponses: async () => (await world.keys.client.exists(keys.answers(queueId, key))) === 1,
+  };
+}
+
+test('the trigger counts the requests of a chat model, unless Rate-Limited Chat Model is its parent or has taken it over', async () => {
+  const task = await startTask();
+  const [below, selected, plain] = [new Model(), new Model(), new Model()];
+  await task.supply(below, { parent: LIMITER });
+  await task.supply(selected, { parent: 'modelSelector' });
+  takeOver(selected);
+  await task.supply(plain);
+  for (const model of [below, selected, plain]) await task.request(model);
+  expect(await task.calls()).toBe(1);
+});
+
+test('a model whose callbacks have an unknown form is supplied unchanged', async () => {
+  const task = await startTask();
+  const model = { callbacks: { handlers: [] } };
+  expect(await task.supply(model)).toEqual({ response: { callbacks: { handlers: [] } } });
+});
+
+test('a response with a server-side tool is stored for a retry only by Rate-Limited Chat Model before version 3', async () => {
+  const task = await startTask();
+  const isStored = async (node: object) => {
+    const model = new Model();
+    await task.supply(model, node);
+    await task.request(model, { tools: [{ type: 'web_search' }] });
+    return await task.hasResponses();
+  };
+  expect(await isStored({})).toBe(false);
+  expect(await isStored({ type: LIMITER, typeVersion: 3 })).toBe(false);
+  expect(await isStored({ type: LIMITER, typeVersion: 2.1 })).toBe(true);
+});
