@@ -18,7 +18,7 @@ import {
   type Shape,
   type TaskRun,
 } from '../support/shapes';
-import { packageNode } from '../support/shapes/steps';
+import { httpRequest, packageNode, rateLimit, suspend } from '../support/shapes/steps';
 import type { SharedMode } from '../support/sharedN8n';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
@@ -36,7 +36,7 @@ const KINDS = {
 const EVERY_KIND = combine(
   ...Object.values(KINDS),
   ...[METERED.messageAnthropic, METERED.messageGemini, METERED.imageAndText, METERED.audioAndText],
-  METERED.parserAutoFix,
+  ...[METERED.parserAutoFix, METERED.chainWebSearch],
 );
 const FEW_KINDS = combine(
   ...[METERED.insertDocuments, METERED.chain, METERED.messageOpenAi, METERED.http],
@@ -95,11 +95,11 @@ export function testMeteringInBothModes(mode: SharedMode): void {
       expect(plain.task.usage).toMatchObject({ unpriced_calls: 3 });
     });
 
-    test('pays again only for images and audio when its task is retried', async () => {
+    test('pays again only for images, audio and a web search when its task is retried', async () => {
       const run = await flow.run({ failsOnce: true });
       expect(run).toMatchObject({ task: { state: 'done', failed_attempts: 1 }, effects: 2 });
       const again = run.calls.slice(EVERY_KIND.requests).map(({ api }) => api);
-      expect(again).toEqual(['image', 'speech', 'transcription']);
+      expect(again).toEqual(['image', 'speech', 'transcription', 'responses']);
       expect(counted(run)).toEqual(answered(run));
     });
 
@@ -154,6 +154,23 @@ export function testMeteringInBothModes(mode: SharedMode): void {
     const limited = await flow.run({ budget: budgetFor({ calls }, 2) });
     expect(limited).toMatchObject({ task: { reason: 'budget_exceeded' }, effects: 0 });
     expect(limited.calls).toHaveLength(unmetered.requests + 1);
+  });
+
+  test('Report Usage after a Wait node replaces the cost of the request before it, also in the budget', async () => {
+    const flow = await published('reported', {
+      requests: 1,
+      build(made) {
+        suspend(made, httpRequest);
+        rateLimit(made, 'reportUsage', { cost: '0.5', rateLimit: undefined });
+      },
+    });
+    const run = await flow.run({ budget: 0.55 });
+    expect(run).toMatchObject({ task: { state: 'done' }, effects: 1 });
+    expect(counted(run)).toEqual({ ...answered(run), requests: 1, cost_usd: 0.5 });
+    expect(unmeteredNodes(run)).toEqual([]);
+    const limited = await flow.run({ budget: 0.45 });
+    expect(limited).toMatchObject({ task: { reason: 'budget_exceeded' }, effects: 0 });
+    expect(counted(limited)).toMatchObject({ requests: 1, cost_usd: 0.5 });
   });
 
   test('with Meter LLM Requests off, nothing is counted, reused or refused, and usage names the paid nodes', async () => {

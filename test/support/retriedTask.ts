@@ -15,7 +15,11 @@ export interface RetriedTask {
   /** The item of the current attempt. */
   item(): DeliveryItem;
   /** Makes an LLM request through the metering core. `respond` is not called when a response is reused. */
-  request(messages: readonly PromptMessage[], respond: () => string, parsed?: ParsedResponses): Promise<string>;
+  request(
+    messages: readonly PromptMessage[],
+    respond: () => string,
+    parsed?: ParsedResponses,
+  ): Promise<string>;
   /** Fails the current attempt, and waits for the next. */
   retry(): Promise<void>;
 }

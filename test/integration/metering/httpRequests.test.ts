@@ -91,6 +91,20 @@ test("a request to a provider's host is priced once, also through OAuth, and the
   expect(await task.usage()).toMatchObject({ calls: 3, input_tokens: 3000, cost_usd: 0.00675 });
 });
 
+test('with Reuse Answers off, the next attempt sends its request again', async () => {
+  const task = await startTask();
+  const attempt = () =>
+    task.run(
+      () => CHAT,
+      (request) => request(post()),
+      { plan: { reusesResponses: false } },
+    );
+  await attempt();
+  await task.retry();
+  await attempt();
+  expect(task.sent).toHaveLength(2);
+});
+
 test('streams that the node reads only at its end do not hold up its other requests, and a budget ends a node that continues on errors', async () => {
   const task = await startTask();
   const running = task.run(

@@ -261,6 +261,20 @@ test('an image without a price passes a budget until reported costs have used it
   });
 });
 
+test('a reported cost above a budget is booked, and then refused', async () => {
+  const reports = costs({ perDay: 10 * CENT });
+  await reports.report({
+    model: undefined,
+    cost: 11 * CENT,
+    requests: 1,
+    input: 0,
+    cached: 0,
+    output: 0,
+  });
+  await expect(reports.refuseIfExceeded(AT_ONCE)).rejects.toThrow('$0.11 are spent');
+  expect(await total()).toMatchObject({ calls: 1, cost_usd: 0.11 });
+});
+
 describe('a failed request', () => {
   const errorWith = (more: object, message = 'x') => Object.assign(new Error(message), more);
   const RESERVED = { calls: 1, cost_usd: 0.5, is_estimated: true };

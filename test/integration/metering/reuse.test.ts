@@ -37,8 +37,14 @@ function chatWith(memory: PromptMessage[], chat: Chat = {}) {
       paid += 1;
       return response ?? `#${paid}`;
     };
-    const text = await task.request([system, ...memory.slice(-window), user(question)], respond, parsed);
-    const stored = parser ? JSON.stringify(await parsed.parse(text, async () => parser(text))) : text;
+    const text = await task.request(
+      [system, ...memory.slice(-window), user(question)],
+      respond,
+      parsed,
+    );
+    const stored = parser
+      ? JSON.stringify(await parsed.parse(text, async () => parser(text)))
+      : text;
     memory.push(user(question), ...(saved?.(text) ?? [assistant(stored)]));
     return text;
   };
@@ -70,7 +76,11 @@ test.each<[string, PromptMessage[], Chat]>([
     },
   ],
   ['stores what Auto-Fix has rewritten', turns('a'), { parser: () => ({ output: { sum: 4 } }) }],
-  ['stores a list that a parser has cut', [], { response: 'a,b,c', parser: (text) => text.split(',', 2) }],
+  [
+    'stores a list that a parser has cut',
+    [],
+    { response: 'a,b,c', parser: (text) => text.split(',', 2) },
+  ],
 ])('three attempts pay once when the memory %s', async (_what, memory, options) => {
   const ask = chatWith(memory, options);
   for (let attempt = 1; attempt <= 3; attempt += 1) {
@@ -146,14 +156,19 @@ test.each<[string, Chat, Chat]>([
   ['different responses', {}, {}],
   ['equal responses', { response: 'four' }, { response: 'four' }],
   ['a response and an empty one', {}, { response: '' }],
-])('chats that look the same after a parser gave %s one result are asked again', async (_what, ...chats) => {
-  const shared = { window: 4, parser: () => ({ sum: 4 }), parsed: new ParsedResponses() };
-  const asks = chats.map((chat, at) => chatWith(turns(`I am ${at}`, 'Thanks'), { ...shared, ...chat }));
-  await Promise.all(asks.map((ask) => ask('Add')));
-  await task.retry();
-  await asks[1]?.('Add');
-  expect(paid).toBe(3);
-});
+])(
+  'chats that look the same because a parser gave one result for %s are asked again',
+  async (_what, ...chats) => {
+    const shared = { window: 4, parser: () => ({ sum: 4 }), parsed: new ParsedResponses() };
+    const asks = chats.map((chat, at) =>
+      chatWith(turns(`I am ${at}`, 'Thanks'), { ...shared, ...chat }),
+    );
+    await Promise.all(asks.map((ask) => ask('Add')));
+    await task.retry();
+    await asks[1]?.('Add');
+    expect(paid).toBe(3);
+  },
+);
 
 test('a response that quotes the delivery token is not reused with the next token', async () => {
   const ask = () => {

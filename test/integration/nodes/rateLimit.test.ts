@@ -1,7 +1,10 @@
-import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
+import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
+import { ExecutionMeter } from '../../../nodes/metering/executionMeter';
+import { httpAdapter } from '../../../nodes/metering/http/adapter';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { RedisClient } from '../../../src/redis/client';
+import { type Provider, startProvider } from '../../support/provider';
 import { startOutcomeWorld, type OutcomeWorld } from './outcomeWorld';
 
 jest.setTimeout(120_000);
@@ -13,6 +16,7 @@ describe('Rate Limit', () => {
   let world: OutcomeWorld;
   let redis: RedisClient;
   let rateLimits: RateLimits;
+  const providers: Provider[] = [];
 
   beforeAll(async () => {
     world = await startOutcomeWorld();
@@ -21,6 +25,7 @@ describe('Rate Limit', () => {
   });
   afterAll(async () => {
     redis.close();
+    await Promise.all(providers.map((provider) => provider.stop()));
     await world.end();
   });
   beforeEach(() => world.keys.clear());
@@ -66,6 +71,54 @@ describe('Rate Limit', () => {
       adaptive: null,
     });
   });
+
+  it.each([true, false])(
+    "lowers the trigger's automatic rate limit (provider reports its limit: %s)",
+    async (rateHeaders) => {
+      const plan = { trigger: 'Trigger', timeZone: 'UTC', maxMs: 1000, reusesResponses: false };
+      const meter = new ExecutionMeter({ ...plan, tasks: [], prices: [] }, world.redis);
+      const provider = await startProvider({ requestsPerMinute: 10_000, rateHeaders });
+      providers.push(provider);
+      const uri = `${provider.url}/chat/completions`;
+      const body = JSON.stringify({ model: 'gpt-5', messages: [{ role: 'user', content: 'Hi' }] });
+      const post = { method: 'POST', body, headers: { authorization: 'Bearer sk-test' } };
+      const send = async () => {
+        const helpers = {
+          request: async (_options: object) => await (await fetch(uri, post)).text(),
+          requestWithAuthentication: (_type: string, options: object) => helpers.request(options),
+        };
+        const context = {
+          helpers,
+          getNode: () => ({ id: 'n', name: 'HTTP', type: 'n8n-nodes-base.httpRequest' }),
+          getCredentials: async () => ({}),
+          getWorkflow: () => ({ id: 'w' }),
+          getMode: () => 'trigger',
+          getExecutionId: () => '1',
+          getInputData: () => [],
+        } as unknown as IExecuteFunctions;
+        await httpAdapter.execute?.(meter, context, async () => {
+          await helpers.requestWithAuthentication('openAiApi', { ...post, uri });
+          return [[]];
+        });
+      };
+      await send();
+      await send();
+      const [name = '', ...others] = await rateLimits.names();
+      expect([name, others]).toEqual([expect.stringMatching(/^openai_compatible:gpt-5:/), []]);
+      const learned = (await rateLimits.state(name))?.provider?.requests?.limit;
+      expect(learned).toBe(rateHeaders ? 10_000 : undefined);
+
+      const { items } = await rateLimit('createOrUpdate', {
+        rateLimit: { ...CHOSEN, mode: 'list', value: name },
+        limits: { requestsPerMinute: 1 },
+      });
+      expect(items[0]?.json).toMatchObject({ result: 'updated', warm_up_seconds: 0 });
+      // The copy of a provider's token bucket is full at the lower limit, whereas a window counts the earlier requests.
+      if (rateHeaders) await send();
+      await expect(send()).rejects.toThrow('try again in');
+      expect(provider.calls).toHaveLength(rateHeaders ? 3 : 2);
+    },
+  );
 
   it('names the invalid field', async () => {
     const problem = async (parameters: IDataObject) =>
