@@ -68,7 +68,7 @@ const STATEFUL_FIELDS = [
   ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],
   ...['web_search_options', 'search_parameters', 'enable_search'],
 ];
-const SEARCHING_MODELS = /sonar|compound|\bsearch\b|deep-?research|:online/;
+const SEARCHING_MODELS = /sonar|compound|(?<!re)search|deep-?research|:online/;
 const CLIENT_TOOL_FIELDS = ['functionDeclarations', 'function_declarations'];
 
 /** Whether the response depends only on the request, and the request has no side effects. Only then may it be reused. */

@@ -64,6 +64,7 @@ test.each([
   [true, { model: 'nousresearch/hermes-4-70b' }],
   [false, { model: 'gpt-4o-search-preview' }],
   [false, { model: 'o3-deep-research' }],
+  [false, { model: 'jina-deepsearch-v1' }],
   [false, { stream: true }],
   [false, { background: true }],
   [false, { conversation: 'c' }],
