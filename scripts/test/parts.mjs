@@ -39,14 +39,7 @@ const CHECKS = {
   build: inTurn(...buildCommands(repository)),
 };
 const check = (name) => ({ name, run: CHECKS[name] });
-const tests = (part, args, name = part) => ({
-  name,
-  run: (write) => runJest(part, args, { write }),
-});
-
-/** Integration tests that mostly wait for leases and timers. They take the core that the unit tests and lint leave free. */
-const WAITING =
-  'integration/(consumer/(spillLanes|crashes|outage)|conversations/(faults|debounce)|redis/reconnect)';
+const tests = (name, args) => ({ name, run: (write) => runJest(name, args, { write }) });
 
 /**
  * The parts of each command, by its first argument. The parts of one list run at the same time, after all earlier lists
@@ -56,14 +49,9 @@ const STAGES = {
   // The promises begin early, because they mostly wait for servers and use little processor time.
   quick: () => [[check('types'), tests('promises'), tests('unit'), check('lint'), check('format')]],
   '--all': () => [
-    [check('types'), check('build'), check('format')],
+    [check('types'), check('build')],
     // The integration tests wait for servers half of the time.
-    [
-      tests('integration', [`--testPathIgnorePatterns=${WAITING}`]),
-      tests('unit'),
-      check('lint'),
-      tests('integration', [WAITING], 'waiting'),
-    ],
+    [tests('integration'), check('format'), tests('unit'), check('lint')],
     [tests('e2e')],
   ],
   unit: (args) => [[tests('unit', args)]],

@@ -3,7 +3,7 @@ const { default: Sequencer } = require('@jest/test-sequencer');
 /** Small files that take minutes. Without durations, as in a fresh clone, Jest would begin with them last. */
 const LONGEST = [
   ...['e2e/chaos', 'e2e/demo', 'e2e/editor', 'e2e/workers', 'e2e/restart', 'e2e/outcomes'],
-  ...['rateLimiter/providers', 'rabbitmq/cluster'],
+  ...['rateLimiter/providers', 'rabbitmq/cluster', 'consumer/crashes'],
 ];
 const placeOf = ({ path }) => {
   const at = LONGEST.findIndex((part) => path.includes(`/${part}`));
