@@ -8,7 +8,7 @@ import type {
   SavedWorkflow,
   WorkflowDraft,
 } from './n8nRecords';
-import { until } from './until';
+import { untilWithBackoff } from './until';
 
 export type * from './n8nRecords';
 
@@ -102,19 +102,23 @@ export function n8nApi(http: N8nHttp): N8nApi {
     async updateWorkflow(id, changes) {
       const saved = await rest<SavedWorkflow>('PATCH', `/workflows/${id}`, changes);
       const settled = async () => (await publication(id))?.status !== 'in_progress';
-      await until(`Publication of workflow ${id}`, settled, PATIENCE_MS);
+      await untilWithBackoff(`Publication of workflow ${id}`, settled, PATIENCE_MS);
       return saved;
     },
     async activate(workflow) {
       const { id, versionId } = workflow;
       await rest('POST', `/workflows/${id}/activate`, { versionId }).catch(throwReportedError);
-      await until(`Activation of workflow ${id}`, () => published(workflow), PATIENCE_MS);
+      await untilWithBackoff(
+        `Activation of workflow ${id}`,
+        () => published(workflow),
+        PATIENCE_MS,
+      );
     },
     async deactivate(id) {
       await rest('POST', `/workflows/${id}/deactivate`, {});
       const gone = async () =>
         ((await publication(id))?.status ?? 'not_published') === 'not_published';
-      await until(`Deactivation of workflow ${id}`, gone, PATIENCE_MS);
+      await untilWithBackoff(`Deactivation of workflow ${id}`, gone, PATIENCE_MS);
     },
     async deleteWorkflow(id) {
       await rest('POST', `/workflows/${id}/archive`, {});
@@ -132,7 +136,7 @@ export function n8nApi(http: N8nHttp): N8nApi {
     execution,
     executions,
     executionEnd: (id, timeoutMs = PATIENCE_MS) =>
-      until(
+      untilWithBackoff(
         `End of execution ${id}`,
         async () => {
           const now = await execution(id);
@@ -141,7 +145,7 @@ export function n8nApi(http: N8nHttp): N8nApi {
         timeoutMs,
       ),
     recorded: (count, filter, timeoutMs = PATIENCE_MS) =>
-      until(
+      untilWithBackoff(
         `${count} executions`,
         async () => {
           const found = await executions(filter);
