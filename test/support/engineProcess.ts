@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { IDataObject } from 'n8n-workflow';
 
 import type { Ran, Task } from './engine';
-import { startForked } from './forked';
+import { startForked, WITH_TYPESCRIPT } from './forked';
 import { node24 } from './programs';
 import { redisForm } from './redisAddress';
 import { newWorld, type World } from './world';
@@ -20,6 +20,7 @@ export async function startEngineProcess(
 ): Promise<EngineProcess> {
   const { ask, stop } = await startForked<Task, Ran>(join(__dirname, 'engineHost.ts'), [], {
     execPath: node24(),
+    execArgv: WITH_TYPESCRIPT,
     serialization: 'advanced',
     // With NODE_ENV=test it would load the pack in another way than n8n does.
     env: { ...process.env, NODE_ENV: 'production' },

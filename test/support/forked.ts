@@ -1,6 +1,9 @@
 import { fork, type ForkOptions } from 'node:child_process';
 import { once } from 'node:events';
-import { basename } from 'node:path';
+import { basename, join } from 'node:path';
+
+/** Arguments of Node for child processes that tests start often. Their stack traces have no source maps. */
+export const WITH_TYPESCRIPT = ['--require', join(__dirname, 'loadTypeScript.cjs')];
 
 /** A part of a test or benchmark in a process of its own, so that neither disturbs the other. */
 export interface Forked<Ask, Answer> {

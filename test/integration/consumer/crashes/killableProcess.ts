@@ -2,6 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
+import { WITH_TYPESCRIPT } from '../../../support/forked';
 import { node24 } from '../../../support/programs';
 import { Watchers } from '../../../support/watchers';
 import type { KillableStart, Report } from './killableProcessHost';
@@ -19,7 +20,7 @@ export interface KillableProcess {
 export function startKillableProcess(): KillableProcess {
   const child = fork(join(__dirname, 'killableProcessHost.ts'), {
     execPath: node24(),
-    execArgv: ['--import', 'tsx'],
+    execArgv: WITH_TYPESCRIPT,
   });
   const exited = once(child, 'exit');
   const reports: Report[] = [];

@@ -2,6 +2,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
+import { WITH_TYPESCRIPT } from '../../../support/forked';
 import { node24 } from '../../../support/programs';
 import type { Journal } from './journal';
 import type { Command, Report, TriggerStart } from './triggerProcessHost';
@@ -23,7 +24,7 @@ export function startTriggerProcess(
 ): TriggerProcess {
   const child = fork(join(__dirname, 'triggerProcessHost.ts'), {
     execPath: node24(),
-    execArgv: ['--import', 'tsx'],
+    execArgv: WITH_TYPESCRIPT,
   });
   const name = `trigger ${child.pid}`;
   const killed = new AbortController();
