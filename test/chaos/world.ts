@@ -34,7 +34,9 @@ export function startChaosWorld() {
       AGENT_SWARM_CALLBACK_URLS: `${receiver.url}/`,
       AGENT_SWARM_CALLBACK_SECRET: receiver.secret,
     };
-    const n8n = await own(startN8n({ mode: 'queue', workers: 2, packDist: REPOSITORY, env }));
+    const n8n = await own(
+      startN8n({ mode: 'queue', workers: 2, headless: true, packDist: REPOSITORY, env }),
+    );
     const rabbitmq = brokerCredential(toBroker.port, { heartbeatSeconds: HEARTBEAT_SECONDS });
     const credentials: Credentials = {
       agentSwarmRabbitMqApi: await n8n.api.createCredential(rabbitmq),

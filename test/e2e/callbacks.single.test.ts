@@ -43,6 +43,7 @@ beforeAll(async () => {
   await writeFile(join(folder, 'clients.json'), JSON.stringify(clients));
   world = await startN8nWorld({
     mode: 'single',
+    headless: true,
     env: {
       AGENT_SWARM_CALLBACK_URLS: `${receiver.url}/`,
       AGENT_SWARM_CALLBACK_SECRET: `${SECRETS.shared},${SECRETS.nextShared}`,

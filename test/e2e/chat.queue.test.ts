@@ -32,7 +32,7 @@ beforeAll(async () => {
     return 200;
   };
   // Its own n8n, because the test kills the main process.
-  world = await startN8nWorld({ mode: 'queue', witness: { answer: holdResearch } });
+  world = await startN8nWorld({ mode: 'queue', headless: true, witness: { answer: holdResearch } });
   tasks = await watchTasks(world.keys);
   await publishResearchers();
   await publishChat();

@@ -12,7 +12,12 @@ let steps: ReturnType<typeof callerSteps>;
 function inN8n(options: Pick<Parameters<typeof startN8nWorld>[0], 'mode' | 'workers'>): void {
   beforeAll(async () => {
     const env = { N8N_CONCURRENCY_PRODUCTION_LIMIT: '1', EXECUTIONS_DATA_SAVE_ON_SUCCESS: 'all' };
-    world = await startN8nWorld({ ...options, env, witness: { answer: gates.answer } });
+    world = await startN8nWorld({
+      ...options,
+      headless: true,
+      env,
+      witness: { answer: gates.answer },
+    });
     steps = callerSteps(world);
   });
   afterAll(async () => {

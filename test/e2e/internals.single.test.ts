@@ -23,7 +23,7 @@ let openAi: CredentialReference;
 let tasks: Tasks;
 beforeAll(async () => {
   const env = { NODE_OPTIONS: `--require "${join(__dirname, '../support/changedN8n.cjs')}"` };
-  world = await startN8nWorld({ mode: 'single', env, lacksInternals: true });
+  world = await startN8nWorld({ mode: 'single', headless: true, env, lacksInternals: true });
   provider = await startProvider();
   tasks = await watchTasks(world.keys);
   const data = { apiKey: 'any', url: provider.url };

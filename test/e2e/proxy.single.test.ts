@@ -36,7 +36,7 @@ beforeAll(async () => {
     NO_PROXY: new URL(inside.url).host,
     AGENT_SWARM_CALLBACK_URLS: [outside.url, withTls(outside.url), inside.url].join(),
   };
-  world = await startN8nWorld({ mode: 'single', env });
+  world = await startN8nWorld({ mode: 'single', headless: true, env });
   const agents = [node().trigger('agents'), node().forget()];
   await publish(world.n8n, draft('agents', agents, inTurn('Trigger', 'Forget')));
 });

@@ -18,7 +18,7 @@ let world: SwarmWorld & { readonly n8n: N8nHost };
 let proxies: FaultProxy[];
 let credentials: Credentials;
 beforeAll(async () => {
-  world = await startN8nWorld({ mode: 'single' });
+  world = await startN8nWorld({ mode: 'single', headless: true });
   const { n8n, broker, redisServer } = world;
   const ports = [broker.port, redisServer.port];
   proxies = await Promise.all(ports.map((port) => startFaultProxy({ port })));

@@ -20,7 +20,7 @@ beforeAll(async () => {
     if (key.startsWith('pages-')) await released;
     return 200;
   };
-  world = await startN8nWorld({ mode: 'queue', witness: { answer } });
+  world = await startN8nWorld({ mode: 'queue', headless: true, witness: { answer } });
   tasks = await watchTasks(world.keys);
   await Promise.all(['pages', 'lines'].map(publishAgents));
 });

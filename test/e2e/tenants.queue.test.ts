@@ -23,7 +23,7 @@ beforeAll(async () => {
     return 200;
   };
   // Its own n8n, because the test kills the main process.
-  world = await startN8nWorld({ mode: 'queue', witness: { answer } });
+  world = await startN8nWorld({ mode: 'queue', headless: true, witness: { answer } });
   const node = nodesOf(world.credentials, world.witness.url);
   const nodes = [
     node.trigger(QUEUE, {

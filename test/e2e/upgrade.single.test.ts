@@ -21,7 +21,12 @@ const startWithRelease = (version: string) =>
     const main = join(folder.path, 'main');
     const installed = await installPack(await unpackRelease(version), main);
     const world = await own(
-      startN8nWorld({ mode: 'single', userFolder: folder.path, packDist: undefined }),
+      startN8nWorld({
+        mode: 'single',
+        headless: true,
+        userFolder: folder.path,
+        packDist: undefined,
+      }),
     );
     const upgrade = async () => {
       await world.n8n.stopProcess('main');

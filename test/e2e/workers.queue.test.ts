@@ -64,7 +64,9 @@ beforeAll(async () => {
     };
     const workers = { workers: 2, spareWorkers: 1 };
     const witness = { answer };
-    world = await all.own(startN8nWorld({ mode: 'queue', ...workers, env, redisServer, witness }));
+    world = await all.own(
+      startN8nWorld({ mode: 'queue', headless: true, ...workers, env, redisServer, witness }),
+    );
     return all;
   });
 });

@@ -23,6 +23,10 @@ export interface N8nOptions {
   userFolder?: string;
   /** Further environment variables for every process. */
   env?: Readonly<Record<string, string>>;
+  /**
+   * Without the editor and without the task runner that Code nodes need. It starts with two thirds of the CPU time.
+   */
+  headless?: boolean;
   /** Redis for Bull; a new one by default. */
   redisServer?: Pick<RedisServer, 'host' | 'port'>;
   /** PostgreSQL for the database in queue mode; a new one by default. */
@@ -97,9 +101,10 @@ async function start(options: N8nOptions, resources: Resources): Promise<N8nHost
     const own = join(userFolder, name);
     await mkdir(own, { recursive: true });
     const env = { ...queue, ...options.env };
+    const { packDist, headless } = options;
     processes.set(
       name,
-      await prepareN8nProcess({ name, userFolder: own, packDist: options.packDist, env }),
+      await prepareN8nProcess({ name, userFolder: own, packDist, env, headless }),
     );
   }
   const named = (name: string) => {

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -19,6 +20,8 @@ export interface N8nProcessSpec {
   userFolder: string;
   packDist: string | undefined;
   env: Readonly<Record<string, string>>;
+  /** See `N8nOptions`. */
+  headless?: boolean | undefined;
 }
 
 const START_LIMIT_MS = 120_000;
@@ -52,6 +55,20 @@ const base = (): Record<string, string> => ({
   N8N_UNVERIFIED_PACKAGES_ENABLED: 'true',
 });
 
+/** Modules for people in the editor, and for MCP clients. */
+const INTERACTIVE_MODULES = [
+  ...['breaking-changes', 'chat-hub', 'favorites', 'instance-ai', 'mcp', 'n8n-packages'],
+  ...['oauth-server', 'quick-connect', 'workflow-builder'],
+];
+
+const headless = (): Record<string, string> => ({
+  N8N_DISABLE_UI: 'true',
+  N8N_DISABLED_MODULES: [...IDLE_MODULES, ...INTERACTIVE_MODULES].filter(hasModule).join(','),
+  // n8n then starts no task runner.
+  N8N_RUNNERS_MODE: 'external',
+  N8N_RUNNERS_AUTH_TOKEN: randomUUID(),
+});
+
 /** How to start an n8n process with these variables. */
 function commandOf(userFolder: string, args: readonly string[], env: Record<string, string>) {
   if (!IMAGE) {
@@ -65,17 +82,11 @@ function commandOf(userFolder: string, args: readonly string[], env: Record<stri
   return { command: 'docker', args: [...run, ...variables, IMAGE, ...args], env: process.env };
 }
 
-/** Older versions report that they are ready before they can answer the editor. */
-const QUESTIONS: Record<string, readonly string[]> = {
-  main: ['/healthz/readiness', '/rest/settings'],
-};
-
+/** Older versions report that they are ready before they serve /rest, which answers 401 without a session. */
 async function isReady(kind: string, port: number): Promise<boolean> {
-  const questions = QUESTIONS[kind] ?? ['/healthz/readiness'];
-  const answers = await Promise.all(
-    questions.map((path) => fetch(`http://127.0.0.1:${port}${path}`)),
-  );
-  return answers.every(({ ok }) => ok);
+  const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${port}${path}`)).status;
+  if ((await statusOf('/healthz/readiness')) !== 200) return false;
+  return kind !== 'main' || (await statusOf('/rest/login')) === 401;
 }
 
 /** The kind of a process, from the letters of its name. */
@@ -99,7 +110,7 @@ export async function prepareN8nProcess(spec: N8nProcessSpec): Promise<N8nProces
         }
       : { N8N_PORT: String(port), WEBHOOK_URL: `http://127.0.0.1:${port}/` }),
   };
-  const env = { ...base(), ...ports, ...spec.env };
+  const env = { ...base(), ...(spec.headless && headless()), ...ports, ...spec.env };
   let child: Child | undefined;
   return {
     port,

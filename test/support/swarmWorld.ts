@@ -53,6 +53,7 @@ export interface SwarmWorldOptions extends Pick<
   | 'workers'
   | 'spareWorkers'
   | 'env'
+  | 'headless'
   | 'postgres'
   | 'packDist'
   | 'redisServer'
