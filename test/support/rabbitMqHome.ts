@@ -18,6 +18,12 @@ export interface RabbitMqOptions {
   join?: RabbitMqNode;
 }
 
+/**
+ * RabbitMQ's default interval for the statistics of quorum queues, for brokers that test files share. These hold hundreds
+ * of delay queues, and each report takes a fifth of a millisecond. Their tests must ask a queue for its counts.
+ */
+export const RARE_STATISTICS = { quorum_tick_interval: 5000 };
+
 export interface RabbitMqHome {
   readonly node: RabbitMqNode;
   readonly managementPort?: number;

@@ -3,6 +3,7 @@ import { startN8n, type N8nOptions } from './n8n';
 import { startOwning } from './owned';
 import { startPostgres, type Postgres } from './postgres';
 import { startRabbitMq } from './rabbitMq';
+import { RARE_STATISTICS } from './rabbitMqHome';
 import type { RabbitMqNode } from './rabbitMqNode';
 import { startRedis } from './redis';
 import { REPOSITORY } from './swarmWorld';
@@ -30,7 +31,10 @@ export interface Shared {
 
 /** Variable with the address for requests. The process that starts the servers sets it for those that run tests. */
 const VARIABLE = 'AGENT_SWARM_SHARED';
+/** n8n creates an isolate for the expressions of each execution. With this it compiles their runtime only once. */
+export const EXPRESSION_CACHE = { N8N_EXPRESSION_ENGINE_COMPILE_CACHE: 'true' };
 const ENV = {
+  ...EXPRESSION_CACHE,
   EXECUTIONS_DATA_SAVE_ON_SUCCESS: 'all',
   EXECUTIONS_DATA_SAVE_MANUAL_EXECUTIONS: 'true',
 };
@@ -44,7 +48,7 @@ export function offerShared(): Promise<{ stop(): Promise<void> }> {
     };
     const servers = once(async () => {
       const [broker, redisServer] = await Promise.all([
-        own(startRabbitMq({ management: true })),
+        own(startRabbitMq({ management: true, settings: RARE_STATISTICS })),
         own(startRedis()),
       ]);
       const { host, port, url } = redisServer;

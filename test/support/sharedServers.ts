@@ -1,5 +1,6 @@
 import { startRabbitMq, type RabbitMq } from './rabbitMq';
 import { startRabbitMqCluster } from './rabbitMqCluster';
+import { RARE_STATISTICS, type RabbitMqOptions } from './rabbitMqHome';
 import { startRedis } from './redis';
 import { startRedisCluster } from './redisCluster';
 import { startSentinelSet } from './redisSentinel';
@@ -29,9 +30,11 @@ export interface SharedRedis {
 }
 
 /** Starts RabbitMQ from the source that scripts/setup/servers.mjs has chosen: Docker or this machine. */
-export async function startFoundRabbitMq(): Promise<RabbitMqInDocker> {
+export async function startFoundRabbitMq(
+  settings?: RabbitMqOptions['settings'],
+): Promise<RabbitMqInDocker> {
   const image = process.env.AGENT_SWARM_RABBITMQ_IMAGE;
-  return await (image ? startRabbitMqInDocker(image) : startRabbitMq());
+  return await (image ? startRabbitMqInDocker(image) : startRabbitMq({ settings }));
 }
 
 /** Starts Redis or Valkey from the source that scripts/setup/servers.mjs has chosen. */
@@ -42,7 +45,7 @@ export async function startFoundRedis(): Promise<RedisInDocker> {
 
 const BROKERS: Record<string, () => Promise<SharedBroker>> = {
   async single() {
-    const { node, version, stop } = await startFoundRabbitMq();
+    const { node, version, stop } = await startFoundRabbitMq(RARE_STATISTICS);
     return { node, title: `RabbitMQ ${version}`, stop };
   },
   async cluster() {

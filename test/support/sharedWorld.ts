@@ -5,7 +5,7 @@ import { n8nApi, type N8nApi } from './n8nApi';
 import { signedIn } from './n8nHttp';
 import { startOwning, type Resources } from './owned';
 import { deleteVhost, newVhost } from './rabbitMqNode';
-import { shared, type SharedMode } from './sharedN8n';
+import { EXPRESSION_CACHE, shared, type SharedMode } from './sharedN8n';
 import {
   createWorld,
   type Place,
@@ -39,7 +39,8 @@ export function startN8nWorld({
   SwarmWorld & { readonly n8n: N8nHost }
 > {
   return startOwning(async (resources) => {
-    const n8n = await resources.own(startN8n({ packDist: REPOSITORY, ...options }));
+    const env = { ...EXPRESSION_CACHE, ...options.env };
+    const n8n = await resources.own(startN8n({ packDist: REPOSITORY, ...options, env }));
     const world = await place(resources, n8n, witness, lacksInternals);
     // n8n stops first, because its triggers still consume from the vhost.
     resources.onStop(() => n8n.stop());

@@ -87,11 +87,19 @@ test('a group whose last child crashed has one join, which counts the child once
 
 test('after all crashes each dead-lettered task has one dead letter, and no other message is left', async () => {
   const vhost = decodeURIComponent(new URL(world.vhostUrl).pathname.slice(1));
+  // Asks the quorum queues themselves, because their statistics are seconds old.
   const left = () =>
     integrationCtl(
       'eval',
-      `[{Name, Count} || Queue <- rabbit_amqqueue:list(<<"${vhost}">>),
-        [{name, {resource, _, queue, Name}}, {messages, Count}] <- [rabbit_amqqueue:info(Queue, [name, messages])],
+      `CountOf = fun
+        (rabbit_quorum_queue, Queue) ->
+          {ok, Seen, _} = ra:consistent_query(amqqueue:get_pid(Queue), fun rabbit_fifo:overview/1),
+          maps:get(num_messages, Seen);
+        (_, Queue) -> proplists:get_value(messages, rabbit_amqqueue:info(Queue, [messages]))
+      end,
+      [{Name, Count} || Queue <- rabbit_amqqueue:list(<<"${vhost}">>),
+        {resource, _, queue, Name} <- [amqqueue:get_name(Queue)],
+        Count <- [CountOf(amqqueue:get_type(Queue), Queue)],
         Count > 0, Name =/= <<"${DEAD_QUEUE}">>].`,
     );
   // Requeued messages return within 30 s.
