@@ -1,4 +1,4 @@
-import { ParsedResponses } from '../../../src';
+import { ParsedResponses, textOfContent } from '../../../src';
 import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';
@@ -30,7 +30,8 @@ export const outputParserAdapter: Adapter = {
     const parser = supplied.response as object;
     Reflect.set(parser, 'parse', (text: unknown, ...rest: unknown[]) => {
       const run = () => Reflect.apply(parse, parser, [text, ...rest]) as Promise<unknown>;
-      return typeof text === 'string' ? responses.parse(text, run) : run();
+      // Early versions of n8n 2 pass the content parts of a response instead of its text.
+      return responses.parse(textOfContent(text), run);
     });
     return supplied;
   },

@@ -129,7 +129,8 @@ const CHAT_MODELS = {
   }),
   parserItemList: shape(1, (flow) => {
     const root = bareAgent(flow, undefined, { hasOutputParser: true });
-    chatModel(flow, root, { answer: 'one\ntwo\nthree\nfour' });
+    // In n8n 2.0 this parser fails on the content parts of the Responses API.
+    chatModel(flow, root, { ...COMPLETIONS, answer: 'one\ntwo\nthree\nfour' });
     memory(flow, root);
     flow.attach(ai('Parser', 'outputParserItemList', 1, { options: {} }), root, 'ai_outputParser');
   }),
