@@ -36,7 +36,7 @@ const KINDS = {
 const EVERY_KIND = combine(
   ...Object.values(KINDS),
   ...[METERED.messageAnthropic, METERED.messageGemini, METERED.imageAndText, METERED.audioAndText],
-  ...[METERED.parserAutoFix, METERED.chainWebSearch],
+  ...[METERED.parserAutoFix, METERED.builtInTools],
 );
 const FEW_KINDS = combine(
   ...[METERED.insertDocuments, METERED.chain, METERED.messageOpenAi, METERED.http],

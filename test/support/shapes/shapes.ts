@@ -104,7 +104,10 @@ const reportModel = (flow: Flow) =>
 
 const CHAT_MODELS = {
   chain: shape(1, (flow) => chain(flow)),
-  chainWebSearch: shape(1, (flow) => chain(flow, { vendor: 'webSearch' }), { paidAgain: 1 }),
+  // With an agent, because a chain of n8n 2.0 does not send built-in tools.
+  builtInTools: shape(1, (flow) => chatModel(flow, bareAgent(flow), { vendor: 'webSearch' }), {
+    paidAgain: 1,
+  }),
   agent: shape(2, (flow) => agent(flow)),
   agent2: shape(2, (flow) => agent(flow, 2.2, COMPLETIONS)),
   agent1: shape(2, (flow) => agent(flow, 1.9)),
