@@ -98,7 +98,11 @@ export function limitNameOf(
   return limitName(provider, modelName, keyOf(model), urlOf(model));
 }
 
-/** The name of the automatic rate limit from its parts. @param url identifies the account if the key is missing or changes */
+/**
+ * Builds the name of an automatic rate limit: `<provider>:<model>:<hash of the account>`.
+ *
+ * @param url identifies the account when there is no API key, or when the provider's keys change between runs
+ */
 export function limitName(
   provider: string,
   modelName: string,

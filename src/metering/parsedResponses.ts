@@ -29,7 +29,7 @@ export class ParsedResponses {
   add(request: Tracked['request'], facts: ResponseFacts): void {
     if (facts.finalText === undefined) return;
     const text = canonicalResponse(facts.finalText);
-    // `complete` records the turn of a reusable response.
+    // `OpenTaskRequest.complete` records a reusable response as it is, so an equal parser result needs no second record.
     const recorded = new Set(isReusable(facts) ? [text] : []);
     this.tracked.push({ request, text, recorded, isParsed: false });
     if (this.tracked.length > MAX_TRACKED) this.tracked.shift();
