@@ -1,3 +1,6 @@
+import { proprietaryApiAt } from './proprietaryApis';
+import { canonicalHost } from './providerHosts';
+
 /**
  * What a request to a provider does.
  *
@@ -6,7 +9,7 @@
  * | text | Chat Completions, Responses, Messages, generateContent | from the prompt |
  * | embeddings | embeddings, embedContent | from the input |
  * | images | image generation and editing | none |
- * | other | audio, video, rerank, OCR, batches, runs of threads | none |
+ * | other | audio, video, rerank, OCR, batches, runs of threads, proprietary APIs | none |
  */
 export type ApiKind = 'text' | 'embeddings' | 'images' | 'other';
 
@@ -16,8 +19,10 @@ export interface PaidApi {
   readonly baseUrl: string;
   /** The model or Azure deployment, if the URL names it. */
   readonly model: string | undefined;
-  /** The last segment of the operation's path, such as `batches`. */
+  /** The part of the path under which a request without a model is booked, such as `batches`. */
   readonly operation: string;
+  /** Only for a proprietary API. */
+  readonly provider?: string;
 }
 
 /** Patterns for the path of a POST request. The first match applies. */
@@ -53,6 +58,12 @@ const MODEL_IN_PATH = /\/(?:models|deployments)\/([^/]+)$/;
 export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unknown' {
   if (method.toUpperCase() !== 'POST') return 'free';
   const path = url.pathname.replace(/%3A/gi, ':').replace(/\/$/, '');
+  const proprietary = proprietaryApiAt(canonicalHost(url.hostname));
+  const name = proprietary?.path.exec(path)?.slice(1).find(Boolean);
+  if (proprietary && name) {
+    const { provider } = proprietary;
+    return { kind: 'other', baseUrl: url.origin, model: undefined, operation: name, provider };
+  }
   for (const [pattern, kind] of OPERATIONS) {
     const found = pattern.exec(path);
     if (!found) continue;

@@ -1,9 +1,12 @@
-/* Which HTTP requests may go to an LLM provider. Requests to other hosts and with other credentials are never inspected. */
+import { proprietaryApiAt } from './proprietaryApis';
+
+/* Which HTTP requests may go to an AI provider. Requests to other hosts and with other credentials are never inspected. */
 
 const HOSTS: ReadonlySet<string> = new Set([
   'ai-gateway.vercel.sh',
   'aiplatform.googleapis.com',
   'api.ai21.com',
+  'api.aimlapi.com',
   'api.anthropic.com',
   'api.cerebras.ai',
   'api.cohere.ai',
@@ -18,6 +21,7 @@ const HOSTS: ReadonlySet<string> = new Set([
   'api.mistral.ai',
   'api.moonshot.ai',
   'api.moonshot.cn',
+  'api.novita.ai',
   'api.openai.com',
   'api.perplexity.ai',
   'api.sambanova.ai',
@@ -30,11 +34,13 @@ const HOSTS: ReadonlySet<string> = new Set([
   'dashscope-intl.aliyuncs.com',
   'dashscope-us.aliyuncs.com',
   'dashscope.aliyuncs.com',
+  'deepsearch.jina.ai',
   'generativelanguage.googleapis.com',
   'integrate.api.nvidia.com',
+  'models.github.ai',
   'ollama.com',
   'openrouter.ai',
-  'router.huggingface.co',
+  'router.requesty.ai',
 ]);
 
 /** Hosts that start with the name of a region or of a customer's resource. */
@@ -71,10 +77,17 @@ const CREDENTIALS: ReadonlySet<string> = new Set([
   'xAiApi',
 ]);
 
+export const canonicalHost = (hostname: string): string =>
+  hostname.toLowerCase().replace(/\.$/, '');
+
 /** @param hostname without a port, as in `URL.hostname` */
 export function isProviderHost(hostname: string): boolean {
-  const host = hostname.toLowerCase().replace(/\.$/, '');
-  return HOSTS.has(host) || HOST_SUFFIXES.some((suffix) => host.endsWith(suffix));
+  const host = canonicalHost(hostname);
+  return (
+    HOSTS.has(host) ||
+    HOST_SUFFIXES.some((suffix) => host.endsWith(suffix)) ||
+    proprietaryApiAt(host) !== undefined
+  );
 }
 
 export const isProviderCredential = (type: string): boolean => CREDENTIALS.has(type);

@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import { gzipSync } from 'node:zlib';
 
 import { reportUsageIn } from '../../src/domain/usage';
-import { listenOnLoopback, type Loopback, readBody } from '../support/loopback';
+import { listenOnLoopback, type Loopback, readBody, sendJson } from '../support/loopback';
 import type { ExecutionRecord } from '../support/n8nRecords';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
@@ -76,8 +76,13 @@ const http = (name: string, path: string, response = {}, more: object = {}): Nod
 });
 
 /** Runs one task through these nodes. */
-async function runTask(queue: string, nodes: NodeDraft[], links: Link[]) {
-  const made = draft(queue, [world.node.trigger(queue), ...nodes], links);
+async function runTask(
+  queue: string,
+  nodes: NodeDraft[],
+  links: Link[],
+  trigger = world.node.trigger(queue),
+) {
+  const made = draft(queue, [trigger, ...nodes], links);
   const { id: workflowId } = await publish(world.n8n, made);
   await world.plain.publish(queue, { task_id: 'a', intent: 'ask' });
   const task = await world.tasks.inState(queue, 'done');
@@ -191,6 +196,44 @@ test.concurrent(
       'anthropic:gpt-5',
       'openai_compatible:gpt-5',
     ]);
+  },
+  240_000,
+);
+
+test.concurrent(
+  'requests for video and speech are recognized by their host: version 3 counts them and warns under a budget, version 2.1 names their nodes',
+  async () => {
+    const proxy = await listenOnLoopback(async (_request, response) =>
+      sendJson(response, 200, { id: 'job' }),
+    );
+    const throughProxy = (name: string, url: string): NodeDraft => ({
+      name,
+      type: 'n8n-nodes-base.httpRequest',
+      typeVersion: 4.2,
+      parameters: { method: 'POST', url, options: { proxy: proxy.url } },
+    });
+    const nodes = [
+      // If n8n ignored the proxy, this node would fail before any request went to a real provider.
+      throughProxy('Other host', 'http://other.invalid/v1/predictions'),
+      throughProxy('Video', 'http://queue.fal.run/fal-ai/veo3'),
+      throughProxy('Speech', '=http://api.elevenlabs.io/v1/text-to-speech/{{ $json.id }}'),
+      throughProxy('Upload', 'http://api.replicate.com/v1/files'),
+    ];
+    const links = inTurn('Trigger', ...nodes.map(({ name }) => name));
+    const budget = { maxCostPerTask: 1 };
+
+    const [current, older] = await Promise.all([
+      runTask('media', nodes, links, world.node.trigger('media', { budget })),
+      runTask('older', nodes, links, { ...world.node.trigger('older'), typeVersion: 2.1 }),
+    ]).finally(() => proxy.stop());
+
+    expect(current.usage).toMatchObject({ calls: 2, unpriced_calls: 2, cost_usd: null });
+    expect(current.usage).not.toHaveProperty('unmetered_nodes');
+    const hints = current.execution?.data?.resultData.runData.Video?.[0]?.hints ?? [];
+    expect(hints.find(({ type }) => type === 'warning')?.message).toContain(
+      'No price is known for the request to "fal-ai/veo3"',
+    );
+    expect(older.usage).toMatchObject({ calls: 0, unmetered_nodes: ['Speech', 'Video'] });
   },
   240_000,
 );

@@ -16,7 +16,14 @@ const PROVIDERS: readonly (readonly [provider: string, credentialType: string, h
   ['ollama', 'ollamaApi', /^ollama\.com$/],
 ];
 
-const KEY_HEADERS = ['x-api-key', 'x-goog-api-key', 'api-key', 'authorization'];
+const KEY_HEADERS = [
+  'x-api-key',
+  'x-goog-api-key',
+  'xi-api-key',
+  'x-key',
+  'api-key',
+  'authorization',
+];
 
 /** Where a request to a paid API goes, and with which options and credential. */
 export interface Target {
@@ -30,7 +37,7 @@ export interface Target {
 
 /** The request shares its automatic rate limit with chat models that use the same key and model. */
 export function endpointOf(target: Target): Endpoint {
-  const provider = providerOf(target);
+  const provider = target.api.provider ?? providerOf(target);
   // The key of Ollama's chat model cannot be read, so its rate limits are named by URL.
   const key = provider === 'ollama' ? undefined : keyOf(target);
   const account = azureResourceOf(target) ?? target.api.baseUrl;

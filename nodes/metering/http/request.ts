@@ -65,6 +65,10 @@ function estimate(messages: PromptMessage[], options: Fields, how: Estimating): 
 
 function bodyOf({ body, formData, form }: Fields): Fields {
   const given = body ?? formData ?? form;
+  // Decoding a file would copy it, and fail if it is longer than a string can be.
+  if (Buffer.isBuffer(given) && !given.subarray(0, 1024).toString().trimStart().startsWith('{')) {
+    return {};
+  }
   const isText = typeof given === 'string' || Buffer.isBuffer(given);
   const parsed = isText ? jsonIn(given.toString()) : given;
   if (!isObject(parsed)) return {};

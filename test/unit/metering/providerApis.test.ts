@@ -45,6 +45,35 @@ test.each([
   expect(post(path)).toBe('free');
 });
 
+test.each([
+  ['queue.fal.run/fal-ai/veo3/fast?fal_webhook=x', 'fal', 'fal-ai/veo3/fast'],
+  ['FAL.run./fal-ai/flux/', 'fal', 'fal-ai/flux'],
+  ['api.replicate.com/v1/models/google/imagen-4/predictions', 'replicate', 'google/imagen-4'],
+  ['api.replicate.com/v1/predictions', 'replicate', 'predictions'],
+  ['api.elevenlabs.io/v1/text-to-speech/voice-id/stream', 'elevenlabs', 'text-to-speech'],
+  ['api.kie.ai/api/v1/veo/generate', 'kie', 'veo/generate'],
+  ['router.huggingface.co/hf-inference/models/facebook/mms', 'huggingface', 'facebook/mms'],
+  [
+    'bedrock-runtime.eu-west-1.amazonaws.com/model/nova-v1%3A0/converse',
+    'aws.bedrock',
+    'nova-v1:0',
+  ],
+])('a POST to %s runs a model of %s, and is booked as %s', (address, provider, operation) => {
+  const url = new URL(`https://${address}`);
+  expect(isProviderHost(url.hostname)).toBe(true);
+  expect(recognizeApi('POST', url)).toMatchObject({ kind: 'other', provider, operation });
+  expect(recognizeApi('GET', url)).toBe('free');
+});
+
+test('the other paths of a provider with its own API follow the general rules', () => {
+  const at = (address: string) => recognizeApi('POST', new URL(`https://${address}`));
+  expect(at('api.replicate.com/v1/predictions/p/cancel')).toBe('free');
+  expect(at('api.elevenlabs.io/v1/voices/add')).toBe('unknown');
+  expect(at('router.huggingface.co/hf-inference/models/a/b/v1/chat/completions')).toMatchObject({
+    kind: 'text',
+  });
+});
+
 test('polling is free, and a POST to an unknown path may be billed', () => {
   expect(recognizeApi('GET', new URL('https://host/v1/responses'))).toBe('free');
   expect(post('/v1/fine_tuning/jobs')).toBe('unknown');
@@ -60,6 +89,8 @@ test.each([
   ['api.openai.com.example.org', false],
   ['sheets.googleapis.com', false],
   ['management.azure.com', false],
+  ['s3.eu-west-1.amazonaws.com', false],
+  ['notfal.run', false],
 ])('whether %s is the host of a provider is %s', (host, expected) => {
   expect(isProviderHost(host)).toBe(expected);
 });

@@ -1,3 +1,5 @@
+import { constants } from 'node:buffer';
+
 import { limitName } from '../../../../../nodes/internals/modelIdentity';
 import { endpointOf, type Target } from '../../../../../nodes/metering/http/endpoint';
 import { readApiRequest } from '../../../../../nodes/metering/http/request';
@@ -105,4 +107,12 @@ test('requests are named apart by URL, headers, settings, roles and files, but n
   ];
   expect(new Set(names).size).toBe(names.length);
   expect(nameOf({ ...body, user: 'u' }, OPENAI, { Authorization: 'k' })).toBe(names[0]);
+});
+
+test('a file that is the whole body is not decoded, because it may exceed the longest string', () => {
+  const audio = Buffer.alloc(constants.MAX_STRING_LENGTH + 1);
+  expect(read(audio, 'https://api.deepgram.com/v1/listen').request).toMatchObject({
+    model: 'listen',
+    mayBeUnpriced: true,
+  });
 });
