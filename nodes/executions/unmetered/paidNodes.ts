@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { isProviderCredential, isProviderHost } from '../../../src';
+import { isProviderCredential, isProviderHost, recognizeApi } from '../../../src';
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
 /*
@@ -50,18 +50,32 @@ function hasPaidOperation({ parameters: { resource, operation } }: INode): boole
 }
 
 const HOST = /https?:\/\/([^\s/?#:'"`]*)/i;
-/** The last segment of the paths that manage files and threads, count tokens or moderate. */
-const FREE_PATH =
-  /[/:](?:files|uploads|vector_stores|assistants|threads|conversations|moderations|count_?tokens|input_tokens|cancel)\/?(?:\?|$)/i;
+/** Takes the place of an expression in a URL. Valid in a host name and in a path. */
+const PLACEHOLDER = 'expression';
+
+/** The fixed parts of a URL parameter. Its host is `PLACEHOLDER` if an expression yields the base URL. */
+function fixedUrlOf(parameter: string): URL | undefined {
+  const [start = '', ...others] = parameter.replace(/^=/, '').split('{{');
+  const afterExpressions = others.map((part) => part.slice(part.lastIndexOf('}}') + 2));
+  const [url, base] = [[start, ...afterExpressions].join(PLACEHOLDER), `https://${PLACEHOLDER}`];
+  return URL.canParse(url, base) ? new URL(url, base) : undefined;
+}
+
+/** An expression at the end of the path may yield any operation. */
+const isFree = (url: URL): boolean =>
+  !url.pathname.endsWith(PLACEHOLDER) && recognizeApi('POST', url) === 'free';
 
 function postsToProvider({ parameters }: INode): boolean {
   const text = (name: string) =>
     typeof parameters[name] === 'string' ? parameters[name].trim() : '';
   const method = text('method') || text('requestMethod');
-  const url = text('url');
   // An expression may yield POST.
-  if ((method !== 'POST' && !method.startsWith('=')) || FREE_PATH.test(url)) return false;
-  if (isProviderHost(HOST.exec(url)?.[1] ?? '')) return true;
+  if (method !== 'POST' && !method.startsWith('=')) return false;
+  const url = fixedUrlOf(text('url'));
+  if (url && isFree(url)) return false;
+  // The host may also be a string literal inside an expression.
+  const hosts = [url?.hostname, HOST.exec(text('url'))?.[1]];
+  if (hosts.some((host) => host && isProviderHost(host))) return true;
   const credential = text('nodeCredentialType');
   const isUsed = text('authentication') === 'predefinedCredentialType';
   return isUsed && isProviderCredential(credential) && !LOCAL.test(credential);

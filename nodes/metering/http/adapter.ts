@@ -53,9 +53,9 @@ export const httpAdapter: Adapter = {
 function start(
   meter: ExecutionMeter,
   context: MeteredContext,
-  polls: boolean,
+  isVendor: boolean,
 ): HttpRun | undefined {
-  const http = new HttpRun(meter, context, polls);
+  const http = new HttpRun(meter, context, isVendor);
   if (interceptRequests(context, http.intercept)) return http;
   reportMissing(context, 'request_helpers');
   return undefined;

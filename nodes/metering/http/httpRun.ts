@@ -1,5 +1,6 @@
 import { isProviderCredential, isProviderHost, type PaidApi, recognizeApi } from '../../../src';
 import { fatalErrorOf } from '../../executions/failExecution';
+import { isPaid } from '../../executions/unmetered/paidNodes';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { canSendAgain, type HelperCall, urlOf } from '../../internals/requestHelpers';
 import type { ExecutionMeter } from '../executionMeter';
@@ -44,11 +45,11 @@ export class HttpRun {
   private mediaBytes = 0;
   private isClosed = false;
 
-  /** @param polls whether the node polls a response in background mode to its end before it sends another paid request */
+  /** @param isVendor a vendor node polls a response in background mode to its end before it sends another paid request */
   constructor(
     private readonly meter: ExecutionMeter,
     private readonly context: MeteredContext,
-    private readonly polls: boolean,
+    private readonly isVendor: boolean,
   ) {}
 
   /** Set when a budget or a stop has refused a request. It must end the execution even if the node continues on errors. */
@@ -65,7 +66,7 @@ export class HttpRun {
     const isForProvider =
       url && (isProviderCredential(credentialType) || isProviderHost(url.hostname));
     if (!isForProvider || isWithinAttempt()) return call.send();
-    const api = recognizeApi(typeof options.method === 'string' ? options.method : 'GET', url);
+    const api = this.recognize(typeof options.method === 'string' ? options.method : 'GET', url);
     if (api === 'unknown') this.hasUnknownRequest = true;
     if (typeof api === 'string') return this.background ? this.poll(call) : call.send();
     // A new paid request means that the node has stopped polling. Book the background response now, or this request could
@@ -81,6 +82,18 @@ export class HttpRun {
   /** Withdraws the requests that still wait, and resolves when those in flight are booked. */
   async close(): Promise<void> {
     await Promise.allSettled([this.withdraw(), ...this.pending]);
+  }
+
+  /**
+   * A node that calls an unknown API is named in `usage`, but only if its parameters show that it is paid. If an expression
+   * hides the provider, the request counts as unpriced instead. Otherwise the cost would look complete.
+   */
+  private recognize(method: string, url: URL): ReturnType<typeof recognizeApi> {
+    const api = recognizeApi(method, url);
+    const { hostname, origin } = url;
+    if (api !== 'unknown' || this.isVendor) return api;
+    if (!isProviderHost(hostname) || isPaid(this.context.getNode())) return api;
+    return { kind: 'other', baseUrl: origin, model: hostname, operation: hostname };
   }
 
   private async withdraw(): Promise<void> {
@@ -155,7 +168,7 @@ export class HttpRun {
   ): Attempt<unknown>['outcome'] {
     const { id, status } = fieldsOf(body);
     const isUnfinished = sent.body.background === true && UNFINISHED.includes(status);
-    if (!this.polls || !isUnfinished || typeof id !== 'string') return outcome;
+    if (!this.isVendor || !isUnfinished || typeof id !== 'string') return outcome;
     return new Promise<Outcome>((resolve) => {
       const end = (polled: unknown) => {
         this.background = undefined;

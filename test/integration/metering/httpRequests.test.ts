@@ -204,7 +204,8 @@ test('a run counts as metered unless it may have paid past the helpers', async (
   expect(await isMarked(fail, { type: VENDOR })).toBe(true);
   expect(await isMarked(fail, assistant)).toBe(false);
   expect(await isMarked(async () => undefined, { type: VENDOR })).toBe(false);
-  expect(await isMarked((request) => request(post('/fine_tuning/jobs')))).toBe(false);
+  const tuning = { parameters: { method: 'POST', url: `${API}/fine_tuning/jobs` } };
+  expect(await isMarked((request) => request(post('/fine_tuning/jobs')), tuning)).toBe(false);
   expect(await task.usage()).toBeUndefined();
 });
 
@@ -253,4 +254,60 @@ test('the next attempt sends a request for embeddings again whose response had n
   expect(await attempt()).toEqual({ data: [{ embedding: [2] }] });
   await task.retry();
   expect(await attempt()).toEqual({ data: [{ embedding: [2] }] });
+});
+
+test('a request to an unknown API counts as unpriced if an expression hides its provider from the list of paid nodes', async () => {
+  const task = await startTask();
+  await task.run(
+    () => ({ id: 'job' }),
+    (request) => request(post('/fine_tuning/jobs', { model: 'gpt-5' })),
+    { parameters: { method: 'POST', url: '={{ $json.url }}' } },
+  );
+  expect(await task.usage()).toMatchObject({ calls: 1, unpriced_calls: 1, cost_usd: null });
+});
+
+test('a video request counts as unpriced, is never reused, and is refused once the budget is used up', async () => {
+  const task = await startTask();
+  const video = { ...post('', { prompt: 'A cat' }), uri: 'https://queue.fal.run/fal-ai/veo3' };
+  const setup = { perTask: 0.5, plan: { prices: [{ model: 'gpt-5', input: 1000, output: 0 }] } };
+  const send = (options: object, response: object) =>
+    task.run(
+      () => response,
+      (request) => request(options),
+      setup,
+    );
+  await send(video, { request_id: 'first' });
+  await task.retry();
+  expect(await send(video, { request_id: 'second' })).toEqual({ request_id: 'second' });
+  await send(post(), CHAT);
+  await expect(send(video, {})).rejects.toThrow('Max Cost per Task');
+  expect(task.sent).toHaveLength(3);
+  expect(await task.usage()).toMatchObject({ calls: 3, unpriced_calls: 2, cost_usd: 1 });
+});
+
+test("a 429 for one of a speech provider's API keys does not block another key", async () => {
+  const task = await startTask();
+  const speak = (key: string, response: object) => {
+    const uri = 'https://api.elevenlabs.io/v1/text-to-speech/voice';
+    const options = post('', { text: 'Hi' }, { ...STREAMED, uri, headers: { 'xi-api-key': key } });
+    return task.run(
+      () => response,
+      (request) => request(options),
+      { plan: { maxMs: 5000 } },
+    );
+  };
+  await expect(speak('a', streamed({}, 429, { 'retry-after': '50' }))).rejects.toThrow('HTTP 429');
+  expect(await speak('b', streamed({}))).toMatchObject({ statusCode: 200 });
+});
+
+test('a request to Bedrock is priced with the tokens of its response', async () => {
+  const task = await startTask();
+  const uri =
+    'https://bedrock-runtime.us-east-1.amazonaws.com/model/amazon.nova-pro-v1%3A0/converse';
+  await task.run(
+    () => ({ usage: { inputTokens: 1000, outputTokens: 100, totalTokens: 1100 } }),
+    (request) => request(post('', { messages: [] }, { uri })),
+  );
+  // $0.80 per million input tokens, and $3.20 per million output tokens.
+  expect(await task.usage()).toMatchObject({ calls: 1, input_tokens: 1000, cost_usd: 0.00112 });
 });

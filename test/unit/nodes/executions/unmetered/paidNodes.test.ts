@@ -34,6 +34,19 @@ test.each<[string, object?]>([
   [`${BASE}httpRequest`, post("={{ 'https://api.anthropic.com' + $json.path }}")],
   [`${BASE}httpRequestTool`, post('=https://{{$json.name}}.openai.azure.com/openai/v1/responses')],
   [`${AI}toolHttpRequest`, post('={{ $json.url }}', using('groqApi'))],
+  [`${BASE}httpRequest`, post('https://api.mistral.ai/v1/conversations')],
+  [`${BASE}httpRequest`, post('=https://api.openai.com/v1/threads/{{ $json.path }}')],
+  [`${BASE}httpRequest`, post('=https://api.openai.com/v1/threads/{{ $json?.id }}/runs')],
+  [`${BASE}httpRequest`, post('https://queue.fal.run/fal-ai/veo3')],
+  [`${BASE}httpRequest`, post('=https://api.elevenlabs.io/v1/text-to-speech/{{ $json.voice }}')],
+  [
+    `${BASE}httpRequest`,
+    post("=https://{{ $('Set').item.json.region }}-aiplatform.googleapis.com/v1/m:predict"),
+  ],
+  [
+    `${BASE}httpRequest`,
+    post('=https://bedrock-runtime.{{ $json.region }}.amazonaws.com/model/m/invoke'),
+  ],
 ])('%s with %j is paid, unless it is disabled', (type, parameters = {}) => {
   expect(isPaid(nodeOf(type, parameters))).toBe(true);
   expect(isPaid({ ...nodeOf(type, parameters), disabled: true })).toBe(false);
@@ -60,6 +73,13 @@ test.each<[string, object?]>([
     `${BASE}httpRequest`,
     post('https://example.org', { ...using('openAiApi'), authentication: 'none' }),
   ],
+  [`${BASE}httpRequest`, post('=https://api.openai.com/v1/threads/{{ $json.id }}/messages')],
+  [`${BASE}httpRequest`, post('https://aiplatform.googleapis.com/v1/m:fetchPredictOperation')],
+  [
+    `${BASE}httpRequest`,
+    post('={{ $json.base }}/files?purpose={{ $json.use }}', using('openAiApi')),
+  ],
+  [`${BASE}httpRequest`, post('https://api.assemblyai.com/v2/upload')],
 ])('%s with %j is not paid', (type, parameters = {}) => {
   expect(isPaid(nodeOf(type, parameters))).toBe(false);
 });
