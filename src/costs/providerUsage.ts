@@ -109,10 +109,8 @@ export interface UsageSources {
 export function readReportedTokens(usages: readonly Fields[]): CallUsage | undefined {
   const counts = firstIn(usages, readCounts);
   if (!counts) return undefined;
-  const partOf = (names: readonly string[]) =>
-    firstIn(usages, (usage) =>
-      firstIn([...detailsOf(usage, INPUT_DETAILS), usage], (at) => countOf(at, names)),
-    );
+  const places = usages.flatMap((usage) => [...detailsOf(usage, INPUT_DETAILS), usage]);
+  const partOf = (names: readonly string[]) => firstIn(places, (at) => countOf(at, names));
   const [readBeside, writtenBeside] = [partOf(READ_BESIDE), partOf(WRITTEN_BESIDE)];
   // A client library may have added them to the input already.
   const excludesCache = usages.some(
@@ -159,7 +157,7 @@ const countOf = (fields: Fields, names: readonly string[]): number | undefined =
   firstIn(names, (name) => countIn(fields[name]));
 
 const detailsOf = (usage: Fields, names: readonly string[]): Fields[] =>
-  names.map((name) => fieldsIn(usage[name]));
+  names.filter((name) => usage[name]).map((name) => fieldsIn(usage[name]));
 
 function readCounts(usage: Fields): { input: number; output: number; total: number } | undefined {
   const [input, total] = [countOf(usage, INPUT), countOf(usage, TOTAL)];
@@ -180,7 +178,9 @@ function writtenForHourIn(usage: Fields): number | undefined {
 
 function modalitiesIn(usage: Fields): CallUsage['modalities'] {
   const found: Partial<Record<Modality, ModalityTokens>> = {};
-  const ofCache = detailsOf(usage, INPUT_DETAILS).map((each) => each.cached_tokens_details);
+  const [ofInput, ofOutput] = [detailsOf(usage, INPUT_DETAILS), detailsOf(usage, OUTPUT_DETAILS)];
+  if (ofInput.length + ofOutput.length === 0) return undefined;
+  const ofCache = ofInput.map((each) => each.cached_tokens_details);
   for (const modality of ['audio', 'image', 'video'] as const) {
     // Gemini has a list of modalities, OpenAI a field for each.
     const tokensIn = (details: readonly unknown[]) =>
@@ -191,9 +191,9 @@ function modalitiesIn(usage: Fields): CallUsage['modalities'] {
         ),
       ) || undefined;
     const tokens = {
-      input: tokensIn(detailsOf(usage, INPUT_DETAILS)),
+      input: tokensIn(ofInput),
       cached: tokensIn([usage.cacheTokensDetails, ...ofCache]),
-      output: tokensIn(detailsOf(usage, OUTPUT_DETAILS)),
+      output: tokensIn(ofOutput),
     };
     if (tokens.input ?? tokens.output) found[modality] = tokens;
   }
