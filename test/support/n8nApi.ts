@@ -92,6 +92,14 @@ export function n8nApi(http: N8nHttp): N8nApi {
     return filter.status ? data : data.filter(({ status }) => !UNFINISHED.includes(status));
   };
 
+  /** Reads the editor's list, which also has the executions that the main process considers running. */
+  const describeSaved = async ({ workflowId }: ExecutionFilter) => {
+    const query = new URLSearchParams({ filter: JSON.stringify({ workflowId }) });
+    const path = `/executions?${query.toString()}`;
+    const { results } = await rest<{ results: ExecutionRecord[] }>('GET', path);
+    return results.map(({ id, status }) => `${id} (${status})`).join(', ') || 'none';
+  };
+
   return {
     ...http,
     createCredential: (draft) => rest('POST', '/credentials', draft),
@@ -152,6 +160,10 @@ export function n8nApi(http: N8nHttp): N8nApi {
           return found.length >= count && found;
         },
         timeoutMs,
-      ),
+      ).catch(async (cause: unknown) => {
+        const saved = await describeSaved(filter).catch(() => 'unknown');
+        const wanted = `${count} executions with ${JSON.stringify(filter)}`;
+        throw new Error(`Expected ${wanted}. The newest executions: ${saved}`, { cause });
+      }),
   };
 }
