@@ -31,6 +31,7 @@ import {
  * | a person stopped it | rejects, ManualExecutionCancelledError | the same; never settles when another main process was asked |
  * | workflow timeout | rejects, TimeoutExecutionCancelledError | never settles |
  * | worker killed | | resolves, `error`, after one to two minutes |
+ * | it ended before a busy main process listened for its job | | never settles |
  *
  * Measured on n8n 2.40.7. Where the promise never settles, the execution reports its own end (`onExecutionEnd`). If it
  * cannot, the run ends some minutes after its process vanished, or at the task timeout if it was canceled before its

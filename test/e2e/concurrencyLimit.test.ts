@@ -1,4 +1,5 @@
 import type { N8nHost } from '../support/n8n';
+import { KEEP_COMPLETED_JOBS } from '../support/sharedN8n';
 import { startN8nWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { callerSteps, Gates } from './callerWorld';
@@ -15,7 +16,7 @@ function inN8n(options: Pick<Parameters<typeof startN8nWorld>[0], 'mode' | 'work
     world = await startN8nWorld({
       ...options,
       headless: true,
-      env,
+      env: { ...env, ...KEEP_COMPLETED_JOBS },
       witness: { answer: gates.answer },
     });
     steps = callerSteps(world);

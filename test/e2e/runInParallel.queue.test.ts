@@ -1,6 +1,7 @@
 import { runInParallelDescription } from '../../nodes/RunInParallel/description';
 import type { N8nHost } from '../support/n8n';
 import { NEWEST_VERSION } from '../support/nodeVersions';
+import { KEEP_COMPLETED_JOBS } from '../support/sharedN8n';
 import { startN8nWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
 import { until } from '../support/until';
@@ -20,7 +21,12 @@ beforeAll(async () => {
     if (key.startsWith('pages-')) await released;
     return 200;
   };
-  world = await startN8nWorld({ mode: 'queue', headless: true, witness: { answer } });
+  world = await startN8nWorld({
+    mode: 'queue',
+    headless: true,
+    env: KEEP_COMPLETED_JOBS,
+    witness: { answer },
+  });
   tasks = await watchTasks(world.keys);
   await Promise.all(['pages', 'lines'].map(publishAgents));
 });

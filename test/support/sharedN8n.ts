@@ -33,6 +33,12 @@ export interface Shared {
 const VARIABLE = 'AGENT_SWARM_SHARED';
 /** n8n creates an isolate for the expressions of each execution. With this it compiles their runtime only once. */
 export const EXPRESSION_CACHE = { N8N_EXPRESSION_ENGINE_COMPILE_CACHE: 'true' };
+/**
+ * By default Bull deletes a job when it completes. If that happens before a busy main process listens for it, n8n treats the
+ * execution as running forever and omits it from the public API's lists. Tasks still end, but a test that polls those
+ * lists would time out.
+ */
+export const KEEP_COMPLETED_JOBS = { N8N_EXECUTIONS_QUEUE_KEEP_LAST_COMPLETED: '1000' };
 const ENV = {
   ...EXPRESSION_CACHE,
   EXECUTIONS_DATA_SAVE_ON_SUCCESS: 'all',
@@ -69,7 +75,7 @@ export function offerShared(): Promise<{ stop(): Promise<void> }> {
     const queue = once(async () => {
       const [{ redisServer }, database] = await Promise.all([servers(), postgres()]);
       // In queue mode n8n 3 always does so.
-      const env = { ...ENV, OFFLOAD_MANUAL_EXECUTIONS_TO_WORKERS: 'true' };
+      const env = { ...ENV, ...KEEP_COMPLETED_JOBS, OFFLOAD_MANUAL_EXECUTIONS_TO_WORKERS: 'true' };
       return await n8n({ mode: 'queue', workers: 2, env, redisServer, postgres: database });
     });
     const session = async (host: ReturnType<typeof n8n>) => {
