@@ -186,6 +186,7 @@ export class LanePoller {
   private readonly scheduler: LaneScheduler;
   /** When each lane is checked again, ms of the monotonic clock. */
   private readonly emptyUntil: number[];
+  private readonly filledDuringPull = new Set<number>();
   private taken = 0;
   private readonly alarm = new Alarm();
 
@@ -197,7 +198,10 @@ export class LanePoller {
 
   /** A lane has a new task, or more slots are free. */
   filled(lane?: number): void {
-    if (lane !== undefined) this.emptyUntil[lane] = 0;
+    if (lane !== undefined) {
+      this.emptyUntil[lane] = 0;
+      this.filledDuringPull.add(lane);
+    }
     this.alarm.wake();
   }
 
@@ -218,8 +222,11 @@ export class LanePoller {
 
   private async takeFrom(lane: number): Promise<void> {
     const { pull, take, settings } = this.options;
+    this.filledDuringPull.clear();
     const delivery = await pull(lane);
     if (!delivery) {
+      // The empty response may predate the new task, which would then wait for the next poll.
+      if (this.filledDuringPull.has(lane)) return;
       this.emptyUntil[lane] = performance.now() + CHECK_EMPTY_MS;
       this.scheduler.emptied(lane);
       return;

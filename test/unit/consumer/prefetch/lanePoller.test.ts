@@ -1,0 +1,74 @@
+import { LanePoller, tenantRouterFor } from '../../../../src/consumer/prefetch/fairQueues';
+import type { Delivery } from '../../../../src/domain/message';
+
+const DELIVERY = { body: Buffer.from('{}'), headers: {} } as Delivery;
+
+let stopping: AbortController;
+beforeEach(() => {
+  jest.useFakeTimers();
+  stopping = new AbortController();
+});
+afterEach(() => {
+  stopping.abort();
+  jest.useRealTimers();
+});
+
+/** A poller whose pulls stay in flight until the test responds to them. */
+function startPoller(lanes: number) {
+  const pulled: number[] = [];
+  const take = jest.fn(async () => undefined);
+  let resolvePull: (delivery?: Delivery) => void = () => undefined;
+  const poller = new LanePoller({
+    router: tenantRouterFor({ lanes, priorities: false }, '4.2.0'),
+    settings: { weights: {}, tenantFrom: 'message' },
+    slots: () => 1,
+    pull(lane) {
+      pulled.push(lane);
+      return new Promise((resolve) => (resolvePull = resolve));
+    },
+    take,
+  });
+  void poller.work(stopping.signal);
+  const respond = async (delivery?: Delivery) => {
+    resolvePull(delivery);
+    await jest.advanceTimersByTimeAsync(0);
+  };
+  return { poller, pulled, take, respond };
+}
+
+test('an empty lane is polled again after a second', async () => {
+  const { pulled, respond } = startPoller(1);
+  await respond();
+  await jest.advanceTimersByTimeAsync(999);
+  expect(pulled).toEqual([0]);
+  await jest.advanceTimersByTimeAsync(1);
+  expect(pulled).toEqual([0, 0]);
+});
+
+test('a task that reaches its lane while an empty response is in flight is taken at once', async () => {
+  const { poller, pulled, take, respond } = startPoller(1);
+  poller.filled(0);
+  await respond();
+  expect(pulled).toEqual([0, 0]);
+  await respond(DELIVERY);
+  expect(take.mock.calls).toEqual([[DELIVERY]]);
+});
+
+test('a task that another process took first causes only one extra pull', async () => {
+  const { poller, pulled, respond } = startPoller(1);
+  poller.filled(0);
+  await respond();
+  await respond();
+  expect(pulled).toEqual([0, 0]);
+});
+
+test.each([
+  ['a task in another lane', 1],
+  ['a free slot', undefined],
+])('%s does not repeat an empty pull', async (_name, lane) => {
+  const { poller, pulled, respond } = startPoller(2);
+  poller.filled(lane);
+  await respond();
+  await respond();
+  expect(pulled).toEqual([0, 1]);
+});
