@@ -30,6 +30,16 @@ const shortage = async () =>
   (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).shortage;
 const drained = () => until('all queues are empty', async () => (await messages()) === 0);
 
+/**
+ * Waits until the trigger has recorded that these tasks wait for their tenant. RabbitMQ's count of unacknowledged messages
+ * cannot show that: it includes deliveries that are still on the wire or being moved to a lane.
+ */
+const atTenantGate = (names: string[]) =>
+  until('the tasks wait for their tenant', async () => {
+    const waiting = new Set((await world.keys.keys()).map((key) => key.split(':tenant-wait:')[1]));
+    return names.every((name) => waiting.has(name));
+  });
+
 describe("a tenant's backlog", () => {
   test.each([
     ['the queue alone', {}, 0],
@@ -146,13 +156,13 @@ describe("a tenant's backlog", () => {
   });
 
   test('is overtaken by its urgent tasks, two for each normal one', async () => {
-    const { host } = await start({ priorities: true });
-    await tasks('t', 100);
-    await until('it is sidelined', async () => (await lanes()) > 0 && (await unacked()) === 2);
-    await tasks('t', 6, { from: 1000, priority: 9 });
-    await until('the urgent tasks wait in the trigger', async () => (await unacked()) === 8);
+    const { host, event } = await start({ priorities: true });
+    await atTenantGate((await tasks('t', 100)).slice(1));
+    const { lane } = await event('backlog_spilled');
+    await world.plain.waitForUnacked(lane, 1);
+    const urgent = await tasks('t', 6, { from: 1000, priority: 9 });
+    await atTenantGate(urgent);
     const ran = await host.release().ran('t', 106);
-    const urgent = named('t', 6, 1000);
     expect(ran.slice(0, 4)).toEqual(['t/0', 't/1000', 't/1001', 't/1']);
     expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
     expect(ran.indexOf('t/1005')).toBeLessThanOrEqual(9);
@@ -178,10 +188,8 @@ describe("a tenant's backlog", () => {
     host.runs[0]?.end(failure());
     await host.ran('t', 3);
     // Two run. The head of the lane and the retry wait.
-    // The count alone is also reached before the failed delivery is acknowledged.
-    const isWaiting = async () =>
-      (await world.keys.keys()).some((key) => key.endsWith(':tenant-wait:t/0'));
-    await until('the retry is back', async () => (await isWaiting()) && (await unacked()) === 4);
+    await atTenantGate(['t/0']);
+    await until('the failed delivery is acknowledged', async () => (await unacked()) === 4);
     const ran = await host.release().ran('t', 101);
     expect(ran.slice(0, 5)).toEqual(['t/0', 't/1', 't/2', 't/0', 't/3']);
   });
