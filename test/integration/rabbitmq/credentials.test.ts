@@ -80,7 +80,10 @@ test('Dispatch reads a changed password again, and an error says that it is wron
   await expect(publish(old)).rejects.toMatchObject({ code: 'authentication_failed' });
   await publish(old, reloadCredentials);
   expect(reads).toBe(1);
-  await changePassword('newer');
+  // A message that is sent before the client has seen the connection close is reported as unconfirmed.
+  await withPublisher(old, ({ connection }) =>
+    Promise.all([once(connection, 'down'), changePassword('newer')]),
+  );
   password = 'newer';
   await publish(old, reloadCredentials);
   // All publishers with this credential share the new connection.
