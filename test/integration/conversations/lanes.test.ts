@@ -26,6 +26,8 @@ async function orderAfterBacklog(options: object, backlog: [chat: string, more: 
     await chats.dispatch(chat, `${chat} 2`, { ...more, priority: undefined });
   }
   await until('the backlog', async () => (await ready()) === backlog.length, 30_000);
+  // The trigger knows that a lane has work only after the publisher confirm, which its acknowledgement follows.
+  await world.plain.waitForUnacked('work', 0);
   host.runs[0]?.end(SUCCEEDED);
   await host.started(backlog.length + 1);
   return textsOf(host).slice(1);
