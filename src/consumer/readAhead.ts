@@ -16,6 +16,8 @@ const REVIEW_EVERY_MS = 2000;
  */
 const MAX_OVERSHOOT = 1.25;
 
+type Channel = Pick<ConsumerChannel, 'resize' | 'capacity' | 'isSaturated' | 'afterDelivery'>;
+
 export interface ReadAheadOptions {
   readonly settings: Pick<ConsumerSettings, 'prefetch' | 'topology'>;
   readonly backlog: Backlog;
@@ -33,15 +35,20 @@ export class ReadAhead {
   private peak = 0;
   private reviewedAt = performance.now();
   private last: Promise<void> = Promise.resolve();
+  /** A queue that was declared by others may have a single active consumer, so that a second one would get nothing. */
+  private readonly growsByReplacing: boolean;
+  private isReplacing = false;
 
   /** @param slots the channel has this prefetch now, plus the headroom */
   constructor(
-    private readonly channel: Pick<ConsumerChannel, 'resize' | 'capacity'>,
+    private readonly channel: Channel,
     private slots: number,
     private readonly options: ReadAheadOptions,
-    signal: AbortSignal,
+    private readonly signal: AbortSignal,
   ) {
+    this.growsByReplacing = options.settings.topology.mode !== 'declare';
     options.backlog.onChange(() => this.follow(), signal);
+    if (this.growsByReplacing) channel.afterDelivery(() => this.follow());
   }
 
   /** @param slots how many tasks may run; 0 cancels all consumers */
@@ -54,7 +61,11 @@ export class ReadAhead {
     const { backlog, headroom } = this.options;
     const used = backlog.count + backlog.moving;
     this.peak = Math.max(this.peak, used);
-    if (used > this.extra * GROW_AT && this.extra < backlog.capacity) return this.set(used, true);
+    if (this.isReplacing || this.signal.aborted) return;
+    const isShort = used > this.extra * GROW_AT && this.extra < backlog.capacity;
+    // RabbitMQ redelivers what is in flight to a canceled consumer, which would reorder the backlog.
+    if (isShort && (!this.growsByReplacing || this.channel.isSaturated))
+      return this.set(used, true);
     const now = performance.now();
     if (now - this.reviewedAt < REVIEW_EVERY_MS) return;
     const { peak } = this;
@@ -68,10 +79,16 @@ export class ReadAhead {
 
   private set(used: number, grows: boolean): void {
     this.extra = Math.min(Math.ceil(used * GROWTH), this.options.backlog.capacity);
-    // A queue that was declared by others may have a single active consumer, so that a second one would get nothing.
-    const replaces = grows && this.options.settings.topology.mode !== 'declare';
+    const resized = grows && this.growsByReplacing ? this.replaceConsumer() : this.apply(false);
     // If the channel has ended, the next session starts anew.
-    this.apply(replaces).catch(() => undefined);
+    resized.catch(() => undefined);
+  }
+
+  private async replaceConsumer(): Promise<void> {
+    this.isReplacing = true;
+    await this.apply(true);
+    this.isReplacing = false;
+    this.follow();
   }
 
   private async apply(replaces: boolean): Promise<void> {

@@ -22,6 +22,11 @@ export class Acks {
     this.unacked.set(tag, { at: performance.now(), consumer });
   }
 
+  /** How many deliveries of a consumer are unacked. */
+  countOf(consumer: string): number {
+    return this.unacked.size - this.countBesides([consumer]);
+  }
+
   /** How many deliveries are unacked that came to none of these consumers. */
   countBesides(consumers: readonly string[]): number {
     return [...this.unacked.values()].filter(({ consumer = '' }) => !consumers.includes(consumer))
@@ -136,6 +141,7 @@ export class ConsumerChannel {
   private readonly consumers: { readonly tag: string; readonly prefetch: number }[] = [];
   private open = true;
   private isCanceled = false;
+  private deliveryListener: (() => void) | undefined;
   private readonly acks = new Acks((tag, upTo) => this.sendAck(tag, upTo));
 
   private constructor(
@@ -175,6 +181,17 @@ export class ConsumerChannel {
     return this.prefetch + this.acks.countBesides(this.consumers.map(({ tag }) => tag));
   }
 
+  /** Whether the oldest consumer holds its whole prefetch, so that no delivery can be in flight to it. */
+  get isSaturated(): boolean {
+    const [oldest] = this.consumers;
+    return oldest !== undefined && this.acks.countOf(oldest.tag) >= oldest.prefetch;
+  }
+
+  /** Sets the listener that is called after each `onDelivery`. */
+  afterDelivery(listener: () => void): void {
+    this.deliveryListener = listener;
+  }
+
   private get prefetch(): number {
     return this.consumers.reduce((sum, { prefetch }) => sum + prefetch, 0);
   }
@@ -210,8 +227,9 @@ export class ConsumerChannel {
     const { consumerTag } = await this.channel.consume(
       queue,
       (message) => {
-        if (message) onDelivery(this.read(message));
-        else onCanceled(this.whyCanceled());
+        if (!message) return onCanceled(this.whyCanceled());
+        onDelivery(this.read(message));
+        this.deliveryListener?.();
       },
       {
         noAck: false,

@@ -114,10 +114,7 @@ describe("a tenant's backlog", () => {
       'x-single-active-consumer': true,
     });
     const { host } = await start({ topology: { queue: 'work', mode: 'use_existing' } });
-    // RabbitMQ redelivers what is in flight when the read-ahead replaces the consumer, and redeliveries stay in the trigger.
-    const sent = await tasks('t', CAPACITY + 1);
-    await world.plain.waitForUnacked('work', sent.length);
-    sent.push(...(await tasks('t', 200 - sent.length, { from: sent.length })));
+    const sent = await tasks('t', 200);
     await inLane(0, 198);
     await tasks('other', 1);
     await host.ran('other', 1);
@@ -406,6 +403,15 @@ describe("a key's backlog", () => {
     await event('waiting_for_lease');
     first.host.release();
     expect(await host.ran('k', 59)).toEqual(named('k', 59, 1));
+  });
+
+  test('keeps its order on an existing queue, whose consumer is replaced as the backlog grows', async () => {
+    await world.plain.declare('work', { 'x-queue-type': 'quorum' });
+    const topology = { queue: 'work', mode: 'use_existing' } as const;
+    const { host } = await start({ tenantAtOnce: 0, topology });
+    const sent = await updates('k', 30);
+    await world.plain.waitForUnacked('work', sent.length);
+    expect(await host.release().ran('k', 30)).toEqual(sent);
   });
 
   test('lets the retry of its running task pass', async () => {

@@ -1,0 +1,67 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+
+import type { Backlog } from '../../../src/consumer/admission/backlog';
+import { ReadAhead } from '../../../src/consumer/readAhead';
+import { consumerSchema } from '../../../src/domain/settings';
+
+const SLOTS = 5;
+
+function startReadAhead(mode: string) {
+  const on = { change: () => {}, delivery: () => {} };
+  const prefetches: number[] = [];
+  const channel = {
+    capacity: SLOTS,
+    isSaturated: false,
+    afterDelivery: (listener: () => void) => void (on.delivery = listener),
+    async resize(prefetch: number) {
+      prefetches.push(prefetch);
+      Object.assign(channel, { capacity: prefetch, isSaturated: false });
+    },
+  };
+  const onChange = (listener: () => void) => void (on.change = listener);
+  const backlog = { count: 0, moving: 0, capacity: 32, onChange } as unknown as Backlog;
+  const settings = consumerSchema.parse({ topology: { queue: 'work', mode }, prefetch: SLOTS });
+  new ReadAhead(channel, SLOTS, { settings, backlog, headroom: 0 }, new AbortController().signal);
+  return {
+    prefetches,
+    setWaiting(count: number) {
+      backlog.count = count;
+      on.change();
+    },
+    saturate() {
+      channel.isSaturated = true;
+      on.delivery();
+    },
+  };
+}
+
+test('on a declared queue the prefetch grows as soon as a delivery waits', async () => {
+  const { prefetches, setWaiting } = startReadAhead('declare');
+  setWaiting(1);
+  await nextTurn();
+  expect(prefetches).toEqual([SLOTS + 4]);
+});
+
+describe.each(['use_existing', 'verify'])('with topology mode %s', (mode) => {
+  test('the consumer is replaced only when no delivery can be in flight', async () => {
+    const { prefetches, setWaiting, saturate } = startReadAhead(mode);
+    setWaiting(1);
+    await nextTurn();
+    expect(prefetches).toEqual([]);
+    saturate();
+    await nextTurn();
+    expect(prefetches).toEqual([0, SLOTS + 4]);
+  });
+
+  test('growth during a replacement waits until the new consumer is saturated', async () => {
+    const { prefetches, setWaiting, saturate } = startReadAhead(mode);
+    saturate();
+    setWaiting(1);
+    setWaiting(4);
+    await nextTurn();
+    expect(prefetches).toEqual([0, SLOTS + 4]);
+    saturate();
+    await nextTurn();
+    expect(prefetches).toEqual([0, SLOTS + 4, 0, SLOTS + 16]);
+  });
+});
