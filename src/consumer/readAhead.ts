@@ -37,18 +37,18 @@ export class ReadAhead {
   private last: Promise<void> = Promise.resolve();
   /** A queue that was declared by others may have a single active consumer, so that a second one would get nothing. */
   private readonly growsByReplacing: boolean;
-  private isReplacing = false;
+  private pendingResizes = 0;
 
   /** @param slots the channel has this prefetch now, plus the headroom */
   constructor(
     private readonly channel: Channel,
     private slots: number,
     private readonly options: ReadAheadOptions,
-    private readonly signal: AbortSignal,
+    signal: AbortSignal,
   ) {
     this.growsByReplacing = options.settings.topology.mode !== 'declare';
     options.backlog.onChange(() => this.follow(), signal);
-    if (this.growsByReplacing) channel.afterDelivery(() => this.follow());
+    if (this.growsByReplacing) channel.afterDelivery(() => this.growIfShort());
   }
 
   /** @param slots how many tasks may run; 0 cancels all consumers */
@@ -61,11 +61,9 @@ export class ReadAhead {
     const { backlog, headroom } = this.options;
     const used = backlog.count + backlog.moving;
     this.peak = Math.max(this.peak, used);
-    if (this.isReplacing || this.signal.aborted) return;
-    const isShort = used > this.extra * GROW_AT && this.extra < backlog.capacity;
-    // RabbitMQ redelivers what is in flight to a canceled consumer, which would reorder the backlog.
-    if (isShort && (!this.growsByReplacing || this.channel.isSaturated))
-      return this.set(used, true);
+    this.growIfShort();
+    // During a resize the channel's capacity is too low, and a review would add the prefetch a second time.
+    if (this.pendingResizes > 0) return;
     const now = performance.now();
     if (now - this.reviewedAt < REVIEW_EVERY_MS) return;
     const { peak } = this;
@@ -77,18 +75,19 @@ export class ReadAhead {
     else if (this.channel.capacity < needed) this.set(Math.max(used, this.extra / GROWTH), true);
   }
 
-  private set(used: number, grows: boolean): void {
-    this.extra = Math.min(Math.ceil(used * GROWTH), this.options.backlog.capacity);
-    const resized = grows && this.growsByReplacing ? this.replaceConsumer() : this.apply(false);
-    // If the channel has ended, the next session starts anew.
-    resized.catch(() => undefined);
+  private growIfShort(): void {
+    const { backlog } = this.options;
+    const used = backlog.count + backlog.moving;
+    if (used <= this.extra * GROW_AT || this.extra >= backlog.capacity) return;
+    // RabbitMQ redelivers what is in flight to a canceled consumer, which would reorder the backlog.
+    if (this.growsByReplacing && (this.pendingResizes > 0 || !this.channel.isSaturated)) return;
+    this.set(used, true);
   }
 
-  private async replaceConsumer(): Promise<void> {
-    this.isReplacing = true;
-    await this.apply(true);
-    this.isReplacing = false;
-    this.follow();
+  private set(used: number, grows: boolean): void {
+    this.extra = Math.min(Math.ceil(used * GROWTH), this.options.backlog.capacity);
+    // If the channel has ended, the next session starts anew.
+    this.apply(grows && this.growsByReplacing).catch(() => undefined);
   }
 
   private async apply(replaces: boolean): Promise<void> {
@@ -100,6 +99,8 @@ export class ReadAhead {
       const prefetch = this.slots === 0 ? 0 : this.slots + headroom + this.extra;
       await this.channel.resize(prefetch, maxUnacked);
     });
-    await this.last;
+    this.pendingResizes += 1;
+    await this.last.finally(() => (this.pendingResizes -= 1));
+    if (this.growsByReplacing) this.growIfShort();
   }
 }
