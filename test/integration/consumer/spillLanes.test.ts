@@ -180,7 +180,12 @@ describe("a tenant's backlog", () => {
 
   test('is overtaken by the retry of an earlier task', async () => {
     const { host } = await start({ retry: SOON, tenantAtOnce: 2 });
-    await tasks('t', 100);
+    // Tasks of the same millisecond go by their arrival in the trigger, so the task that fails must be older than the others.
+    await tasks('t', 1);
+    await host.ran('t', 1);
+    const startedAt = Date.now();
+    await until('the clock has advanced', async () => Date.now() > startedAt + 1);
+    await tasks('t', 99, { from: 1 });
     await inLane(0, 97);
     host.runs[0]?.end(failure());
     await host.ran('t', 3);
