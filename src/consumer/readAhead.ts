@@ -35,7 +35,10 @@ export class ReadAhead {
   private peak = 0;
   private reviewedAt = performance.now();
   private last: Promise<void> = Promise.resolve();
-  /** A queue that was declared by others may have a single active consumer, so that a second one would get nothing. */
+  /**
+   * Whether the prefetch grows by replacing the consumer instead of adding a second consumer. A queue that the trigger does
+   * not declare may have `x-single-active-consumer`, and a second consumer would then receive nothing.
+   */
   private readonly growsByReplacing: boolean;
   private pendingResizes = 0;
 
@@ -62,7 +65,8 @@ export class ReadAhead {
     const used = backlog.count + backlog.moving;
     this.peak = Math.max(this.peak, used);
     this.growIfShort();
-    // During a resize the channel's capacity is too low, and a review would add the prefetch a second time.
+    // During a resize `channel.capacity` lacks the consumer that is being registered. The periodic check below would take
+    // that for a shortage and resize again, which can double the number of unacknowledged deliveries.
     if (this.pendingResizes > 0) return;
     const now = performance.now();
     if (now - this.reviewedAt < REVIEW_EVERY_MS) return;
@@ -79,7 +83,8 @@ export class ReadAhead {
     const { backlog } = this.options;
     const used = backlog.count + backlog.moving;
     if (used <= this.extra * GROW_AT || this.extra >= backlog.capacity) return;
-    // RabbitMQ redelivers what is in flight to a canceled consumer, which would reorder the backlog.
+    // Wait until the consumer is saturated before replacing it. Otherwise messages may be in flight when it is canceled, and
+    // their redelivery would reorder the backlog.
     if (this.growsByReplacing && (this.pendingResizes > 0 || !this.channel.isSaturated)) return;
     this.set(used, true);
   }

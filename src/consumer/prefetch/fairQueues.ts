@@ -225,7 +225,7 @@ export class LanePoller {
     this.filledDuringPull.clear();
     const delivery = await pull(lane);
     if (!delivery) {
-      // The empty response may predate the new task, which would then wait for the next poll.
+      // A task reached the lane during this pull. Marking the lane as empty would delay that task until the next poll.
       if (this.filledDuringPull.has(lane)) return;
       this.emptyUntil[lane] = performance.now() + CHECK_EMPTY_MS;
       this.scheduler.emptied(lane);

@@ -180,7 +180,7 @@ describe("a tenant's backlog", () => {
 
   test('is overtaken by the retry of an earlier task', async () => {
     const { host } = await start({ retry: SOON, tenantAtOnce: 2 });
-    // Tasks of the same millisecond go by their arrival in the trigger, so the task that fails must be older than the others.
+    // A retry does not overtake tasks from the same millisecond, so send the failing task before the others.
     await tasks('t', 1);
     await host.ran('t', 1);
     const startedAt = Date.now();

@@ -26,7 +26,7 @@ async function orderAfterBacklog(options: object, backlog: [chat: string, more: 
     await chats.dispatch(chat, `${chat} 2`, { ...more, priority: undefined });
   }
   await until('the backlog', async () => (await ready()) === backlog.length, 30_000);
-  // The trigger knows that a lane has work only after the publisher confirm, which its acknowledgement follows.
+  // The trigger learns that a lane has work from the publisher confirm, and only then acknowledges the original message.
   await world.plain.waitForUnacked('work', 0);
   host.runs[0]?.end(SUCCEEDED);
   await host.started(backlog.length + 1);
