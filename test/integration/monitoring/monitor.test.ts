@@ -258,7 +258,9 @@ describe('an unavailable server is an alert', () => {
     await running.event('firing no_consumers work');
     await disconnect();
     const began = await running.event('firing rabbitmq_unavailable rabbitmq');
-    expect(began.text).toContain('RabbitMQ is unavailable: No RabbitMQ answers');
+    // The cause is the lost connection until the first reconnect attempt is refused. The alert may fire in either state.
+    expect(began.text).toMatch(/^RabbitMQ is unavailable: (No RabbitMQ answers|RabbitMQ) at /);
+    expect(began.text).toContain(`127.0.0.1:${proxy.port}`);
     await world.consume({});
     await running.checked(5);
     expect(running.events).toHaveLength(2);
