@@ -97,11 +97,10 @@ async function scanOnce(
     },
   });
   const holdUntil = performance.now() + MAX_HOLD_MS;
-  let [count, acked, wantsMore] = [0, 0, true];
-  let last: string | undefined;
+  let [acked, wantsMore] = [0, true];
   try {
     visitor.begin?.();
-    count = Math.min(max, await channel.depth());
+    const count = Math.min(max, await channel.depth());
     for (let seen = 0; seen < count && !signal?.aborted; seen += 1) {
       // Without an ack the next scan would be the same, and end here again.
       if (acked > 0 && performance.now() > holdUntil) return count - acked;
@@ -109,10 +108,8 @@ async function scanOnce(
       if (!delivery) break;
       const ack = () => {
         acked += 1;
-        const id = readDeadLetterId(delivery);
-        if (acked === count && count > 1) last = id;
-        else channel.ack(delivery.tag);
-        reader?.removed(id);
+        channel.ack(delivery.tag);
+        reader?.removed(readDeadLetterId(delivery));
       };
       // Takes the rest even when the visitor wants no more: returned messages go behind those returned before, so only
       // returning all keeps the order.
@@ -124,13 +121,8 @@ async function scanOnce(
     throw lost ?? error;
   } finally {
     await visitor.idle?.();
+    if (!lost && acked > 0) await channel.drainAcks().catch(() => undefined);
     if (!lost) await channel.requeue(signal).catch(() => undefined);
-    // RabbitMQ buffers acks and forgets them when the channel closes. A message that is back in the queue was behind
-    // them, so one is kept for this when all are acked, and acked alone.
-    if (last !== undefined && !lost && !signal?.aborted) {
-      const delivery = await channel.pull(queue).catch(() => undefined);
-      if (delivery && readDeadLetterId(delivery) === last) channel.ack(delivery.tag);
-    }
     await channel.close();
   }
 }

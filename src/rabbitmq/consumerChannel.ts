@@ -265,6 +265,20 @@ export class ConsumerChannel {
     if (this.open && tag.epoch === this.epoch) this.acks.ack(tag.number);
   };
 
+  /**
+   * Waits until closing the channel can no longer lose an ack. While 32 commands to a quorum queue are pending, RabbitMQ
+   * buffers further acks in the channel and drops them when it closes. AMQP does not confirm acks, but `basic.get` passes
+   * through the queue's log: the first returns when the pending commands are applied, and the second when the channel has
+   * been notified of that, which flushes its buffer.
+   *
+   * Takes up to two messages, which stay unacked until `requeue` or `close`.
+   */
+  async drainAcks(): Promise<void> {
+    this.acks.flush();
+    await this.pull(this.options.queue);
+    await this.pull(this.options.queue);
+  }
+
   /** Stops new deliveries; unacked ones stay with this channel. */
   async cancel(): Promise<void> {
     if (!this.open) return;

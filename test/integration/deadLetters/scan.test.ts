@@ -1,0 +1,68 @@
+import { type DeadLetterVisitor, scanDeadLetters } from '../../../src/deadLetters/scan';
+import { DEAD, queueOf } from '../../support/deadLetterWorld';
+import { worldForEachTest } from '../../support/world';
+
+const world = worldForEachTest();
+
+/** Far more than the 32 commands that RabbitMQ sends to a quorum queue before it buffers them. */
+const ACKED = 150;
+
+const publish = (ids: readonly string[]) =>
+  Promise.all(ids.map((messageId) => world.plain.publish(DEAD, {}, { messageId })));
+
+beforeEach(async () => {
+  await (await world.consume({})).close();
+  await publish(Array.from({ length: ACKED }, (_, index) => `${index}`));
+});
+
+/** Acknowledges the first `ACKED` dead letters in one burst at the end, and calls `interfere` when it has received them. */
+function ackInBurst(interfere: () => unknown): DeadLetterVisitor {
+  const acks: (() => void)[] = [];
+  return {
+    async onDeadLetter(_delivery, ack) {
+      if (acks.push(ack) < ACKED) return true;
+      await interfere();
+      return false;
+    },
+    idle: async () => acks.forEach((ack) => ack()),
+  };
+}
+
+async function remainingIds(count: number): Promise<unknown[]> {
+  await world.plain.waitForUnacked(DEAD, 0);
+  await world.plain.waitForDepth(DEAD, count);
+  const ids: unknown[] = [];
+  await scanDeadLetters(queueOf(world), {
+    onDeadLetter: ({ properties }) => ids.push(properties.messageId) > 0,
+  });
+  return ids;
+}
+
+describe('acknowledged dead letters do not return to the queue', () => {
+  test.each([
+    ['another client takes the rest', () => world.plain.take(DEAD, 1)],
+    ['the rest is purged', () => world.plain.channel.purgeQueue(DEAD)],
+  ])('when %s', async (_case, removeRest) => {
+    await publish(['a']);
+    await scanDeadLetters(queueOf(world), ackInBurst(removeRest));
+    expect(await remainingIds(0)).toEqual([]);
+  });
+
+  test.each([
+    ['before the last one', ['a', 'b', 'c']],
+    ['at the last one', []],
+  ])('when the scan is aborted %s', async (_case, rest) => {
+    await publish(rest);
+    const stop = new AbortController();
+    const visitor = ackInBurst(() => stop.abort());
+    await scanDeadLetters(queueOf(world), { ...visitor, signal: stop.signal });
+    expect((await remainingIds(rest.length)).sort()).toEqual(rest);
+  });
+
+  test('when new ones arrive, which keep their order behind the unacknowledged ones', async () => {
+    await publish(['a', 'b']);
+    const visitor = ackInBurst(() => publish(['c', 'd', 'e']));
+    await scanDeadLetters(queueOf(world), visitor);
+    expect(await remainingIds(5)).toEqual(['a', 'b', 'c', 'd', 'e']);
+  });
+});
