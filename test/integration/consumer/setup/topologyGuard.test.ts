@@ -32,6 +32,16 @@ const remove = async (...queues: string[]) => {
 const declared = async (options: Partial<ConsumerOptions> = {}) =>
   (await world.consume(options)).close();
 
+let skippedMs = 0;
+const realNow = performance.now.bind(performance);
+afterAll(() => jest.restoreAllMocks());
+
+/** Advances the monotonic clock: after a slow response, a publisher trusts for up to 5 s that a queue exists. */
+function expireQueueChecks(): void {
+  skippedMs += 5000;
+  jest.spyOn(performance, 'now').mockImplementation(() => realNow() + skippedMs);
+}
+
 describe('a running trigger', () => {
   test.each(['swarm.wait.00', 'swarm.return.work'])(
     'retries a task in time although %s was deleted after an earlier retry',
@@ -43,6 +53,7 @@ describe('a running trigger', () => {
       await send('a');
       await settled(2);
       await remove(queue);
+      expireQueueChecks();
       await send('b');
       expect((await settled(4)).at(-1)).toMatchObject({
         messageId: expect.any(String),
@@ -97,6 +108,7 @@ test('Dispatch declares a lower delay queue again that was deleted after an earl
   await dispatchAll(world.broker, [{ ...task, taskId: 'a' }]);
   await world.plain.take('work', 1);
   await remove('swarm.wait.01');
+  expireQueueChecks();
   expect(await dispatchAll(world.broker, [{ ...task, taskId: 'b' }])).toMatchObject([{ ok: true }]);
   await world.plain.take('work', 1);
 });
