@@ -84,7 +84,9 @@ test('a task that succeeds, one that fails for good and one that is canceled eac
   const name = { queueId: await queueId(), key: 'held' };
   await withRedisOf(world.redis)((redis) => cancelTask(redis, name));
   await receiver.waitFor(3);
-  host.runs.forEach((run) => run.end({ kind: 'succeeded' }));
+  // A success before the trigger has seen the cancellation would count as a late success, with its own callback.
+  const error = { name: 'Error', message: 'stopped' };
+  host.runs.forEach((run) => run.end({ kind: 'stopped', error }));
   // Duplicates of tasks that have ended.
   await send(requestOf('done'), requestOf('fails'));
   await settled(5);
