@@ -7,11 +7,11 @@ const senders = sendersIn(world);
 
 /** A quarter of the response timeout: a callback that waited for a hanging one would take longer. */
 const PROMPT_MS = 5000;
-const called = (task: string) =>
+const called = (task: string, timeoutMs = PROMPT_MS) =>
   until(
     `the callback of ${task}`,
     async () => (await senders.statusOf(task))?.state === 'called',
-    PROMPT_MS,
+    timeoutMs,
   );
 
 const inLetters = (index: number) =>
@@ -59,6 +59,7 @@ test('5,000 callbacks for a silent receiver do not hold back another receiver', 
   await world.consume({}, undefined, senders.allowing(silent, healthy));
   await senders.makeDue(5000, (index) => `${silent.url}/tasks/${index}`);
   await senders.dispatch('a', healthy.url);
-  await called('a');
+  // Indexing the backlog takes 100 round trips to Redis. The request count proves that no hanging request has timed out.
+  await called('a', 3 * PROMPT_MS);
   expect(silent.requests.length).toBeLessThanOrEqual(16);
 });
