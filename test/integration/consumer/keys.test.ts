@@ -1,4 +1,3 @@
-import { sleep } from '../../../src/core/retryWhileUnavailable';
 import { HEADER } from '../../../src/domain/names';
 import type { DeliveryItem } from '../../../src/domain/host';
 import { until } from '../../support/until';
@@ -78,6 +77,14 @@ test('several processes run the tasks of each key in their order and without pau
   const running = new Set<string>();
   const faults: string[] = [];
   let ended = 0;
+  const firstSentAt = Date.now() - 1000;
+  // Redis can order only the updates that have asked for the key, so each task runs until its successor has asked.
+  const untilNextIs = async (key: string, at: number) => {
+    const record = (await world.keys.tasks()).find((name) => name.endsWith(key)) ?? '';
+    const isNext = async () =>
+      Number((await world.keys.hash(record)).ahead_sent) === firstSentAt + at;
+    await until(`update ${at} of ${key} is next`, isNext);
+  };
   const host = () =>
     Object.assign(new TestHost(), {
       async start([item]: readonly DeliveryItem[]) {
@@ -86,22 +93,23 @@ test('several processes run the tasks of each key in their order and without pau
         if (running.has(key)) faults.push(`two tasks of ${key}`);
         running.add(key);
         began.get(key)?.push(at);
-        await sleep(20);
+        if (at < 9) await untilNextIs(key, at + 1);
         running.delete(key);
         ended += 1;
         return { kind: 'succeeded' } as const;
       },
     });
   for (let processes = 0; processes < 2; processes += 1) {
-    await world.consume({ prefetch: 4 }, host());
+    await world.consume({ prefetch: keys.length + 1 }, host());
   }
   const begun = performance.now();
   for (let at = 0; at < 10; at += 1) {
     for (const key of keys) {
       const body = { task_id: key, intent: 'answer', data: { at } };
-      const headers = { [HEADER.firstSeen]: new Date().toISOString() };
+      const headers = { [HEADER.firstSeen]: new Date(firstSentAt + at).toISOString() };
       await world.publishSigned('work', body, headers, `${key}-${at}`);
     }
+    if (at === 0) await until('each key runs', () => Promise.resolve(running.size === keys.length));
   }
   await until('all ended', () => Promise.resolve(ended === 100));
   expect(faults).toEqual([]);
