@@ -101,6 +101,8 @@ test('a group is kept while its join waits and runs, and its retention begins wh
   await begin();
   await parents.event('group_joined');
   await parents.host.started(2);
+  // The join can start before Fan Out has returned the group's ID to the parent.
+  await parents.settled(1);
   const [group = ''] = parents.groups;
   expect((await lifeOf(group)).least).toBeGreaterThan(80 * DAY);
   expect(await resultsOf(group)).toEqual(['of pg:documents/0', 'of pg:documents/1']);
@@ -112,6 +114,7 @@ test('a group is kept while its join waits and runs, and its retention begins wh
 test('the group of a dead-lettered join is kept as long as the dead letter, and a replay finds it', async () => {
   const found: unknown[] = [];
   const parents = await startKeptParents(PARENTS, async () => {
+    await parents.settled(1);
     found.push(await resultsOf(parents.groups[0] ?? ''));
     return found.length === 1 ? FAILED : SUCCEEDED;
   });

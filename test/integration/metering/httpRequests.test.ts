@@ -140,7 +140,7 @@ test('a wait beyond Max Wait fails the node with the time to snooze, although th
   const running = task.run(
     () => streamed({}, 429, { 'retry-after': '50' }),
     (request) => request(post(undefined, BODY, STREAMED)).catch(() => Promise.reject(new Error())),
-    { plan: { maxMs: 100 } },
+    { plan: { maxMs: 10_000 } },
   );
   await expect(running).rejects.toThrow(/HTTP 429, try again in \d+ s/);
 });

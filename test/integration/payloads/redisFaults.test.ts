@@ -81,7 +81,9 @@ test('tasks with large data run after Redis lost its data', async () => {
   await redisServer.restart();
   const { host, settled } = await world.consume({});
   await settled(2);
-  expect(host.runs.map(({ items }) => items[0]?.data)).toEqual(requests.map(({ data }) => data));
+  // Payloads are stored and loaded concurrently, so either task can start first.
+  const received = host.runs.map(({ items }) => items[0]?.data as { page: number });
+  expect(received.sort((a, b) => a.page - b.page)).toEqual(requests.map(({ data }) => data));
 });
 
 test('a task waits while Redis does not return its payload, and uses no attempt', async () => {
