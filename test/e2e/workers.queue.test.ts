@@ -97,6 +97,14 @@ const tasksOf = async (queue: string) => {
   return await Promise.all(own.map((key) => keys.hash(key)));
 };
 
+/** Waits until this many executions wait for a worker in n8n's own queue. */
+const untilEnqueued = (count: number) =>
+  until(
+    `${count} jobs wait`,
+    async () => (await bull.client.llen('bull:jobs:wait')) >= count,
+    60_000,
+  );
+
 /** Lets the executions end, and expects that each task ran once, without a failure or a crash. */
 async function endOnce(queue: string, ids: readonly string[]): Promise<void> {
   const { witness, plain } = world;
@@ -131,11 +139,13 @@ test('the main process is killed, and later restarted: executions continue in th
   const { n8n, plain } = world;
   const ids = await start('main', 2 * CONCURRENCY + 10);
   await world.witness.waitFor(() => begun(ids).length === 2 * CONCURRENCY, 120_000);
-  await plain.waitForUnacked('main', ids.length, 60_000);
+  await untilEnqueued(10);
   await n8n.kill('main');
   await delay(RUN_SECONDS * 1000);
   await n8n.restart('main');
   await plain.waitForUnacked('main', ids.length, 60_000);
+  // The ten tasks without a worker get new executions. A shutdown while n8n creates one fails it, which uses an attempt.
+  await untilEnqueued(20);
   const stopped = n8n.stopProcess('main');
   // Its triggers close at once. Then it waits for the executions until its time is over.
   await plain.waitForConsumers('main', 0, 60_000);
