@@ -1,0 +1,68 @@
+import { isoTime } from '../core/time';
+import { type Attempt, attemptsOf } from '../domain/task';
+import type { GroupReport } from '../groups/get';
+import type { TaskRecord } from '../redis/taskRecord';
+
+export interface HistoryEvent {
+  /** ISO time; absent where it is not known. */
+  readonly at?: string | undefined;
+  readonly event:
+    | 'dispatched'
+    /** A run began. Only the first and the last are known. */
+    | 'delivered'
+    /** A run failed and used up an attempt. */
+    | 'failed'
+    /** A retry was scheduled without using up an attempt: a snooze, or a crash of the process. */
+    | 'retry_scheduled'
+    | 'fanned_out'
+    | 'done'
+    | 'dead_lettered'
+    | 'canceled';
+  /** Number of the attempt that began. */
+  readonly attempt?: number | undefined;
+  readonly error?: string | undefined;
+  /** Id of the n8n execution, if it is known. */
+  readonly execution?: string | undefined;
+  /** When the next attempt is, or was, due. */
+  readonly due_at?: string | undefined;
+  readonly group?: GroupReport | undefined;
+  readonly reason?: string | undefined;
+}
+
+export function readHistory(record: TaskRecord, groups: readonly GroupReport[]): HistoryEvent[] {
+  const { state, sentAt, endedAt, history, reason, error, failedAttempts } = record;
+  const { firstSeenAt: first, lastStartedAt: last, retryId: retry } = record;
+  const tried = attemptsOf(history).map(eventOf);
+  if (last !== undefined) {
+    // If a retry is scheduled, the last entry is the end of the last run. Entries are not sorted by time, because the
+    // clocks of hosts differ.
+    const end = retry === undefined ? undefined : tried.at(-1);
+    const attempt = failedAttempts + (end?.event === 'failed' ? 0 : 1);
+    tried.splice(end ? -1 : tried.length, 0, { at: isoTime(last), event: 'delivered', attempt });
+  }
+  const events: HistoryEvent[] = [];
+  if (sentAt) events.push({ at: isoTime(sentAt), event: 'dispatched' });
+  events.push(...attemptsOf(record.historyBeforeReplay).map(eventOf));
+  if (first) events.push({ at: isoTime(first), event: 'delivered', attempt: 1 });
+  events.push(...tried, ...groups.map((group) => ({ event: 'fanned_out', group }) as const));
+  if (endedAt === undefined) return events;
+  const at = isoTime(endedAt);
+  if (state === 'done' || state === 'canceled') events.push({ at, event: state });
+  if (state === 'dead_lettered') events.push({ at, event: state, reason, error });
+  return events;
+}
+
+export function eventOf({
+  at,
+  error,
+  delay_ms: delay,
+  counts,
+  execution,
+  reason,
+  attempt,
+}: Attempt): HistoryEvent {
+  if (attempt !== undefined) return { at, event: 'delivered', attempt };
+  if (reason !== undefined) return { at, event: 'dead_lettered', reason, error, execution };
+  const due_at = delay === undefined ? undefined : isoTime(Date.parse(at) + delay);
+  return { at, event: counts === false ? 'retry_scheduled' : 'failed', error, execution, due_at };
+}
