@@ -1,0 +1,99 @@
+import { maskProse } from '../core/mask';
+import { replaceControls, shorten } from '../core/text';
+
+/* Readable names of tasks, for lists in which a generated ID would tell people nothing. */
+
+/** Longest title, in characters. */
+export const MAX_TITLE = 80;
+
+/** Fields that usually describe their object, best first, in lower case and without separators. */
+const TITLE_FIELDS =
+  'title subject name topic question query headline text chatinput message prompt task summary description content filename url'.split(
+    ' ',
+  );
+/** Fields whose value describes the transport, such as those of n8n's Webhook node. */
+const TRANSPORT_FIELD = /^(?:headers|webhookurl|executionmode|base64|swarm)$/;
+const SECRET_FIELD =
+  /^(?:pass|pwd|pin|otp|auth)$|(?:pass(?:word|wd|phrase)|secret|token|(?:api|access|secret|private|subscription)key|authorization|cookie|credential)$|(?:password|secret|apikey|cookie|credential)s$/;
+/** Limits the work for large data. */
+const MAX_VALUES = 200;
+/** Masking needs the end of a secret that begins within the title. */
+const MAX_MASKED = 1000;
+
+const plainName = (field: string): string => field.toLowerCase().replace(/[-_ ]/g, '');
+
+/** Whether the name of a field says that its value is a secret, such as `password` or `x-api-key`. */
+export const isSecretField = (field: string): boolean => SECRET_FIELD.test(plainName(field));
+
+/** Whether an ID contains a UUID or a hash, as the generated task IDs and keys do. */
+export const isGeneratedId = (id: string): boolean =>
+  /[0-9a-f]{24}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/i.test(id);
+
+/** Abbreviates the UUIDs and hashes in an ID, and keeps what surrounds them: `child-7e341e23…-4`. */
+export const shortId = (id: string): string =>
+  id.replace(/([0-9a-f]{8})(?:[0-9a-f]{16,}|(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})/gi, '$1…');
+
+/**
+ * A masked one-line title for the data of a task: a field such as `title` or `subject` on the highest level that has one,
+ * otherwise its first values. Undefined for data without readable values.
+ */
+export function titleOf(data: unknown): string | undefined {
+  const words: string[] = [];
+  let level: [field: string, value: unknown][] = [['', data]];
+  let left = MAX_VALUES;
+  while (level.length > 0) {
+    const next: typeof level = [];
+    const titles: string[] = [];
+    for (const [field, value] of level) {
+      if (SECRET_FIELD.test(field) || TRANSPORT_FIELD.test(field)) continue;
+      if (typeof value === 'object' && value !== null) {
+        const entries = Object.entries(Array.isArray(value) ? value.slice(0, 10) : value);
+        for (const [name, part] of entries.slice(0, left)) next.push([plainName(name), part]);
+        left = Math.max(0, left - entries.length);
+        continue;
+      }
+      const text = readableText(value);
+      if (text === '') continue;
+      words.push(text);
+      const rank = TITLE_FIELDS.indexOf(field);
+      if (rank >= 0) titles[rank] ??= text;
+    }
+    const title = titles.find(Boolean);
+    if (title !== undefined) return toLine(title);
+    level = next;
+  }
+  return words.length > 0 ? toLine(words.slice(0, 12).join(', ')) : undefined;
+}
+
+function readableText(value: unknown): string {
+  if (typeof value === 'number') return String(value);
+  if (typeof value !== 'string') return '';
+  const text = value.trim().slice(0, MAX_MASKED);
+  return isGeneratedId(text) && !/[\s/]/.test(text) ? '' : text;
+}
+
+const toLine = (text: string): string =>
+  shorten(replaceControls(maskProse(text.slice(0, MAX_MASKED)).replace(/\s+/g, ' ')), MAX_TITLE);
+
+export interface ReadableName {
+  readonly name: string;
+  /** The name quotes the task's input, so only users who may read input may see it or filter by it. */
+  readonly isFromInput: boolean;
+}
+
+/**
+ * What people know a task by: its title, else an ID that somebody chose, else its ref, else its abbreviated ID.
+ * Omit `title` for users who may not read input.
+ */
+export function readableName(task: {
+  readonly key: string;
+  readonly taskId?: string | null | undefined;
+  readonly ref?: string | null | undefined;
+  readonly title?: string | null | undefined;
+}): ReadableName {
+  const { key, taskId, ref, title } = task;
+  if (title) return { name: title, isFromInput: true };
+  const chosen = [taskId, key].find((id) => id && !isGeneratedId(id));
+  const location = ref && !ref.startsWith('claim:') ? toLine(ref) : undefined;
+  return { name: chosen ?? location ?? shortId(taskId ?? key), isFromInput: false };
+}

@@ -1,0 +1,31 @@
+import { readableName, titleOf } from '../../../src/domain/taskTitle';
+
+const UUID = '7e341e23-1111-4222-8333-444455556666';
+
+describe('the title of a task', () => {
+  test.each([
+    [{ id: 4, text: 'Dear shop', Subject: 'Refund' }, 'Refund'],
+    [{ user: { name: 'Ada' }, chat_input: ' Where is\n my parcel? ' }, 'Where is my parcel?'],
+    [{ headers: { name: 'curl' }, query: {}, body: { topic: 'Heat pumps' } }, 'Heat pumps'],
+    [{ id: UUID, country: 'Poland', year: 2030, title: '' }, 'Poland, 2030'],
+    [{ user: 'ada', Password: 'hunter2', credentials: { name: 'x' } }, 'ada'],
+    [{ text: 'use sk-abcDEF1234567890abcDEF now' }, 'use *** now'],
+    [{ text: 'word '.repeat(9999) }, `${'word '.repeat(15)}word…`],
+    [{ isUrgent: true, list: [] }, undefined],
+    [undefined, undefined],
+  ])('is its most descriptive field or its first values, without secrets (%#)', (data, title) => {
+    expect(titleOf(data)).toBe(title);
+  });
+});
+
+describe('the name of a task', () => {
+  test.each([
+    [{ key: UUID, taskId: 'doc-42', title: 'Refund' }, 'Refund', true],
+    [{ key: UUID, taskId: 'doc-42', ref: 'pg:docs/42' }, 'doc-42', false],
+    [{ key: 'order-7', taskId: UUID }, 'order-7', false],
+    [{ key: UUID, ref: 'https://a.test/x?token=abc123' }, 'https://a.test/x?token=***', false],
+    [{ key: UUID, taskId: `${UUID}.4`, ref: 'claim:abc' }, '7e341e23….4', false],
+  ])('of %j is %s', (task, name, isFromInput) => {
+    expect(readableName(task)).toEqual({ name, isFromInput });
+  });
+});
