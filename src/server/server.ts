@@ -12,7 +12,7 @@ import { ApiKeys } from './apiKeys';
 import { Intake, intakeSchema, warnOfSchemas } from './intake';
 import { intakeRoutes } from './intakeRoutes';
 import { LargeRequests } from './largeRequests';
-import type { DashboardSettings } from './dashboard/layout';
+import type { DashboardSettings } from './dashboard/dashboard';
 import { trustsEverybody } from './dashboard/proxies';
 import { type DashboardOptions, dashboardRoutes } from './dashboard/routes';
 import type { Passwords } from './dashboard/session';
@@ -27,8 +27,7 @@ export interface ServerOptions {
   readonly metrics?: ListenAddress | undefined;
   readonly prices?: ReadonlyMap<string, Price> | undefined;
   /** Without it there is no page. */
-  readonly page?:
-    (DashboardSettings & Pick<DashboardOptions, 'readOnly' | 'signIn' | 'logAct'>) | undefined;
+  readonly page?: (DashboardSettings & Pick<DashboardOptions, 'signIn'>) | undefined;
   /** With the API keys of the clients, and the passwords of the page. */
   readonly env: Readonly<Record<string, string | undefined>>;
   log(text: string): void;

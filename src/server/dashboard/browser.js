@@ -1,35 +1,126 @@
-/** Shows times in the zone of the reader, and refreshes the parts of the page that are marked as live. */
-const REFRESH_MS = 5000;
-/** While a replay or discard runs. */
-const PROGRESS_MS = 700;
+/* Enhances the server-rendered screens, which also work without it: local times, live updates, selection, Copy and search. */
 
-const showTimes = (root) => {
-  for (const time of root.querySelectorAll('time')) {
+const all = (selector, root = document) => [...root.querySelectorAll(selector)];
+
+const MINUTE = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' };
+const SECOND = { ...MINUTE, second: '2-digit' };
+const DAY = { ...SECOND, month: 'short', day: 'numeric' };
+const [asMinute, asSecond, asDay, asYear] = [MINUTE, SECOND, DAY, { ...DAY, year: 'numeric' }].map(
+  (options) => new Intl.DateTimeFormat('en', options).format,
+);
+
+function enhance(root) {
+  const now = new Date();
+  for (const time of all('time', root)) {
     const at = new Date(time.dateTime);
-    const isToday = at.toDateString() === new Date().toDateString();
-    time.title = at.toISOString();
-    time.textContent = isToday ? at.toLocaleTimeString() : at.toLocaleString();
+    const asDate = at.getFullYear() === now.getFullYear() ? asDay : asYear;
+    time.title = time.dateTime;
+    time.textContent = at.toDateString() === now.toDateString() ? asSecond(at) : asDate(at);
   }
-};
+  for (const label of all('[data-clock]', root))
+    label.textContent = asMinute(new Date(label.dataset.clock));
+  for (const control of all('[data-scripted]', root)) control.hidden = false;
+  showSelection(root);
+}
 
-/** What somebody reads or has selected stays as it is. */
-const isInUse = (part) =>
-  part.contains(document.activeElement) ||
-  (!getSelection().isCollapsed && getSelection().containsNode(part, true));
+// Selection
 
-const refresh = async () => {
-  const parts = [...document.querySelectorAll('[data-live]')];
-  if (document.hidden || parts.length === 0) return;
-  const answer = await fetch(location.href, { cache: 'no-cache' });
-  if (!answer.ok || answer.redirected) return;
-  const page = new DOMParser().parseFromString(await answer.text(), 'text/html');
-  showTimes(page);
-  for (const part of parts) {
-    const fresh = page.getElementById(part.id);
-    if (fresh && !isInUse(part) && fresh.innerHTML !== part.innerHTML) part.replaceWith(fresh);
+const ROW_BOX = 'input[name=task][type=checkbox]';
+
+function showSelection(root) {
+  const boxes = all(ROW_BOX, root);
+  const count = boxes.filter((box) => box.checked).length;
+  for (const label of all('[data-selected]', root)) label.textContent = `${count} selected`;
+  for (const box of all('[data-select-page]', root)) {
+    box.checked = count > 0 && count === boxes.length;
+    box.indeterminate = count > 0 && count < boxes.length;
   }
-};
+}
 
-showTimes(document);
-const isProgress = document.getElementById('progress') !== null;
-setInterval(() => refresh().catch(() => undefined), isProgress ? PROGRESS_MS : REFRESH_MS);
+document.addEventListener('change', ({ target }) => {
+  if (target.matches('[data-select-page]'))
+    for (const box of all(ROW_BOX)) box.checked = target.checked;
+  showSelection(document);
+  showHold();
+});
+
+// Live updates
+
+const TIMEOUT_MS = 60_000;
+let isPaused = false;
+
+/** Rows and text must not move while the reader is selecting them. */
+const isHeld = () =>
+  isPaused || !getSelection().isCollapsed || all(`${ROW_BOX}:checked`).length > 0;
+
+function showLive(label, tone) {
+  const button = document.getElementById('live');
+  if (!button) return;
+  button.querySelector('[data-label]').textContent = label;
+  button.querySelector('.dot').className = `dot ${tone}`;
+}
+
+const showHold = () => (isHeld() ? showLive('Updates paused', 'paused') : showLive('Live', 'done'));
+
+/** Keeps what the reader has typed, chosen and opened. */
+function mayUpdate(current, fresh) {
+  if (current.matches('details')) fresh.open = current.open;
+  return !current.matches('#notice, .field');
+}
+
+async function update() {
+  const response = await fetch(location.href, {
+    headers: { 'x-live-update': '1' },
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+  // The session has expired.
+  if (response.redirected) return location.reload();
+  if (!response.ok) throw new Error(`HTTP ${response.status}`);
+  const page = new DOMParser().parseFromString(await response.text(), 'text/html');
+  if (isHeld()) return;
+  enhance(page);
+  const focused = document.activeElement;
+  morphdom(document.body, page.body, {
+    getNodeKey: (node) => node.getAttribute?.('data-key') ?? node.getAttribute?.('id'),
+    onBeforeElUpdated: mayUpdate,
+  });
+  // Moving a row removes the focus from it.
+  if (focused !== document.activeElement) focused?.focus({ preventScroll: true });
+}
+
+async function keepUpdating() {
+  while (document.body.dataset.refresh) {
+    await new Promise((resolve) => setTimeout(resolve, Number(document.body.dataset.refresh)));
+    if (isHeld()) showHold();
+    else if (!document.hidden) await update().catch(() => showLive('Update failed', 'bad'));
+  }
+}
+
+// Buttons and keys
+
+async function copy(button) {
+  const code = button.closest('.card').querySelector('pre');
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    button.textContent = 'Copied';
+  } catch {
+    // Browsers offer the clipboard only over HTTPS and on localhost.
+    getSelection().selectAllChildren(code);
+  }
+}
+
+document.addEventListener('click', ({ target }) => {
+  if (target.matches('[data-copy]')) void copy(target);
+  if (!target.closest('#live')) return;
+  isPaused = !isPaused;
+  showHold();
+});
+
+document.addEventListener('keydown', (event) => {
+  if (event.key !== '/' || event.ctrlKey || event.metaKey || event.target.closest('.field')) return;
+  event.preventDefault();
+  document.getElementById('search')?.focus();
+});
+
+enhance(document);
+void keepUpdating();

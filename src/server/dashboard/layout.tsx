@@ -1,54 +1,5 @@
 import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
-import type { User } from './session';
-
-export interface DashboardSettings {
-  /** Shown on each page, such as `production`. */
-  readonly name: string;
-  /** Address of the n8n editor, without a slash at its end; empty: no links to executions. */
-  readonly editorUrl: string;
-}
-
-/** All links are relative and no address has a second segment, so that the page works below any path. */
-export const Layout: FC<
-  PropsWithChildren<{ title: string; settings: DashboardSettings; user?: User | undefined }>
-> = ({ title, settings, user, children }) => (
-  <html lang="en">
-    <head>
-      <meta charset="utf-8" />
-      <meta name="viewport" content="width=device-width, initial-scale=1" />
-      <title>{`${title} · Agent Swarm`}</title>
-      <link rel="stylesheet" href="style.css" />
-      <link rel="icon" href="data:," />
-      <script src="browser.js" defer />
-    </head>
-    <body>
-      <header>
-        <a href="./">Agent Swarm</a>
-        {settings.name && <strong class="badge">{settings.name}</strong>}
-        {user && <span>{user.mayAct ? user.name : `${user.name}, read-only`}</span>}
-        {user && !user.isFromProxy && (
-          <form method="post" action="logout">
-            <button>Log out</button>
-          </form>
-        )}
-        {user && (
-          <form action="task" role="search">
-            <label>
-              Task <input name="key" required placeholder="Key or ID" />
-            </label>
-            <button>Find</button>
-          </form>
-        )}
-      </header>
-      <main>
-        <h1>{title}</h1>
-        {children}
-      </main>
-    </body>
-  </html>
-);
-
 /** Refreshed by `browser.js` while somebody looks, so it must not contain form fields. */
 export const Live: FC<PropsWithChildren<{ id: string }>> = ({ id, children }) => (
   <div id={id} data-live>

@@ -3,7 +3,7 @@ import type { FC } from 'hono/jsx';
 import { formatUsage } from '../../costs/format';
 import type { CauseCount } from '../../deadLetters/browse';
 import { type QueueSnapshot, type RateLimitSnapshot, waitingIn } from '../../monitoring/snapshot';
-import { PriceListWarning } from './costs';
+import { PriceListWarning } from './costs/priceListWarning';
 import { selectionLink } from './deadLetters';
 import { Chart, counted, figure, Live, Table, Time } from './layout';
 import type { Status, Problem } from './watcher';

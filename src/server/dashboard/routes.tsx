@@ -1,24 +1,18 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-
 import { type Context, Hono } from 'hono';
 import { bodyLimit } from 'hono/body-limit';
 import { csrf } from 'hono/csrf';
 import { etag } from 'hono/etag';
-import { html } from 'hono/html';
 import { HTTPException } from 'hono/http-exception';
 import type { Child } from 'hono/jsx';
 import { secureHeaders } from 'hono/secure-headers';
 
 import { formatError, isAgentSwarmError, RejectedError, ValidationError } from '../../core/errors';
-import { truncate } from '../../core/text';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readAuditLog } from '../../deadLetters/auditLog';
 import { browse, browseForDisplay, browseWhole, copyDeadLetters } from '../../deadLetters/browse';
 import { formatDeadLetterJson } from '../../deadLetters/copy';
 import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
 import { cancelQueried } from '../../tasks/reportOutcome';
-import { withRedisOf } from '../../redis/client';
 import {
   currentQueues,
   deadQueueBehind,
@@ -28,7 +22,7 @@ import {
 } from '../../queues/queues';
 import { queryTask } from '../../tasks/getTask';
 import { type ActionKind, BulkActions, filterOf, type Selection } from './bulkActions';
-import { costPage } from './costs';
+import { costRoutes } from './costs/routes';
 import {
   ActionProgress,
   ConfirmAction,
@@ -39,12 +33,14 @@ import {
   shortened,
   MAX_DOWNLOAD,
 } from './deadLetters';
-import { Layout, type DashboardSettings } from './layout';
+import { SCRIPT, STYLE } from './assets';
+import { Dashboard, type DashboardSettings, type Env } from './dashboard';
+import { type Fields, positive, readForm, RELOAD } from './forms';
+import { loginRoutes } from './login';
 import { Overview } from './overview';
 import type { SignIn } from './proxies';
-import { type Passwords, type User, Sessions } from './session';
+import { type Passwords, Sessions } from './session';
 import { ChooseTask, findTasks, scopeOf, TaskPage } from './task';
-import { Watcher } from './watcher';
 
 export interface DashboardOptions extends DashboardSettings {
   readonly broker: BrokerSettings;
@@ -53,10 +49,6 @@ export interface DashboardOptions extends DashboardSettings {
   readonly signIn?: SignIn | undefined;
   /** Where the server listens, such as `127.0.0.1:8780`. Undefined when each start has another port. */
   readonly ownHost: string | undefined;
-  /** There are no routes that change anything. */
-  readonly readOnly: boolean;
-  /** Receives what people did. */
-  logAct(entry: object): void;
 }
 
 export interface DashboardRoutes {
@@ -66,18 +58,10 @@ export interface DashboardRoutes {
   close(): void;
 }
 
-interface Env {
-  Variables: { user: User };
-}
-
 /** Largest form, in bytes. Everybody who reaches the page can send one. */
 const MAX_FORM_BYTES = 64 * 1024;
 /** Acts on the page of the log. */
 const MAX_LOGGED = 200;
-
-// Read when the module is loaded: an upgrade of the package replaces its files while old code still runs.
-const STYLE = readFileSync(join(__dirname, 'style.css'), 'utf8');
-const SCRIPT = readFileSync(join(__dirname, 'browser.js'), 'utf8');
 
 const LOOPBACK = ['localhost', '127.0.0.1', '[::1]'];
 
@@ -90,19 +74,17 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     ownHost,
     options.signIn,
   );
-  const watcher = new Watcher(broker, redis);
-  const withRedis = withRedisOf(redis);
+  const dashboard = new Dashboard(options, broker, redis);
+  const { watcher, withRedis, onlyIfAllowed } = dashboard;
   const actions = new BulkActions(withRedis, options.logAct);
   const app = new Hono<Env>();
 
   const page = (context: Context<Env>, title: string, content: Child) =>
-    context.html(
-      html`<!doctype html>${(
-          <Layout title={title} settings={options} user={context.get('user')}>
-            {content}
-          </Layout>
-        )}`,
-    );
+    dashboard.render(context, {
+      title,
+      content,
+      refreshMs: context.req.method === 'GET' ? 2000 : undefined,
+    });
   const mayAct = (context: Context<Env>) => !readOnly && context.get('user').mayAct;
 
   app.use(
@@ -145,49 +127,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     return await next();
   });
 
-  app.get('/login', (context) => {
-    const token = context.req.query('token');
-    return page(
-      context,
-      'Log in',
-      <form method="post" action="login">
-        <p>
-          <label>
-            Your name <input name="name" required autocomplete="username" />
-          </label>
-        </p>
-        {sessions.needsLink || (sessions.hasLink && token !== undefined) ? (
-          <input type="hidden" name="secret" value={token ?? ''} />
-        ) : (
-          <p>
-            <label>
-              Password{' '}
-              <input name="secret" type="password" required autocomplete="current-password" />
-            </label>
-          </p>
-        )}
-        <button>Open</button>
-      </form>,
-    );
-  });
-
-  app.post('/login', async (context) => {
-    const { name = '', secret = '' } = await readForm(context);
-    const login = await sessions.login(context, name, secret);
-    if (login === 'open') return context.redirect('./', 303);
-    context.status(403);
-    const hints = [
-      login === 'wait' && 'Too many passwords were wrong. Wait a minute.',
-      login === 'wrong' && !sessions.needsLink && 'The password is wrong.',
-      login === 'wrong' && sessions.hasLink && LINK_ENDS,
-    ];
-    return page(context, 'Not logged in', <p>{hints.filter(Boolean).join(' ')}</p>);
-  });
-
-  app.post('/logout', (context) => {
-    sessions.logout(context);
-    return context.redirect('login', 303);
-  });
+  loginRoutes(app, dashboard, sessions);
 
   app.use(async (context, next) => {
     // Links are relative, so they would lead nowhere from there.
@@ -224,7 +164,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
       'Open the page of its environment.',
     );
   };
-  const selectionOf = (given: Record<string, string>): Selection => {
+  const selectionOf = (given: Fields): Selection => {
     const { queue = '', cause, text, id, key } = given;
     return { queue, cause, text, id, key: id && key };
   };
@@ -279,11 +219,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     return page(context, `Task ${name}`, <TaskPage {...props} />);
   });
 
-  app.get('/costs', async (context) => {
-    const query = context.req.query();
-    const { title, content } = await withRedis((client) => costPage(client, query, broker.vhost));
-    return page(context, title, content);
-  });
+  costRoutes(app, dashboard);
 
   app.get('/progress', async (context) => {
     const action = actions.get(context.req.query('act') ?? '');
@@ -368,36 +304,8 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
   return { app, login: sessions.linkToken, close: () => actions.stopAll() };
 }
 
-const LINK_ENDS =
-  'The link in the terminal works once, within an hour. Start the server again for a new one.';
-
 const FOREIGN =
   'The form did not come from this page, or a proxy changes the Host header. Nothing was changed. Let the proxy pass the header on: in nginx with "proxy_set_header Host $http_host;", in Apache with "ProxyPreserveHost On".';
 
-const RELOAD = 'Load the page and send it again.';
-
-/** @throws ValidationError when the body is damaged or contains a file */
-async function readForm({ req }: Context): Promise<Record<string, string>> {
-  const fields = await req.parseBody().catch(() => {
-    throw new ValidationError('Form', 'cannot be read', RELOAD);
-  });
-  for (const [name, value] of Object.entries(fields)) {
-    if (typeof value !== 'string') throw new ValidationError(name, 'is a file', RELOAD);
-  }
-  return fields as Record<string, string>;
-}
-
-/** @throws ValidationError for anything else, because no number must not mean all */
-function positive(field: string, text = ''): number {
-  const value = Number(text);
-  if (value > 0 && Number.isFinite(value)) return value;
-  throw new ValidationError(field, `is "${truncate(text, 80)}", not a number above 0`, RELOAD);
-}
-
 const actionKind = (given: string | undefined): ActionKind =>
   given === 'discard' ? given : 'replay';
-
-async function onlyIfAllowed(context: Context<Env>, next: () => Promise<void>) {
-  if (context.get('user').mayAct) return await next();
-  return context.text('You may only read.\n', 403);
-}

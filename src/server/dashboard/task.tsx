@@ -24,7 +24,7 @@ import {
 } from '../../tasks/getTask';
 import { WAITS } from '../../tasks/waits';
 import { formatProgress } from '../../tasks/taskProgress';
-import { PriceListWarning } from './costs';
+import { PriceListWarning } from './costs/priceListWarning';
 import { actionLinks, selectionLink } from './deadLetters';
 import { Table, Time } from './layout';
 

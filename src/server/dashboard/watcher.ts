@@ -37,6 +37,8 @@ export interface Status {
   /** By the id of the queue. */
   readonly deadLetters: ReadonlyMap<string, DeadLetters | undefined>;
   readonly rateLimitHours: ReadonlyMap<string, RateLimitHour>;
+  readonly deadLetterCount?: number;
+  readonly runningSwarms?: number;
 }
 
 type QueueHour = Awaited<ReturnType<typeof readQueueMinutes>>;
@@ -92,6 +94,14 @@ export class Watcher {
       this.freshUntil = now + Math.max(REFRESH_MS, REFRESH_SHARE * (now - startedAt));
     });
     return await this.refreshing;
+  }
+
+  async recent(): Promise<Status | undefined> {
+    return await this.status();
+  }
+
+  invalidate(): void {
+    this.freshUntil = 0;
   }
 
   private async refresh(): Promise<Status> {

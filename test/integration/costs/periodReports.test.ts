@@ -10,7 +10,7 @@ import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
-import { costPage } from '../../../src/server/dashboard/costs';
+import { costPage } from '../../../src/server/dashboard/costs/screen';
 import { redisOf, runCli } from '../../support/cli';
 import { askBudget, payFor } from '../../support/costs';
 import { engineWorld } from '../../support/engineProcess';

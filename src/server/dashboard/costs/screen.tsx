@@ -1,17 +1,18 @@
 import type { Child } from 'hono/jsx';
 
-import { formatCost, formatDollars, formatUsage, priceListWarning } from '../../costs/format';
-import { readDay } from '../../costs/dateRange';
-import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../costs/history';
-import { addDays, addMonths, dayIn, monthOf } from '../../costs/periods';
-import { readCostRange } from '../../costs/rangeReport';
-import { type Breakdown, type BudgetUse, readBudgets, readCosts } from '../../costs/report';
-import { readCurrentBudgets, readTimeZones } from '../../costs/today';
-import type { UsageReport } from '../../domain/usage';
-import { BUDGET_SHARE } from '../../monitoring/snapshot';
-import type { RedisClient } from '../../redis/client';
-import { selectionLink } from './deadLetters';
-import { figure, Live, Table } from './layout';
+import { formatCost, formatDollars, formatUsage } from '../../../costs/format';
+import { readDay } from '../../../costs/dateRange';
+import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../../costs/history';
+import { addDays, addMonths, dayIn, monthOf } from '../../../costs/periods';
+import { readCostRange } from '../../../costs/rangeReport';
+import { type Breakdown, type BudgetUse, readBudgets, readCosts } from '../../../costs/report';
+import { readCurrentBudgets, readTimeZones } from '../../../costs/today';
+import type { UsageReport } from '../../../domain/usage';
+import { BUDGET_SHARE } from '../../../monitoring/snapshot';
+import type { RedisClient } from '../../../redis/client';
+import { link } from '../ui/links';
+import { PriceListWarning } from './priceListWarning';
+import { figure, Live, Table } from '../layout';
 
 /** Rows of each table. */
 const MAX_ROWS = 20;
@@ -70,7 +71,7 @@ async function dayPage(
         title="Task"
         rows={report.tasks.slice(0, MAX_ROWS)}
         name={({ queue, key, ...task }) =>
-          task.vhost === vhost ? <a href={selectionLink('task', { queue, key })}>{key}</a> : key
+          task.vhost === vhost ? <a href={link('task', { queue, key })}>{key}</a> : key
         }
       />
     </Live>
@@ -134,12 +135,6 @@ function Total(props: {
       {timeZones.length > 1 && <p>Each request counts on its date in its workflow's time zone.</p>}
     </>
   );
-}
-
-/** As `priceListWarning`. */
-export function PriceListWarning({ usage, day }: { usage: UsageReport | undefined; day?: string }) {
-  const [warning] = priceListWarning(usage, day);
-  return warning ? <p class="bad">{warning}</p> : null;
 }
 
 /** @param budgets one more than is shown, if there are more */

@@ -1,0 +1,124 @@
+import type { Context, Hono, MiddlewareHandler } from 'hono';
+import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
+import { html } from 'hono/html';
+
+import { RejectedError } from '../../core/errors';
+import { shorten } from '../../core/text';
+import { type Act, logAct } from '../../deadLetters/auditLog';
+import type { BrokerSettings, RedisSettings } from '../../domain/settings';
+import { currentQueues, type RegisteredQueue, registeredQueues } from '../../queues/queues';
+import { type WithRedis, withRedisOf } from '../../redis/client';
+import { BareFrame, Frame, type Notice, type Screen } from './frame';
+import type { User } from './session';
+import { type View, ViewContext } from './ui/view';
+import { Watcher } from './watcher';
+
+export interface DashboardSettings {
+  /** Shown on each screen, such as `production`. */
+  readonly name: string;
+  /** The URL of the n8n editor without a trailing slash. When it is empty, executions are not linked. */
+  readonly editorUrl: string;
+  /** Disables every route that changes something. */
+  readonly readOnly: boolean;
+  /** Receives each entry of the audit log. */
+  logAct(entry: object): void;
+}
+
+export interface Env {
+  Variables: { user: User };
+}
+
+export type App = Hono<Env>;
+
+const NOTICE_COOKIE = 'agent_swarm_notice';
+/** In characters. Percent-encoded, it still fits the 4 KB of a cookie. */
+const MAX_NOTICE = 440;
+
+/** What the routes of all screens share. */
+export class Dashboard {
+  readonly withRedis: WithRedis;
+  readonly watcher: Watcher;
+
+  constructor(
+    private readonly settings: DashboardSettings,
+    readonly broker: BrokerSettings,
+    private readonly redis: RedisSettings,
+  ) {
+    this.withRedis = withRedisOf(redis);
+    this.watcher = new Watcher(broker, redis);
+  }
+
+  /** Guards every action, and the screen that confirms it. */
+  readonly onlyIfAllowed: MiddlewareHandler<Env> = async (context, next) => {
+    if (this.settings.readOnly) return await context.notFound();
+    if (!context.get('user').mayAct) return context.text('Your login is read-only.\n', 403);
+    return await next();
+  };
+
+  viewOf(context: Context<Env>): View {
+    const { readOnly, editorUrl } = this.settings;
+    const { mayAct } = context.get('user');
+    const { pathname, search } = new URL(context.req.url);
+    const here = (pathname.slice(1) || './') + search;
+    return { mayAct: mayAct && !readOnly, mayReadInput: mayAct, here, editorUrl };
+  }
+
+  async render(context: Context<Env>, screen: Screen): Promise<Response> {
+    const { name } = this.settings;
+    const user = context.get('user') as User | undefined;
+    const document = user ? (
+      <ViewContext.Provider value={this.viewOf(context)}>
+        <Frame
+          screen={screen}
+          name={name}
+          user={user}
+          status={await this.watcher.recent()}
+          notice={takeNotice(context)}
+        />
+      </ViewContext.Provider>
+    ) : (
+      <BareFrame screen={screen} name={name} />
+    );
+    return await context.html(html`<!doctype html>${document}`);
+  }
+
+  /** Ends an action: the next screen shows the notice, and a status that was read after the action. */
+  redirect(context: Context<Env>, to: string, { text, isWarning }: Notice): Response {
+    this.watcher.invalidate();
+    const value = (isWarning ? '!' : '.') + shorten(text, MAX_NOTICE);
+    setCookie(context, NOTICE_COOKIE, value, { httpOnly: true, sameSite: 'Strict', maxAge: 60 });
+    return context.redirect(to, 303);
+  }
+
+  /** Call it before the action, so that nothing happens that is not in the audit log. */
+  async audit(entry: Act): Promise<void> {
+    await this.withRedis((redis) => logAct(redis, entry));
+    this.settings.logAct(entry);
+  }
+
+  /** The queues of this environment, by name. */
+  async queues(): Promise<RegisteredQueue[]> {
+    return currentQueues(await this.withRedis(registeredQueues))
+      .filter(({ vhost }) => vhost === this.broker.vhost)
+      .sort((one, other) => one.queue.localeCompare(other.queue));
+  }
+
+  /** @throws RejectedError for an unknown queue, such as that of another environment in the same virtual host */
+  async queue(name: string): Promise<RegisteredQueue> {
+    const found = (await this.queues()).find(({ queue }) => queue === name);
+    if (found) return found;
+    throw new RejectedError(
+      'not_found',
+      `No Agent Swarm Trigger with the Key Prefix "${this.redis.prefix}" has consumed "${name}".`,
+      'Open the dashboard of its environment.',
+    );
+  }
+}
+
+function takeNotice(context: Context<Env>): Notice | undefined {
+  const value = getCookie(context, NOTICE_COOKIE);
+  // The live update of another tab must not consume the notice.
+  if (!value || context.req.header('x-live-update')) return undefined;
+  deleteCookie(context, NOTICE_COOKIE);
+  return { text: value.slice(1), isWarning: value.startsWith('!') };
+}

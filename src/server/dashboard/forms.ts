@@ -1,0 +1,63 @@
+import type { Context } from 'hono';
+
+import { ValidationError } from '../../core/errors';
+import { truncate } from '../../core/text';
+
+export type Fields = Readonly<Partial<Record<string, string>>>;
+
+export const RELOAD = 'Reload the page and try again.';
+
+/**
+ * Reads every value of each field.
+ *
+ * @throws ValidationError when the body is malformed or contains a file
+ */
+export async function readFormValues({ req }: Context): Promise<URLSearchParams> {
+  const fields = await req.parseBody({ all: true }).catch(() => {
+    throw new ValidationError('Form', 'cannot be read', RELOAD);
+  });
+  const values = new URLSearchParams();
+  for (const [name, given] of Object.entries(fields)) {
+    for (const value of [given].flat()) {
+      if (typeof value !== 'string') throw new ValidationError(name, 'is a file', RELOAD);
+      values.append(name, value);
+    }
+  }
+  return values;
+}
+
+/** Reads the last value of each field, so that a submit button overrides a hidden field. */
+export const readForm = async (context: Context): Promise<Fields> =>
+  Object.fromEntries(await readFormValues(context));
+
+/** @throws ValidationError for anything but a positive number, because a missing limit must not mean "all" */
+export function positive(field: string, text = ''): number {
+  const value = Number(text);
+  if (value > 0 && Number.isFinite(value)) return value;
+  throw new ValidationError(field, `is "${truncate(text, 80)}", not a number above 0`, RELOAD);
+}
+
+export function positiveInteger(field: string, text?: string): number {
+  const value = positive(field, text);
+  if (Number.isSafeInteger(value)) return value;
+  throw new ValidationError(field, 'is not a whole number', RELOAD);
+}
+
+/** @throws ValidationError when the text is none of the choices */
+export function oneOf<Choice extends string>(
+  field: string,
+  text: string | undefined,
+  choices: readonly Choice[],
+): Choice {
+  const choice = choices.find((one) => one === text);
+  if (choice !== undefined) return choice;
+  throw new ValidationError(
+    field,
+    `is "${truncate(text ?? '', 80)}", not one of ${choices.join(', ')}`,
+    RELOAD,
+  );
+}
+
+/** The screen to which a form returns. Anything but a URL of this dashboard leads to the fallback. */
+export const backOf = ({ back = '' }: Fields, fallback = './'): string =>
+  /^(?:\.\/|[a-z-]+)(?:\?[!-~]*)?$/.test(back) ? back : fallback;

@@ -1,0 +1,65 @@
+import type { FC } from 'hono/jsx';
+
+import type { App, Dashboard } from './dashboard';
+import { readForm } from './forms';
+import type { Sessions } from './session';
+
+const LINK_EXPIRES =
+  'The link in the terminal works once, within an hour. Restart the server for a new one.';
+
+export function loginRoutes(app: App, dashboard: Dashboard, sessions: Sessions): void {
+  app.get('/login', (context) => {
+    const given = context.req.query('token');
+    const token = sessions.needsLink ? (given ?? '') : sessions.hasLink ? given : undefined;
+    return dashboard.render(context, { title: 'Log in', content: <LoginForm token={token} /> });
+  });
+
+  app.post('/login', async (context) => {
+    const { name = '', secret = '' } = await readForm(context);
+    const login = await sessions.login(context, name, secret);
+    if (login === 'open') return context.redirect('./', 303);
+    context.status(403);
+    const hints = [
+      login === 'wait' && 'Too many passwords were wrong. Wait a minute.',
+      login === 'wrong' && !sessions.needsLink && 'The password is wrong.',
+      login === 'wrong' && sessions.hasLink && LINK_EXPIRES,
+    ];
+    const content = (
+      <>
+        <p class="ink bad">{hints.filter(Boolean).join(' ')}</p>
+        {!sessions.needsLink && <LoginForm name={name} />}
+      </>
+    );
+    return await dashboard.render(context, { title: 'Not logged in', content });
+  });
+
+  app.post('/logout', (context) => {
+    sessions.logout(context);
+    return context.redirect('login', 303);
+  });
+}
+
+/** Asks for the password unless the login link has a token. */
+const LoginForm: FC<{ token?: string | undefined; name?: string }> = ({ token, name }) => (
+  <form class="stack" method="post" action="login">
+    <label class="labeled">
+      Your name
+      <span class="field">
+        <input name="name" value={name} required autocomplete="username" />
+      </span>
+    </label>
+    {token === undefined ? (
+      <label class="labeled">
+        Password
+        <span class="field">
+          <input name="secret" type="password" required autocomplete="current-password" />
+        </span>
+      </label>
+    ) : (
+      <input type="hidden" name="secret" value={token} />
+    )}
+    <p>
+      <button class="button primary">Open dashboard</button>
+    </p>
+  </form>
+);

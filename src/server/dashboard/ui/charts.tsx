@@ -1,0 +1,204 @@
+import type { Child, FC, PropsWithChildren } from 'hono/jsx';
+
+import { compact, percent, sum } from './format';
+import type { Tone } from './state';
+
+/*
+ * The CSP forbids inline styles, so every size that depends on data is an SVG attribute. x is in percent and y in pixels,
+ * so that text keeps its size at any width.
+ */
+
+export interface Part {
+  readonly tone: Tone;
+  readonly value: number;
+}
+
+/** A horizontal bar of parts. @param mark a notch at this share, from 0 to 1 */
+export const Meter: FC<{ parts: readonly Part[]; total?: number; mark?: number }> = ({
+  parts,
+  total = 0,
+  mark,
+}) => {
+  const shown = parts.filter(({ value }) => value > 0);
+  const values = shown.map(({ value }) => value);
+  const whole = Math.max(total, sum(values));
+  const starts = values.map((_, at) => sum(values.slice(0, at)) / whole);
+  return (
+    <svg class="meter" aria-hidden="true">
+      {shown.map(({ tone, value }, at) => (
+        <rect
+          class={`bar ${tone}`}
+          x={percent(starts[at] ?? 0)}
+          width={percent(value / whole)}
+          height="100%"
+        />
+      ))}
+      {starts
+        .slice(1)
+        .concat(mark ?? [])
+        .map((x) => (
+          <line class="notch" x1={percent(x)} x2={percent(x)} y2="100%" />
+        ))}
+    </svg>
+  );
+};
+
+export const Legend: FC<{
+  entries: readonly { tone: Tone; label: Child }[];
+  place?: 'end' | 'inset';
+}> = ({ entries, place = '' }) => (
+  <ul class={`legend ${place}`}>
+    {entries.map(({ tone, label }) => (
+      <li>
+        <span class={`dot ${tone}`} />
+        {label}
+      </li>
+    ))}
+  </ul>
+);
+
+export interface Scale {
+  readonly height: number;
+  readonly ticks: readonly number[];
+  y(value: number): number;
+}
+
+/** A value axis from 0, with at most four round steps. @param minStep 1 for counts */
+export function scaleFor(max: number, height: number, minStep = 1): Scale {
+  const rough = Math.max(max / 4, minStep);
+  const power = 10 ** Math.floor(Math.log10(rough));
+  const step = power * ([1, 2, 5].find((factor) => factor * power >= rough) ?? 10);
+  const steps = Math.max(1, Math.ceil(max / step));
+  return {
+    height,
+    ticks: Array.from({ length: steps + 1 }, (_, at) => at * step),
+    y: (value) => +(height - (value / (steps * step)) * height).toFixed(1),
+  };
+}
+
+export interface AxisLabel {
+  /** From 0 to 1. */
+  readonly x: number;
+  readonly text: string;
+  /** ISO time. `browser.js` replaces the text with its hour and minute in the reader's time zone. */
+  readonly time?: string;
+  /** Hidden on narrow screens. */
+  readonly isMinor?: boolean;
+}
+
+interface PlotProps {
+  /** What the chart shows, for screen readers. */
+  readonly description: string;
+  readonly scale: Scale;
+  readonly labels: readonly AxisLabel[];
+  readonly format?: (value: number) => string;
+}
+
+/** The axes of a chart. The children draw the data. */
+export const Plot: FC<PropsWithChildren<PlotProps>> = ({
+  description,
+  scale,
+  labels,
+  format = compact,
+  children,
+}) => (
+  <figure class="chart">
+    <svg height={scale.height} role="img" aria-label={description}>
+      {scale.ticks.map((tick) => (
+        <>
+          <line
+            class={tick === 0 ? 'axis' : 'grid'}
+            x2="100%"
+            y1={scale.y(tick)}
+            y2={scale.y(tick)}
+          />
+          <text x="-10" y={scale.y(tick) + 4} text-anchor="end">
+            {format(tick)}
+          </text>
+        </>
+      ))}
+      {children}
+      {labels.map(({ x, text, time, isMinor }) => (
+        <text
+          x={percent(x)}
+          y={scale.height + 19}
+          text-anchor="middle"
+          class={isMinor ? 'minor' : undefined}
+          data-clock={time}
+        >
+          {text}
+        </text>
+      ))}
+    </svg>
+  </figure>
+);
+
+/** The share of its slot that a column fills. */
+const COLUMN_WIDTH = 0.68;
+
+/** Stacked columns, evenly spread over the plot. A title is the tooltip of its column. */
+export const Columns: FC<{
+  scale: Scale;
+  columns: readonly { title: string; parts: readonly Part[] }[];
+}> = ({ scale, columns }) => (
+  <>
+    {columns.map(({ title, parts }, at) => {
+      const shown = parts.filter(({ value }) => value > 0);
+      const x = percent((at + (1 - COLUMN_WIDTH) / 2) / columns.length);
+      let top = 0;
+      const bars = shown.map(({ tone, value }) => {
+        top += value;
+        const height = Math.max(1, scale.height - scale.y(value)).toFixed(1);
+        return (
+          <rect
+            class={`bar ${tone}`}
+            x={x}
+            width={percent(COLUMN_WIDTH / columns.length)}
+            y={scale.y(top)}
+            height={height}
+            rx="1"
+          />
+        );
+      });
+      return (
+        bars.length > 0 && (
+          <g>
+            <title>{title}</title>
+            {bars}
+          </g>
+        )
+      );
+    })}
+  </>
+);
+
+/** A line with the area below it, over the whole width. */
+export const Area: FC<{ scale: Scale; values: readonly number[]; tone: Tone }> = ({
+  scale,
+  values,
+  tone,
+}) => {
+  const last = Math.max(1, values.length - 1);
+  const points = values.map((value, at) => `${at},${scale.y(value)}`).join(' ');
+  return (
+    <svg
+      class={tone}
+      viewBox={`0 0 ${last} ${scale.height}`}
+      preserveAspectRatio="none"
+      overflow="visible"
+    >
+      <polygon class="area" points={`0,${scale.height} ${points} ${last},${scale.height}`} />
+      <polyline class="curve" points={points} />
+    </svg>
+  );
+};
+
+export const Sparkline: FC<{ values: readonly number[] }> = ({ values }) => (
+  <svg class="spark" aria-hidden="true" overflow="visible">
+    <Area
+      scale={scaleFor(Math.max(0, ...values), 22)}
+      values={values}
+      tone={sum(values) > 0 ? 'done' : 'queued'}
+    />
+  </svg>
+);

@@ -1,0 +1,35 @@
+const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
+
+/** A dash when the value is unknown: unknown is never shown as 0. */
+export const figure = (value: number | undefined): string =>
+  value === undefined ? '–' : whole.format(value);
+
+/** Such as "742k" and "1.2M". */
+export const compact = (value: number): string => short.format(value).replace('K', 'k');
+
+/** Such as "1 task" and "2 tasks". */
+export const counted = (count: number, noun: string, plural = `${noun}s`): string =>
+  `${figure(count)} ${count === 1 ? noun : plural}`;
+
+export const sum = (values: readonly number[] = []): number =>
+  values.reduce((total, value) => total + value, 0);
+
+/** Such as "340ms", "34s", "1m 08s", "9h 27m" and "2d 03h". */
+export function duration(ms: number | undefined): string {
+  if (ms === undefined) return '–';
+  if (Math.round(ms) < 1000) return `${Math.max(0, Math.round(ms))}ms`;
+  const seconds = Math.round(ms / 1000);
+  const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
+  const pad = (value: number) => String(value).padStart(2, '0');
+  if (minutes === 0) return `${seconds}s`;
+  if (hours === 0) return `${minutes}m ${pad(seconds % 60)}s`;
+  if (hours < 24) return `${hours}h ${pad(minutes % 60)}m`;
+  return `${Math.floor(hours / 24)}d ${pad(hours % 24)}h`;
+}
+
+/** A share from 0 to 1 as an SVG length. */
+export const percent = (share: number): string => `${+(share * 100).toFixed(2)}%`;
+
+/** Ends a text from elsewhere, such as an error message, with a period. */
+export const sentence = (text: string): string => (/[.!?…]$/.test(text) ? text : `${text}.`);
