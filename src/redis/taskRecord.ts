@@ -107,6 +107,8 @@ const FIELDS = {
   },
   /** Start of the last attempt, unless it was the first. */
   lastStartedAt: number('last_started'),
+  /** When the last execution began. It belongs to an earlier attempt if it is before `lastStartedAt`. */
+  beganAt: number('began'),
   /** Fences of attempts whose execution may succeed without having completed the task; space-separated. */
   incompleteFences: text('not_done'),
   /** `<fence> <ms since 1970> <JSON>`: what the attempt with this fence reported last. */
@@ -129,9 +131,10 @@ const FIELDS = {
   hasWaited: flag('waited'),
   deadLetterId: text('dead_id'),
   reason: text('reason'),
-  /** The failure context as JSON, and its message. */
+  /** The failure context as JSON, with its message and node. */
   failure: text('failure'),
   error: text('error'),
+  errorNode: text('error_node'),
 
   // The next task with the same key, which waits for this one to end
   nextMessage: text('ahead'),

@@ -1,14 +1,15 @@
 import { isoTime } from '../core/time';
-import { type Attempt, attemptsOf } from '../domain/task';
+import type { Attempt } from '../domain/task';
 import type { GroupReport } from '../groups/get';
 import type { TaskRecord } from '../redis/taskRecord';
+import { currentSeries, replayedSeries, type Series } from './historyEntries';
 
 export interface HistoryEvent {
   /** ISO time; absent where it is not known. */
   readonly at?: string | undefined;
   readonly event:
     | 'dispatched'
-    /** A run began. Only the first and the last are known. */
+    /** A run began. Versions up to 1.1 recorded only the first and the last. */
     | 'delivered'
     /** A run failed and used up an attempt. */
     | 'failed'
@@ -30,10 +31,11 @@ export interface HistoryEvent {
 }
 
 export function readHistory(record: TaskRecord, groups: readonly GroupReport[]): HistoryEvent[] {
-  const { state, sentAt, endedAt, history, reason, error, failedAttempts } = record;
-  const { firstSeenAt: first, lastStartedAt: last, retryId: retry } = record;
-  const tried = attemptsOf(history).map(eventOf);
-  if (last !== undefined) {
+  const { state, sentAt, endedAt, reason, error, failedAttempts } = record;
+  const { lastStartedAt: last, retryId: retry } = record;
+  const series = currentSeries(record);
+  const tried = eventsOf(series);
+  if (last !== undefined && !series.entries.some(({ run }) => run?.[0] === last)) {
     // If a retry is scheduled, the last entry is the end of the last run. Entries are not sorted by time, because the
     // clocks of hosts differ.
     const end = retry === undefined ? undefined : tried.at(-1);
@@ -42,13 +44,28 @@ export function readHistory(record: TaskRecord, groups: readonly GroupReport[]):
   }
   const events: HistoryEvent[] = [];
   if (sentAt) events.push({ at: isoTime(sentAt), event: 'dispatched' });
-  events.push(...attemptsOf(record.historyBeforeReplay).map(eventOf));
-  if (first) events.push({ at: isoTime(first), event: 'delivered', attempt: 1 });
+  events.push(...replayedSeries(record).flatMap(eventsOf));
   events.push(...tried, ...groups.map((group) => ({ event: 'fanned_out', group }) as const));
   if (endedAt === undefined) return events;
   const at = isoTime(endedAt);
   if (state === 'done' || state === 'canceled') events.push({ at, event: state });
   if (state === 'dead_lettered') events.push({ at, event: state, reason, error });
+  return events;
+}
+
+function eventsOf({ firstSeenAt, entries }: Series): HistoryEvent[] {
+  const events: HistoryEvent[] = [];
+  const starts = new Set<number>();
+  const begin = (at: number | undefined, attempt: number | undefined) => {
+    if (!at || starts.has(at)) return;
+    starts.add(at);
+    events.push({ at: isoTime(at), event: 'delivered', attempt });
+  };
+  begin(firstSeenAt, 1);
+  for (const entry of entries) {
+    begin(entry.run?.[0], entry.number);
+    events.push(eventOf(entry));
+  }
   return events;
 }
 
@@ -59,9 +76,7 @@ export function eventOf({
   counts,
   execution,
   reason,
-  attempt,
 }: Attempt): HistoryEvent {
-  if (attempt !== undefined) return { at, event: 'delivered', attempt };
   if (reason !== undefined) return { at, event: 'dead_lettered', reason, error, execution };
   const due_at = delay === undefined ? undefined : isoTime(Date.parse(at) + delay);
   return { at, event: counts === false ? 'retry_scheduled' : 'failed', error, execution, due_at };

@@ -7,7 +7,6 @@ import { HEADER, MAX_FAILURE_BYTES } from '../../domain/names';
 import { currentTime } from '../../core/time';
 import { shorten } from '../../core/text';
 import {
-  type Attempt,
   attemptsOf,
   type FailureContext,
   type Reason,
@@ -16,6 +15,7 @@ import {
 } from '../../domain/task';
 import { originOf } from '../../messages/decode';
 import type { RunError } from '../../domain/outcome';
+import type { HistoryEntry } from '../../tasks/historyEntries';
 
 export interface FailureSource {
   readonly reason: Reason;
@@ -62,7 +62,9 @@ export function failureContext(source: FailureSource, now: number = currentTime(
     host: hostname(),
     usage: source.usage,
     attempts: [
-      ...attemptsOf(source.history),
+      ...attemptsOf(source.history).map(
+        ({ run: _run, node: _node, ...attempt }: HistoryEntry) => attempt,
+      ),
       ...(source.ran ? [{ at: failedAt, error: shorten(message, MAX_ATTEMPT) }] : []),
     ].slice(-MAX_ATTEMPTS),
     first_seen: new Date(task?.firstSeen ?? now).toISOString(),
@@ -77,18 +79,19 @@ export function failureContext(source: FailureSource, now: number = currentTime(
 
 /** An entry of a task's history: an attempt that is followed by another. Redis adds the execution if the error has none. */
 export function attemptEntry(
-  { message, execution }: Pick<RunError, 'message' | 'execution'>,
+  { message, execution, node }: Pick<RunError, 'message' | 'execution' | 'node'>,
   delayMs: number,
   counts: boolean,
   now = currentTime(),
 ): string {
   const at = new Date(now).toISOString();
-  const entry: Attempt = {
+  const entry: HistoryEntry = {
     at,
     error: shorten(mask(message), MAX_ATTEMPT),
     delay_ms: delayMs,
     counts,
     execution,
+    node: node && shorten(node, MAX_ATTEMPT),
   };
   return JSON.stringify(entry);
 }

@@ -17,7 +17,7 @@ for i, key in ipairs(KEYS) do
     replies[i] = 1
   elseif task.state == 'running' and task.fence == fence and not task.outcome and not is_other_content(task, digits) then
     lengthen_lease(key, task, lease_ms)
-    redis.call('HSET', key, 'execution', execution, 'tasks', #KEYS)
+    redis.call('HSET', key, 'execution', execution, 'tasks', #KEYS, 'began', int(now_ms))
     redis.call('HDEL', key, 'idle', 'released')
     record_heartbeat(key, lease_ms)
     replies[i] = 1

@@ -19,7 +19,10 @@ if not task.state then redis.call('HSET', key, 'id', ARGV[5]) end
 -- A replay after the budget or the memory limit was raised must not pay for them again. They expire soon.
 if ARGV[3] ~= 'budget_exceeded' and ARGV[3] ~= 'result_not_stored' then delete_responses(key, task) end
 local is_json, failure = pcall(cjson.decode, ARGV[4])
-if is_json and type(failure) == 'table' and failure.message then redis.call('HSET', key, 'error', failure.message) end
+if is_json and type(failure) == 'table' and failure.message then
+  redis.call('HSET', key, 'error', failure.message)
+  if failure.node then redis.call('HSET', key, 'error_node', failure.node) end
+end
 extend_ttl(key, ttl)
 if task.callbacks then schedule_callbacks(key, task.callbacks) end
 return 'dead_lettered'

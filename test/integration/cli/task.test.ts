@@ -105,6 +105,7 @@ test('the history of a task keeps what happened before a replay', async () => {
     ['dead_lettered', 'no such page'],
     ['delivered', undefined],
     ['failed', 'still gone'],
+    ['delivered', undefined],
     ['dead_lettered', 'still gone (attempt 2 of 2)'],
     ['delivered', undefined],
     ['done', undefined],

@@ -22,6 +22,7 @@
 -- of it cost.
 -- include tasks/endTask
 -- include redis/fingerprint
+-- include tasks/history
 -- include tasks/messageName
 -- include redis/usage
 local MAX_PAST = 4000
@@ -118,11 +119,13 @@ local function order_of(key, delivery, task)
 end
 
 local function history_before_replay(key, task)
-  local before = read_fields(key, 'earlier', 'history', 'error', 'first_seen')
-  local began = {at = tonumber(before.first_seen) or now_ms, attempt = 1}
-  local ended = {at = tonumber(task.ended) or now_ms, reason = task.reason, error = before.error, execution = task.execution}
-  local history = cjson.encode(began) .. ',' .. (before.history and before.history .. ',' or '') .. cjson.encode(ended)
-  return before.earlier and #before.earlier < MAX_PAST and before.earlier .. ',' .. history or history
+  local before = read_fields(key, 'earlier', 'history', 'error', 'error_node', 'first_seen')
+  local is_cut = before.earlier and #before.earlier >= MAX_HISTORY or nil
+  local began = {at = tonumber(before.first_seen) or now_ms, attempt = 1, cut = is_cut}
+  local ended = {at = tonumber(task.ended) or now_ms, reason = task.reason, error = before.error, node = before.error_node,
+    failed = tonumber(task.attempts)}
+  local history = cjson.encode(began) .. ',' .. (before.history and before.history .. ',' or '') .. with_run(key, cjson.encode(ended))
+  return before.earlier and not is_cut and before.earlier .. ',' .. history or history
 end
 
 -- What a replay takes over from the work that it repeats.
