@@ -151,6 +151,9 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
         `Agent Swarm: executions of queue "${queue}" fail in a row: ${error}. Single tasks are tried until one succeeds.`,
       ),
     outage_ended: () => logger.info(`Agent Swarm: executions of queue "${queue}" succeed again`),
+    paused: ({ by }) =>
+      logger.warn(`Agent Swarm: queue "${queue}" is paused${by ? ` by ${by}` : ''}`),
+    resumed: () => logger.info(`Agent Swarm: queue "${queue}" is resumed`),
     lanes_exhausted: ({ reason }) =>
       warn(`a backlog has no spill lane. ${SHORTAGE_REMEDIES[reason]}`),
     queue_left: (left) => logger.warn(`Agent Swarm: ${describeLeft(left, queue)}`),

@@ -14,6 +14,7 @@ import type { Share } from '../core/sharedPool';
 import { Semaphore } from '../core/semaphore';
 import { drainTime, processEndsIn } from '../core/shutdown';
 import { hasDeadLetter } from '../deadLetters/browse';
+import { DeadLetterIndex } from '../deadLetters/deadLetterIndex';
 import type { BrokerConnection, Model } from '../rabbitmq/connection';
 import { delayRoute, formerDelayRoute } from '../rabbitmq/delayQueues';
 import { deadQueue } from '../rabbitmq/topology';
@@ -128,8 +129,8 @@ export class Consumer {
         ctx.runs.taskLeases.handBack(host.remote ? undefined : processEndsIn()),
       );
     }
-    await session?.close();
-    if (this.reporter) await closeWithTimeout(this.reporter.end());
+    await Promise.all([session?.close(), ctx?.handBack.close()]);
+    await closeWithTimeout(Promise.all([this.reporter?.end(), ctx?.controls.stop()]));
     if (this.sharing) await closeWithTimeout(this.sharing.stop());
     // A session that was beginning closes its channels.
     if (this.working) await closeWithTimeout(this.working);
@@ -227,6 +228,8 @@ export class Consumer {
     const lendable = { first: this.lanes, count: this.options.spillLanes ?? DEFAULT_SPILL_LANES };
     const onCreated = (lanes: number) => (this.lanes = lanes);
     const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
+    // A paused queue must not start a single task after a restart.
+    await ctx.controls.start();
     // Until it consumes.
     this.lastStartFailed = true;
     this.session = await openSession(
@@ -249,6 +252,7 @@ export class Consumer {
     this.reporter?.begin();
     emit('ready', { epoch: this.session.epoch, broker: version });
     ctx.joins.request();
+    ctx.retryReleaser.request();
     ctx.conversations?.scheduler.request();
     return this.session;
   }
@@ -305,16 +309,20 @@ export class Consumer {
     this.sharing = new QueueSharing(redis, queueId, workflow, (workflows) =>
       this.options.emit('queue_shared', { workflows }),
     );
+    const deadQueueId = queueIdOf(cluster, broker.vhost, deadQueue(settings.topology));
     return createConsumerContext({
       ...this.options,
       // The user and password that were accepted last: those of the credential may be outdated.
       broker: this.connection.settings,
       redis,
       queueId,
-      deadQueueId: queueIdOf(cluster, broker.vhost, deadQueue(settings.topology)),
-      hasDeadLetter: (id) => {
+      deadQueueId,
+      hasDeadLetter: async (id, orRemoved) => {
+        // Discard and Replay update the index, whereas a loss in RabbitMQ does not.
+        const index = new DeadLetterIndex((operation) => operation(redis), deadQueueId);
+        if (orRemoved && !(await index.find(id)).has) return true;
         const dead = { broker: this.connection.settings, queue: deadQueue(settings.topology) };
-        return hasDeadLetter(
+        return await hasDeadLetter(
           { ...dead, withRedis: (operation) => operation(redis) },
           id,
           this.closing.signal,

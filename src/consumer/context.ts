@@ -1,7 +1,7 @@
 import type { CallbackSettings } from '../callbacks/urls';
 import { ConversationRuns } from '../conversations/runs';
 import { messageOf } from '../core/errors';
-import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import { closeWithTimeout, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { movedAsTask } from '../deadLetters/movedDeadLetters';
 import type { EmitEvent } from '../domain/events';
 import type { RunHost } from '../domain/host';
@@ -18,6 +18,7 @@ import type { WaitForRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { TaskLeases } from '../tasks/leases';
 import type { PendingOutcomes } from '../tasks/pendingOutcomes';
+import type { RetryReleaser } from '../tasks/retryCopies';
 import {
   type Admission,
   type AdmissionOptions,
@@ -25,7 +26,9 @@ import {
 } from './admission/createAdmission';
 import { dispatchJoins, followOutcomes, type JoinsPart } from './background';
 import { ConversationCollector } from './collector';
+import { ControlWatcher } from './controlWatcher';
 import { Deliveries, type DeliveriesContext } from './deliveries';
+import { HandBack } from './handBack';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
 import type { SessionContext } from './sources';
@@ -62,6 +65,7 @@ export interface ConsumerStart {
 export interface ConsumerContext extends DeliveriesContext, SessionContext {
   readonly joins: JoinsPart;
   readonly pendingOutcomes: PendingOutcomes;
+  readonly retryReleaser: RetryReleaser;
   /** Stops every part and writes the last counts. */
   stop(): Promise<void>;
 }
@@ -95,9 +99,18 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     queueCounters.settled(messageId, result);
     emit('settled', { messageId, result });
   };
-  const taskLeases = new TaskLeases(redis, queueId, settings, host.remote === true, onUnavailable);
+  const controls = new ControlWatcher({ ...options, onTrial: () => admission.outageGate.hurry() });
+  const taskLeases = new TaskLeases(
+    redis,
+    queueId,
+    settings,
+    host.remote === true,
+    onUnavailable,
+    () => controls.lateMs,
+  );
   const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
   const runs = createRuns(options, taskLeases);
+  controls.onChange((isPaused) => runs.runBatcher.setPaused(isPaused));
   const isOutage = () => admission.outageGate.isOutage;
   const settling = createSettlement({ ...options, payloads, queueCounters, isOutage });
   const admission: Admission = createAdmission({
@@ -161,10 +174,17 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     autoPrefetch,
     joins,
     pendingOutcomes: outcomes.pendingOutcomes,
+    retryReleaser: settling.retryReleaser,
+    controls,
+    handBack: new HandBack({
+      ...options,
+      isInFlight: (tag) => deliveries.isInFlight(tag),
+      isUnwinding: () => deliveries.inFlight.size > running,
+    }),
     async stop() {
       conversations?.scheduler.close();
       for (const part of [joins, outcomes, settling, admission, taskLeases]) part.stop();
-      await queueCounters.stop();
+      await Promise.all([closeWithTimeout(controls.stop()), queueCounters.stop()]);
     },
   };
 }

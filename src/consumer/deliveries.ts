@@ -3,7 +3,7 @@ import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import type { EmitEvent } from '../domain/events';
 import type { SettleResult, Task } from '../domain/task';
 import { decode } from '../messages/decode';
-import type { Delivery } from '../domain/message';
+import type { Delivery, DeliveryTag } from '../domain/message';
 import { withoutOwnHeaders } from '../messages/signature';
 import { inConsumerSpan } from '../telemetry/consumerSpan';
 import { type DeliveryChannel, type DeliveryContext, processDelivery } from './processDelivery';
@@ -35,9 +35,14 @@ const RETURN_AFTER_MS = 30_000;
  */
 export class Deliveries {
   readonly inFlight: InFlight;
+  private readonly tags = new Set<DeliveryTag>();
 
   constructor(private readonly ctx: DeliveriesContext) {
     this.inFlight = new InFlight(ctx.inFlightChanged);
+  }
+
+  isInFlight(tag: DeliveryTag): boolean {
+    return this.tags.has(tag);
   }
 
   /** To be called first. @returns undefined when the delivery has ended */
@@ -102,7 +107,9 @@ export class Deliveries {
   /** @param end undefined when nothing is to be reported */
   private async track(delivery: Delivery, end: Promise<SettleResult | undefined>): Promise<void> {
     this.inFlight.begin();
+    this.tags.add(delivery.tag);
     const result = await end;
+    this.tags.delete(delivery.tag);
     if (result) this.ctx.settled(delivery.properties.messageId, result);
     this.inFlight.end();
   }

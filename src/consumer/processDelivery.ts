@@ -1,7 +1,7 @@
 import type { Callbacks } from '../callbacks/callbacks';
 import type { ConversationRuns } from '../conversations/runs';
 import { ClosedError } from '../core/retryWhileUnavailable';
-import type { Ack, Delivery } from '../domain/message';
+import type { Ack, Delivery, DeliveryTag } from '../domain/message';
 import type { RunResult } from '../domain/outcome';
 import type { ConsumerSettings } from '../domain/settings';
 import type { SettleResult } from '../domain/task';
@@ -23,6 +23,8 @@ export interface DeliveryChannel {
   readonly span?: ConsumerSpan;
   /** For a delivery from a spill lane. */
   readonly turn?: LaneTurn;
+  /** Called when the delivery is given up unsettled. */
+  readonly interrupted?: (tag: DeliveryTag, hadLease: boolean) => void;
 }
 
 /** What the path of a delivery needs, by its steps. */
@@ -62,6 +64,7 @@ export async function processDelivery(
   }
   const { task } = decoded;
   const ticket = new Ticket(task, slots.slotOf(task, signal), signal, turn);
+  let hadLease = false;
   try {
     for (let isNew = true; ; isNew = false) {
       const entered = await waitingRoom.enter(ticket, span, isNew);
@@ -72,6 +75,7 @@ export async function processDelivery(
       if (entered.kind === 'requeue') {
         return await settlement.requeueLater(withGroup(task, ticket.group), entered.delayMs, ack);
       }
+      hadLease = true;
       const result =
         entered.kind === 'acquired'
           ? await processLeased({ task, ...entered }, ticket, channel, ctx)
@@ -80,6 +84,9 @@ export async function processDelivery(
       if (result) return result;
       ticket.endPermits();
     }
+  } catch (error) {
+    channel.interrupted?.(delivery.tag, hadLease);
+    throw error;
   } finally {
     ticket.close();
   }

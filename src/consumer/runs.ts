@@ -67,7 +67,7 @@ export class Run {
     this.resolveWith({ kind: 'ended', end }, true);
   }
 
-  /** The consumer closed, and no execution will be started: the delivery returns to its queue. */
+  /** The consumer closed or is paused, and no execution will be started: the delivery returns to its queue. */
   abandon(): void {
     this.unsettled = false;
     this.fail(new ClosedError('the consumer closed before the run began'));
@@ -127,6 +127,7 @@ export class RunBatcher {
   private waiting: Run[] = [];
   private timer: NodeJS.Timeout | undefined;
   private closed = false;
+  private isPaused = false;
 
   constructor(
     private readonly size: number,
@@ -136,7 +137,7 @@ export class RunBatcher {
 
   /** @param alone at once, in an execution of its own */
   add(run: Run, alone = false): void {
-    if (this.closed) return run.abandon();
+    if (this.isClosed) return run.abandon();
     if (alone) return this.start([run]);
     this.waiting.push(run);
     if (this.waiting.length >= this.size) this.flush();
@@ -144,7 +145,13 @@ export class RunBatcher {
   }
 
   get isClosed(): boolean {
-    return this.closed;
+    return this.closed || this.isPaused;
+  }
+
+  /** Every execution starts here, so none can start during a pause. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    if (isPaused) for (const run of this.take()) run.abandon();
   }
 
   close(): void {

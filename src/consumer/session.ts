@@ -1,4 +1,4 @@
-import { setMaxListeners } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 
 import { messageOf } from '../core/errors';
 import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
@@ -34,7 +34,7 @@ export interface ConsumerSession {
   readonly epoch: number;
   /**
    * Resolves when a channel ended or RabbitMQ canceled a consumer, with the reason; with an empty text when the
-   * consumer closes, or a delivery has restarted the session.
+   * consumer closes, the queue is paused or resumed, or a delivery has restarted the session.
    */
   readonly ended: Promise<string>;
   /** No more deliveries come. The messages of conversations that have arrived are collected first. */
@@ -45,7 +45,7 @@ export interface ConsumerSession {
 
 /**
  * Consumes the queue. With lanes it takes tasks from them instead, and distributes what comes into the queue over them.
- * Spill lanes are read in either case.
+ * Spill lanes are read in either case. While the queue is paused, the session consumes nothing.
  *
  * @param closing aborts when the consumer closes
  * @throws ClosedError when the consumer closed meanwhile; nothing is consumed then
@@ -56,7 +56,9 @@ export async function openSession(
   closing: AbortSignal,
 ): Promise<ConsumerSession> {
   const { ctx, router, consumerTimeoutMs } = options;
-  const { autoPrefetch, waitingRoom, deliveries } = ctx;
+  const { autoPrefetch, waitingRoom, deliveries, controls, handBack } = ctx;
+  if (!controls.isPaused) await handBack.prepare();
+  if (controls.isPaused) return pausedSession(ctx, closing);
   const stopped = new AbortController();
   let end: (reason: string) => void = () => undefined;
   const ended = new Promise<string>((resolve) => (end = resolve));
@@ -98,6 +100,7 @@ export async function openSession(
       // Only the consumer that collects messages has a priority.
       signal: priority === undefined ? signal : collecting.signal,
       restart: () => void lost(''),
+      interrupted: (tag, hadLease) => handBack.interrupted(tag, hadLease),
     };
     const consumerChannel: ConsumerChannel = await ConsumerChannel.start(model, {
       queue: from,
@@ -108,6 +111,7 @@ export async function openSession(
         void deliveries
           .verify(delivery, channel)
           .then((known) => known && onDelivery(known, channel)),
+      restore: (delivery) => handBack.restore(delivery),
       onCanceled: (reason) => {
         options.onCanceled(from);
         void lost(reason);
@@ -123,13 +127,29 @@ export async function openSession(
   const onLost = (error: unknown) => void lost(messageOf(error));
   const { existing, ...lending } = options.spillLanes;
   const spillLanes = createSpillLanes(open, ctx, { ...lending, first, onLost }, signal);
-  try {
+  const cancel = async () => {
+    const canceling = Promise.all(opened.map((one) => one.cancel()));
+    await closeWithTimeout(canceling.then(() => ctx.conversations?.finish()));
+    collecting.abort();
+  };
+  const opening = (async () => {
     await autoPrefetch.prepare();
     await spillLanes.prepare(existing);
     if (router.lanes > 0) await openLanes(open, ctx, router, signal);
     else if (options.hasTaskLane) await openTaskLane(open, ctx, signal);
     else await openQueue(open, ctx, signal);
     spillLanes.start();
+  })();
+  let isPausing = false;
+  controls.onChange(async () => {
+    isPausing = true;
+    stopped.abort();
+    const canceled = opening.then(cancel, () => undefined);
+    void canceled.then(() => handBack.drain(opened)).then(() => end(''));
+    await closeWithTimeout(canceled);
+  }, signal);
+  try {
+    await opening;
   } catch (error) {
     stopped.abort();
     await close();
@@ -140,15 +160,21 @@ export async function openSession(
     throw new ClosedError('closed');
   }
   // A channel ended while others were being opened.
-  if (stopped.signal.aborted) await close();
+  if (stopped.signal.aborted && !isPausing) await close();
   return {
     epoch: Math.max(...opened.map(({ epoch }) => epoch)),
     ended,
-    cancel: async () => {
-      const canceling = Promise.all(opened.map((one) => one.cancel()));
-      await closeWithTimeout(canceling.then(() => ctx.conversations?.finish()));
-      collecting.abort();
-    },
+    cancel,
     close,
   };
+}
+
+function pausedSession({ controls }: SessionContext, closing: AbortSignal): ConsumerSession {
+  if (closing.aborted) throw new ClosedError('closed');
+  const over = new AbortController();
+  const { signal } = over;
+  closing.addEventListener('abort', () => over.abort(), { signal });
+  controls.onChange(() => over.abort(), signal);
+  const nothing = () => Promise.resolve();
+  return { epoch: 0, ended: once(signal, 'abort').then(() => ''), cancel: nothing, close: nothing };
 }

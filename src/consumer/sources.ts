@@ -7,7 +7,9 @@ import type { Task } from '../domain/task';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
 import type { WaitingRoom } from './admission/waitingRoom';
 import type { ConversationCollector } from './collector';
+import type { ControlWatcher } from './controlWatcher';
 import type { Deliveries, SessionChannel } from './deliveries';
+import type { HandBack } from './handBack';
 import type { AutoPrefetch } from './prefetch/autoPrefetch';
 import { LanePoller, type TenantRouter } from './prefetch/fairQueues';
 import { ReadAhead } from './readAhead';
@@ -31,6 +33,8 @@ export interface SessionContext extends Pick<
   readonly autoPrefetch: AutoPrefetch;
   readonly waitingRoom: WaitingRoom;
   readonly deliveries: Deliveries;
+  readonly controls: ControlWatcher;
+  readonly handBack: HandBack;
   /** Undefined when each message is a task of its own. */
   readonly conversations: ConversationCollector | undefined;
 }

@@ -2,13 +2,15 @@ import { isObject } from '../core/json';
 import { truncate } from '../core/text';
 import type { RedisClient } from '../redis/client';
 
-/** An action on dead letters: in the dashboard, in the CLI, or in a workflow. */
+/** An action on dead letters, tasks, a queue or a rate limit: in the dashboard, in the CLI, or in a workflow. */
 export interface Act {
-  /** Such as `replay`, `replay stopped` and `replay ended`. */
+  /** Such as `replay`, `replay stopped`, `retry now`, `pause`, `resume`, `pause rate limit` and `resume rate limit`. */
   readonly act: string;
   /** The name of the person; null when it is not known. */
   readonly by: string | null;
+  /** Empty for a rate limit. */
   readonly queue: string;
+  readonly rate_limit?: string;
   /** What was selected, and how it ended. */
   readonly [detail: string]: unknown;
 }

@@ -15,6 +15,8 @@ import type { SettleResult, WorkflowName } from './task';
  * | lanes_exhausted | a backlog found no spill lane; repeated while that lasts |
  * | outage_began | executions fail in a row because a server is unavailable: single tasks are tried from now on |
  * | outage_ended | one of them succeeded |
+ * | paused | the queue is paused, and this consumer starts no more tasks |
+ * | resumed | the pause has ended |
  * | settled | the outcome of a delivery is recorded and the delivery is acked |
  * | message_collected | a message is in the mailbox of its conversation |
  * | path_unmatched | a message has nothing at Conversation From, or a run has no text at Text From |
@@ -46,6 +48,8 @@ export interface ConsumerEvents {
   lanes_exhausted: { readonly reason: LaneShortage };
   outage_began: { readonly since: string; readonly error: string };
   outage_ended: { readonly since: string };
+  paused: { readonly by: string | null; readonly at: string };
+  resumed: Record<string, never>;
   settled: { readonly messageId: string | undefined; readonly result: SettleResult };
   message_collected: { readonly key: string; readonly chat: string };
   path_unmatched: UnmatchedPath;

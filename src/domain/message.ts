@@ -24,6 +24,8 @@ export interface Delivery {
   readonly exchange: string;
   readonly routingKey: string;
   readonly redelivered: boolean;
+  /** A pause returned the message to its queue before it had a lease. */
+  readonly isUnstarted?: boolean;
   readonly tag: DeliveryTag;
 }
 

@@ -30,6 +30,8 @@ export const HEADER = {
   signature: 'x-swarm-signature',
   queue: 'x-swarm-queue',
   attempt: 'x-swarm-attempt',
+  /** A list that marks the early copy of a retry message: see `release.ts`. */
+  released: 'x-swarm-released',
   /** Marks a requeued message without an id that had been delivered before: it counts as redelivered. */
   requeued: 'x-swarm-requeued',
   /** ISO time after which no retry begins, for a message that had a time to live. */

@@ -198,6 +198,8 @@ export type SettleResult =
   /** The task cannot run now. The message comes back later under the same id. */
   | { readonly kind: 'requeued'; readonly delayMs: number }
   | { readonly kind: 'dead_lettered'; readonly reason: Reason }
+  /** The delayed original of a released retry was dropped or delayed again. Its copy has been counted. */
+  | { readonly kind: 'redundant' }
   /** Another process took over the lease, or the key belongs to another task now. */
   | { readonly kind: 'lease_lost' };
 

@@ -70,7 +70,7 @@ export function decode(
       firstSeen: sentAt ?? now,
       sentAt,
       arrivedAt,
-      seenBefore: redelivered || requeued,
+      seenBefore: (redelivered && !delivery.isUnstarted) || requeued,
       deadline: earliest(timeOf(reference.deadline), isRetry ? retryDeadline : undefined),
       retryDeadline,
       replays: typeof replays === 'string' && replays !== '' ? replays : undefined,

@@ -13,6 +13,7 @@ import { ManagementApi } from '../rabbitmq/managementApi';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type KnownClusters, knownClusters } from '../queues/clusters';
+import { type QueuePause, readPause } from '../queues/controls';
 import { type MissingTopology, readMissingTopology } from '../queues/missingTopology';
 import {
   currentQueues,
@@ -62,6 +63,7 @@ export interface QueueSnapshot extends Pick<
   /** False when RabbitMQ has no such queue. */
   readonly exists?: boolean | undefined;
   readonly outage?: KnownOutage | undefined;
+  readonly paused?: QueuePause | undefined;
   /** What its trigger needs and may not declare. */
   readonly missing?: MissingTopology | undefined;
   /** The rate limit in the settings of its trigger. */
@@ -203,6 +205,7 @@ export async function collectSnapshot(
         replacedBy,
         workflows,
         outage,
+        paused: one.paused,
         missing: one.missing,
         counts,
         ready,
@@ -279,7 +282,10 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
 }
 
 type KnownQueue = RegisteredQueue &
-  Pick<QueueSnapshot, 'counts' | 'workflows' | 'outage' | 'now' | 'missing' | 'laneShortage'>;
+  Pick<
+    QueueSnapshot,
+    'counts' | 'workflows' | 'outage' | 'paused' | 'now' | 'missing' | 'laneShortage'
+  >;
 
 interface RedisFigures {
   readonly queues: readonly KnownQueue[];
@@ -311,15 +317,17 @@ async function readRedis(redis: RedisClient): Promise<RedisFigures> {
   return {
     queues: await Promise.all(
       queues.map(async (one) => {
-        const [counts, workflows, outage, now, missing, lanes] = await Promise.all([
+        const [counts, workflows, outage, now, missing, lanes, paused] = await Promise.all([
           readCounts(redis, keys.counts(one.queueId)),
           workflowsOf(redis, one.queueId),
           readOutage(redis, one.queueId),
           readQueueState(redis, one.queueId),
           readMissingTopology(redis, one.queueId),
           readSpillLanes(redis, one.queueId),
+          readPause(redis, one.queueId),
         ]);
-        return { ...one, counts, workflows, outage, now, missing, laneShortage: lanes.shortage };
+        const laneShortage = lanes.shortage;
+        return { ...one, counts, workflows, outage, paused, now, missing, laneShortage };
       }),
     ),
     clusters: await knownClusters(redis),

@@ -102,6 +102,7 @@ export class QueueCounters {
   }
 
   settled(messageId: string | undefined, result: SettleResult): void {
+    if (result.kind === 'redundant') return;
     if (result.kind === 'requeued') {
       return this.returns(messageId ?? randomUUID(), false, result.delayMs);
     }
@@ -116,7 +117,6 @@ export class QueueCounters {
         if (result.state === 'canceled') this.tally('canceled');
         return this.tally('duplicates');
       case 'retried':
-        this.returns(result.retry.id, true, result.retry.delayMs);
         return this.tally(result.counts ? 'retried' : 'snoozed');
       case 'dead_lettered':
         return this.tally(`dead:${result.reason}`);

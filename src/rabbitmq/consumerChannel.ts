@@ -5,6 +5,12 @@ import { type Ack, type Delivery, type Headers, MAX_TEXT } from '../domain/messa
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { sha256 } from '../core/json';
 
+/** An unacked delivery, and the queue that it came from. */
+export interface Held {
+  readonly delivery: Delivery;
+  readonly queue: string;
+}
+
 /**
  * Acks of one channel. All acks of one turn of the event loop are sent together: one frame for everything below the
  * first delivery that is still unacked, and one frame for each of the others. amqplib sends a packet for each frame,
@@ -12,14 +18,25 @@ import { sha256 } from '../core/json';
  */
 export class Acks {
   /** Tags of unacked deliveries, with their time and consumer. A map keeps the order of delivery, which is that of the tags. */
-  private readonly unacked = new Map<number, { readonly at: number; readonly consumer?: string }>();
+  private readonly unacked = new Map<
+    number,
+    { readonly at: number; readonly consumer?: string; readonly held?: Held }
+  >();
   private pending: number[] = [];
 
   /** @param send sends a frame; `upTo` also acks every earlier delivery of the channel */
   constructor(private readonly send: (tag: number, upTo: boolean) => void) {}
 
-  delivered(tag: number, consumer?: string): void {
-    this.unacked.set(tag, { at: performance.now(), consumer });
+  delivered(tag: number, consumer?: string, held?: Held): void {
+    this.unacked.set(tag, { at: performance.now(), consumer, held });
+  }
+
+  get held(): Held[] {
+    return [...this.unacked.values()].flatMap(({ held }) => held ?? []);
+  }
+
+  forget(tag: number): void {
+    this.unacked.delete(tag);
   }
 
   /** How many deliveries of a consumer are unacked. */
@@ -115,6 +132,8 @@ export interface ConsumerChannelOptions {
   /** A queue delivers to a consumer only while those with a higher priority are at their prefetch. The default is 0. */
   readonly priority?: number | undefined;
   onDelivery(delivery: Delivery): void;
+  /** May replace a redelivery, whether it is pushed or pulled. */
+  restore?(delivery: Delivery): Delivery;
   /** RabbitMQ cancelled the consumer. The channel stays open. */
   onCanceled(reason: string): void;
   /** The channel ended without a call of `close`; undefined when its connection was lost. */
@@ -139,6 +158,8 @@ export class ConsumerChannel {
   readonly epoch = ++epochs;
   /** Consumers at RabbitMQ. Deliveries of a cancelled one stay with the channel. */
   private readonly consumers: { readonly tag: string; readonly prefetch: number }[] = [];
+  /** The last delivery to a consumer. */
+  lastPushed: Held | undefined;
   private open = true;
   private isCanceled = false;
   private deliveryListener: (() => void) | undefined;
@@ -187,6 +208,11 @@ export class ConsumerChannel {
     return oldest !== undefined && this.acks.countOf(oldest.tag) >= oldest.prefetch;
   }
 
+  /** In the order of delivery. Only a channel with `restore` keeps them. */
+  get held(): Held[] {
+    return this.open ? this.acks.held : [];
+  }
+
   /** Sets the listener that is called after each `onDelivery`. */
   afterDelivery(listener: () => void): void {
     this.deliveryListener = listener;
@@ -228,7 +254,8 @@ export class ConsumerChannel {
       queue,
       (message) => {
         if (!message) return onCanceled(this.whyCanceled());
-        onDelivery(this.read(message));
+        this.lastPushed = this.hold(message, queue);
+        onDelivery(this.lastPushed.delivery);
         this.deliveryListener?.();
       },
       {
@@ -240,6 +267,7 @@ export class ConsumerChannel {
       },
     );
     this.consumers.push({ tag: consumerTag, prefetch });
+    if (this.isCanceled) await this.cancel();
   }
 
   /** RabbitMQ gives no reason. From 4.3 on it cancels a consumer at its timeout; before, it closes the channel. */
@@ -253,12 +281,12 @@ export class ConsumerChannel {
   /** Takes the next message of any queue; undefined when it has none. */
   async pull(queue: string): Promise<Delivery | undefined> {
     const message = await this.channel.get(queue, { noAck: false });
-    return message ? this.read(message) : undefined;
+    return message ? this.hold(message, queue).delivery : undefined;
   }
 
   /** Ready messages of the queue, without the unacked ones. A queue that does not exist ends the channel. */
-  async depth(): Promise<number> {
-    return (await this.channel.checkQueue(this.options.queue)).messageCount;
+  async depth(queue = this.options.queue): Promise<number> {
+    return (await this.channel.checkQueue(queue)).messageCount;
   }
 
   readonly ack: Ack = (tag) => {
@@ -301,22 +329,39 @@ export class ConsumerChannel {
   async requeue(signal?: AbortSignal): Promise<void> {
     if (!this.open) return;
     this.acks.flush();
-    const tags = this.acks.drop();
+    await this.requeueInOrder(this.acks.drop(), this.options.queue, signal);
+  }
+
+  /** Like `requeue`, for some deliveries of any queues. */
+  async requeueSome(some: readonly Held[]): Promise<void> {
+    for (const queue of new Set(some.map((held) => held.queue))) {
+      const own = some.filter((held) => held.queue === queue);
+      await this.requeueInOrder(
+        own.map(({ delivery }) => delivery.tag.number),
+        queue,
+      );
+    }
+  }
+
+  private async requeueInOrder(tags: number[], queue: string, signal?: AbortSignal): Promise<void> {
     for (let from = 0; from < tags.length && this.open && !signal?.aborted;) {
       const group = tags.slice(from, from + (from === 0 ? 1 : MAX_REQUEUED));
-      const before = await this.depth();
+      const before = await this.depth(queue);
       for (const deliveryTag of group) {
         this.channel.nack({ fields: { deliveryTag } } as ConsumeMessage, false, true);
+        // Not earlier: the cumulative ack of a later delivery would then cover this one, and lose it.
+        this.acks.forget(deliveryTag);
       }
-      await this.waitForDepth(before + group.length);
+      await this.waitForDepth(queue, before + group.length);
       from += group.length;
     }
   }
 
   /** Has a limit, because another consumer may take the messages at once. */
-  private async waitForDepth(depth: number): Promise<void> {
+  private async waitForDepth(queue: string, depth: number): Promise<void> {
     const until = performance.now() + REQUEUE_WAIT_MS;
-    while (this.open && performance.now() < until && (await this.depth()) < depth) await sleep(2);
+    while (this.open && performance.now() < until && (await this.depth(queue)) < depth)
+      await sleep(2);
   }
 
   /** Ends the channel without nacks: RabbitMQ requeues its unacked deliveries. */
@@ -336,9 +381,16 @@ export class ConsumerChannel {
     }
   }
 
+  private hold(message: Message, queue: string): Held {
+    const read = this.read(message);
+    const held = { delivery: (read.redelivered && this.options.restore?.(read)) || read, queue };
+    // A scan of a dead-letter queue leaves all its messages unacked, and must not keep their bodies in memory.
+    this.acks.delivered(read.tag.number, message.fields.consumerTag, this.options.restore && held);
+    return held;
+  }
+
   private read(message: Message): Delivery {
     const { content, fields, properties } = message;
-    this.acks.delivered(fields.deliveryTag, fields.consumerTag);
     return {
       body: content,
       headers: ownHeaders(properties.headers),

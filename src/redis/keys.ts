@@ -25,8 +25,8 @@ export class Keys {
   readonly furtherGroups = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:further-groups:${short(key)}`;
   /**
-   * Text: marks a retry or wait-limit message whose task has ended and whose key was reused. `shared/duplicates.lua`
-   * derives this name itself.
+   * Text: marks a retry or wait-limit message whose task has ended and whose key was reused, or a retry message whose
+   * copy is settled. `shared/duplicates.lua` derives this name itself.
    */
   readonly endedMessage = (queueId: string, messageId: string) =>
     `${this.ofQueue(queueId)}:ended-message:${messageId}`;
@@ -39,6 +39,29 @@ export class Keys {
   now(queueId: string): readonly string[] {
     return ['now', 'retrying', 'held-back'].map((part) => `${this.ofQueue(queueId)}:${part}`);
   }
+
+  /** Sorted set: keys of the tasks that wait for a retry, by its due time (ms since 1970). Due entries are trimmed. */
+  readonly retries = (queueId: string) => `${this.ofQueue(queueId)}:retries`;
+  /** The sets of `shared/retries.lua`. `cancelTask.lua` derives their names, and that of a copy. */
+  retrySets(queueId: string): readonly [byKey: string, byMessageId: string] {
+    const [, byMessageId = ''] = this.now(queueId);
+    return [this.retries(queueId), byMessageId];
+  }
+
+  /** Text: the copy of a retry message for Retry Now, until the retry is due. */
+  readonly retryCopy = (queueId: string, messageId: string) =>
+    `${this.ofQueue(queueId)}:retry-copy:${messageId}`;
+  /** Sorted set: retries whose copies a trigger has yet to publish, as `<message ID> <cause> <task key>`. */
+  readonly releasedRetries = (queueId: string) => `${this.ofQueue(queueId)}:released-retries`;
+  /** Channel: that set has new members. */
+  readonly retriesReleased = (queueId: string) => `${this.releasedRetries(queueId)}-due`;
+  /** Hashes: the pause of a queue, and the heartbeats of its triggers. `controlQueue.lua` describes them. */
+  readonly paused = (queueId: string) => `${this.ofQueue(queueId)}:paused`;
+  readonly controls = (queueId: string) => `${this.ofQueue(queueId)}:controls`;
+  /** Channel: Pause, Resume or Retry Now was used. */
+  readonly controlsChanged = (queueId: string) => `${this.controls(queueId)}-changed`;
+  /** Hash: the deliveries that a pause has returned to RabbitMQ. `handBack.ts` describes it. */
+  readonly handedBack = (queueId: string) => `${this.ofQueue(queueId)}:handed-back`;
 
   /** The keys of `shared/countEnd.lua`. */
   ends(queueId: string): readonly string[] {

@@ -125,6 +125,8 @@ const FIELDS = {
   isPublished: flag('published'),
   retryId: text('retry_id'),
   retryAt: number('retry_at'),
+  /** Whether Retry Now can release the retry: see `tasks/lua/shared/retries.lua`. */
+  retryCopy: text('retry_copy'),
   /** The task as JSON, so that its outcome can be settled without its message. */
   envelope: text('envelope'),
   /** The task was at a Wait node, and is no longer batched with others. */

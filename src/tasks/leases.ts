@@ -60,6 +60,8 @@ export class TaskLeases extends Renewer<KeptLease> {
   /**
    * @param isQueued whether executions may wait in n8n's queue before they begin: a lease that expires meanwhile is not
    *   a crash
+   * @param lateMs how long a recent pause has held messages up. Without it a retry that became due during the pause would
+   *   count as lost, and the next task of its key would overtake it
    */
   constructor(
     private readonly redis: RedisClient,
@@ -67,6 +69,7 @@ export class TaskLeases extends Renewer<KeptLease> {
     private readonly settings: ConsumerSettings,
     private readonly isQueued: boolean,
     onUnavailable: (error: Error) => void,
+    private readonly lateMs: () => number = () => 0,
   ) {
     super(settings.leaseMs / 3, (some) => this.renewLeases(some), onUnavailable);
   }
@@ -127,7 +130,7 @@ export class TaskLeases extends Renewer<KeptLease> {
       leaseMs,
       deduplicationMs,
       maxCrashes,
-      GRACE_MS,
+      GRACE_MS + this.lateMs(),
       `${this.owner}:`,
       this.isQueued ? 1 : '',
       ifKeyReused === 'dead_letter' ? 1 : 0,

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import { parseAcquireResult } from './leases';
 import { parseMembership } from '../domain/groups';
+import { isObject } from '../core/json';
 import { Sweeper } from '../core/sweeper';
 import type { Task, WithoutRun } from '../domain/task';
 import type { GroupProgress } from '../groups/progress';
@@ -85,8 +86,14 @@ export function serializeWaitingTask(task: Task): string {
 /** Tag of a delivery that no channel has: acking it has no effect. */
 const NO_TAG = { epoch: -1, number: 0 } as const;
 
+/** Headers may have binary values. */
+function reviveBuffer(_name: string, value: unknown): unknown {
+  const isBuffer = isObject(value) && value.type === 'Buffer' && Array.isArray(value.data);
+  return isBuffer ? Buffer.from(value.data as number[]) : value;
+}
+
 export function parseWaitingTask(text: string, arrivedAt: number): Task {
-  const { delivery, ...rest } = JSON.parse(text) as Omit<Task, 'delivery'> & {
+  const { delivery, ...rest } = JSON.parse(text, reviveBuffer) as Omit<Task, 'delivery'> & {
     delivery: Omit<Delivery, 'body'> & { body: string };
   };
   const body = Buffer.from(delivery.body, 'base64');

@@ -3,12 +3,14 @@ import { omitted } from '../domain/result';
 import { serializeWaitingTask } from './pendingOutcomes';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import type { DeadLetterRecord, Lease, RetryMessage, Task } from '../domain/task';
+import type { Release } from '../messages/release';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
 import { luaScript, type Script } from '../redis/script';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
 import { cancelDescendants } from './cancelSwarm';
 import { cancelQueried } from './reportOutcome';
+import { isRedundantOriginal, markOriginalRedundant, retryCopyOf } from './retryCopies';
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
 
@@ -45,6 +47,8 @@ export interface RetryRequest {
   readonly retry: RetryMessage;
   /** Entry of the task's history. */
   readonly entry: string;
+  /** See `outageReleaseMs`. */
+  readonly releaseMs?: number | undefined;
   readonly by: TaskOutcomeKind;
 }
 
@@ -87,9 +91,19 @@ export class TaskStateStore {
   async scheduleRetry(
     task: Task,
     lease: Lease,
-    { to, retry, entry, by }: RetryRequest,
+    { to, retry, entry, releaseMs, by }: RetryRequest,
   ): Promise<RecordResult> {
-    const result = await this.run(scheduleRetryScript, task, [
+    const { redis, queueId, waitForRedis } = this.options;
+    const copy =
+      to === 'waiting'
+        ? ({ status: 'stored', json: serializeWaitingTask(task) } as const)
+        : await waitForRedis(() => retryCopyOf(redis, task));
+    const keys = [
+      this.keyOf(task),
+      ...redis.keys.retrySets(queueId),
+      redis.keys.retryCopy(queueId, retry.id),
+    ];
+    const args = [
       String(lease.fence),
       to,
       task.messageId,
@@ -100,14 +114,29 @@ export class TaskStateStore {
       task.fingerprint,
       this.options.deduplicationMs,
       entry,
-      to === 'waiting' ? serializeWaitingTask(task) : '',
+      copy.status === 'stored' ? copy.json : '',
+      task.key,
+      copy.status,
+      releaseMs ?? '',
       by,
-    ]);
+    ];
+    const result = await waitForRedis(() => redis.run(scheduleRetryScript, keys, args));
     return result === 'retry_scheduled' ? 'recorded' : (result as RecordResult);
   }
 
   async markRetryPublished(task: Task, retry: RetryMessage): Promise<void> {
     await this.run(markRetryPublishedScript, task, [retry.id]);
+  }
+
+  async markOriginalRedundant({ messageId }: Task, release: Release): Promise<void> {
+    const { redis, queueId, waitForRedis } = this.options;
+    await waitForRedis(() => markOriginalRedundant(redis, queueId, messageId, release));
+  }
+
+  /** Whether the message is the delayed original of a released retry whose copy is settled. */
+  async isRedundantOriginal(task: Task): Promise<boolean> {
+    const { redis, queueId, waitForRedis } = this.options;
+    return await waitForRedis(() => isRedundantOriginal(redis, queueId, task));
   }
 
   async cancel({ key }: Task): Promise<void> {

@@ -11,6 +11,8 @@ interface Outage {
   /** When the next execution may begin, ms; Infinity while one runs. */
   nextAt: number;
   execution?: number;
+  /** The next trial follows the running one without a backoff. */
+  isHurried?: boolean;
 }
 
 /**
@@ -40,6 +42,16 @@ export class CircuitBreaker {
   /** How long the next execution has to wait, ms; Infinity while a single one is tried. */
   waitMs(now: number): number {
     return Math.max(0, (this.current?.nextAt ?? 0) - now);
+  }
+
+  /** Somebody says that the cause is fixed: the next trial is due now, and the backoff starts again. */
+  hurry(now: number): void {
+    const outage = this.current;
+    if (!outage) return;
+    outage.tries = 0;
+    // A running trial may have begun before the fix.
+    if (outage.nextAt === Infinity) outage.isHurried = true;
+    else outage.nextAt = now;
   }
 
   /** Call it only when `waitMs` is 0. @returns the number of the execution */
@@ -80,7 +92,9 @@ export class CircuitBreaker {
       return;
     }
     if (health === 'unavailable') outage.tries += 1;
-    outage.nextAt = health ? now + this.backoffMs(outage.tries) : now;
+    const backsOff = health && !outage.isHurried;
+    outage.nextAt = backsOff ? now + this.backoffMs(Math.max(1, outage.tries)) : now;
+    outage.isHurried = false;
   }
 
   private forgetUpTo(execution: number): void {

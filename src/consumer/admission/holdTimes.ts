@@ -12,7 +12,7 @@ import type { Requeue } from './gate';
  * | lease of another process | Max Hold Time | 30 s |
  * | execution in another process | T | 30 s |
  * | slot | T / 2 from the start of this wait | 30 s |
- * | end of an outage | 90 s | 30 s |
+ * | end of an outage | 90 s | 0.8 s, so that it is back when the outage ends |
  * | rate limit | Max Hold Time | until the limit may have capacity, at most 5 min |
  *
  * Times count from the delivery, so the waits do not add up, and each ends by max(T, 4 min). The execution gets the rest of

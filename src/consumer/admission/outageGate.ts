@@ -7,9 +7,10 @@ import type { EmitEvent } from '../../domain/events';
 import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
 import type { KnownOutage } from '../../queues/queues';
+import { releaseAfterOutage } from '../../tasks/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue, Verdict } from './gate';
-import { holdUntil, REQUEUE } from './holdTimes';
+import { holdUntil, RENEWAL } from './holdTimes';
 import type { Permit, Ticket } from './ticket';
 import { errorOf, healthSignalOf } from '../../domain/failures';
 
@@ -34,6 +35,9 @@ export class OutageGate {
   private readonly breaker: CircuitBreaker;
   private readonly sweeper: Sweeper;
   private outage: KnownOutage | undefined;
+  /** Outages that have ended, and those of them whose retries are released. */
+  private ended = 0;
+  private released = 0;
 
   constructor(private readonly options: OutageGateOptions) {
     this.breaker = new CircuitBreaker((tries) =>
@@ -44,11 +48,16 @@ export class OutageGate {
     );
     // When Redis is unavailable, too, the next sweep writes it.
     const ignore = () => undefined;
-    this.sweeper = new Sweeper(SAVE_EVERY_MS, () => this.save(), ignore);
+    this.sweeper = new Sweeper(SAVE_EVERY_MS, () => this.sweep(), ignore);
   }
 
   get isOutage(): boolean {
     return this.breaker.isOpen;
+  }
+
+  /** Starts the next trial without waiting for the backoff. */
+  hurry(): void {
+    this.breaker.hurry(performance.now());
   }
 
   stop(): void {
@@ -60,7 +69,7 @@ export class OutageGate {
       const now = performance.now();
       const waitMs = this.breaker.waitMs(now);
       if (waitMs === 0) return { kind: 'pass', permit: this.begin(task.key) };
-      if (now > holdUntil('outage', task, this.options.settings)) return REQUEUE;
+      if (now > holdUntil('outage', task, this.options.settings)) return RENEWAL;
       await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
       if (signal.aborted) throw new ClosedError('closed');
     }
@@ -87,6 +96,7 @@ export class OutageGate {
     if (breaker.isOpen === (outage !== undefined)) return;
     if (outage) {
       this.outage = undefined;
+      this.ended += 1;
       emit('outage_ended', outage);
     } else {
       const { message = '', node } = (result && errorOf(result)) ?? {};
@@ -95,6 +105,14 @@ export class OutageGate {
       emit('outage_began', this.outage);
     }
     this.sweeper.request();
+  }
+
+  private async sweep(): Promise<void> {
+    await this.save();
+    const { ended } = this;
+    if (this.outage || this.released === ended) return;
+    await releaseAfterOutage(this.options.redis, this.options.queueId);
+    this.released = ended;
   }
 
   /** For monitors. It expires, in case this process ends before the outage. */

@@ -6,9 +6,10 @@ import { currentTime } from '../../core/time';
 import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
 import type { EmitEvent } from '../../domain/events';
 import type { RunHost } from '../../domain/host';
-import type { BrokerSettings, ConsumerSettings } from '../../domain/settings';
+import { type BrokerSettings, type ConsumerSettings, declaredDelayMs } from '../../domain/settings';
 import type { WorkflowName } from '../../domain/task';
 import { GroupProgress } from '../../groups/progress';
+import { releaseOf } from '../../messages/release';
 import { extendResult, loadResult } from '../../payloads/resultPayloads';
 import type { TaskPayloads } from '../../payloads/taskPayloads';
 import type { QueueCounters } from '../../queues/counters';
@@ -19,6 +20,7 @@ import { deadQueue } from '../../rabbitmq/topology';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { signerOf } from '../../redis/signingKeys';
 import { CallbackFollowers, successorOf } from '../../tasks/callbackFollowers';
+import { RetryReleaser } from '../../tasks/retryCopies';
 import { TaskStateStore } from '../../tasks/taskState';
 import { WaitingTasks } from '../../tasks/waitingTasks';
 import { decideNextState } from './retryPolicy';
@@ -47,8 +49,8 @@ export interface SettlementPartOptions {
   /** Restores missing queues, exchanges and bindings. */
   readonly guard?:
     { request(): void; readonly restoring: Promise<unknown> | undefined } | undefined;
-  /** Whether a dead letter is in the dead-letter queue. */
-  hasDeadLetter(id: string): Promise<boolean>;
+  /** Whether a dead letter is in the dead-letter queue. @param orRemoved one that a person has removed counts, too */
+  hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
 }
 
@@ -59,6 +61,7 @@ export interface SettlementPart {
   readonly groupProgress: GroupProgress;
   readonly callbacks: Callbacks;
   readonly waitingTasks: WaitingTasks;
+  readonly retryReleaser: RetryReleaser;
   stop(): void;
 }
 
@@ -99,21 +102,28 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     groupProgress,
     callbacks,
     waitLimitMs,
+    declaredDelayMs: declaredDelayMs(settings),
     decideNextState: (result, { task, attemptInfo }) =>
       decideNextState(result, {
         task,
         attemptInfo,
         policy: settings.retry,
         isOutage: options.isOutage(),
+        isEarly: releaseOf(task)?.cause === 'outage_ended',
         now: currentTime(),
         random: Math.random(),
       }),
-    hasDeadLetter: (id) =>
-      retryWhileUnavailable(() => options.hasDeadLetter(id), {
+    hasDeadLetter: (id, orRemoved) =>
+      retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',
         onUnavailable: onBrokerUnavailable,
       }),
     suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitingTasks.add(key, untilMs)),
+  });
+  const retryReleaser = new RetryReleaser({
+    ...options,
+    leaseMs: settings.leaseMs,
+    publish: (task, retry) => publisher.retry(task, retry),
   });
   return {
     settlement,
@@ -121,7 +131,9 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     groupProgress,
     callbacks,
     waitingTasks,
+    retryReleaser,
     stop() {
+      retryReleaser.stop();
       waitingTasks.stop();
       callbacks.stop();
       followers?.stop();

@@ -37,6 +37,8 @@ export interface RetryContext {
   readonly policy: RetryPolicy;
   /** Whether the executions of the queue fail in a row because a server is unavailable. */
   readonly isOutage?: boolean;
+  /** The end of an outage has released this attempt before it was due. */
+  readonly isEarly?: boolean;
   /** ms since 1970. */
   readonly now: number;
   /** 0 up to, not including, 1. */
@@ -140,11 +142,24 @@ function failed(
   }
 }
 
+/**
+ * After how long the end of an outage may release a retry, ms; undefined for never. Delays that a workflow or provider asked
+ * for are kept. An early attempt that fails is free, so its retry must wait: otherwise ten tasks that always fail would open
+ * the circuit again after each success, forever.
+ */
+export function outageReleaseMs(
+  { error, by }: Extract<NextState, { kind: 'retry' }>,
+  isEarly: boolean,
+): number | undefined {
+  if (isEarly || by === 'retry_later' || !isServerUnavailable(error)) return undefined;
+  return Math.min(error.retryAfterMs ?? 0, MAX_DELAY_MS);
+}
+
 /** Pause of a task while nobody gets an answer, ms. As long as a closed rate limit waits between two tries. */
 const CLOSED_MS = 10 * 60_000;
 
 function retryInOutage(error: RunError, given: RetryContext): NextState | undefined {
-  if (!given.isOutage || !isServerUnavailable(error)) return undefined;
+  if (!(given.isOutage || given.isEarly) || !isServerUnavailable(error)) return undefined;
   return retryForFree(error, given, retryDelay(error, given, true));
 }
 
@@ -157,7 +172,7 @@ function retryForFree(
   given: RetryContext,
   delayMs: number,
 ): NextState | undefined {
-  if (given.attemptInfo.ageMs >= given.policy.maxSnoozeMs) return undefined;
+  if (!given.isEarly && given.attemptInfo.ageMs >= given.policy.maxSnoozeMs) return undefined;
   const next = beforeDeadline(error, given, delayMs, false);
   return next.kind === 'retry' ? { ...next, isFree: true } : next;
 }

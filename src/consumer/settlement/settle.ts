@@ -21,9 +21,10 @@ import type { GroupProgress } from '../../groups/progress';
 import type { RunResult, TaskOutcomeKind } from '../../domain/outcome';
 import { roundDelay } from '../../rabbitmq/delayQueues';
 import { joinedGroup } from '../../messages/grants';
+import { releaseOf } from '../../messages/release';
 import { newWaitLimitId } from '../../messages/waitLimit';
 import { attemptEntry, failureContext } from './failureContext';
-import { deadLetter, type NextState, WAIT_TIMEOUT } from './retryPolicy';
+import { deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';
 import type { RecordResult, RetryRequest, TaskStateStore } from '../../tasks/taskState';
 
@@ -35,10 +36,12 @@ interface SettlementOptions {
   readonly queueId: string;
   readonly queue: string;
   readonly waitLimitMs: number;
+  /** The longest delay whose delay queues are known to exist, ms. */
+  readonly declaredDelayMs: number;
   readonly workflow: WorkflowName;
   decideNextState(result: RunResult, leased: LeasedTask): NextState;
-  /** Whether a dead letter is in the dead-letter queue. */
-  hasDeadLetter(id: string): Promise<boolean>;
+  /** Whether a dead letter is in the dead-letter queue. @param orRemoved one that a person has removed counts, too */
+  hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   /**
    * The execution of a task stands at a Wait node.
    *
@@ -46,6 +49,10 @@ interface SettlementOptions {
    */
   suspendUntilResumed(key: string, untilMs: number | undefined): Promise<void>;
 }
+
+const REDUNDANT: SettleResult = { kind: 'redundant' };
+/** A redundant original returns this long after the task's current message, so that it does not take its place, ms. */
+const REDUNDANT_LAG_MS = 30_000;
 
 /** A new state that Redis has recorded, and its message. */
 interface Recorded {
@@ -132,11 +139,17 @@ export class Settlement {
     ack: Ack,
   ): Promise<SettleResult | undefined> {
     const { tag } = task.delivery;
+    const { taskState, declaredDelayMs } = this.options;
     switch (found.kind) {
       case 'superseded': {
         // RabbitMQ delivered an earlier message of the task again: its ack was lost, or RabbitMQ was restored from a
         // backup and does not have the later one. The first of both runs, and the other is a duplicate. A message
         // without an id may be a copy that its sender repeats: while the task runs it returns once, as a copy.
+        if (await taskState.isRedundantOriginal(task)) {
+          const laterMs = Math.min(found.dueInMs + REDUNDANT_LAG_MS, declaredDelayMs);
+          await this.requeueLater(task, Math.max(found.dueInMs, laterMs), ack);
+          return REDUNDANT;
+        }
         const seenBefore = task.seenBefore || found.state !== 'running';
         return await this.requeueLater({ ...task, seenBefore }, found.dueInMs, ack);
       }
@@ -152,14 +165,17 @@ export class Settlement {
         const message = `the key "${task.key}" belongs to another task, which is ${found.state}: give this task another task_id or idempotency key`;
         return await this.deadLetterUnrecorded(task.delivery, { reason: found.kind, message }, ack);
       }
-      case 'duplicate':
+      case 'duplicate': {
+        const isRedundant = await taskState.isRedundantOriginal(task);
         // It is counted in its group again, in case a crash prevented that.
         await this.count(task);
         ack(tag);
-        return { kind: 'dropped', state: found.state };
+        return isRedundant ? REDUNDANT : { kind: 'dropped', state: found.state };
+      }
       case 'retry_unpublished': {
         const { retry } = found;
         await this.publishRetry(task, retry);
+        await this.retireOriginal(task);
         ack(tag);
         return { kind: 'retried', retry, counts: true };
       }
@@ -172,14 +188,15 @@ export class Settlement {
       }
       case 'dead_letter_published': {
         const { deadId, reason } = found;
-        if (!(await this.options.hasDeadLetter(deadId))) {
+        const isRedundant = await taskState.isRedundantOriginal(task);
+        if (!(await this.options.hasDeadLetter(deadId, isRedundant))) {
           // RabbitMQ lost it. Redis has only the message of its error.
           const failure = await this.failureOf(task, found, false);
           await this.publishDeadLetter(task, { deadId, reason, failure });
         }
         await this.count(task);
         ack(tag);
-        return { kind: 'dropped', state: 'dead_lettered' };
+        return isRedundant ? REDUNDANT : { kind: 'dropped', state: 'dead_lettered' };
       }
     }
   }
@@ -240,6 +257,13 @@ export class Settlement {
     if (child) await groupProgress.countTask(child, { queueId, key });
     const joined = joinedGroup(delivery.headers, key);
     if (joined) await groupProgress.countJoin(joined, { queueId, key });
+    await this.retireOriginal(task);
+  }
+
+  /** The original of a released retry is still in the delay queues when its copy is settled. */
+  private retireOriginal(task: Task): Promise<void> | undefined {
+    const release = releaseOf(task);
+    return release && this.options.taskState.markOriginalRedundant(task, release);
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {
@@ -266,7 +290,9 @@ export class Settlement {
         };
         const entry = attemptEntry(error, delayMs, counts);
         const result = { kind: 'retried', retry, counts } as const;
-        return await this.scheduleRetry(leased, { to: 'retrying', retry, entry, by }, result);
+        const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
+        const request = { to: 'retrying', retry, entry, releaseMs, by } as const;
+        return await this.scheduleRetry(leased, request, result);
       }
       case 'waiting': {
         const { waitLimitMs, suspendUntilResumed } = this.options;

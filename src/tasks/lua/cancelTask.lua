@@ -10,7 +10,7 @@
 -- include redis/fields
 -- include tasks/publishOutcome
 local key, stops = KEYS[1], ARGV[4]
-local task = read_fields(key, 'state', 'outcome', 'group', 'owner', 'call', 'answers', 'callbacks', 'child_groups')
+local task = read_fields(key, 'state', 'outcome', 'group', 'owner', 'call', 'answers', 'callbacks', 'child_groups', 'retry_id')
 local state, group, groups = task.state, task.group or '', task.child_groups or ''
 if not state and ARGV[5] == '1' then return {'unknown'} end
 if state == 'done' or state == 'dead_lettered' then return {state, '', groups} end
@@ -25,6 +25,12 @@ if state == 'waiting' and task.group then redis.call('SADD', KEYS[2], ARGV[3]) e
 redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'envelope')
 publish_outcome(ARGV[2], state, task.owner, {'cancel', ARGV[3], '0', ''})
 end_task(key, task, 'canceled', ARGV[1])
+if state == 'retrying' and task.retry_id then
+  local queue = string.match(key, '^.*}')
+  redis.call('ZREM', queue .. ':retries', ARGV[3])
+  redis.call('ZREM', queue .. ':retrying', task.retry_id)
+  redis.call('DEL', queue .. ':retry-copy:' .. task.retry_id)
+end
 -- The message of a retry comes back, and is counted then.
 if state == 'waiting' then count_end(task, ARGV[3], 'canceled') end
 return {'canceled', group, groups}

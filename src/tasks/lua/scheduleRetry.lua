@@ -1,10 +1,11 @@
 -- Records that a task will return, before its retry message is published. After a crash the same message is published
 -- again.
 --
--- KEYS: the task hash.
+-- KEYS: the task hash; retries and retry IDs (see shared/retries); the copy of the retry message.
 -- ARGV: fence, new state (retrying | waiting), message id of the delivery, id of the retry message, delay ms, attempts
 --   (runs that failed), snoozes, fingerprint, how long the task is remembered (ms), entry of the history (JSON),
---   envelope (the task as JSON, '' for none), the outcome that this settles (`ended` for the end of an execution).
+--   the task as JSON ('' for none), task key, status of the copy (stored | too_large | no_memory), ms after which the end
+--   of an outage may release the retry ('' for never), the outcome that this settles (`ended` for the end of an execution).
 -- Reply: retry_scheduled, or an answer of shared/endRun.
 -- include tasks/endRun
 -- include redis/fingerprint
@@ -20,7 +21,7 @@ local has_ended = task.outcome == 'ended' and not string.find(task.outcome_data 
 if new_state == 'waiting' and has_ended and task.state == 'running' and task.fence == fence and not is_other_content(task, fingerprint) then
   return 'outcome_pending'
 end
-local other = end_run(key, task, fence, fingerprint, ARGV[12], ttl)
+local other = end_run(key, task, fence, fingerprint, ARGV[15], ttl)
 if other then return other end
 redis.call('HSET', key, 'state', new_state, 'fence', fence, 'from', from, 'retry_id', retry_id, 'retry_at', int(now_ms + delay_ms), 'published', 0,
   'attempts', ARGV[6], 'snoozes', ARGV[7], 'fingerprint', fingerprint)
@@ -31,7 +32,19 @@ local ids = (task.ids or name_of(from, fingerprint)) .. '\n' .. name_of(retry_id
 -- A wait-limit message is always listed, because it returns long after the task has ended.
 if #ids <= 4000 or new_state == 'waiting' then redis.call('HSET', key, 'ids', ids) end
 add_to_history(key, ARGV[10])
-if envelope ~= '' then
+if new_state == 'retrying' then
+  local after = ARGV[14] ~= '' and ' ' .. int(now_ms + ARGV[14]) or ''
+  redis.call('HSET', key, 'retry_copy', retry_id .. ' ' .. ARGV[13] .. after)
+  if envelope ~= '' then redis.call('SET', KEYS[4], envelope, 'PX', int(delay_ms + 1000)) end
+  for at, member in ipairs({ARGV[12], retry_id}) do
+    local set = KEYS[at + 1]
+    redis.call('ZREMRANGEBYSCORE', set, '-inf', int(now_ms))
+    redis.call('ZADD', set, int(now_ms + delay_ms), member)
+    extend_ttl(set, delay_ms + 1000)
+  end
+  -- A released retry may fail again before finishRelease has removed it.
+  redis.call('ZREM', KEYS[3], from)
+elseif envelope ~= '' then
   redis.call('HSET', key, 'envelope', envelope, 'waited', 1)
   -- It reached a Wait node although a new message should have stopped it. So it goes on.
   redis.call('HDEL', key, 'stop')

@@ -28,6 +28,8 @@
 local MAX_PAST = 4000
 -- How long others wait for earlier work of which nothing is heard, ms.
 local AHEAD_MS = 60000
+-- After a pause, `grace` exceeds its usual five minutes by the time for which messages were held up.
+local late_ms = math.max(0, grace - 300000)
 local POLL_MS = 1000
 
 local function has(list, name) return list and string.find('\n' .. list .. '\n', '\n' .. name .. '\n', 1, true) end
@@ -90,7 +92,7 @@ local function order_of(key, delivery, task)
     task.ahead, is_ahead = nil, false
   end
   local other_is_ahead = not rank
-    or task.ahead and not is_ahead and tonumber(task.ahead_until) > now_ms and tonumber(task.ahead_sent) <= rank
+    or task.ahead and not is_ahead and task.ahead_until + late_ms > now_ms and tonumber(task.ahead_sent) <= rank
   if same_content and not other_is_ahead then
     if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
     return nil
@@ -134,9 +136,13 @@ local KEPT = {'conversation', 'answers', 'swarm', 'swarm_root_cost', unpack(USAG
 -- Only messages that the task scheduled itself: the first one in `ids` is the sender's.
 local function mark_delayed_messages(key, task, ms)
   if not task.fence then return end
-  for id in string.gmatch(task.ids or '', '\n([^\n]*)#') do redis.call('SET', marker_of(key, id), 1, 'PX', ms) end
+  local function mark(id)
+    -- A released retry already has a marker, whose value must stay.
+    if not redis.call('SET', marker_of(key, id), 1, 'PX', ms, 'NX') then extend_ttl(marker_of(key, id), ms) end
+  end
+  for id in string.gmatch(task.ids or '', '\n([^\n]*)#') do mark(id) end
   -- `ids` may have been full.
-  if task.retry_id then redis.call('SET', marker_of(key, task.retry_id), 1, 'PX', ms) end
+  if task.retry_id then mark(task.retry_id) end
 end
 
 local function start_next(key, task, is_replay)

@@ -1,5 +1,5 @@
 import { RejectedError } from '../../../../src/core/errors';
-import { DEAD_EXCHANGE, HEADER, isDelayQueue } from '../../../../src/domain/names';
+import { DEAD_EXCHANGE, HEADER, isDelayQueue, RETURN_EXCHANGE } from '../../../../src/domain/names';
 import type { Delivery, Outgoing } from '../../../../src/domain/message';
 import { replayMessage } from '../../../../src/messages/encode';
 
@@ -85,7 +85,10 @@ export class SimulatedBroker {
     if (exchange === DEAD_EXCHANGE && routingKey === QUEUE) {
       this.deadLetters.push(arrived);
       this.deadLetterIds.add(messageId);
-    } else if (isDelayQueue(exchange) && headers[HEADER.queue] === QUEUE) {
+    } else if (
+      (isDelayQueue(exchange) || exchange === RETURN_EXCHANGE) &&
+      headers[HEADER.queue] === QUEUE
+    ) {
       this.delayed.push({ due: this.now + delayOf(routingKey), message: arrived });
       this.pass(0);
     } else if (exchange === '' && (routingKey === QUEUE || this.lanes.has(routingKey))) {

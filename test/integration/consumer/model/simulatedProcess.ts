@@ -88,6 +88,7 @@ export class SimulatedProcess {
       delayRoute: (delayMs, priority) => delayRoute(delayMs, settings.topology.queue, priority),
       hasDeadLetter: async (id) => broker.deadLetters.some(({ messageId }) => messageId === id),
     });
+    this.ctx.retryReleaser.stop();
     if (options.hasTimers) return;
     this.ctx.runs.taskLeases.stop();
     this.ctx.pendingOutcomes.stop();

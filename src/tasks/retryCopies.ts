@@ -1,0 +1,111 @@
+import { DAY_MS } from '../core/time';
+import { HEADER, MAX_REFERENCE_BYTES } from '../domain/names';
+import type { RetryMessage, Task } from '../domain/task';
+import { type Release, type ReleaseCause, withRelease } from '../messages/release';
+import type { RedisClient } from '../redis/client';
+import { DueSet } from '../redis/dueSet';
+import { reserveMemory } from '../redis/memory';
+import { luaScript } from '../redis/script';
+import { parseWaitingTask, serializeWaitingTask } from './pendingOutcomes';
+
+/*
+ * A message cannot leave the delay queues early, so Retry Now publishes a copy with the same message ID. Whichever arrives
+ * first runs the attempt, and the lease treats the other as a redelivery.
+ *
+ * | the copy is | after | which |
+ * |---|---|---|
+ * | stored | `scheduleRetry.lua` | keeps it in Redis until the retry is due |
+ * | released | `retryNow.lua` | adds it to a due set; any process with Redis can do that |
+ * | published | `RetryReleaser` | runs in each trigger, and repeats the work of a trigger that crashed |
+ * | settled | `markOriginalRedundant` | lets triggers recognize the original, also after the task's record has expired |
+ */
+
+/** Lower than the share for payloads, which Dispatch needs more urgently. */
+const MAX_MEMORY_SHARE = 0.7;
+/** How long after its due time the original is recognized, ms. It may wait in a long or paused queue. */
+const REMEMBER_ORIGINAL_MS = 7 * DAY_MS;
+const REDUNDANT = 'released';
+
+export type RetryCopy =
+  | { readonly status: 'stored'; readonly json: string }
+  | { readonly status: 'too_large' | 'no_memory' };
+
+/** What to store with the retry of a task. */
+export async function retryCopyOf(redis: RedisClient, task: Task): Promise<RetryCopy> {
+  if (task.delivery.body.length > MAX_REFERENCE_BYTES) return { status: 'too_large' };
+  let json: string;
+  try {
+    json = serializeWaitingTask(task);
+  } catch {
+    // Its headers are nested too deeply.
+    return { status: 'too_large' };
+  }
+  const { kind } = await reserveMemory(redis, json.length, MAX_MEMORY_SHARE);
+  return kind === 'full' ? { status: 'no_memory' } : { status: 'stored', json };
+}
+
+export interface RetryReleaserOptions {
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly leaseMs: number;
+  /** Resolves when RabbitMQ has confirmed the message. */
+  publish(task: Task, retry: RetryMessage): Promise<void>;
+  onUnavailable(error: unknown): void;
+}
+
+/** Publishes the copies of a queue's released retries. */
+export class RetryReleaser extends DueSet {
+  constructor(options: RetryReleaserOptions) {
+    const { redis, queueId } = options;
+    super({
+      ...options,
+      set: redis.keys.releasedRetries(queueId),
+      channel: redis.keys.retriesReleased(queueId),
+      ttlMs: DAY_MS,
+      handle: (member) => publishCopy(member, options),
+    });
+  }
+}
+
+async function publishCopy(
+  member: string,
+  { redis, queueId, publish }: RetryReleaserOptions,
+): Promise<undefined> {
+  const [id = '', cause, ...words] = member.split(' ');
+  const key = words.join(' ');
+  const keys = [redis.keys.task(queueId, key), redis.keys.retryCopy(queueId, id)];
+  const [json, ...numbers] = (await redis.run(readRetryCopyScript, keys, [id])) as string[];
+  if (json !== undefined) {
+    const [earlyMs = 0, attempt = 1, snoozes = 0] = numbers.map(Number);
+    const task = parseWaitingTask(json, performance.now());
+    const copy = withRelease(task, id, { cause: cause as ReleaseCause, earlyMs });
+    await publish(copy, { id, delayMs: 0, attempt, snoozes });
+  }
+  const sets = redis.keys.retrySets(queueId);
+  await redis.run(finishReleaseScript, [...keys, ...sets], [id, key, json === undefined ? 0 : 1]);
+}
+
+/** Call it only when the task has ended or its next message is published: `acquireLease.lua` may then drop this ID. */
+export async function markOriginalRedundant(
+  redis: RedisClient,
+  queueId: string,
+  messageId: string,
+  { earlyMs }: Release,
+): Promise<void> {
+  const marker = redis.keys.endedMessage(queueId, messageId);
+  await redis.ask((client) => client.set(marker, REDUNDANT, 'PX', earlyMs + REMEMBER_ORIGINAL_MS));
+}
+
+export async function isRedundantOriginal(
+  redis: RedisClient,
+  queueId: string,
+  { delivery, messageId }: Task,
+): Promise<boolean> {
+  if (!(HEADER.attempt in delivery.headers)) return false;
+  const marker = redis.keys.endedMessage(queueId, messageId);
+  return (await redis.ask((client) => client.get(marker))) === REDUNDANT;
+}
+
+const readRetryCopyScript = luaScript(__dirname, 'readRetryCopy');
+
+const finishReleaseScript = luaScript(__dirname, 'finishRelease');

@@ -1,0 +1,144 @@
+import { currentTime } from '../core/time';
+import type { ReleaseCause } from '../messages/release';
+import { requestTrial } from '../queues/controls';
+import type { RedisClient } from '../redis/client';
+import { luaScript, pairsOf } from '../redis/script';
+import type { TaskRecord } from '../redis/taskRecord';
+
+/** What Retry Now did with a task. `retryCopies.ts` describes the mechanism. */
+export const RETRY_VERDICTS = {
+  released: 'The retry was moved to the queue.',
+  queue_paused: 'The retry was moved to the queue, which is paused. Resume the queue to run it.',
+  no_trigger:
+    'No trigger that supports Retry Now is running. The retry is moved to the queue as soon as one starts.',
+  already_due: 'The retry was already released or due, and runs when a trigger takes it.',
+  not_retrying: 'The task is not waiting for a retry.',
+  unknown: 'Redis has no record of the task. It may still be queued.',
+  too_large: 'The message exceeds 64 KiB, so no copy was stored. The retry runs as scheduled.',
+  no_memory:
+    'Redis was short of memory, so no copy of the message was stored. The retry runs as scheduled.',
+  older_version: 'An older version of this package scheduled the retry. It runs as scheduled.',
+} as const;
+
+export type RetryVerdict = keyof typeof RETRY_VERDICTS;
+
+/** Whether the retry is on its way, or will be without another request. */
+export const isReleased = (verdict: RetryVerdict): boolean =>
+  ['released', 'queue_paused', 'no_trigger', 'already_due'].includes(verdict);
+
+export interface RetryNowResult {
+  /** Tasks by verdict. Verdicts without a task are absent. */
+  readonly counts: Readonly<Partial<Record<RetryVerdict, number>>>;
+  /** The queue has an outage, and its circuit breaker now starts the next trial. */
+  readonly startsTrial: boolean;
+}
+
+/** Tasks per script call. */
+const PAGE = 200;
+
+/**
+ * Releases the retries of some tasks, including snoozes and delays that a provider asked for. Safe to repeat.
+ *
+ * @returns also the verdict for each key
+ */
+export async function retryNow(
+  redis: RedisClient,
+  queueId: string,
+  keys: readonly string[],
+): Promise<RetryNowResult & { readonly verdicts: ReadonlyMap<string, RetryVerdict> }> {
+  const released = await release(redis, queueId, [...new Set(keys)], 'request');
+  return await conclude(redis, queueId, released);
+}
+
+/** Releases every waiting retry of a queue. Safe to repeat. */
+export async function retryQueueNow(redis: RedisClient, queueId: string): Promise<RetryNowResult> {
+  const released = await releaseAll(redis, queueId, 'request');
+  const { counts, startsTrial } = await conclude(redis, queueId, released);
+  // The set may have named tasks that have moved on.
+  const { not_retrying: _ended, unknown: _expired, older_version: _some, ...waiting } = counts;
+  const older = Number(await redis.run(countOlderScript, redis.keys.retrySets(queueId), []));
+  return { counts: { ...waiting, ...(older > 0 && { older_version: older }) }, startsTrial };
+}
+
+/** Releases the retries that wait only because a server was unavailable. */
+export async function releaseAfterOutage(redis: RedisClient, queueId: string): Promise<void> {
+  await releaseAll(redis, queueId, 'outage_ended');
+}
+
+/** Why Retry Now would not release a task; undefined if it would. */
+export function retryObstacle(
+  { state, retryId, retryAt = 0, retryCopy }: TaskRecord<(typeof RETRY_FIELDS)[number]>,
+  now = currentTime(),
+): RetryVerdict | undefined {
+  if (state !== 'retrying') return state ? 'not_retrying' : 'unknown';
+  if (retryAt <= now) return 'already_due';
+  const [id, status] = retryCopy?.split(' ') ?? [];
+  if (id !== retryId) return 'older_version';
+  if (status === 'stored') return undefined;
+  return status === 'released' ? 'already_due' : (status as RetryVerdict);
+}
+
+/** What `retryObstacle` reads. */
+export const RETRY_FIELDS = ['state', 'retryId', 'retryAt', 'retryCopy'] as const;
+
+/** A result as sentences. */
+export function describeRetryNow({ counts, startsTrial }: RetryNowResult): string[] {
+  const lines = Object.entries(RETRY_VERDICTS).flatMap(([verdict, sentence]) => {
+    const count = counts[verdict as RetryVerdict];
+    if (!count) return [];
+    return `${count.toLocaleString('en-US')} ${count === 1 ? 'task' : 'tasks'}: ${sentence}`;
+  });
+  if (lines.length === 0) lines.push('No task is waiting for a retry.');
+  const trial = 'The queue has an outage: one task runs now, and the rest follow if it succeeds.';
+  return startsTrial ? [...lines, trial] : lines;
+}
+
+async function conclude(redis: RedisClient, queueId: string, verdicts: Map<string, RetryVerdict>) {
+  const { triggers, isPaused, isOutage } = await requestTrial(redis, queueId);
+  const released = triggers === 0 ? 'no_trigger' : isPaused ? 'queue_paused' : 'released';
+  const counts: Partial<Record<RetryVerdict, number>> = {};
+  for (const [key, found] of verdicts) {
+    const verdict = found === 'released' ? released : found;
+    verdicts.set(key, verdict);
+    counts[verdict] = (counts[verdict] ?? 0) + 1;
+  }
+  return { verdicts, counts, startsTrial: isOutage && released === 'released' };
+}
+
+/** Reads all keys first. Otherwise a task that fails again at once could be released twice, and lose two attempts. */
+async function releaseAll(redis: RedisClient, queueId: string, cause: ReleaseCause) {
+  const set = redis.keys.retries(queueId);
+  const keys = new Set<string>();
+  let cursor = '0';
+  do {
+    const [next, found] = await redis.ask((client) => client.zscan(set, cursor, 'COUNT', 1000));
+    for (const [key] of pairsOf(found)) keys.add(key);
+    cursor = next;
+  } while (cursor !== '0');
+  return await release(redis, queueId, [...keys], cause);
+}
+
+async function release(
+  redis: RedisClient,
+  queueId: string,
+  taskKeys: readonly string[],
+  cause: ReleaseCause,
+): Promise<Map<string, RetryVerdict>> {
+  const { keys } = redis;
+  const sets = [...keys.retrySets(queueId), keys.releasedRetries(queueId)];
+  const verdicts = new Map<string, RetryVerdict>();
+  for (let from = 0; from < taskKeys.length; from += PAGE) {
+    const page = taskKeys.slice(from, from + PAGE);
+    const replies = (await redis.run(
+      retryNowScript,
+      [...sets, ...page.map((key) => keys.task(queueId, key))],
+      [cause, keys.retriesReleased(queueId), ...page],
+    )) as (RetryVerdict | 'skipped')[];
+    replies.forEach((reply, at) => reply !== 'skipped' && verdicts.set(page[at] ?? '', reply));
+  }
+  return verdicts;
+}
+
+const retryNowScript = luaScript(__dirname, 'retryNow');
+
+const countOlderScript = luaScript(__dirname, 'countOlderRetries');
