@@ -1,4 +1,5 @@
 import type { RunEnd } from '../../../../src/domain/outcome';
+import { resumeAll } from './operator';
 import { settled } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 
@@ -17,6 +18,7 @@ const NEVER_A_TASK = 'dead-';
 export async function complete(simulation: Simulation, ends: readonly RunEnd[]): Promise<void> {
   const { broker } = simulation;
   let ended = 0;
+  await resumeAll(simulation.redis, simulation.queueId, simulation.processes);
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     await makeAllCalls(simulation);
     const [run] = simulation.liveRuns;

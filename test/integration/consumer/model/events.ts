@@ -7,6 +7,7 @@ import type { RunEnd } from '../../../../src/domain/outcome';
 import { extendLease } from '../../../../src/tasks/runningExecution';
 import { type NodeOutcome, cancelTask } from '../../../../src/tasks/reportOutcome';
 import { makeAllCalls } from './completion';
+import { CONTROLS, controls, releases, UNAVAILABLE } from './operator';
 import { settled, type CallEnd } from './simulatedProcess';
 import { ifRefused, LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation';
 
@@ -410,6 +411,48 @@ const forgetPast = event(
   (simulation, { key }) => simulation.forgetPastMessages(key),
 );
 
+const control = event(
+  'control the queue',
+  always,
+  { control: controls, isLost: rarely, process: index, steps },
+  async (simulation, { control, isLost, process, steps }) => {
+    await CONTROLS[control](simulation.redis, simulation.queueId);
+    await simulation.notify(!isLost);
+    await settled();
+    await simulation.process(process).steps(steps);
+  },
+);
+
+const pauseBeforeStart = event(
+  'confirm a pause while the answer about a lease is on its way',
+  ifReady,
+  { process: index, message: index, steps },
+  async (simulation, { process: at, message, steps }) => {
+    const process = simulation.process(at);
+    await simulation.take(at, 0, message);
+    await process.step(process.calls.length - 1, 'unanswered');
+    await CONTROLS.pause(simulation.redis, simulation.queueId);
+    process.heartbeat();
+    await settled();
+    for (let beat = 0; beat < 2; beat += 1) await process.step(process.calls.length - 1);
+    await process.steps(steps);
+  },
+);
+
+const failAndRelease = event(
+  'fail a run and release its retry',
+  ifRunning,
+  { run: index, before: steps, release: releases, process: index, steps, crashes: rarely },
+  async (simulation, { run, before, release, process, steps, crashes }) => {
+    await simulation.end(UNAVAILABLE, before, simulation.run(run, simulation.liveRuns));
+    await CONTROLS[release](simulation.redis, simulation.queueId);
+    await simulation.notify(true);
+    await settled();
+    await simulation.process(process).steps(steps);
+    if (crashes) simulation.crash(process);
+  },
+);
+
 export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 9, arbitrary: publish },
   { weight: 16, arbitrary: take },
@@ -439,4 +482,7 @@ export const events: fc.Arbitrary<Event> = fc.oneof(
   { weight: 3, arbitrary: emptyRedis },
   { weight: 4, arbitrary: reuseAfterWait },
   { weight: 3, arbitrary: forgetPast },
+  { weight: 8, arbitrary: control },
+  { weight: 2, arbitrary: pauseBeforeStart },
+  { weight: 10, arbitrary: failAndRelease },
 );

@@ -22,6 +22,9 @@ type Field =
   | 'lease_until'
   | 'retry_at'
   | 'retry_id'
+  | 'attempts'
+  | 'crashes'
+  | 'released'
   | 'outcome'
   | 'outcome_data'
   | 'dead_id'
@@ -146,6 +149,7 @@ const FENCED = new Set(
   ),
 );
 const SETTLING = new Set([scheduleRetryScript, recordDeadLetterScript].map(({ name }) => name));
+const RELEASING = new Set(['retryNow', 'readRetryCopy', 'finishRelease']);
 const WITH_FINGERPRINT = new Set([...SETTLING, finishTasksScript.name]);
 
 /** Finds the arguments for the key with this index. They are recognised by their form. */
@@ -234,6 +238,24 @@ function brokenInvariants(transition: Transition): string[] {
         before.outcome !== 'ended' ||
         String(before.outcome_data).includes('"kind":"waiting"'),
       'a task whose execution has ended does not begin to wait',
+    ],
+    [
+      before.state !== 'retrying' ||
+        after.state !== 'running' ||
+        after.id === before.retry_id ||
+        Number(before.retry_at) <= now + TOLERANCE_MS,
+      'only its own message starts a retry early',
+    ],
+    [
+      !RELEASING.has(script) ||
+        (before.state === after.state && before.attempts === after.attempts),
+      'a release changes neither the state nor the attempts',
+    ],
+    [
+      before.released === undefined ||
+        isNewTask ||
+        Number(after.crashes ?? 0) <= Number(before.crashes ?? 0),
+      'a lease that was given back does not count as a crash',
     ],
     [!settlesAnother || isUnchanged, 'a recorded outcome decides'],
     [

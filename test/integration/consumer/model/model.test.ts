@@ -4,10 +4,12 @@ import * as fc from 'fast-check';
 
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { reportOutcome, type NodeOutcome } from '../../../../src/tasks/reportOutcome';
-import { complete, findFaults } from './completion';
+import { complete, findFaults, makeAllCalls } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
+import { CONTROLS } from './operator';
 import { openRealRedis, type RealRedis } from './redis';
+import { settled } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, Simulation, WAIT_LIMIT_MS } from './simulation';
 
 jest.mock('../../../../src/rabbitmq/publisher', () =>
@@ -107,6 +109,32 @@ describe('a task ends once although', () => {
     });
   });
 
+  test.each([0, 1, 2, 3, 4])(
+    'the process that publishes its released retry crashes after %i calls, and the original outlives its record',
+    async (steps) => {
+      await expectEachTaskToEnd(async (simulation) => {
+        await simulation.take(0, 1);
+        await simulation.report(simulation.run(), { ...LATER, afterMs: 600_000 });
+        await simulation.end(SUCCEEDED, 9);
+        await CONTROLS['retry now'](simulation.redis, simulation.queueId);
+        simulation.process(1).ctx.retryReleaser.request();
+        await settled();
+        await simulation.process(1).steps(steps);
+        simulation.crash(1);
+        await simulation.pass(LEASE_MS + 1000);
+        simulation.process(2).ctx.retryReleaser.request();
+        await makeAllCalls(simulation);
+        await simulation.take(2, 9);
+        await simulation.end(SUCCEEDED, 9);
+        const done = await simulation.hashOf('a');
+        await simulation.restore('a', {});
+        await complete(simulation, [SUCCEEDED]);
+        expect(simulation.runs).toHaveLength(2);
+        await simulation.restore('a', done);
+      });
+    },
+  );
+
   test('no process heard that a run reported Retry Later and then Complete', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
@@ -194,7 +222,7 @@ describe('a task ends once although', () => {
       await simulation.take(0, 0);
       simulation.process(0).loseChannel();
       await simulation.take(1, 1);
-      await simulation.end(failed(), 4);
+      await simulation.end(failed(), 5);
       await passDelay(simulation);
       await simulation.take(1, 1);
       simulation.crash(1);
@@ -250,7 +278,7 @@ describe('a task ends once although', () => {
           }
           await simulation.take(0, 1);
           if (run === 1) before = await simulation.hashOf('a');
-          await simulation.end(failed(), 4);
+          await simulation.end(failed(), 5);
         }
         await simulation.restore('a', before);
         await passDelay(simulation);

@@ -9,6 +9,8 @@ export const QUEUE = 'work';
 export interface Message extends Pick<Outgoing, 'body' | 'headers' | 'properties'> {
   readonly messageId: string;
   redelivered: boolean;
+  /** A nack has put it back, behind the messages that were returned before it. */
+  readonly isReturned?: boolean;
 }
 
 interface Delayed {
@@ -53,6 +55,14 @@ export class SimulatedChannel {
 
   ack(number: number): void {
     this.unacked.delete(number);
+  }
+
+  requeue(number: number): void {
+    const message = this.unacked.get(number);
+    if (!message) return;
+    this.unacked.delete(number);
+    message.redelivered = true;
+    this.broker.ready.unshift(message);
   }
 
   close(): void {

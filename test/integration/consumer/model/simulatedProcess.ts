@@ -4,6 +4,7 @@ import type { SessionChannel } from '../../../../src/consumer/deliveries';
 import { processDelivery } from '../../../../src/consumer/processDelivery';
 import { UnavailableError } from '../../../../src/core/errors';
 import { ClosedError } from '../../../../src/core/retryWhileUnavailable';
+import { Sweeper } from '../../../../src/core/sweeper';
 import {
   brokerSchema,
   type ConsumerSettings,
@@ -61,6 +62,8 @@ export class SimulatedProcess {
   private readonly listeners = new Map<string, ((text: string) => void)[]>();
   private channel: SimulatedChannel;
   private closing = new AbortController();
+  /** Redis counts this process as paused, and has not told it otherwise. */
+  private hasConfirmedPause = false;
 
   constructor(protected readonly options: ProcessOptions) {
     const { name, broker, queueId, settings, host } = options;
@@ -78,7 +81,14 @@ export class SimulatedProcess {
       redis: this.withPendingCalls(options.redis),
       queueId,
       deadQueueId: `${queueId}.dead`,
-      host,
+      host: {
+        ...host,
+        start: (items) => {
+          if (this.hasConfirmedPause)
+            options.ended(new Error('a run started in a confirmed pause'));
+          return host.start(items);
+        },
+      },
       workflow: { name: 'a model' },
       emit(name, event) {
         if (name === 'internal_error') options.ended(new Error(JSON.stringify(event)));
@@ -88,7 +98,10 @@ export class SimulatedProcess {
       delayRoute: (delayMs, priority) => delayRoute(delayMs, settings.topology.queue, priority),
       hasDeadLetter: async (id) => broker.deadLetters.some(({ messageId }) => messageId === id),
     });
-    this.ctx.retryReleaser.stop();
+    // Only notifications and the test start these two: their intervals would make each case several times slower.
+    Sweeper.prototype.stop.call(this.ctx.retryReleaser);
+    this.listeners.set(options.redis.keys.controlsChanged(queueId), [() => this.heartbeat()]);
+    this.ctx.controls.onChange(() => this.nextSession());
     if (options.hasTimers) return;
     this.ctx.runs.taskLeases.stop();
     this.ctx.pendingOutcomes.stop();
@@ -102,22 +115,33 @@ export class SimulatedProcess {
     return [...this.channel.unacked.values()];
   }
 
+  heartbeat(): void {
+    this.ctx.controls.sync().catch(() => undefined);
+  }
+
   /** Takes a ready message and begins to process it. */
   take(index: number): void {
     const { channel } = this;
     const { signal } = this.closing;
+    let isAcked = false;
     const ack = ({ number }: { number: number }) => {
+      isAcked = true;
       if (!channel.isOpen) return;
       // A sent ack may reach the broker at any later time, or never, if the channel ends first.
       void this.call('ack', async () => channel.ack(number));
     };
     const restart = () => this.loseChannel();
-    this.receive(channel.take(index), { ack, signal, restart }).then(
-      (result) => result && this.options.ended(result),
-      (error: unknown) => {
-        if (!(error instanceof ClosedError)) this.options.ended(error as Error);
-      },
-    );
+    const delivery = channel.take(index);
+    // Stands in for `HandBack`, which needs the real sessions of the tenant model.
+    const handBack = () => signal.aborted && !isAcked && channel.requeue(delivery.tag.number);
+    this.receive(delivery, { ack, signal, restart })
+      .finally(handBack)
+      .then(
+        (result) => result && this.options.ended(result),
+        (error: unknown) => {
+          if (!(error instanceof ClosedError)) this.options.ended(error as Error);
+        },
+      );
   }
 
   /** Lets one of the pending calls happen, and everything that follows from it until the next call. */
@@ -154,11 +178,15 @@ export class SimulatedProcess {
   /** The channel is lost, or the consumer closes. The process and its runs continue. */
   loseChannel(): void {
     this.channel.close();
-    this.closing.abort();
-    this.ctx.waitingRoom.wakeAll();
+    this.nextSession();
     for (const ack of this.calls.filter(({ name }) => name === 'ack')) this.remove(ack);
     this.channel = new SimulatedChannel(this.options.broker, ++epochs);
-    this.closing = new AbortController();
+  }
+
+  private nextSession(): void {
+    this.closing.abort();
+    this.ctx.waitingRoom.wakeAll();
+    if (!this.ctx.controls.isPaused) this.closing = new AbortController();
   }
 
   /** With conversations the result is reported as an event. */
@@ -214,7 +242,14 @@ export class SimulatedProcess {
           return [Date.now(), '0', key.id, key.id, key.secret];
         // The index of dead letters, the signing keys and the counters do not decide about a task.
         if (['indexDeadLetter', 'signingKeys', 'addCounts'].includes(script.name)) return [];
-        return await this.call(script.name, () => redis.run(script, keys, args));
+        return await this.call(script.name, async () => {
+          const reply = await redis.run(script, keys, args);
+          if (script.name === 'controlQueue') {
+            const [, pauseId] = reply as string[];
+            this.hasConfirmedPause = pauseId !== '' && pauseId === args.at(-1);
+          }
+          return reply;
+        });
       },
       ask: (act) => this.call('ask', () => redis.ask(act)),
       listen: (channel, hear) => {

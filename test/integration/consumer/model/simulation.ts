@@ -211,6 +211,10 @@ export class Simulation {
       const earlier = times.flatMap((name) => [name, String(Number(hash[name]) - ms)]);
       await this.client.hset(key, ...earlier);
     }
+    const released = this.real.client.keys.releasedRetries(this.queueId);
+    for (const member of await this.client.zrange(released, 0, -1)) {
+      await this.client.zincrby(released, -ms, member);
+    }
     this.broker.pass(ms);
   }
 
@@ -285,7 +289,12 @@ export class Simulation {
     const markers = [...this.invariants.delayedMessages.keys()].map((id) =>
       keys.endedMessage(this.queueId, id),
     );
-    await this.client.unlink(...this.taskKeys(), ...markers, keys.pendingOutcomes(this.queueId));
+    const ofQueue = [keys.pendingOutcomes, keys.paused, keys.retries, keys.releasedRetries];
+    await this.client.unlink(
+      ...this.taskKeys(),
+      ...markers,
+      ...ofQueue.map((key) => key(this.queueId)),
+    );
   }
 
   protected taskKeys(): string[] {

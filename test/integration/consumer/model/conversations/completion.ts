@@ -1,5 +1,7 @@
 import { DAY_MS } from '../../../../../src/core/time';
 import type { RunEnd } from '../../../../../src/domain/outcome';
+import { resumeAll } from '../operator';
+import { QUEUE_ID } from '../queueData';
 import { DEBOUNCE_MS, WAIT_LIMIT_MS, type ChatSimulation } from './simulation';
 
 /** Longest time without an execution or an end, ms: an expired lease, a requeued delivery and a sweep follow each other. */
@@ -29,6 +31,7 @@ export async function complete(
       ? STALL_AFTER_PURGE_MS
       : STALL_MS;
   let idleMs = 0;
+  await resumeAll(simulation.data.redis, QUEUE_ID, simulation.processes);
   for (let round = 0; round < MAX_ROUNDS; round += 1) {
     await simulation.work();
     const execution = simulation.executions.find(({ state }) => state !== 'over');

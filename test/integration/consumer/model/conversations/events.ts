@@ -3,6 +3,8 @@ import * as fc from 'fast-check';
 import { HEADER } from '../../../../../src/domain/names';
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import { CONTROLS, controls, releases, UNAVAILABLE } from '../operator';
+import { QUEUE_ID } from '../queueData';
 import { eventsFor, index, type ModelEvent, mostly, pick, weighted } from '../randomEvents';
 import type { Message } from '../simulatedBroker';
 import type { SimulatedProcess } from '../simulatedProcess';
@@ -264,6 +266,30 @@ const pass = event(
   (simulation, { ms }) => simulation.pass(ms),
 );
 
+const control = event(
+  'control the queue',
+  { control: controls, process: index, ...interruption },
+  async (simulation, given) => {
+    await CONTROLS[given.control](simulation.data.redis, QUEUE_ID);
+    await simulation.notify();
+    await proceed(simulation, simulation.process(given.process), given);
+  },
+);
+
+const failAndRelease = event(
+  'fail an execution and release its retry',
+  { execution: index, release: releases, ...interruption },
+  async (simulation, given) => {
+    const execution = pick(simulation.executionsThat('running'), given.execution);
+    if (!execution) return;
+    await simulation.end(execution, UNAVAILABLE);
+    await simulation.work();
+    await CONTROLS[given.release](simulation.data.redis, QUEUE_ID);
+    await simulation.notify();
+    await proceed(simulation, execution.process, given);
+  },
+);
+
 export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
   weighted(8, send),
   weighted(14, sendAndTake),
@@ -280,6 +306,8 @@ export const events: fc.Arbitrary<ChatEvent> = fc.oneof(
   weighted(3, cancel),
   weighted(1, cancelChat),
   weighted(4, lookUp),
+  weighted(8, control),
+  weighted(5, failAndRelease),
   weighted(2, replay),
   weighted(1, purge),
   weighted(6, pass),

@@ -29,7 +29,7 @@ const ENDED: readonly RunState[] = ['done', 'dead_lettered', 'canceled', 'withdr
 /** A retry that would begin after the deadline is dead-lettered at once, so much before the deadline, ms. */
 const LONGEST_RETRY_MS = 16_000;
 /** Totals for metrics, and outcomes that must wait for a trigger however long that takes. */
-const PERMANENT_KEYS = ['counts', 'pending-outcomes'];
+const PERMANENT_KEYS = ['counts', 'pending-outcomes', 'paused'];
 
 /**
  * What conversations promise, checked from outside: by the items of executions, the messages in RabbitMQ, Task: Get

@@ -178,8 +178,9 @@ export class ChatSimulation {
       const calling = processes.filter(({ calls }) => calls.length > 0);
       for (const process of calling) await this.step(process);
       if (calling.length > 0) continue;
-      if (this.broker.ready.length > 0) {
-        await this.take(processes[turn % processes.length] as SimulatedProcess);
+      const consuming = processes.filter(({ ctx }) => !ctx.controls.isPaused);
+      if (this.broker.ready.length > 0 && consuming.length > 0) {
+        await this.take(consuming[turn % consuming.length] as SimulatedProcess);
         continue;
       }
       await this.notify();

@@ -20,7 +20,7 @@ interface Unacked {
 export class AmqpChannel {
   readonly consumers = new Map<string, Consumer>();
   readonly unacked = new Map<number, Unacked>();
-  private isOpen = true;
+  isOpen = true;
   private nextPrefetch = 0;
   private lastTag = 0;
   private registrations = 0;
@@ -71,6 +71,23 @@ export class AmqpChannel {
         if (tag === deliveryTag || (upTo && tag < deliveryTag)) this.unacked.delete(tag);
       }
     });
+  }
+
+  /** As in a quorum queue, returned messages go before all others, in the order of their return. */
+  nack({ fields: { deliveryTag } }: { fields: { deliveryTag: number } }): void {
+    this.checkOpen();
+    void this.defer('ack', async () => {
+      const held = this.unacked.get(deliveryTag);
+      if (!held) return;
+      this.unacked.delete(deliveryTag);
+      const ready = this.broker.queue(held.queue);
+      const at = ready.findLastIndex(({ isReturned }) => isReturned) + 1;
+      ready.splice(at, 0, { ...held.message, redelivered: true, isReturned: true });
+    });
+  }
+
+  async checkQueue(queue: string): Promise<{ messageCount: number }> {
+    return await this.defer('get', async () => ({ messageCount: this.broker.queue(queue).length }));
   }
 
   async close(): Promise<void> {

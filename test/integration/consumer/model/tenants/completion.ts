@@ -1,4 +1,6 @@
 import type { RunEnd } from '../../../../../src/domain/outcome';
+import { resumeAll } from '../operator';
+import { QUEUE_ID } from '../queueData';
 import { LEASE_MS, TICK_MS, type TenantSimulation } from './simulation';
 import { nameIn, type TenantTask } from './tasks';
 
@@ -21,6 +23,7 @@ export async function complete(
   const { broker, executions, callbacks } = simulation;
   const left = [...ends];
   const stallMs = simulation.hasLostData ? STALL_AFTER_LOSS_MS : STALL_MS;
+  await resumeAll(simulation.data.redis, QUEUE_ID, simulation.triggers);
   for (let idleMs = 0; ;) {
     await simulation.work();
     const execution = executions.find(({ state }) => state !== 'over');
@@ -85,6 +88,7 @@ export async function expectFreePermits(simulation: TenantSimulation): Promise<v
 export async function expectNewTenantToStart(simulation: TenantSimulation): Promise<void> {
   const { setup, tasks, isCalm } = simulation;
   if (!isCalm || setup.triggers > 1 || !tasks.every((task) => task.hasOwnKey)) return;
+  await resumeAll(simulation.data.redis, QUEUE_ID, simulation.triggers);
   const probe = simulation.send({ tenant: 'newcomer' });
   await expectToStart(simulation, [probe], 'a backlog holds up another tenant');
 }

@@ -2,6 +2,8 @@ import * as fc from 'fast-check';
 
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import type { NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import { CONTROLS, controls, releases, UNAVAILABLE } from '../operator';
+import { QUEUE_ID } from '../queueData';
 import { eventsFor, index, type ModelEvent, mostly, pick, weighted } from '../randomEvents';
 import { LEASE_MS, TICK_MS, type TenantSimulation } from './simulation';
 import type { Trigger } from './trigger';
@@ -131,6 +133,30 @@ export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbi
     },
   );
 
+  const control = event(
+    'control the queue',
+    { control: controls, trigger: index, ...interruption },
+    async (simulation, given) => {
+      await CONTROLS[given.control](simulation.data.redis, QUEUE_ID);
+      await simulation.notify();
+      await proceed(simulation, simulation.trigger(given.trigger), given);
+    },
+  );
+
+  const failAndRelease = event(
+    'fail an execution and release its retry',
+    { execution: index, release: releases, ...interruption },
+    async (simulation, given) => {
+      const execution = pick(simulation.running, given.execution);
+      if (!execution) return;
+      await simulation.end(execution, UNAVAILABLE);
+      await simulation.work();
+      await CONTROLS[given.release](simulation.data.redis, QUEUE_ID);
+      await simulation.notify();
+      await proceed(simulation, execution.trigger, given);
+    },
+  );
+
   return fc.oneof(
     weighted(12, send),
     weighted(6, steps),
@@ -142,6 +168,8 @@ export function eventsOf({ hasFaults, sharesKeys, losesData }: Traffic): fc.Arbi
     weighted(3, handOff),
     weighted(4, repeat),
     weighted(1, cancel),
+    weighted(8, control),
+    weighted(5, failAndRelease),
     weighted(2, replay),
     weighted(hasFaults ? 3 : 0, duplicate),
     weighted(losesData ? 2 : 0, emptyRedis),

@@ -406,7 +406,7 @@ export class TenantSimulation {
 }
 
 /** Keys without a time to live. Pending outcomes are removed when they are settled. */
-const MAY_STAY = ['counts', 'pending-outcomes'];
+const MAY_STAY = ['counts', 'pending-outcomes', 'paused'];
 
 const CONNECTIONS: Readonly<Record<string, 'publishing' | 'consuming'>> = {
   publish: 'publishing',

@@ -50,7 +50,8 @@ export class Trigger extends SimulatedProcess {
   private async consume(): Promise<void> {
     const { signal } = this.stopping;
     while (!signal.aborted) {
-      const channels: AmqpChannel[] = (this.channels = []);
+      // After a pause, the channels of running tasks are still open.
+      const channels = (this.channels = this.channels.filter(({ isOpen }) => isOpen));
       const isLost = () => channels.length === 0 && hadChannel;
       let hadChannel = false;
       const createChannel = async () => {

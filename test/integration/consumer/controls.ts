@@ -1,0 +1,48 @@
+import { pauseQueue, readPause, resumeQueue } from '../../../src/queues/controls';
+import { registeredQueues } from '../../../src/queues/queues';
+import { readQueueState } from '../../../src/queues/queueState';
+import { type RedisClient, withRedis } from '../../../src/redis/client';
+import { readWholeTask } from '../../../src/redis/taskRecord';
+import { retryNow, retryQueueNow } from '../../../src/tasks/retryNow';
+import { until } from '../../support/until';
+import type { RunningConsumer, World } from '../../support/world';
+
+/** Retries that no test waits for. */
+export const LATE = { retry: { baseMs: 900_000, factor: 1 } } as const;
+
+/** What an operator does with the queue `work`. */
+export function controlsOf(world: World) {
+  const onQueue = <T>(act: (redis: RedisClient, queueId: string) => Promise<T>) =>
+    withRedis(world.redis, async (redis) => {
+      const { queueId } = await until('the queue is registered', async () =>
+        (await registeredQueues(redis)).find(({ queue }) => queue === 'work'),
+      );
+      return await act(redis, queueId);
+    });
+  return {
+    onQueue,
+    send: (id: string, data: object = {}, messageId = id) =>
+      world.plain.publish('work', { task_id: id, intent: 'ask', data }, { messageId }),
+    retry: (...keys: string[]) => onQueue((redis, id) => retryNow(redis, id, keys)),
+    retryAll: () => onQueue(retryQueueNow),
+    /** Resolves when every trigger has confirmed. */
+    async pause() {
+      await onQueue((redis, id) => pauseQueue(redis, id, 'operator'));
+      return await until('the pause is confirmed', async () => {
+        const pause = await onQueue(readPause);
+        return pause?.confirmed === pause?.triggers && pause;
+      });
+    },
+    resume: () => onQueue(resumeQueue),
+    state: () => onQueue(readQueueState),
+    record: (key: string) => onQueue((redis, queueId) => readWholeTask(redis, { queueId, key })),
+  };
+}
+
+export const resultsOf = ({ happened }: RunningConsumer): string[] =>
+  happened.flatMap((one) => (one.name === 'settled' ? one.event.result.kind : []));
+
+export async function untilSettled(consumer: RunningConsumer, kind: string, count = 1) {
+  const isReached = async () => resultsOf(consumer).filter((one) => one === kind).length >= count;
+  await until(`${count} deliveries are ${kind}`, isReached, 50_000);
+}

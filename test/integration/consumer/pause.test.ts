@@ -1,0 +1,180 @@
+import { collectSnapshot } from '../../../src/monitoring/snapshot';
+import { describePause, pauseQueue, readPause } from '../../../src/queues/controls';
+import { failingRuns, failure } from '../../support/failingRuns';
+import { loadRelease } from '../../support/release';
+import { until } from '../../support/until';
+import { TestHost, type TriggerOptions, worldForEachTest } from '../../support/world';
+import { backlogsOf, GatedHost } from './backlogs';
+import { controlsOf, LATE, resultsOf, untilSettled } from './controls';
+
+jest.setTimeout(90_000);
+
+const world = worldForEachTest();
+const { onQueue, send, pause, resume, retry, record } = controlsOf(world);
+const { tasks, updates, unacked, messages } = backlogsOf(world);
+
+const untilUnacked = (count: number) =>
+  until(`${count} unacked deliveries`, async () => (await unacked()) === count, 30_000);
+const dataOf = ({ runs }: TestHost) => runs.flatMap(({ items }) => items.map(({ data }) => data));
+
+test('a pause keeps its author, is confirmed by each trigger, and survives their restart', async () => {
+  const host = new TestHost();
+  const triggers = [await world.consume({}, host), await world.consume({}, host)];
+  const paused = await pause();
+  expect(paused).toMatchObject({ by: 'operator', triggers: 2, confirmed: 2 });
+  const again = await onQueue((redis, id) => pauseQueue(redis, id, 'another'));
+  expect(again).toEqual({ isChanged: false, pause: paused });
+  await send('a');
+  for (const trigger of triggers) await trigger.close();
+  const restarted = await world.consume({}, host);
+  expect(await onQueue(readPause)).toEqual({ ...paused, triggers: 1, confirmed: 1 });
+  await world.plain.waitForDepth('work', 1);
+  expect(host.runs).toEqual([]);
+
+  expect([await resume(), await resume()]).toEqual([{ isChanged: true }, { isChanged: false }]);
+  await untilSettled(restarted, 'done');
+});
+
+test('a running task keeps its delivery and its slot through a pause', async () => {
+  const host = new GatedHost();
+  const trigger = await world.consume({ prefetch: 2 }, host);
+  await tasks('slow', 1);
+  await host.started(1);
+  await pause();
+  await tasks('quick', 5);
+  await resume();
+  await host.release((name) => name.startsWith('quick')).ran('quick', 5);
+  expect(host.mostAtOnce.get('quick')).toBe(1);
+  host.release();
+  await untilSettled(trigger, 'done', 6);
+  await until('the queue is empty', async () => (await messages()) === 0);
+  expect(resultsOf(trigger)).toHaveLength(6);
+});
+
+test.each<[string, TriggerOptions, typeof updates, number]>([
+  ['updates of a key in the trigger', { prefetch: 40 }, updates, 100],
+  ['updates of a key in a spill lane', { prefetch: 4 }, updates, 100],
+  ['tasks of a tenant in a spill lane', { prefetch: 4, tenantAtOnce: 1 }, tasks, 100],
+  ['tasks in fair queues', { prefetch: 4, tenantAtOnce: 1, lanes: 2 }, tasks, 60],
+])(
+  '%s keep their order through two pauses, which hold no delivery',
+  async (_what, options, publish, count) => {
+    const host = new GatedHost();
+    const trigger = await world.consume(options, host);
+    const sent = await publish('a', count);
+    for (let round = 1; round <= 2; round += 1) {
+      await host.started(round);
+      // Some of these are in flight when the consumer is canceled.
+      const [more] = await Promise.all([publish('a', 20, { from: sent.length }), pause()]);
+      sent.push(...more);
+      host.runs.at(-1)?.end({ kind: 'succeeded' });
+      await untilUnacked(0);
+      expect(host.runs).toHaveLength(round);
+      await resume();
+    }
+    expect(await host.release().ran('a', sent.length)).toEqual(sent);
+    await untilSettled(trigger, 'done', sent.length);
+  },
+);
+
+test('a queue with a single active consumer, which the trigger has not declared, is paused too', async () => {
+  await world.plain.declare('work', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true });
+  const host = new GatedHost();
+  await world.consume({ topology: { queue: 'work', mode: 'use_existing' }, prefetch: 20 }, host);
+  const sent = await updates('a', 10);
+  await host.started(1);
+  await untilUnacked(10);
+  await pause();
+  host.release();
+  sent.push(...(await updates('a', 5, { from: 10 })));
+  await untilUnacked(0);
+  expect(host.runs).toHaveLength(1);
+  await resume();
+  expect(await host.ran('a', 15)).toEqual(sent);
+});
+
+test('a message without an ID that restores earlier content is not taken for a duplicate', async () => {
+  const host = new GatedHost();
+  const first = await world.consume({}, host);
+  for (const from of [0, 1, 0]) {
+    await updates('a', 1, { from, withoutId: true });
+    await (from === 1 ? first.event('waiting_for_lease') : host.started(1));
+  }
+  await untilUnacked(3);
+  await pause();
+  host.release();
+  await untilUnacked(0);
+  await first.close();
+  await world.consume({}, host);
+  await resume();
+  expect(await host.ran('a', 3)).toEqual(['a/0', 'a/1', 'a/0']);
+});
+
+test('the tasks of an incomplete batch and of one that fails wait for the resume, and use no attempt', async () => {
+  const host = new TestHost(() => (host.runs.length === 0 ? undefined : { kind: 'succeeded' }));
+  const trigger = await world.consume({ batchSize: 2, batchWaitMs: 30_000, prefetch: 4 }, host);
+  for (const id of ['a', 'b', 'c']) await send(id);
+  await until('the third lease', async () => (await record('c')).state);
+  await pause();
+  host.runs[0]?.end(failure());
+  await untilUnacked(0);
+  expect(host.runs).toHaveLength(1);
+  await send('d');
+  await resume();
+  await untilSettled(trigger, 'done', 4);
+  for (const id of ['a', 'b', 'c']) {
+    expect(await record(id)).toMatchObject({ failedAttempts: 0, snoozes: 0, crashes: 0 });
+  }
+});
+
+test('a retry that became due early in a long pause still goes before the next update of its key', async () => {
+  const host = failingRuns(1);
+  const trigger = await world.consume(LATE, host);
+  await send('a', { version: 1 });
+  await trigger.settled(1);
+  await pause();
+  await send('a', { version: 2 }, 'second');
+  expect((await retry('a')).counts).toEqual({ queue_paused: 1 });
+  await until('the retry is due', async () => Number((await record('a')).retryAt) <= Date.now());
+  await onQueue(async ({ keys, client }, id) => {
+    await client.hincrby(keys.paused(id), 'at', -3_600_000);
+    await client.hincrby(keys.task(id, 'a'), 'retry_at', -3_600_000);
+  });
+  await resume();
+  await untilSettled(trigger, 'done', 2);
+  expect(dataOf(host)).toEqual([{ version: 1 }, { version: 1 }, { version: 2 }]);
+});
+
+test('the messages of a conversation from before and during a pause are answered once, in order', async () => {
+  const host = new TestHost(() => (host.runs.length === 0 ? undefined : { kind: 'succeeded' }));
+  const trigger = await world.consume({ conversation: { from: 'data.chat', quietMs: 100 } }, host);
+  const say = (text: string) => send(text, { chat: 'c', text });
+  await say('1');
+  await host.started(1);
+  await say('2');
+  await trigger.event('message_collected', ({ key }) => key === '2');
+  await pause();
+  host.runs[0]?.end({ kind: 'succeeded' });
+  for (const text of ['3', '4']) await say(text);
+  await untilUnacked(0);
+  expect(host.runs).toHaveLength(1);
+  await resume();
+  const answered = () =>
+    dataOf(host).flatMap((data) => (data as { text: string }).text.split('\n'));
+  await until('all are answered', async () => answered().length >= 4);
+  expect(answered()).toEqual(['1', '2', '3', '4']);
+});
+
+test('a trigger of version 1.1.0 ignores a pause, and the snapshot says so', async () => {
+  const release = await loadRelease('1.1.0');
+  const older = await world.consume({}, undefined, { engine: release.engine });
+  await world.consume({});
+  const paused = await pause();
+  await send('a');
+  await untilSettled(older, 'done');
+  const [seen] = (await collectSnapshot(world.redis, world.broker)).queues;
+  expect(seen?.paused).toEqual(paused);
+  expect(describePause(paused, seen?.consumers)).toMatch(/1 of 1 trigger, but .* older versions/);
+  await older.close();
+  await release.closeIdle();
+});

@@ -1,0 +1,253 @@
+import { discard as discardDeadLetters } from '../../../src/deadLetters/discard';
+import { HEADER } from '../../../src/domain/names';
+import type { RunError } from '../../../src/domain/outcome';
+import type { Outgoing } from '../../../src/domain/message';
+import { readOutage } from '../../../src/queues/queues';
+import { ConfirmingPublisher, withPublisher } from '../../../src/rabbitmq/publisher';
+import { withRedisOf } from '../../../src/redis/client';
+import { cancelTask } from '../../../src/tasks/reportOutcome';
+import { releaseAfterOutage, retryObstacle } from '../../../src/tasks/retryNow';
+import { failingRuns, failure } from '../../support/failingRuns';
+import { loadRelease } from '../../support/release';
+import { until } from '../../support/until';
+import { type RunningConsumer, TestHost, worldForEachTest } from '../../support/world';
+import { controlsOf, LATE, resultsOf, untilSettled } from './controls';
+
+jest.setTimeout(90_000);
+
+let mockIsFull = false;
+jest.mock('../../../src/redis/memory', () => ({
+  ...jest.requireActual<object>('../../../src/redis/memory'),
+  reserveMemory: async () => ({ kind: mockIsFull ? 'full' : 'reserved' }),
+}));
+
+const world = worldForEachTest();
+const { onQueue, send, retry, retryAll, state, record } = controlsOf(world);
+
+let publish: jest.SpyInstance;
+beforeEach(() => {
+  mockIsFull = false;
+  publish = jest.spyOn(ConfirmingPublisher.prototype, 'publish');
+});
+
+const retryMessages = () =>
+  (publish.mock.calls as [Outgoing][])
+    .map(([message]) => message)
+    .filter(({ headers }) => HEADER.attempt in headers);
+
+/** The first retry message leaves the delay queues. */
+async function deliverOriginal(): Promise<void> {
+  const message = { ...(retryMessages()[0] as Outgoing), exchange: '', routingKey: 'work' };
+  await withPublisher(world.broker, (publisher) => publisher.publish(message));
+}
+
+const sendMany = (count: number) =>
+  Promise.all(Array.from({ length: count }, (_, at) => send(`task ${at}`)));
+const attemptsOf = ({ runs }: TestHost) => runs.map(({ items }) => items[0]?.swarm.attempt);
+
+test('a double click runs the next attempt once, from a signed copy of the retry message', async () => {
+  const trigger = await world.consume(LATE, failingRuns(1));
+  const headers = { binary: Buffer.from([0, 255]), [HEADER.parent]: 'forged' };
+  await world.plain.publish(
+    'work',
+    { task_id: 'a {b} %', intent: 'ask' },
+    { headers, priority: 2 },
+  );
+  await trigger.settled(1);
+  expect(retryObstacle(await record('a {b} %'))).toBeUndefined();
+  expect(await state()).toMatchObject({ retrying: 1 });
+
+  const clicks = await Promise.all([retry('a {b} %'), retry('a {b} %')]);
+  expect(clicks.filter(({ counts }) => counts.released === 1)).toHaveLength(1);
+  await untilSettled(trigger, 'done');
+  expect(attemptsOf(trigger.host)).toEqual([1, 2]);
+  const [original, copy, ...more] = retryMessages() as [Outgoing, Outgoing];
+  expect(more).toEqual([]);
+  const { body, messageId, properties } = original;
+  const { [HEADER.signature]: _signature, ...same } = original.headers;
+  expect(copy).toMatchObject({ body, messageId, headers: same });
+  expect(copy.properties).toEqual(properties);
+  expect(copy.headers).not.toHaveProperty(HEADER.parent);
+  expect((await retry('a {b} %', 'other')).counts).toEqual({ not_retrying: 1, unknown: 1 });
+});
+
+test('all retries of a queue are released, and nothing of them stays in Redis', async () => {
+  const count = 1200;
+  const trigger = await world.consume({ ...LATE, prefetch: 200 }, failingRuns(count));
+  await sendMany(count);
+  await untilSettled(trigger, 'retried', count);
+  await onQueue((redis, queueId) => cancelTask(redis, { queueId, key: 'task 0' }));
+  expect(await state()).toMatchObject({ retrying: count - 1 });
+  expect(await retryAll()).toEqual({ counts: { released: count - 1 }, startsTrial: false });
+  await untilSettled(trigger, 'done', count - 1);
+  await onQueue(async ({ keys, client }, id) => {
+    const copies = retryMessages().map(({ messageId }) => keys.retryCopy(id, messageId));
+    const all = [...copies, ...keys.retrySets(id), keys.releasedRetries(id)];
+    await until('the keys are gone', async () => (await client.exists(all)) === 0);
+  });
+});
+
+describe('the delayed original starts no run and changes no count when its task', () => {
+  type Step = (trigger: RunningConsumer) => Promise<unknown>;
+  const end =
+    (how: Parameters<TestHost['runs'][0]['end']>[0], next?: Step): Step =>
+    async (trigger) => {
+      trigger.host.runs[1]?.end(how);
+      await trigger.settled(2);
+      await next?.(trigger);
+    };
+  const DONE = { kind: 'succeeded' } as const;
+  const reuseKey: Step = async ({ host, settled }) => {
+    await send('a', { version: 2 }, 'second');
+    await host.started(3);
+    host.runs[2]?.end(DONE);
+    await settled(3);
+  };
+  const expire = () => onQueue(({ keys, client }, id) => client.del(keys.task(id, 'a')));
+  const cancel = () => onQueue((redis, queueId) => cancelTask(redis, { queueId, key: 'a' }));
+  const discard = () =>
+    discardDeadLetters(
+      { broker: world.broker, queue: 'work.dead', withRedis: withRedisOf(world.redis) },
+      {},
+      () => undefined,
+    );
+
+  async function runCopy(): Promise<RunningConsumer> {
+    const host = new TestHost(() => (host.runs.length === 0 ? failure() : undefined));
+    const trigger = await world.consume(LATE, host);
+    await send('a');
+    await trigger.settled(1);
+    await retry('a');
+    await host.started(2);
+    return trigger;
+  }
+
+  test.each<[string, Step]>([
+    ['is done', end(DONE)],
+    ['waits for its next retry', end(failure())],
+    ['is at a Wait node', end({ kind: 'waiting' })],
+    ['is canceled', end(failure(), cancel)],
+    ['is dead-lettered', end(failure({ httpStatus: 400 }))],
+    ['was dead-lettered and discarded', end(failure({ httpStatus: 400 }), discard)],
+    ['has given its key to other content', end(DONE, reuseKey)],
+    ['is past its Deduplication Window', end(DONE, expire)],
+  ])('%s', async (_state, reach) => {
+    const trigger = await runCopy();
+    await reach(trigger);
+    const [runs, results, published] = [
+      trigger.host.runs.length,
+      resultsOf(trigger),
+      publish.mock.calls.length,
+    ];
+    await deliverOriginal();
+    await trigger.settled(results.length + 1);
+    expect(resultsOf(trigger)).toEqual([...results, 'redundant']);
+    expect(trigger.host.runs).toHaveLength(runs);
+    const later = (publish.mock.calls as [Outgoing][]).slice(published);
+    expect(later.filter(([{ headers }]) => HEADER.reason in headers)).toEqual([]);
+    await trigger.close();
+    await until('no task counts as waiting', async () => (await state()).heldBack === 0);
+    const received = await until('the counts', async () => {
+      const count = await onQueue(({ keys, client }, id) =>
+        client.hget(keys.counts(id), 'received'),
+      );
+      return Number(count) >= results.length && Number(count);
+    });
+    expect(received).toBe(results.length);
+  });
+
+  test('is running', async () => {
+    const trigger = await runCopy();
+    await deliverOriginal();
+    await trigger.event('waiting_for_lease');
+    await end(DONE)(trigger);
+    await trigger.settled(3);
+    expect(attemptsOf(trigger.host)).toEqual([1, 2]);
+  });
+});
+
+test('retries without a stored copy are reported, and keep waiting', async () => {
+  const trigger = await world.consume(LATE, failingRuns(2));
+  await send('large', { text: 'x'.repeat(70_000) });
+  await trigger.settled(1);
+  mockIsFull = true;
+  await send('small');
+  await trigger.settled(2);
+  expect((await retryAll()).counts).toEqual({ too_large: 1, no_memory: 1 });
+  expect(retryObstacle(await record('large'))).toBe('too_large');
+  expect(await state()).toMatchObject({ retrying: 2 });
+});
+
+test('without a trigger the release is reported as pending, and the next trigger completes it', async () => {
+  const first = await world.consume(LATE, failingRuns(1));
+  await send('a');
+  await first.settled(1);
+  await first.close();
+  expect((await retryAll()).counts).toEqual({ no_trigger: 1 });
+  await untilSettled(await world.consume(LATE), 'done');
+});
+
+test('a trigger of version 1.1.0 runs a copy and drops its original; its own retries are reported', async () => {
+  const release = await loadRelease('1.1.0');
+  const today = await world.consume(LATE, failingRuns(1));
+  await send('a');
+  await today.settled(1);
+  // It keeps publishing copies, and only the older trigger consumes them.
+  await controlsOf(world).pause();
+  const older = await world.consume(LATE, failingRuns(1), { engine: release.engine });
+  await send('b');
+  await until('both retries count', async () => (await state()).retrying === 2);
+  expect((await retry('b')).counts).toEqual({ older_version: 1 });
+  expect((await retryAll()).counts).toEqual({ queue_paused: 1, older_version: 1 });
+  await older.settled(2);
+  await deliverOriginal();
+  await older.settled(3);
+  expect(resultsOf(older)).toEqual(['retried', 'done', 'dropped']);
+  expect(attemptsOf(older.host)).toEqual([1, 2]);
+  await older.close();
+  await release.closeIdle();
+});
+
+describe('an outage', () => {
+  test('ends at Retry Now, even for no task, and all tasks finish without waiting for the backoff', async () => {
+    let isFixed = false;
+    const host = new TestHost(() =>
+      isFixed ? { kind: 'succeeded' } : failure({ httpStatus: 401 }),
+    );
+    const trigger = await world.consume({ ...LATE, prefetch: 10 }, host);
+    await sendMany(60);
+    await until('the outage', () => onQueue(readOutage));
+    // After two trials the backoff is 16 s.
+    await until(
+      'running executions end',
+      async () => resultsOf(trigger).length === host.runs.length,
+    );
+    await host.started(host.runs.length + 2);
+    isFixed = true;
+    const clickedAt = performance.now();
+    expect(await retry()).toMatchObject({ counts: {}, startsTrial: true });
+    await trigger.event('outage_ended');
+    expect(performance.now() - clickedAt).toBeLessThan(10_000);
+    await untilSettled(trigger, 'done', 60);
+  });
+
+  test('that ends releases only the retries that it caused, once, and without using an attempt', async () => {
+    const errors: Record<string, Partial<RunError>> = {
+      unavailable: { httpStatus: 503 },
+      'asked to wait': { httpStatus: 503, retryAfterMs: 300_000 },
+      'rate limited': { httpStatus: 429 },
+      'own fault': {},
+    };
+    const host = new TestHost(([item]) => failure(errors[item?.task_id ?? '']));
+    const trigger = await world.consume(LATE, host);
+    for (const id of Object.keys(errors)) await send(id);
+    await trigger.settled(4);
+    await onQueue(releaseAfterOutage);
+    await trigger.settled(5);
+    await onQueue(releaseAfterOutage);
+    for (const id of Object.keys(errors)) expect(retryObstacle(await record(id))).toBeUndefined();
+    expect(host.runs.slice(4).map(({ items }) => items[0]?.task_id)).toEqual(['unavailable']);
+    expect(await record('unavailable')).toMatchObject({ failedAttempts: 1, snoozes: 0 });
+    expect((await retryAll()).counts).toEqual({ released: 4 });
+  });
+});
