@@ -230,7 +230,9 @@ export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './
 export { cancelGroup } from './tasks/cancelSwarm';
 export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { watchForStop } from './tasks/stops';
-export { getTask, queryTask } from './tasks/getTask';
+export { getTask, queryTask, unknownTask } from './tasks/getTask';
+export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
+export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { readPercent, reportProgress } from './tasks/taskProgress';
 export { type ChatCall, ChatSpan } from './telemetry/chatSpan';
 export { startExecutionSpan } from './telemetry/executionSpan';

@@ -77,6 +77,14 @@ export const triggerForm = {
   }),
   options: commonOptions,
   ...groupsInSettings,
+  storeInput: {
+    ...field.flag(
+      'Store Input',
+      'Whether the dashboard shows the input of tasks and names them after it. Redis then keeps the first 2 KiB, in which secrets are masked and personal data is not.',
+      { default: true, show: { '@version': [{ _cnd: { gte: 3 } }] } },
+    ),
+    isNodeSetting: true,
+  },
 };
 
 export const triggerDescription: INodeTypeDescription = {

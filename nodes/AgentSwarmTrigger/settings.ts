@@ -5,6 +5,7 @@ import {
   cleanText,
   isObject,
   parseJson,
+  readFlag,
   readNumber,
   splitList,
   triggerSchema,
@@ -17,6 +18,7 @@ import { readDataSchema } from '../shared/schemas';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameters';
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
+import { isVersion3 } from '../shared/versions';
 import { triggerForm } from './description';
 import { meteringForm } from './metering';
 import { readOptions } from './options';
@@ -108,6 +110,13 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     tenantAtOnce: take('tenantAtOnce', unlessBlank),
     tenantPerMinute: take('tenantPerMinute', unlessBlank),
   }));
+}
+
+/** Triggers before version 3 store no input. */
+export function readStoreInput(context: ITriggerFunctions): boolean {
+  return (
+    isVersion3(context) && (readFlag(readParameter(context, 'storeInput'), 'Store Input') ?? true)
+  );
 }
 
 /** The JSON that a test shows; undefined when it shows the next message of the queue. */

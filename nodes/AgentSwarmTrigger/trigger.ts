@@ -34,7 +34,7 @@ import { triggerErrorOf } from '../shared/errors';
 import { noRateLimit } from '../shared/rateLimitErrors';
 import { describeLongSilence, describeUnmatched, throttledUnmatched } from './conversationWarnings';
 import { checkMeteringForm } from './metering';
-import { readConsumerSettings, readTestJson } from './settings';
+import { readConsumerSettings, readStoreInput, readTestJson } from './settings';
 
 /**
  * Consumes the queue of a published workflow. When a person publishes, errors are thrown at once. When n8n itself
@@ -63,6 +63,7 @@ export async function consumeQueue(context: ITriggerFunctions): Promise<ITrigger
     settings,
     conversation,
     spillLanes,
+    storesInput: readStoreInput(context),
     broker: await brokerOf(context),
     redis,
     reloadCredentials: {

@@ -3,11 +3,11 @@ import { type Command, Option } from 'commander';
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
-import type { KeyScope } from '../domain/task';
+import type { TaskQuery } from '../domain/task';
 import { logAct } from '../deadLetters/auditLog';
 import { cancelQueried } from '../tasks/reportOutcome';
 import { type RedisClient, withRedis } from '../redis/client';
-import { type RegisteredQueue, tasksNamed } from '../queues/queues';
+import { type RegisteredQueue, registeredQueues, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
 import {
   formatConversation,
@@ -15,6 +15,7 @@ import {
   type HistoryEvent,
   type TaskReport,
 } from '../tasks/getTask';
+import { ANY_NAME, bestMatches, onlyMatch } from '../tasks/ids/findTasks';
 import { WAITS } from '../tasks/waits';
 import {
   type Exit,
@@ -33,7 +34,7 @@ export type FoundTask = TaskReport & Omit<RegisteredQueue, 'queueId' | 'lanes' |
 interface Flags extends ServerFlags {
   readonly queue?: string;
   readonly vhost?: string;
-  readonly keyType?: 'key' | 'chat';
+  readonly keyType?: 'key' | 'chat' | 'task_id' | 'ref';
   readonly tenant?: string;
   readonly client?: string;
   readonly json?: boolean;
@@ -49,16 +50,15 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
     .description(
       'Show the history of a task: dispatch, attempts, waits, children and outcome. Or cancel it.',
     )
-    .argument(
-      '<key>',
-      '"key" in the output of Dispatch: the idempotency key, or the task_id if it has none; or a chat ID',
-    )
+    .argument('<key>', 'the key, task ID or ref of a task, or a chat ID')
     .option('--queue <queue>', 'only in this queue')
     .option('--vhost <vhost>', 'only in this virtual host')
     .addOption(
-      new Option('--key-type <type>', 'what the key is, if it could be both').choices([
+      new Option('--key-type <type>', 'how to interpret the key').choices([
         'key',
         'chat',
+        'task_id',
+        'ref',
       ]),
     )
     .option('--tenant <tenant>', 'the tenant of a chat ID that several use; "" for none')
@@ -80,52 +80,85 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
   });
 }
 
-/** The same key can exist in several queues. */
-async function findTasks(key: string, flags: Flags, { env }: Terminal): Promise<FoundTask[]> {
-  const { queue, vhost } = flags;
+/** A task, and the queue in which it was found. */
+interface Located {
+  readonly registered: RegisteredQueue;
+  readonly query: TaskQuery;
+}
+
+async function findTasks(name: string, flags: Flags, { env }: Terminal): Promise<FoundTask[]> {
   return await withRedis(redisSettings(flags, env), async (redis) => {
-    const found = (await tasksNamed(redis, key)).filter(
-      (one) =>
-        (queue === undefined || one.queue === queue) &&
-        (vhost === undefined || one.vhost === vhost),
-    );
-    if (flags.cancel || flags.stop) await cancel(redis, key, found, flags, env);
+    const found = await locate(redis, name, flags);
+    if (flags.cancel || flags.stop) await cancel(redis, name, found, flags, env);
     return await Promise.all(
-      found.map(async ({ queueId, lanes: _lanes, report: _report, ...registered }) => ({
-        ...registered,
-        ...(await queryTask(redis, { queueId, key, scope: scopeOf(flags) })),
-      })),
+      found.map(async ({ registered, query }) => {
+        const { queueId: _id, lanes: _lanes, report: _report, ...shown } = registered;
+        return { ...shown, ...(await queryTask(redis, query)) };
+      }),
     );
   });
 }
 
+/**
+ * Several queues can each have a task with the same name.
+ *
+ * @throws ValidationError when several tasks of one queue have it as their task ID or ref
+ */
+async function locate(redis: RedisClient, name: string, flags: Flags): Promise<Located[]> {
+  const { queue, vhost, keyType, tenant, client } = flags;
+  const isChosen = (one: RegisteredQueue) =>
+    (queue ?? one.queue) === one.queue && (vhost ?? one.vhost) === one.vhost;
+  const isId = keyType === 'task_id' || keyType === 'ref';
+  if (isId || (keyType ?? tenant ?? client) === undefined) {
+    const queues = (await registeredQueues(redis))
+      .filter(isChosen)
+      .sort((one, other) => one.queue.localeCompare(other.queue));
+    const queueIds = queues.map(({ queueId }) => queueId);
+    const { matches, hasMore } = await bestMatches(
+      redis,
+      queueIds,
+      name,
+      isId ? [keyType] : ANY_NAME,
+    );
+    if (isId || matches.some(({ by }) => by !== 'key')) {
+      return queues.flatMap((registered) => {
+        const own = matches.filter(({ queueId }) => queueId === registered.queueId);
+        const query = onlyMatch(name, { matches: own, hasMore });
+        return query ? [{ registered, query }] : [];
+      });
+    }
+  }
+  const scope = { match: keyType, tenant, client };
+  return (await tasksNamed(redis, name)).filter(isChosen).map((registered) => ({
+    registered,
+    query: { queueId: registered.queueId, key: name, scope },
+  }));
+}
+
 async function cancel(
   redis: RedisClient,
-  key: string,
-  [task, ...others]: readonly RegisteredQueue[],
+  name: string,
+  [task, ...others]: readonly Located[],
   flags: Flags,
   env: Terminal['env'],
 ): Promise<void> {
   if (!task) return;
   if (others.length > 0) {
-    const problem = `is missing: ${others.length + 1} queues have a task with the key "${key}"`;
+    const queues = [task, ...others].map(({ registered }) => registered.queue).join(', ');
+    const kind = task.query.key === name ? 'key' : 'ID';
+    const problem = `is missing: ${others.length + 1} queues have a task with the ${kind} "${name}" (${queues})`;
     throw new ValidationError(
       '--queue',
       problem,
       'Add the queue and --vhost. Nothing was canceled.',
     );
   }
-  const { queue, queueId } = task;
+  const { queue } = task.registered;
+  const { key } = task.query;
   const stop = flags.stop ?? false;
   await logAct(redis, { act: 'cancel', by: operatorOf(flags, env), queue, key, stop });
-  await cancelQueried(redis, { queueId, key, scope: scopeOf(flags) }, stop);
+  await cancelQueried(redis, task.query, stop);
 }
-
-const scopeOf = ({ keyType, tenant, client }: Flags): KeyScope => ({
-  match: keyType,
-  tenant,
-  client,
-});
 
 /** One line for each event, with the time since the event before. */
 function formatTask(task: FoundTask): string {

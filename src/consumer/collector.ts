@@ -1,4 +1,4 @@
-import { type IncomingMessage, Mailboxes } from '../conversations/mailbox';
+import { type CollectResult, type IncomingMessage, Mailboxes } from '../conversations/mailbox';
 import { currentTime } from '../core/time';
 import type { Delivery } from '../domain/message';
 import type { ConsumerSettings } from '../domain/settings';
@@ -23,6 +23,8 @@ import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
 import type { Settlement } from './settlement/settle';
 import { maxDelayLevel } from './setup/registeredSettings';
 import { ConversationScheduler, type SchedulerOptions } from '../conversations/scheduler';
+import type { IdWriter } from '../tasks/ids/idWriter';
+import { cancelQueried } from '../tasks/reportOutcome';
 
 export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
   readonly settings: ConsumerSettings;
@@ -30,6 +32,7 @@ export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
   readonly payloads: TaskPayloads;
   readonly deliveries: Deliveries;
   readonly settlement: Settlement;
+  readonly ids: IdWriter;
 }
 
 /** What a delivery of the queue turns out to be. */
@@ -181,7 +184,7 @@ export class ConversationCollector {
     const { settlement, waitForRedis, emit, onUnavailable } = this.options;
     const { task, conversation } = message;
     const delayMs = this.delayOf(copy);
-    const store = () => this.mailboxes.collect(message, delayMs + COPY_LATE_MS);
+    const store = () => this.store(message, delayMs + COPY_LATE_MS);
     const found = await this.inTurn(copy.conversation, () => waitForRedis(store, channel.signal));
     switch (found.kind) {
       case 'task':
@@ -198,6 +201,21 @@ export class ConversationCollector {
         if (found.run) emit('waiting_for_lease', { key: found.run, askAgainMs: delayMs });
         return undefined;
     }
+  }
+
+  /** Adds a message to the ID index and to its mailbox. */
+  private async store(message: IncomingMessage, copyMs: number): Promise<CollectResult> {
+    const { redis, queueId, ids } = this.options;
+    const { task, name } = message;
+    const early = await ids.addMessage(task, name);
+    const found = await this.mailboxes.collect(message, copyMs, early !== undefined);
+    if (found.kind === 'task' || found.kind === 'full') return found;
+    // A Cancel between the two steps has found no message yet.
+    const cancel = early ?? (await ids.addMessage(task, name));
+    if (!cancel) return found;
+    await cancelQueried(redis, { queueId, key: task.key, scope: { message: name } }, false);
+    await ids.markUsed(cancel);
+    return found;
   }
 
   /** Stores the messages of a conversation one by one, so that they stay in order while Redis is unavailable. */

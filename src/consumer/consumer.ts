@@ -302,6 +302,7 @@ export class Consumer {
       callbackUrls: callbacks?.addresses,
       // Without their secrets, which must not reach Redis.
       callbackClients: callbacks?.clients?.map(({ name, urls }) => ({ name, urls })),
+      storesInput: this.options.storesInput,
       hasConversations: this.options.conversation && true,
     };
     const registered = { queueId, queue, vhost: broker.vhost, cluster, workflowId: workflow.id };

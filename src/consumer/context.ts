@@ -33,6 +33,8 @@ import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
 import type { SessionContext } from './sources';
 import { createSettlement, type SettlementPartOptions } from './settlement/createSettlement';
+import { IdWriter } from '../tasks/ids/idWriter';
+import { ListWriter } from '../tasks/lists/listWriter';
 
 export interface ConsumerStart {
   readonly settings: ConsumerSettings;
@@ -40,6 +42,8 @@ export interface ConsumerStart {
   readonly conversation?: ConversationSettings | undefined;
   /** How many spill lanes it may use, 0 to 64. Absent: `DEFAULT_SPILL_LANES`. */
   readonly spillLanes?: number | undefined;
+  /** Whether Redis keeps a masked excerpt of each task's input, and a title taken from it. Off by default. */
+  readonly storesInput?: boolean | undefined;
   readonly broker: BrokerSettings;
   readonly redis: RedisSettings;
   /** Read the credentials again when a server refuses the user: passwords are rotated. */
@@ -81,6 +85,8 @@ export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
 interface PartOptions extends ConsumerContextOptions {
   readonly queue: string;
   readonly waitForRedis: WaitForRedis;
+  readonly ids: IdWriter;
+  readonly lists: ListWriter;
   /** Called when Redis is unavailable. */
   readonly onUnavailable: (error: unknown) => void;
 }
@@ -106,6 +112,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     settings,
     host.remote === true,
     onUnavailable,
+    options,
     () => controls.lateMs,
   );
   const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
@@ -132,6 +139,7 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     waitingRoom: admission.waitingRoom,
     leasedGates: admission.leasedGates,
     payloads,
+    lists: options.lists,
     runs,
     settlement: settling.settlement,
     callbacks: settling.callbacks,
@@ -184,7 +192,11 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     async stop() {
       conversations?.scheduler.close();
       for (const part of [joins, outcomes, settling, admission, taskLeases]) part.stop();
-      await Promise.all([closeWithTimeout(controls.stop()), queueCounters.stop()]);
+      await Promise.all([
+        closeWithTimeout(controls.stop()),
+        queueCounters.stop(),
+        options.lists.stop(),
+      ]);
     },
   };
 }
@@ -195,6 +207,8 @@ function partOptions(options: ConsumerContextOptions): PartOptions {
   return {
     ...options,
     queue: options.settings.topology.queue,
+    ids: new IdWriter(options.redis, options.queueId, options.settings),
+    lists: new ListWriter(options),
     onUnavailable,
     waitForRedis: (operation, signal) =>
       retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable }),

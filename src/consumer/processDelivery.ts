@@ -15,6 +15,7 @@ import { passGates } from './admission/gate';
 import { type LaneTurn, Ticket } from './admission/ticket';
 import { LeasedRun, type RunContext } from './runs';
 import type { LeasedTask, Settlement } from './settlement/settle';
+import type { ListWriter } from '../tasks/lists/listWriter';
 
 /** The channel on which a delivery came. `signal` aborts when the channel ends or the consumer closes. */
 export interface DeliveryChannel {
@@ -32,6 +33,7 @@ export interface DeliveryContext extends Pick<Admission, 'slots' | 'waitingRoom'
   readonly settings: ConsumerSettings;
   readonly waitForRedis: WaitForRedis;
   readonly payloads: TaskPayloads;
+  readonly lists: ListWriter;
   readonly runs: RunContext;
   readonly settlement: Settlement;
   /** A task runs now. @returns to be called when it does not any more */
@@ -120,6 +122,7 @@ async function processLeased(
     if (loaded.kind === 'not_loaded') {
       return await settlement.settle(leased, { kind: 'dead_lettered', cause: loaded }, ack);
     }
+    ctx.lists.loaded(task, loaded);
 
     const startedAt = performance.now();
     const run = leasedRun.start(loaded);

@@ -48,6 +48,8 @@ export async function findTarget(redis: RedisClient, name: TaskQuery): Promise<T
   const isNarrowed = tenant !== undefined || client !== undefined;
   const match = scope.match ?? (isNarrowed ? 'chat' : undefined);
   if (match === 'delivery') return undefined;
+  const named = scope.message && (await readMessage(redis, name.queueId, scope.message));
+  if (named) return { conversation: named.conversation, message: named };
   const chats = match === 'key' ? [] : await findChats(redis, name);
   const [chat] = chats;
   if (!chat) {
@@ -74,21 +76,30 @@ export async function findMessage(
   const { keys } = redis;
   const name = await redis.ask((client) => client.get(keys.messageIndex(queueId, key)));
   if (name === null) return undefined;
-  const [fields, task] = await Promise.all([
-    redis.ask((client) =>
-      client.hmget(keys.message(queueId, name), ...MESSAGE_FIELDS, 'closed_at'),
-    ),
+  const [message, task] = await Promise.all([
+    readMessage(redis, queueId, name),
     readTask(redis, { queueId, key }, 'firstSeenAt', 'conversationMessages'),
   ]);
+  if (!message) return undefined;
+  const isReplaced = !task.conversationMessages && (task.firstSeenAt ?? 0) > message.collectedAt;
+  return isReplaced ? undefined : message;
+}
+
+export async function readMessage(
+  redis: RedisClient,
+  queueId: string,
+  name: string,
+): Promise<MessageRecord | undefined> {
+  const fields = await redis.ask((client) =>
+    client.hmget(redis.keys.message(queueId, name), ...MESSAGE_FIELDS, 'closed_at'),
+  );
   const [conversation, messageId, fingerprint, run, sent, collected, closed] = fields.map(
     (value) => value ?? undefined,
   );
-  const collectedAt = Number(collected);
-  const isReplaced = !task.conversationMessages && (task.firstSeenAt ?? 0) > collectedAt;
-  if (conversation === undefined || isReplaced) return undefined;
+  if (conversation === undefined) return undefined;
   const times = {
     sentAt: Number(sent),
-    collectedAt,
+    collectedAt: Number(collected),
     closedAt: closed ? Number(closed) : undefined,
   };
   return { name, conversation, messageId, fingerprint, run, ...times };

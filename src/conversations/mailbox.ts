@@ -77,8 +77,15 @@ export const PUBLISH_MS = 5000;
 export class Mailboxes {
   constructor(private readonly options: MailboxOptions) {}
 
-  /** @param copyMs when the message's copy returns at the latest */
-  async collect(message: IncomingMessage, copyMs: number): Promise<CollectResult> {
+  /**
+   * @param copyMs when the message's copy returns at the latest
+   * @param isCanceled whether a Cancel by task ID or ref covers the message
+   */
+  async collect(
+    message: IncomingMessage,
+    copyMs: number,
+    isCanceled = false,
+  ): Promise<CollectResult> {
     const { redis, queueId, settings } = this.options;
     const { ifRunning, maxMessages } = this.options.conversation;
     const { task, conversation, stored, json } = message;
@@ -98,6 +105,7 @@ export class Mailboxes {
         body: memory.kind === 'reserved' && json,
         header_bytes: headerBytesOf(stored, task),
         copy_ms: copyMs,
+        is_canceled: isCanceled,
         window: settings.deduplicationMs,
         retention: 2 * settings.deduplicationMs,
         dead_retention: settings.deadLetterPayloadMs,

@@ -8,7 +8,7 @@ import { HEADER, MAX_BODY_BYTES, MAX_FAILURE_BYTES } from '../domain/names';
 import { type BrokerSettings, messageSchema } from '../domain/settings';
 import { isDeep, MAX_KEY, normalize } from '../domain/reference';
 import { isObject, type Json, type JsonObject, sha256 } from '../core/json';
-import { truncate } from '../core/text';
+import { errorPatternOf } from '../domain/errorPattern';
 import type { WithRedis } from '../redis/client';
 
 export interface DeadLetterQueue {
@@ -156,34 +156,12 @@ export function readDeadLetter(message: DeadLetterMessage): DeadLetterSummary {
   };
 }
 
-/** Longest cause, in characters. */
-const MAX_CAUSE = 300;
-
-const URL_OR_EMAIL = /(?<![\w+.%-])[\w+.%-]+(:\/\/|@)[!#-&*+./\w:=?@~-]+/g;
-
-/** JSON without blanks, and languages that write none, say more than the address in the same word. */
-function withoutUrlsOrEmails(word: string): string {
-  if (!/:\/\/|@/.test(word)) return word;
-  return /["{]|[^ -~]/.test(word) ? word.replace(URL_OR_EMAIL, '…') : '…';
-}
-
-/**
- * Node, HTTP status, error text, and the reason if an execution did not just fail, without what differs from task to task: words with a digit (numbers, ids,
- * times, IP addresses), URLs and email addresses become `…`. So "try again in 4.77s" and "try again in 3.1s" are one
- * cause.
- */
+/** The pattern of the error, and the reason unless an execution just failed. */
 export function causeOf(
   failure: Pick<DeadLetterSummary, 'reason' | 'node' | 'http_status' | 'message' | 'error'>,
 ): string {
   const { reason, node, http_status: status, message, error } = failure;
-  const text = (message ?? error ?? '')
-    .slice(0, MAX_CAUSE)
-    .replace(/\s+/g, ' ')
-    .replace(/\S+/g, withoutUrlsOrEmails)
-    .replace(/[\w.:%+-]+/g, (word) => (/\d/.test(word) ? '…' : word));
-  const parts = [node, status && `HTTP ${status}`, text].filter(Boolean).join(': ');
-  // Control characters do not survive a form or an address.
-  const cause = truncate(parts.replace(/\p{C}/gu, ''), MAX_CAUSE);
+  const cause = errorPatternOf({ message: message ?? error ?? '', node, status });
   return cause && reason === 'execution_failed' ? cause : `${cause} (${reason})`.trim();
 }
 

@@ -49,6 +49,8 @@ export interface TaskQuery extends TaskName {
 export interface KeyScope {
   /** `key`: a task or a message. `delivery`: only the task record under this key. */
   readonly match?: 'key' | 'chat' | 'delivery' | undefined;
+  /** The name of one message of a conversation, because several may have the same key. */
+  readonly message?: string | undefined;
   /** Either one makes the key a chat ID. An empty text selects the conversation without a tenant or client. */
   readonly tenant?: string | undefined;
   readonly client?: string | undefined;

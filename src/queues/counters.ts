@@ -43,7 +43,6 @@ const NO_ENDS: Ends = { hasSuccess: false, failures: 0, error: '' };
 /** A message that returns to its queue. */
 interface Returning {
   readonly id: string;
-  readonly isRetry: boolean;
   /** ms of the monotonic clock. */
   readonly at: number;
 }
@@ -104,7 +103,7 @@ export class QueueCounters {
   settled(messageId: string | undefined, result: SettleResult): void {
     if (result.kind === 'redundant') return;
     if (result.kind === 'requeued') {
-      return this.returns(messageId ?? randomUUID(), false, result.delayMs);
+      return this.returns(messageId ?? randomUUID(), result.delayMs);
     }
     this.tally('received');
     switch (result.kind) {
@@ -137,8 +136,8 @@ export class QueueCounters {
     await closeWithTimeout(this.write());
   }
 
-  private returns(id: string, isRetry: boolean, ms: number): void {
-    this.returning.push({ id, isRetry, at: performance.now() + ms });
+  private returns(id: string, ms: number): void {
+    this.returning.push({ id, at: performance.now() + ms });
     this.changed();
   }
 
@@ -167,11 +166,7 @@ export class QueueCounters {
     this.lastSent = undefined;
     try {
       const { keys } = redis;
-      const later = returning.flatMap(({ id, isRetry, at }) => [
-        +isRetry,
-        id,
-        Math.round(at - now),
-      ]);
+      const later = returning.flatMap(({ id, at }) => [id, Math.round(at - now)]);
       await redis.run(
         addCountsScript,
         [keys.counts(queueId), ...keys.now(queueId), keys.queueMinutes(queueId)],

@@ -35,6 +35,8 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly hasConversations?: boolean | undefined;
   /** The lanes that it may use as spill lanes; absent if it is of an older version. */
   readonly spillLanes?: LaneRange | undefined;
+  /** It stores excerpts and titles of the input of tasks; absent if it is of an older version. */
+  readonly storesInput?: boolean | undefined;
   readonly hasTenantLimits?: boolean | undefined;
   /** Longest time from the first run of a task to its end, without waits at Wait nodes, ms. */
   readonly maxLifeMs: number;

@@ -8,6 +8,8 @@ import { sha256 } from '../core/json';
  */
 export class Keys {
   private readonly base: string;
+  /** A consumer asks for the same queue several times per task. */
+  private lastQueue: { readonly id: string; readonly base: string } | undefined;
 
   constructor(readonly prefix: string) {
     this.base = `${prefix}:${WIRE_VERSION}`;
@@ -30,6 +32,21 @@ export class Keys {
    */
   readonly endedMessage = (queueId: string, messageId: string) =>
     `${this.ofQueue(queueId)}:ended-message:${messageId}`;
+  /** Text: the keys of the tasks that have a task ID or ref. `idIndex.ts` describes it. */
+  idIndex(queueId: string, kind: 'task_id' | 'ref', id: string): string {
+    return `${this.ofQueue(queueId)}:${kind === 'ref' ? 'by-ref' : 'by-id'}:${idPart(id)}`;
+  }
+
+  /** Sorted set: the tasks in a state, by the time at which they entered it (ms since 1970). See `relist.ts`. */
+  readonly taskList = (queueId: string, state: string) => `${this.ofQueue(queueId)}:list:${state}`;
+  /** Sorted set: the tenants of listed tasks, by their last task (ms since 1970). */
+  readonly listedTenants = (queueId: string) => `${this.ofQueue(queueId)}:list:tenants`;
+  /** The stored inputs of tasks. `shared/inputs.lua` describes them. */
+  inputs(queueId: string): readonly [hash: string, order: string] {
+    const base = `${this.ofQueue(queueId)}:inputs`;
+    return [base, `${base}:order`];
+  }
+
   /** Hash: counts of the tasks of a queue. */
   readonly counts = (queueId: string) => `${this.ofQueue(queueId)}:counts`;
   /**
@@ -299,7 +316,9 @@ export class Keys {
     `${this.alerts(monitor)}:${short(installation)}`;
 
   private ofQueue(queueId: string): string {
-    return `${this.base}:{${short(queueId)}}`;
+    if (this.lastQueue?.id !== queueId)
+      this.lastQueue = { id: queueId, base: `${this.base}:{${short(queueId)}}` };
+    return this.lastQueue.base;
   }
 
   private ofRateLimit(name: string): string {
@@ -316,6 +335,9 @@ function short(part: string): string {
   const safe = part.replace(/[%{}]/g, (sign) => encodeURIComponent(sign));
   return safe.length > MAX_PART ? `sha256-${sha256(part)}` : safe;
 }
+
+/** A ref may be a URL with a secret, which must not appear in the name of a key. 128 bits exclude collisions. */
+const idPart = (id: string): string => sha256(id).slice(0, 32);
 
 /**
  * Names a queue. Queues with the same name in two virtual hosts, or in two clusters, must not share tasks in one Redis.

@@ -8,6 +8,8 @@ import {
   type UnmeteredChange,
 } from '../domain/usage';
 import type { RedisClient } from './client';
+import { batchWithFallback } from './batcher';
+import { luaScript } from './script';
 
 /*
  * The record of a task is one Redis hash (`Keys.task`). Only Lua scripts write it, and all other code reads it through
@@ -59,6 +61,15 @@ const FIELDS = {
   crashes: counter('crashes'),
   firstSeenAt: number('first_seen'),
   firstSnoozedAt: number('snoozed_at'),
+
+  // Description, for lists and lookups
+  /** Absent if it is the key. */
+  taskId: text('task_id'),
+  ref: text('ref'),
+  tenant: text('tenant'),
+  /** Taken from the input: see `titleOf`. */
+  title: text('title'),
+  workflowId: text('workflow'),
 
   // Messages
   sentAt: number('sent'),
@@ -242,6 +253,25 @@ export async function readTaskAt<F extends TaskField>(
   const stored = Object.fromEntries(names.map((name, at) => [name, values[at] ?? undefined]));
   return decode(stored, fields);
 }
+
+/** Reads tasks of one queue in a single call, so pass a few hundred at most. @returns the records by key */
+export async function readTasks<F extends TaskField>(
+  redis: RedisClient,
+  queueId: string,
+  keys: readonly string[],
+  fields: readonly F[],
+): Promise<Map<string, TaskRecord<F>>> {
+  const records = new Map<string, TaskRecord<F>>();
+  await batchWithFallback(keys, async (part) => {
+    const hashes = part.map((key) => redis.keys.task(queueId, key));
+    const json = await redis.run(readHashesScript, hashes, namesOf(fields));
+    const stored = JSON.parse(json as string) as Stored[];
+    part.forEach((key, at) => records.set(key, decode(stored[at] ?? {}, fields)));
+  });
+  return records;
+}
+
+const readHashesScript = luaScript(__dirname, 'readHashes', { each: true });
 
 export async function readWholeTask(
   redis: RedisClient,

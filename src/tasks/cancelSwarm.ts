@@ -9,6 +9,8 @@ import { GroupProgress } from '../groups/progress';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { readTask } from '../redis/taskRecord';
+import { keepIds } from './ids/idIndex';
+import { relist } from './lists/relist';
 
 /*
  * A cancel walks down a swarm: from a task to the groups that it fanned out, and from a group to the children that have
@@ -17,7 +19,7 @@ import { readTask } from '../redis/taskRecord';
  */
 
 /** How long a canceled task is kept, ms: its first delivery may come after the longest delay. */
-const REMEMBER_CANCELED_MS = MAX_DELAY_MS + DAY_MS;
+export const REMEMBER_CANCELED_MS = MAX_DELAY_MS + DAY_MS;
 
 export interface Canceled {
   /** Whether this call canceled the task. */
@@ -126,6 +128,13 @@ async function cancelTree(
   // No trigger may hold a delivery of the task, so its group is updated here.
   const child = parseMembership(membership);
   if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, { queueId, key });
+  if (reply === 'canceled' || reply === 'already') {
+    // The task is canceled even if these fail, and readers repair the lists.
+    await Promise.allSettled([
+      keepIds(redis, { queueId, key }, REMEMBER_CANCELED_MS),
+      relist(redis, queueId, [key]),
+    ]);
+  }
   return {
     canceled: reply === 'canceled',
     state: reply === 'already' ? 'canceled' : reply,

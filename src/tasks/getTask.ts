@@ -102,6 +102,11 @@ export async function getTask(redis: RedisClient, { queueId, key }: TaskName): P
   return await queryTask(redis, { queueId, key });
 }
 
+/** The report for an ID that no task has. */
+export function unknownTask(key: string): TaskReport {
+  return { key, state: 'unknown', failed_attempts: 0, snoozes: 0, crashes: 0, history: [] };
+}
+
 /** `getTask` for a key whose meaning may be narrowed. */
 export async function queryTask(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
   const report = await reportIn(redis, task);

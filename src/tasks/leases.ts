@@ -18,6 +18,8 @@ import { Batcher } from '../redis/batcher';
 import type { RedisClient } from '../redis/client';
 import { Renewer } from '../redis/renewer';
 import { luaScript } from '../redis/script';
+import type { IdWriter } from './ids/idWriter';
+import type { ListWriter } from './lists/listWriter';
 
 /** How long after its time a retry counts as lost, ms, as when its queue was purged. */
 const GRACE_MS = 5 * 60_000;
@@ -69,6 +71,7 @@ export class TaskLeases extends Renewer<KeptLease> {
     private readonly settings: ConsumerSettings,
     private readonly isQueued: boolean,
     onUnavailable: (error: Error) => void,
+    private readonly index: { readonly ids: IdWriter; readonly lists: ListWriter },
     private readonly lateMs: () => number = () => 0,
   ) {
     super(settings.leaseMs / 3, (some) => this.renewLeases(some), onUnavailable);
@@ -124,9 +127,29 @@ export class TaskLeases extends Renewer<KeptLease> {
     });
   }
 
+  /** The ID index is written in the same round trip as the leases. */
   private async acquire(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
+    const { ids, lists } = this.index;
+    const tasks = all.map(({ task }) => task);
+    const [results, cancels] = await Promise.all([this.requestLeases(all), ids.add(tasks)]);
+    const followUp = async (task: Task, at: number, found: AcquireLeaseResult) => {
+      const result = (results[at] = await ids.afterLease(task, found, cancels.get(task)));
+      if (result.kind === 'duplicate' && result.state === 'canceled') lists.canceled(task);
+    };
+    const followUps: Promise<void>[] = [];
+    results.forEach((result, at) => {
+      const task = tasks[at] as Task;
+      if (result.kind === 'duplicate' || cancels.has(task))
+        followUps.push(followUp(task, at, result));
+    });
+    await Promise.all(followUps);
+    lists.leased(tasks.filter((_task, at) => 'lease' in (results[at] as AcquireLeaseResult)));
+    return results;
+  }
+
+  private async requestLeases(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.settings;
-    const replies = (await this.redis.run(acquireLeaseScript, this.keysOf(all), [
+    const args = [
       leaseMs,
       deduplicationMs,
       maxCrashes,
@@ -135,7 +158,10 @@ export class TaskLeases extends Renewer<KeptLease> {
       this.isQueued ? 1 : '',
       ifKeyReused === 'dead_letter' ? 1 : 0,
       this.redis.keys.changedTasks(this.queueId),
-      ...all.flatMap(({ task, isBehind }) => [
+    ];
+    for (const { task, isBehind } of all) {
+      const fields = this.index.lists.fieldsOf(task);
+      args.push(
         task.messageId,
         task.seenBefore ? 1 : 0,
         task.fingerprint,
@@ -146,8 +172,15 @@ export class TaskLeases extends Renewer<KeptLease> {
         delayKindOf(task),
         isBehind ? '' : Math.round(task.firstSeen),
         conversationHeaderOf(task.delivery),
-      ]),
-    ])) as string[][];
+        fields.length,
+        ...fields,
+      );
+    }
+    const replies = (await this.redis.run(
+      acquireLeaseScript,
+      this.keysOf(all),
+      args,
+    )) as string[][];
     return all.map(({ key }, index) => parseAcquireResult(key, replies[index] ?? []));
   }
 
@@ -175,6 +208,10 @@ export class TaskLeases extends Renewer<KeptLease> {
       if (this.find(key) !== kept) return;
       const [result, outcome, outcomeData] = replies.slice(index * 3, index * 3 + 3);
       kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
+      if (result === 'restored') {
+        this.index.lists.leased([kept.task]);
+        this.index.ids.addByContent(kept.task).catch(() => undefined);
+      }
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData ?? ''));
       else if (result === 'idle') kept.idle('the execution failed');
       else if (kept.missedHeartbeats === MAX_MISSED_HEARTBEATS)

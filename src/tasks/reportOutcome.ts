@@ -18,6 +18,7 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { type Canceled, cancelSwarm } from './cancelSwarm';
 import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
+import { relist } from './lists/relist';
 
 /** How long an outcome is kept when no trigger is left to settle it, ms. */
 const REMEMBER_MS = DAY_MS;
@@ -180,6 +181,9 @@ export async function recordOutcome(
     ],
   )) as string[];
   await countEnd(redis, reply[2], { queueId, key });
+  // The consumer that holds a running task lists its end.
+  if (reply[0] === 'recorded' && reply[1] !== 'running')
+    await relist(redis, queueId, [key]).catch(() => 0);
   return reply;
 }
 

@@ -11,6 +11,8 @@ import { readTask, type TaskRecord } from '../redis/taskRecord';
 import { cancelDescendants } from './cancelSwarm';
 import { cancelQueried } from './reportOutcome';
 import { isRedundantOriginal, markOriginalRedundant, retryCopyOf } from './retryCopies';
+import type { IdWriter } from './ids/idWriter';
+import type { ListWriter } from './lists/listWriter';
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
 
@@ -27,6 +29,8 @@ export interface TaskStateStoreOptions {
   readonly queueId: string;
   readonly deduplicationMs: number;
   readonly waitForRedis: WaitForRedis;
+  readonly ids: IdWriter;
+  readonly lists: ListWriter;
   /** See `RunHost.reportsOutputs`. */
   readonly expectsOutputs?: boolean | undefined;
 }
@@ -120,7 +124,9 @@ export class TaskStateStore {
       releaseMs ?? '',
       by,
     ];
+    await waitForRedis(() => this.options.ids.extend(task, retry.delayMs));
     const result = await waitForRedis(() => redis.run(scheduleRetryScript, keys, args));
+    this.options.lists.changed(task.key);
     return result === 'retry_scheduled' ? 'recorded' : (result as RecordResult);
   }
 
@@ -168,6 +174,7 @@ export class TaskStateStore {
       this.options.deduplicationMs,
       by,
     ]);
+    this.options.lists.changed(task.key);
     return result === 'dead_lettered' ? 'recorded' : (result as RecordResult);
   }
 
@@ -193,21 +200,14 @@ export class TaskStateStore {
   }
 
   private async finishAll(entries: readonly Finish[]): Promise<string[]> {
-    const { redis, deduplicationMs, expectsOutputs } = this.options;
-    return (await redis.run(
-      finishTasksScript,
-      entries.map(({ task }) => this.keyOf(task)),
-      [
-        deduplicationMs,
-        expectsOutputs ? NOT_REPORTED : '',
-        ...entries.flatMap(({ lease, task: { fingerprint, messageId }, by }) => [
-          String(lease.fence),
-          fingerprint,
-          by,
-          messageId,
-        ]),
-      ],
-    )) as string[];
+    const { redis, deduplicationMs, expectsOutputs, lists } = this.options;
+    const keys = entries.map(({ task }) => this.keyOf(task));
+    const args = [deduplicationMs, expectsOutputs ? NOT_REPORTED : ''];
+    for (const { lease, task, by } of entries)
+      args.push(String(lease.fence), task.fingerprint, by, task.messageId);
+    const replies = (await redis.run(finishTasksScript, keys, args)) as string[];
+    for (const { task } of entries) lists.changed(task.key);
+    return replies;
   }
 
   private async run(script: Script, task: Task, args: readonly ScriptArgument[]): Promise<unknown> {

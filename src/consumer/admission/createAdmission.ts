@@ -15,12 +15,14 @@ import { WaitingRoom, type WaitingRoomOptions } from './waitingRoom';
 import { WaitQueues } from './waitQueues';
 import { wantedGate } from './wantedGate';
 import { declaredDelayMs } from '../../domain/settings';
+import type { IdWriter } from '../../tasks/ids/idWriter';
 
 export interface AdmissionOptions extends Omit<
   WaitingRoomOptions,
   'slots' | 'backlog' | 'waitQueues' | 'gates'
 > {
   readonly groupProgress: Pick<GroupProgress, 'admit'>;
+  readonly ids: IdWriter;
   /** By default it follows from the prefetch. */
   readonly backlogCapacity?: number | undefined;
   /** The window of Tasks per Minute and Tenant, ms; a minute by default. */

@@ -6,6 +6,7 @@ import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { Renewer } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import type { Permit } from './ticket';
+import type { IdWriter } from '../../tasks/ids/idWriter';
 
 export interface TenantPermitsOptions {
   readonly settings: Pick<ConsumerSettings, 'leaseMs' | 'tenantAtOnce' | 'tenantPerMinute'>;
@@ -13,6 +14,7 @@ export interface TenantPermitsOptions {
   readonly queueId: string;
   /** Identifies this process. */
   readonly owner: string;
+  readonly ids: IdWriter;
   readonly waitForRedis: WaitForRedis;
   readonly onUnavailable: (error: Error) => void;
   /** The window of `tenantPerMinute`, ms; a minute by default. */
@@ -96,6 +98,7 @@ export class TenantPermits {
   /** Only for lookups, which show what a task waits for. */
   recordWait(task: Task): void {
     this.send('wait', { task, holder: '' }, WAIT_RECORD_TTL_MS);
+    this.options.ids.add([task]).catch(() => undefined);
   }
 
   private hold(holding: Holding, on: { released(): void; counted(): void }): Permit {

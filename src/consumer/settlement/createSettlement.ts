@@ -26,6 +26,8 @@ import { WaitingTasks } from '../../tasks/waitingTasks';
 import { decideNextState } from './retryPolicy';
 import { Settlement } from './settle';
 import { SettlementPublisher, type SettlementPublisherOptions } from './settlementPublisher';
+import type { IdWriter } from '../../tasks/ids/idWriter';
+import type { ListWriter } from '../../tasks/lists/listWriter';
 
 export interface SettlementPartOptions {
   readonly settings: ConsumerSettings;
@@ -41,6 +43,8 @@ export interface SettlementPartOptions {
   readonly callbacks?: CallbackSettings | undefined;
   readonly payloads: TaskPayloads;
   readonly queueCounters: QueueCounters;
+  readonly ids: IdWriter;
+  readonly lists: ListWriter;
   readonly delayRoute: SettlementPublisherOptions['delayRoute'];
   readonly waitForRedis: WaitForRedis;
   readonly emit: EmitEvent;

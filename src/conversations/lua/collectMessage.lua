@@ -4,7 +4,7 @@
 --   that key and under the chat ID.
 -- ARGV, named: chat, tenant, client; name, id, fingerprint, legacy, sent, position, deadline, body, header_bytes,
 --   callbacks (see shared/conversation; no body when Redis has no memory for it); content (the task's fingerprint);
---   is_redelivered; is_key_chat; sent_exactly (ms, if a Cancel of the chat may cover the message); copy_ms (when its copy
+--   is_redelivered; is_key_chat; is_canceled; sent_exactly (ms, if a Cancel of the chat may cover the message); copy_ms (when its copy
 --   returns at the latest); the settings window, retention, dead_retention, max_messages and stops (the channel, with Start
 --   Again).
 -- Reply: a list.
@@ -47,7 +47,7 @@ end
 local function is_canceled()
   local function is_sent_before(time) return given.sent_exactly and time and tonumber(given.sent_exactly) < time end
   local function is_within_window(time) return sent <= time + window end
-  return is_sent_before(tonumber(conversation.canceled_at))
+  return given.is_canceled or is_sent_before(tonumber(conversation.canceled_at))
     or claims_early_cancel(KEYS[6], conversation_id, is_sent_before)
     or not given.is_key_chat and claims_early_cancel(KEYS[5], given.content, is_within_window)
 end

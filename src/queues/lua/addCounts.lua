@@ -5,8 +5,8 @@
 -- ARGV: when the task that started last was sent (ms; `unknown`; '' when none started); id of the consumer; how many of
 --   its tasks run, and how many wait in its memory; how long that holds (ms); 1 if an execution succeeded (else 0);
 --   failures since then, and the last error; when the oldest task of its backlog was sent (ms since 1970; '' for none);
---   how many counts; two for each count: name, how many more; three for each
---   message that returns later: 1 for a retry (else 0), its id, in how many ms. Reply: 1.
+--   how many counts; two for each count: name, how many more; two for each
+--   message that returns later: its id, in how many ms. Reply: 1.
 -- The state has `in:<consumer>`: `<ms since 1970 until which it holds> <running> <waiting>`; `oldest:<consumer>`:
 -- `<until> <sent>`; and `failures` since the last success,
 -- `failing_since` (ms since 1970) and `error`, unless the last execution succeeded.
@@ -43,9 +43,8 @@ end
 redis.call('PEXPIRE', now, DAY_MS)
 
 for _, key in ipairs({retrying, held_back}) do redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now_ms)) end
-for at = last + 1, #ARGV, 3 do
-  local key = ARGV[at] == '1' and retrying or held_back
-  redis.call('ZADD', key, int(now_ms + ARGV[at + 2]), ARGV[at + 1])
-  extend_ttl(key, ARGV[at + 2] + DAY_MS)
+for at = last + 1, #ARGV, 2 do
+  redis.call('ZADD', held_back, int(now_ms + ARGV[at + 1]), ARGV[at])
+  extend_ttl(held_back, ARGV[at + 1] + DAY_MS)
 end
 return 1

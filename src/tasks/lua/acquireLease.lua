@@ -8,7 +8,8 @@
 --   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), group membership (''), when
 --   it was sent (ms, ''), retry | wait_limit for a delayed message of a task (else ''), its rank among those that wait for
 --   the key (ms since 1970; '' when another one in its process is before it), its conversation header if it is a
---   conversation's run (else ''). Owner prefix and arrival name the holder of the lease, so that a call whose answer was lost
+--   conversation's run (else ''); after these ten, how many arguments describe the task, and these: names and values of hash
+--   fields. Owner prefix and arrival name the holder of the lease, so that a call whose answer was lost
 --   can be repeated.
 -- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
 --   snooze (0: none).
@@ -35,15 +36,17 @@
 -- include tasks/history
 local lease_ms, window, max_crashes, grace = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local idle, is_strict, channel = ARGV[6], ARGV[7] == '1', ARGV[8]
-local now, lease_until = int(now_ms), int(now_ms + lease_ms)
+local now, lease_until, first_fence = int(now_ms), int(now_ms + lease_ms), next_fence()
 -- Twice the window, because a message that was sent within it may wait in a long queue.
 local ttl = int(2 * window + lease_ms)
 -- include tasks/duplicates
 
+local function description_of(delivery) return unpack(ARGV, delivery.first_field, delivery.last_field) end
+
 -- Most tasks are new, and this takes half the time of the rest (measured).
 local function begin(key, delivery, fence, longer_ttl)
   redis.call('HSET', key, 'state', 'running', 'fence', fence, 'owner', delivery.owner, 'lease_until', lease_until, 'id', delivery.id,
-    'fingerprint', delivery.fingerprint, 'attempts', '0', 'snoozes', '0', 'crashes', '0', 'first_seen', now)
+    'fingerprint', delivery.fingerprint, 'attempts', '0', 'snoozes', '0', 'crashes', '0', 'first_seen', now, description_of(delivery))
   if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
   if idle ~= '' then redis.call('HSET', key, 'idle', idle) end
@@ -60,7 +63,7 @@ end
 
 local function acquire(key, delivery)
   delivery.is_marked = delivery.is_delayed and redis.call('EXISTS', marker_of(key, delivery.id)) == 1
-  if delivery.rank ~= '' and not delivery.is_marked and redis.call('EXISTS', key) == 0 then return begin(key, delivery, next_fence()) end
+  if delivery.rank ~= '' and not delivery.is_marked and redis.call('EXISTS', key) == 0 then return begin(key, delivery, first_fence) end
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
@@ -72,7 +75,7 @@ local function acquire(key, delivery)
   if task.withdrawn then return {'duplicate', 'done'} end
   if not state and delivery.is_marked then return {'duplicate', 'done'} end
   if not state and delivery.rank == '' then return {'waiting_for_key', '1000'} end
-  if not state then return begin(key, delivery, next_fence()) end
+  if not state then return begin(key, delivery, first_fence) end
   local is_owner = state == 'running' and task.owner == delivery.owner
   -- The dead letter itself, which somebody moved back to the queue: no other message has its id.
   local is_moved_back = id ~= '' and id == task.dead_id
@@ -80,8 +83,11 @@ local function acquire(key, delivery)
   if is_owner then
     redis.call('HSET', key, 'lease_until', lease_until)
   elseif not is_moved_back then
+    local is_anonymous = not task.fingerprint
     local order, detail = order_of(key, delivery, task)
     if order == 'next' then return begin(key, delivery, start_next(key, task, is_replay)) end
+    -- The first message that meets an early Cancel gives the task its description.
+    if is_anonymous and task.fingerprint and description_of(delivery) then redis.call('HSET', key, description_of(delivery)) end
     if order then return {order, detail} end
   end
 
@@ -102,7 +108,8 @@ local function acquire(key, delivery)
     if previous_id == id then previous_id = task.previous_id end
     local new_fence = next_fence(fence)
     redis.call('HSET', key, 'state', 'running', 'fence', new_fence, 'owner', delivery.owner, 'lease_until', lease_until, 'id', id,
-      'fingerprint', delivery.fingerprint, 'attempts', attempts, 'snoozes', snoozes, 'crashes', crashes, 'first_seen', first_seen)
+      'fingerprint', delivery.fingerprint, 'attempts', attempts, 'snoozes', snoozes, 'crashes', crashes, 'first_seen', first_seen,
+      description_of(delivery))
     if delivery.sent ~= '' then redis.call('HSETNX', key, 'sent', delivery.sent) end
     redis.call('HDEL', key, 'released', 'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'envelope', 'ended',
       'previous_id', 'heard_until', 'stop')
@@ -195,13 +202,14 @@ local function acquire(key, delivery)
   return {'duplicate', state}
 end
 
-local replies = {}
+local replies, at = {}, 8
 for i, key in ipairs(KEYS) do
-  local at = 10 * i - 2
+  local last_field = at + 11 + ARGV[at + 11]
   replies[i] = acquire(key, {
     id = ARGV[at + 1], seen = ARGV[at + 2] == '1', fingerprint = ARGV[at + 3], owner = ARGV[5] .. ARGV[at + 4], replays = ARGV[at + 5],
     group = ARGV[at + 6], sent = ARGV[at + 7], is_delayed = ARGV[at + 8] ~= '', is_wait_limit = ARGV[at + 8] == 'wait_limit',
-    rank = ARGV[at + 9], lines = ARGV[at + 10],
+    rank = ARGV[at + 9], lines = ARGV[at + 10], first_field = at + 12, last_field = last_field,
   })
+  at = last_field
 end
 return replies

@@ -34,7 +34,9 @@ export function engineOf({ brokerUrl, storeUrl }: Urls, build: string): Consume 
       broker,
       redis,
       host: { start: () => Promise.resolve({ kind: 'succeeded' }) },
-      workflow: { name: 'bench' },
+      workflow: { name: 'bench', id: 'Ab3dEf6hIj9kLm2n' },
+      // As a trigger of the newest version does by default.
+      storesInput: true,
       connect: 'fail_fast',
       emit,
     });

@@ -77,13 +77,19 @@ test('the released node versions remain available', () => {
 
 /** The defaults that version 3 changes or adds, by the title of their form. */
 const NEW_DEFAULTS: Record<string, INodeParameters> = {
-  agentSwarmTrigger: { meterRequests: true, budget: {}, llmRequests: {}, prices: {} },
+  agentSwarmTrigger: {
+    meterRequests: true,
+    storeInput: true,
+    budget: {},
+    llmRequests: {},
+    prices: {},
+  },
   'agentSwarm task complete': { result: '={{ $json }}' },
 };
 
 /** The fields that version 3 adds, by the name of their node. */
 const NEW_FIELDS: Record<string, string[]> = {
-  agentSwarmTrigger: ['meterRequests', 'budget', 'llmRequests', 'prices'],
+  agentSwarmTrigger: ['meterRequests', 'budget', 'llmRequests', 'prices', 'storeInput'],
 };
 
 const withoutDefaults = (fields: object[]) =>

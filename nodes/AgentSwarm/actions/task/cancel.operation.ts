@@ -1,4 +1,4 @@
-import { cancelQueried } from '../../../../src';
+import { cancelByName, type CanceledByName, cancelQueried } from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, shownIf } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
@@ -30,9 +30,26 @@ export const cancelOperation = passThroughOperation({
       const task = await target(index);
       if (task === 'test') return { recorded: false, state: null, test: true };
       const { stopExecution: stop } = run.values(index);
-      const result = await withRedis((redis) => cancelQueried(redis, task, stop));
-      const { canceled, state, canceledGroups: groups } = result;
-      return { recorded: canceled, state, ...(groups && { canceled_groups: groups }), test: false };
+      const { entered } = task;
+      const result: CanceledByName = await withRedis((redis) =>
+        entered
+          ? cancelByName(redis, entered, entered.kinds, stop)
+          : cancelQueried(redis, task, stop),
+      );
+      const { canceled, state, canceledGroups: groups, key, isPending } = result;
+      if (isPending) {
+        run.context.addExecutionHints?.({
+          message: `The queue has no task "${task.key}" yet. If it is still in RabbitMQ, it will not run.`,
+          location: 'outputPane',
+        });
+      }
+      return {
+        recorded: canceled,
+        state,
+        ...(key && { key }),
+        ...(groups && { canceled_groups: groups }),
+        test: false,
+      };
     };
   },
 });

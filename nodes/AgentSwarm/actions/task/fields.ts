@@ -5,6 +5,10 @@ import {
   type KeyScope,
   MAX_ROUNDS,
   queueIdOfQueue,
+  ANY_NAME,
+  type NameKind,
+  resolveTask,
+  type TaskName,
   type TaskQuery,
   ValidationError,
   type WithRedis,
@@ -12,7 +16,7 @@ import {
 import { deliveryOf, genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { FROM_LIST, queueField } from '../../../shared/queueFields';
-import { isVersion2 } from '../../../shared/versions';
+import { isVersion2, isVersion3 } from '../../../shared/versions';
 import type { ForItem, Run, WithOptions } from '../../operation';
 import { reachOption } from '../../reach';
 import { fromAi } from '../../tools';
@@ -124,7 +128,7 @@ const BY_KEY = { task: ['key'] };
 export const targetFields = {
   task: field.choice('Task', 'Which task to use', {
     choices: {
-      key: ['By Key', 'Any task, by its queue and key'],
+      key: ['By Key', 'Any task, by its queue and its key, task ID or ref'],
       delivery: ['This Delivery', 'The task this item came from'],
     },
     default: 'delivery',
@@ -136,7 +140,7 @@ export const targetFields = {
   }),
   key: field.text(
     'Key',
-    'The key that Task: Dispatch returned, not the task_id. Only tasks of other senders, without an idempotency key, have their task_id as key. A chat ID selects a conversation.',
+    'The key that Task: Dispatch returned, a task ID, a ref, or the chat ID of a conversation. Before node version 3, a task ID or ref needs the option Key Type.',
     {
       required: true,
       default: '={{ $json.key }}',
@@ -154,10 +158,12 @@ export const targetOptions = {
     { show: { '/task': ['key'] } },
   ),
   delivery: shownIf({ '/task': ['delivery'] }, taskField.delivery),
-  keyType: field.choice('Key Type', 'What Key names, if it could be both', {
+  keyType: field.choice('Key Type', 'How Key is interpreted', {
     choices: {
-      auto: ['Automatic', 'A task, a message of a conversation, or a chat ID'],
+      auto: ['Automatic', 'A key or chat ID. From node version 3 also a task ID, and then a ref.'],
       chat: ['Chat ID', 'The value at Conversation From'],
+      ref: ['Ref', 'The ref of a task'],
+      task_id: ['Task ID', 'The ID that the sender chose or was given'],
       key: ['Task Key', 'A task, or a message of a conversation'],
     },
     default: 'auto',
@@ -177,6 +183,13 @@ export const targetOptions = {
 
 type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
 
+export interface TargetTask extends TaskQuery {
+  /** What the user entered, if it may be the task ID or ref of any task. */
+  readonly entered?: TaskName & { readonly kinds: readonly NameKind[] };
+  /** No task has this task ID or ref. `key` must not be used: it may be the key of another task. */
+  readonly isUnknown?: boolean;
+}
+
 /**
  * @param read how the token of a delivery is read; an operation that only looks at the task may use it in tests as well
  * @returns the task of an item, or `test` for an item of a manual test
@@ -185,7 +198,7 @@ export function readTarget(
   { context, values, finder, reach }: Run<TargetField>,
   withRedis: WithRedis,
   read: typeof tokenIn = genuineToken,
-): ForItem<TaskQuery | 'test'> {
+): ForItem<TargetTask | 'test'> {
   const queueIds = new Map<string, Promise<string>>();
   const queueIdOf = (queue: string, vhost: string | undefined) => {
     const name = JSON.stringify([queue, vhost]);
@@ -199,12 +212,27 @@ export function readTarget(
       if (queue === undefined) throw isEmpty('Queue');
       if (key === undefined) throw isEmpty('Key');
       const isChange = read !== genuineToken;
-      await reach.check({ kind: 'task', name: key, queue, isChange });
-      // An agent may reach the messages that it sent, not the chat that happens to be named like one of them.
-      const scope = (await reach.limits())
-        ? ({ match: 'key' } as const)
-        : scopeOf(context, options);
-      return { key, scope, queueId: await queueIdOf(queue, options.vhost) };
+      const item = (name: string) => ({ kind: 'task', name, queue }) as const;
+      const scope = scopeOf(context, options);
+      const kinds = kindsOf(context, options.keyType, scope);
+      const named = async () => ({ key, queueId: await queueIdOf(queue, options.vhost) });
+      const mayReach = await reach.limits();
+      if (mayReach) {
+        const isOwn = (name: string) => mayReach(item(name));
+        const ids = isOwn(key) ? [] : (kinds ?? []).filter((kind) => kind !== 'key');
+        // The error for an unknown queue would name the other queues.
+        const entered = ids.length > 0 ? await named().catch(() => undefined) : undefined;
+        const own =
+          entered && (await withRedis((redis) => resolveTask(redis, entered, ids, isOwn)));
+        await reach.check({ ...item(own?.key ?? key), isChange });
+        // An agent may reach the messages that it sent, not the chat that happens to be named like one of them.
+        return { ...(await named()), key: own?.key ?? key, scope: { match: 'key' } };
+      }
+      if (!kinds) return { ...(await named()), scope };
+      const entered = { ...(await named()), kinds };
+      const found = await withRedis((redis) => resolveTask(redis, entered, kinds));
+      if (found) return { ...found, entered };
+      return { ...(await named()), entered, isUnknown: !kinds.includes('key') };
     }
     const delivery = await finder.find(index, options.delivery).catch(() => {
       throw new ValidationError(
@@ -216,6 +244,16 @@ export function readTarget(
     const token = await read(context, delivery, withRedis);
     return token.test ? 'test' : { ...token, scope: { match: 'delivery' } };
   };
+}
+
+/** Undefined when Key is only a key or chat ID. Earlier node versions must not mistake an unknown key for the ID of another task. */
+function kindsOf(
+  context: IExecuteFunctions,
+  keyType: string | undefined,
+  { match, tenant, client }: KeyScope,
+): readonly NameKind[] | undefined {
+  if (keyType === 'task_id' || keyType === 'ref') return [keyType];
+  return isVersion3(context) && (match ?? tenant ?? client) === undefined ? ANY_NAME : undefined;
 }
 
 /** An option that was added and is empty selects the conversation without a tenant or client. */

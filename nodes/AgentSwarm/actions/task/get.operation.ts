@@ -1,4 +1,4 @@
-import { claimsOfResult, queryTask } from '../../../../src';
+import { claimsOfResult, queryTask, unknownTask } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { itemOperation } from '../../operation';
 import { trimForTool } from '../../tools';
@@ -33,10 +33,14 @@ export const getOperation = itemOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
-      const report = await withRedis((redis) => queryTask(redis, task));
+      const report = task.isUnknown
+        ? unknownTask(task.key)
+        : await withRedis((redis) => queryTask(redis, task));
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
-          message: `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, not the task_id.`,
+          message: task.entered
+            ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
+            : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the option Key Type to Task ID.`,
           location: 'outputPane',
         });
       }

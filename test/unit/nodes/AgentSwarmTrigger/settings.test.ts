@@ -9,7 +9,11 @@ import {
 
 import { triggerDescription } from '../../../../nodes/AgentSwarmTrigger/description';
 import { commonOptions, DEFAULTS, optionGroups } from '../../../../nodes/AgentSwarmTrigger/options';
-import { readConsumerSettings, readTestJson } from '../../../../nodes/AgentSwarmTrigger/settings';
+import {
+  readConsumerSettings,
+  readStoreInput,
+  readTestJson,
+} from '../../../../nodes/AgentSwarmTrigger/settings';
 import { propertiesOf } from '../../../../nodes/shared/fields';
 
 const form = (parameters: IDataObject): ITriggerFunctions =>
@@ -34,6 +38,19 @@ test('an unchanged form has the defaults of the engine, also when options were a
   }
   expect(new Set(options.map(({ name }) => name)).size).toBe(options.length);
 });
+
+test.each([
+  [3, undefined, true],
+  [3, false, false],
+  [3, 'no', false],
+  [2.1, true, false],
+])(
+  'a trigger of version %d with Store Input %s stores input: %s',
+  (typeVersion, storeInput, stores) => {
+    const context = { ...form({ storeInput }), getNode: () => ({ typeVersion }) as never };
+    expect(readStoreInput(context)).toBe(stores);
+  },
+);
 
 /** Values for options that have no maximum. */
 const OTHER_VALUES: IDataObject = {

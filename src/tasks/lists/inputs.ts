@@ -1,0 +1,66 @@
+import { chunksOf } from '../../core/chunks';
+import { currentTime } from '../../core/time';
+import { excerptOf, type InputExcerpt } from '../../domain/inputExcerpt';
+import type { Loaded, Task, TaskName } from '../../domain/task';
+import { titleOf } from '../../domain/taskTitle';
+import type { RedisClient } from '../../redis/client';
+import { reserveMemory } from '../../redis/memory';
+import { luaScript } from '../../redis/script';
+import { hasFingerprint, readTask } from '../../redis/taskRecord';
+
+/* Stored inputs are only shown to people. `shared/inputs.lua` bounds them. */
+
+/** The arguments of `storeInputs.lua` for one task. */
+export type InputEntry = readonly [key: string, fingerprint: string, title: string, json: string];
+
+const INPUTS_PER_CALL = 100;
+
+/** The input is the task's `data`, or `{ data, payload }` if its ref names a stored payload. Undefined without either. */
+export function inputEntryOf(
+  task: Task,
+  { reference: { data }, payload }: Pick<Loaded, 'reference' | 'payload'>,
+): InputEntry | undefined {
+  const input = payload === undefined ? data : { ...(data && { data }), payload };
+  if (input == null) return undefined;
+  const { key, fingerprint } = task;
+  // The title of data that is in the message was stored with the lease.
+  const title = input === task.reference.data ? undefined : (titleOf(data) ?? titleOf(payload));
+  return [key, fingerprint, title ?? '', JSON.stringify({ fingerprint, ...excerptOf(input) })];
+}
+
+/** Stores nothing while Redis is nearly full. */
+export async function storeInputs(
+  redis: RedisClient,
+  queueId: string,
+  entries: readonly InputEntry[],
+): Promise<void> {
+  const { keys } = redis;
+  for (const part of chunksOf(entries, INPUTS_PER_CALL)) {
+    const bytes = part.reduce((sum, [, , , json]) => sum + json.length, 0);
+    if ((await reserveMemory(redis, bytes)).kind === 'full') return;
+    const hashes = part.map(([key]) => keys.task(queueId, key));
+    await redis.run(storeInputsScript, [...keys.inputs(queueId), ...hashes], part.flat());
+  }
+}
+
+/**
+ * The caller checks that the user may read input.
+ *
+ * @returns undefined if the task has no data, its trigger stores no input, or the input is no longer kept
+ */
+export async function readTaskInput(
+  redis: RedisClient,
+  task: TaskName,
+): Promise<InputExcerpt | undefined> {
+  const [inputs, order] = redis.keys.inputs(task.queueId);
+  const [json, expiry, record] = await Promise.all([
+    redis.ask((client) => client.hget(inputs, task.key)),
+    redis.ask((client) => client.zscore(order, task.key)),
+    readTask(redis, task, 'fingerprint'),
+  ]);
+  if (json === null || Number(expiry) <= currentTime()) return undefined;
+  const { fingerprint, ...excerpt } = JSON.parse(json) as InputExcerpt & { fingerprint: string };
+  return hasFingerprint(record, fingerprint) ? excerpt : undefined;
+}
+
+const storeInputsScript = luaScript(__dirname, 'storeInputs', { each: true });

@@ -1,0 +1,292 @@
+import { chunksOf } from '../../core/chunks';
+import { currentTime } from '../../core/time';
+import { isSameName } from '../../core/values/text';
+import type { TaskName } from '../../domain/task';
+import { isGeneratedId } from '../../domain/taskTitle';
+import type { RedisClient } from '../../redis/client';
+import { pairsOf } from '../../redis/script';
+import { readTasks, type TaskField, type TaskRecord } from '../../redis/taskRecord';
+import { describeRecord, type InputAccess } from './describeTasks';
+import {
+  LISTED_STATES,
+  type ListedState,
+  listKey,
+  MAX_LISTED,
+  reconcile,
+  relist,
+  TASKS_PER_CALL,
+} from './relist';
+import {
+  FILTER_FIELDS,
+  type LastError,
+  lastErrorOf,
+  ROW_FIELDS,
+  rowOf,
+  type TaskRow,
+} from './taskRow';
+
+export interface TaskFilter extends InputAccess {
+  /** A retry that is due is back in RabbitMQ, and counts as queued there. */
+  readonly state: ListedState;
+  /** Words that all occur in the name, IDs, ref, tenant, group or last error, in any case. */
+  readonly text?: string | undefined;
+  readonly tenant?: string | undefined;
+  /** The `cause` of a last error. */
+  readonly error?: string | undefined;
+  /**
+   * By the time at which a task entered the state; for retrying tasks, by their next attempt. By default the next retry
+   * comes first, and otherwise the newest task.
+   */
+  readonly order?: 'asc' | 'desc' | undefined;
+}
+
+export interface TaskCount {
+  readonly count: number;
+  /** There may be more: a list is full, or a filter has not examined all entries. */
+  readonly isCapped: boolean;
+}
+
+export interface TaskPage extends TaskCount {
+  readonly rows: readonly TaskRow[];
+}
+
+export interface CommonError extends LastError {
+  /** Tasks with this cause, and all retrying tasks that were examined. */
+  readonly count: number;
+  readonly total: number;
+  readonly isCapped: boolean;
+  readonly queueIds: readonly string[];
+  /** When the last task with this cause is retried, ms since 1970. */
+  readonly lastDueAt: number;
+}
+
+interface Entry extends TaskName {
+  readonly time: number;
+}
+
+type FilterRecord = TaskRecord<(typeof FILTER_FIELDS)[number]>;
+
+/** Entries that a filter examines, over all queues. */
+const MAX_SCANNED = 50_000;
+/** The most common error is read at each refresh of a screen. */
+const MAX_SAMPLED = 2000;
+/** How often a page is read when its entries turn out to be out of date. */
+const MAX_READS = 3;
+
+/** One page of the tasks in a state, merged over queues. `count` is that of all pages. */
+export async function listTasks(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  query: TaskFilter & { readonly offset?: number | undefined; readonly limit: number },
+): Promise<TaskPage> {
+  const { state, offset = 0, limit } = query;
+  const end = offset + limit;
+  const readRows = async (page: readonly Entry[]) =>
+    (await verified(redis, page, state, ROW_FIELDS)).map(([task, record]) =>
+      rowOf(task, record, query),
+    );
+  await reconcileAll(redis, queueIds);
+  if (query.text?.trim() || query.tenant || query.error) {
+    const { entries, isCapped } = await scan(redis, queueIds, query, MAX_SCANNED, matcherOf(query));
+    return { rows: await readRows(entries.slice(offset, end)), count: entries.length, isCapped };
+  }
+  for (let reads = 1; ; reads += 1) {
+    const page = (await readEntries(redis, queueIds, query, end)).slice(offset);
+    const rows = await readRows(page);
+    if (rows.length < page.length && reads < MAX_READS) continue;
+    return { rows, ...(await countAll(redis, queueIds, state)) };
+  }
+}
+
+/** All listed tasks that match a filter, for bulk actions. */
+export async function matchingTasks(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  filter: TaskFilter,
+): Promise<{ readonly tasks: readonly TaskName[]; readonly isCapped: boolean }> {
+  await reconcileAll(redis, queueIds);
+  const { entries, isCapped } = await scan(redis, queueIds, filter, MAX_SCANNED, matcherOf(filter));
+  return { tasks: entries.map(({ queueId, key }) => ({ queueId, key })), isCapped };
+}
+
+/** The lengths of the lists, by queue ID and state. */
+export async function countTasks(
+  redis: RedisClient,
+  queueIds: readonly string[],
+): Promise<Map<string, Record<ListedState, TaskCount>>> {
+  await reconcileAll(redis, queueIds);
+  const countQueue = async (queueId: string) => {
+    const counts = LISTED_STATES.map(async (state) => [
+      state,
+      await countAll(redis, [queueId], state),
+    ]);
+    return [
+      queueId,
+      Object.fromEntries(await Promise.all(counts)) as Record<ListedState, TaskCount>,
+    ] as const;
+  };
+  return new Map(await Promise.all(queueIds.map(countQueue)));
+}
+
+/** The most common last error among the retrying tasks that are due next and match a filter. */
+export async function commonError(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  given: Omit<TaskFilter, 'state' | 'order'> = { mayReadInput: false },
+): Promise<CommonError | undefined> {
+  const filter = { ...given, state: 'retrying', order: 'asc' } as const;
+  const matches = matcherOf(filter);
+  const causes = new Map<string, { readonly error: LastError; readonly tasks: Entry[] }>();
+  const { entries, isCapped } = await scan(redis, queueIds, filter, MAX_SAMPLED, (task, record) => {
+    if (!matches(task, record)) return false;
+    const error = lastErrorOf(record);
+    if (error && !causes.get(error.cause)?.tasks.push(task))
+      causes.set(error.cause, { error, tasks: [task] });
+    return true;
+  });
+  const [top] = [...causes.values()].sort((one, other) => other.tasks.length - one.tasks.length);
+  return (
+    top && {
+      ...top.error,
+      count: top.tasks.length,
+      total: entries.length,
+      isCapped,
+      queueIds: [...new Set(top.tasks.map(({ queueId }) => queueId))],
+      lastDueAt: Math.max(...top.tasks.map(({ time }) => time)),
+    }
+  );
+}
+
+/** The tenants of recent tasks, sorted; at most 1,000 per queue. */
+export async function listTenants(
+  redis: RedisClient,
+  queueIds: readonly string[],
+): Promise<string[]> {
+  const lists = await redis.ask((client) =>
+    Promise.all(queueIds.map((queueId) => client.zrange(redis.keys.listedTenants(queueId), 0, -1))),
+  );
+  return [...new Set(lists.flat())].sort((one, other) => one.localeCompare(other));
+}
+
+async function reconcileAll(redis: RedisClient, queueIds: readonly string[]): Promise<void> {
+  await Promise.all(queueIds.map((queueId) => reconcile(redis, queueId)));
+}
+
+const minScoreOf = (state: ListedState): string =>
+  state === 'retrying' ? `(${currentTime()}` : '-inf';
+
+async function countAll(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  state: ListedState,
+): Promise<TaskCount> {
+  const counts = await redis.ask((client) =>
+    Promise.all(
+      queueIds.map((id) => client.zcount(listKey(redis, id, state), minScoreOf(state), '+inf')),
+    ),
+  );
+  return {
+    count: counts.reduce((sum, count) => sum + count, 0),
+    isCapped: state !== 'retrying' && counts.some((count) => count >= MAX_LISTED),
+  };
+}
+
+/** The first entries of the merged lists. */
+async function readEntries(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  { state, order = state === 'retrying' ? 'asc' : 'desc' }: TaskFilter,
+  count: number,
+): Promise<Entry[]> {
+  const min = minScoreOf(state);
+  const read = async (queueId: string): Promise<Entry[]> => {
+    const list = listKey(redis, queueId, state);
+    const reply = await redis.ask((client) =>
+      order === 'asc'
+        ? client.zrange(list, min, '+inf', 'BYSCORE', 'LIMIT', 0, count, 'WITHSCORES')
+        : client.zrange(list, '+inf', min, 'BYSCORE', 'REV', 'LIMIT', 0, count, 'WITHSCORES'),
+    );
+    return pairsOf(reply).map(([key, time]) => ({ queueId, key, time: Number(time) }));
+  };
+  const lists: Entry[][] = [];
+  // Redis serves nobody else during a pipeline, so long ranges are read one at a time.
+  for (const part of chunksOf(queueIds, Math.ceil(MAX_LISTED / (count + 1)))) {
+    lists.push(...(await Promise.all(part.map(read))));
+  }
+  const sign = order === 'asc' ? 1 : -1;
+  return lists
+    .flat()
+    .sort((one, other) => sign * (one.time - other.time))
+    .slice(0, count);
+}
+
+/** The entries whose task is in the state, with their records. The others are moved to their lists. */
+async function verified<F extends TaskField>(
+  redis: RedisClient,
+  entries: readonly Entry[],
+  state: ListedState,
+  fields: readonly (F | 'state')[],
+): Promise<[Entry, TaskRecord<F | 'state'>][]> {
+  const records = new Map<Entry, TaskRecord<F | 'state'>>();
+  const readQueue = async (queueId: string): Promise<void> => {
+    const own = entries.filter((entry) => entry.queueId === queueId);
+    const found = await readTasks(
+      redis,
+      queueId,
+      own.map(({ key }) => key),
+      fields,
+    );
+    const stale: string[] = [];
+    for (const entry of own) {
+      const record = found.get(entry.key);
+      if (record && (record as TaskRecord<'state'>).state === state) records.set(entry, record);
+      else stale.push(entry.key);
+    }
+    await relist(redis, queueId, stale).catch(() => undefined);
+  };
+  await Promise.all([...new Set(entries.map(({ queueId }) => queueId))].map(readQueue));
+  return entries.flatMap((entry): [Entry, TaskRecord<F | 'state'>][] => {
+    const record = records.get(entry);
+    return record ? [[entry, record]] : [];
+  });
+}
+
+/** Reads the records in short calls and filters them here, so that Redis keeps serving tasks. */
+async function scan(
+  redis: RedisClient,
+  queueIds: readonly string[],
+  filter: TaskFilter,
+  max: number,
+  matches: (task: Entry, record: FilterRecord) => boolean,
+): Promise<{ readonly entries: Entry[]; readonly isCapped: boolean }> {
+  const { count, isCapped } = await countAll(redis, queueIds, filter.state);
+  const entries: Entry[] = [];
+  for (const part of chunksOf(await readEntries(redis, queueIds, filter, max), TASKS_PER_CALL)) {
+    for (const [entry, record] of await verified(redis, part, filter.state, FILTER_FIELDS)) {
+      if (matches(entry, record)) entries.push(entry);
+    }
+  }
+  return { entries, isCapped: isCapped || count > max };
+}
+
+const folded = (text: string): string => text.normalize('NFKC').toLowerCase();
+
+/** Matches only what the user may see: otherwise a filter would reveal titles and masked secrets letter by letter. */
+function matcherOf(filter: TaskFilter): (task: TaskName, record: FilterRecord) => boolean {
+  const words = folded(filter.text ?? '')
+    .split(/\s+/)
+    .filter(Boolean);
+  return (task, record) => {
+    if (filter.tenant && !isSameName(record.tenant ?? '', filter.tenant)) return false;
+    if (!filter.error && words.length === 0) return true;
+    const error = lastErrorOf(record);
+    if (filter.error && error?.cause !== filter.error) return false;
+    const { name, key, taskId, ref, tenant, group } = describeRecord(task, record, filter);
+    const ids = [key, taskId, group].flatMap((id) => id ?? []);
+    const [all = '', readable = ''] = [ids, ids.filter((id) => !isGeneratedId(id))].map((some) =>
+      folded([name, ref, tenant, error?.message, error?.node, ...some].join('\n')),
+    );
+    // A short word such as "401" occurs in many hashes by chance.
+    return words.every((word) => (word.length < 8 ? readable : all).includes(word));
+  };
+}

@@ -1,0 +1,65 @@
+import { chunksOf } from '../../core/chunks';
+import type { RedisClient } from '../../redis/client';
+import { luaScript } from '../../redis/script';
+
+/*
+ * Each queue has a sorted set of task keys for each state. The task record is the truth, and the lists follow it:
+ *
+ * 1. A consumer adds a task to `running` as soon as it has the lease.
+ * 2. Whoever changes the state calls `relist` afterwards, which moves the task according to its record.
+ * 3. If that process dies first, the task stays in its old list, where `reconcile` or the next reader finds and moves it.
+ *
+ * The scripts that lease and end tasks do not write the lists: with a key that all tasks share, they would stop while a
+ * Cluster moves the queue's slot.
+ */
+
+export const LISTED_STATES = ['running', 'waiting', 'done', 'canceled', 'retrying'] as const;
+export type ListedState = (typeof LISTED_STATES)[number];
+
+/** Entries of one list. The oldest are dropped first. */
+export const MAX_LISTED = 10_000;
+const MAX_TENANTS = 1000;
+/** Tasks per script call, which blocks Redis for about a millisecond. */
+export const TASKS_PER_CALL = 250;
+
+export const listKey = ({ keys }: RedisClient, queueId: string, state: ListedState): string =>
+  state === 'retrying' ? keys.retries(queueId) : keys.taskList(queueId, state);
+
+/** Moves tasks to the lists of their current states. @returns how many entries were out of date */
+export async function relist(
+  redis: RedisClient,
+  queueId: string,
+  taskKeys: readonly string[],
+): Promise<number> {
+  const { keys } = redis;
+  const lists = LISTED_STATES.map((state) => listKey(redis, queueId, state));
+  lists.push(keys.listedTenants(queueId), ...keys.inputs(queueId), keys.retrySets(queueId)[1]);
+  let removed = 0;
+  for (const part of chunksOf(taskKeys, TASKS_PER_CALL)) {
+    const all = lists.concat(part.map((key) => keys.task(queueId, key)));
+    removed += Number(await redis.run(relistTasksScript, all, [MAX_LISTED, MAX_TENANTS, ...part]));
+  }
+  return removed;
+}
+
+/**
+ * Checks all running tasks, and the oldest entries of the other lists, whose records expire first. Does not reject: a reader
+ * may lack the permission to write, and checks its rows anyway.
+ */
+export async function reconcile(redis: RedisClient, queueId: string): Promise<void> {
+  const check = async (state: ListedState, count: number): Promise<number> => {
+    const list = listKey(redis, queueId, state);
+    return await relist(redis, queueId, await redis.ask((one) => one.zrange(list, 0, count - 1)));
+  };
+  const checkOldest = async (state: ListedState): Promise<void> => {
+    let removed = await check(state, 10);
+    while (removed > 0) removed = await check(state, TASKS_PER_CALL);
+  };
+  await Promise.allSettled(
+    LISTED_STATES.map((state) =>
+      state === 'running' ? check(state, MAX_LISTED) : checkOldest(state),
+    ),
+  );
+}
+
+const relistTasksScript = luaScript(__dirname, 'relistTasks', { each: true });

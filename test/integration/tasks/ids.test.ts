@@ -1,0 +1,276 @@
+import { searchTasks } from '../../../src/tasks/ids/findTasks';
+import { redisOf, runCli } from '../../support/cli';
+import { itemsOf, runOf } from '../../support/engineClient';
+import { startRedisCluster } from '../../support/redisCluster';
+import { loadRelease } from '../../support/release';
+import { until } from '../../support/until';
+import { newWorld, TestHost, worldForEachTest } from '../../support/world';
+import { failed, indexedQueue } from './indexWorld';
+
+jest.setTimeout(90_000);
+
+const world = worldForEachTest();
+const CHAT = { conversation: { from: 'data.chat', quietMs: 100 } };
+const ran = (host: TestHost) => itemsOf(host).map(({ task_id }) => task_id);
+
+describe('a task is found', () => {
+  test('by key, task ID, ref and the ID that its duplicate was given, also by the CLI', async () => {
+    const { send, get, running } = await indexedQueue(world, {}, new TestHost());
+    const ref = `s3://{bücher}/a b\n:task:${'x'.repeat(900)}`;
+    const { key } = await send({ taskId: 'doc-42', ref });
+    await running.settled(1);
+    const duplicate = await send({ ref });
+    await running.settled(2);
+    for (const name of [key, 'doc-42', ' doc-42\n', ref, duplicate.task_id]) {
+      expect(await get(name)).toMatchObject({ key, state: 'done' });
+      const { out } = await runCli(['task', name, '--json', ...redisOf(world)]);
+      expect(JSON.parse(out)).toMatchObject([{ key, queue: 'work', state: 'done' }]);
+    }
+    expect(await get('doc-4')).toBeUndefined();
+  });
+
+  test('by its key before another task with that ID, and not by the ID of an earlier task with its key', async () => {
+    const { publish, find, running, withRedis, queueId } = await indexedQueue(
+      world,
+      {},
+      new TestHost(),
+    );
+    await publish('old', { idempotency_key: 'x', ref: 'old-ref' });
+    await running.settled(1);
+    await publish('new', { idempotency_key: 'x' });
+    await publish('x', { idempotency_key: 'y' });
+    await publish('z', { ref: 'x' });
+    await running.settled(4);
+    const found = [
+      find('x'),
+      find('x', ['task_id']),
+      find('x', ['ref']),
+      find('z', ['task_id']),
+      find('old'),
+      find('old-ref'),
+    ];
+    expect((await Promise.all(found)).map((match) => match?.key)).toEqual([
+      'x',
+      'y',
+      'z',
+      'z',
+      undefined,
+      undefined,
+    ]);
+    const { matches } = await withRedis((redis) => searchTasks(redis, [queueId], 'x'));
+    expect(matches.map(({ by }) => by)).toEqual(['key', 'task_id', 'ref']);
+  });
+
+  test('while it waits for its tenant', async () => {
+    const { send, get, host } = await indexedQueue(world, { tenantAtOnce: 1 });
+    await send({ tenant: 'acme', ref: 'a' });
+    await host.started(1);
+    const { task_id } = await send({ tenant: 'acme', ref: 'b' });
+    expect(await until('It is known', () => get(task_id))).toMatchObject({ waits_for: 'tenant' });
+  });
+
+  test('as one message of a conversation, even if a later message has the same key', async () => {
+    const { send, get, host } = await indexedQueue(world, CHAT);
+    const data = { chat: 'ada', text: 'yes' };
+    const first = await send({ data });
+    (await runOf(host, 'ada')).end();
+    const second = await send({ data });
+    await host.started(2);
+    expect(second.key).toBe(first.key);
+    const reports = await Promise.all([first.task_id, second.task_id, second.key, 'ada'].map(get));
+    expect(reports.map((report) => report?.state)).toEqual([
+      'done',
+      'running',
+      'running',
+      'running',
+    ]);
+  });
+
+  test('for as long as Redis keeps it, also after a retry, a wait or a Cancel has prolonged that', async () => {
+    const { publish, host, running, cancel, withRedis, queueId } = await indexedQueue(world, {
+      deduplicationMs: 60_000,
+      retry: { baseMs: 80_000_000, capMs: 80_000_000 },
+    });
+    const ids = ['done', 'retry', 'wait', 'cancel', 'early'];
+    await cancel('k-early');
+    for (const id of ids) await publish(id, { idempotency_key: `k-${id}` });
+    await host.started(4);
+    (await runOf(host, 'done')).end();
+    (await runOf(host, 'retry')).end(failed('no'));
+    (await runOf(host, 'wait')).end({ kind: 'waiting' });
+    await cancel('k-cancel');
+    await running.settled(4);
+    await withRedis(async ({ client, keys }) => {
+      for (const id of ids) {
+        const ofIndex = await client.pttl(keys.idIndex(queueId, 'task_id', id));
+        expect([id, ofIndex >= (await client.pttl(keys.task(queueId, `k-${id}`)))]).toEqual([
+          id,
+          true,
+        ]);
+      }
+    });
+  });
+});
+
+test('an ID of several tasks is refused with their keys, and cancels nothing', async () => {
+  const { publish, cancel, get, host } = await indexedQueue(world);
+  for (const key of ['a', 'b']) await publish('report', { idempotency_key: key });
+  await host.started(2);
+  await expect(cancel('report')).rejects.toThrow('"report" is the task ID of 2 tasks');
+  const { code, error } = await runCli(['task', 'report', '--cancel', ...redisOf(world)]);
+  expect(code).not.toBe(0);
+  expect(error).toContain('Use the key of one task instead: "b", "a"');
+  await publish('report', { idempotency_key: 'c' });
+  await host.started(3);
+  for (const key of ['a', 'b', 'c']) expect(await get(key)).toMatchObject({ state: 'running' });
+});
+
+describe('Cancel by ID', () => {
+  test.each([
+    ['one queue', {}],
+    ['fair queues', { lanes: 2 }],
+  ])(
+    'drops a task that is still in RabbitMQ, but none that is sent afterwards (%s)',
+    async (_name, options) => {
+      const { send, publish, cancel, get, host, running, consume } = await indexedQueue(
+        world,
+        options,
+        new TestHost(),
+      );
+      await running.close();
+      await send({ taskId: 'delayed', ref: 'a', delayMs: 300 });
+      await send({ taskId: 'by-ref', ref: 'pg:7' });
+      await publish('foreign', { idempotency_key: 'k' });
+      await publish('own-key');
+      for (const id of ['delayed', 'pg:7', 'foreign', 'later'])
+        expect(await cancel(id)).toMatchObject({ canceled: true, isPending: true });
+      await cancel('own-key', ['task_id']);
+      await send({ taskId: 'later', ref: 'b' });
+      const again = await consume();
+      await again.settled(5);
+      expect(ran(host)).toEqual(['later']);
+      for (const id of ['delayed', 'by-ref', 'foreign', 'own-key'])
+        expect(await get(id)).toMatchObject({ state: 'canceled' });
+      expect(await get('later')).toMatchObject({ state: 'done' });
+      await publish('foreign', { idempotency_key: 'k2' });
+      await runOf(host, 'foreign');
+    },
+  );
+
+  test('drops a task in RabbitMQ whose ID an earlier, canceled task has too', async () => {
+    const { send, cancel, host, running, consume } = await indexedQueue(
+      world,
+      {},
+      new TestHost(() => failed('no')),
+    );
+    await send({ taskId: 'reminder', ref: 'monday' });
+    await running.settled(1);
+    await cancel('reminder');
+    await running.close();
+    await send({ taskId: 'reminder', ref: 'friday' });
+    await cancel('reminder');
+    expect(await (await consume()).settled(1)).toMatchObject([{ result: { state: 'canceled' } }]);
+    expect(host.runs).toHaveLength(1);
+  });
+
+  test('of a task that waits for its key leaves the task alone that has the key', async () => {
+    const { publish, cancel, get, host, running } = await indexedQueue(world);
+    await publish('first', { idempotency_key: 'k', ref: 'a' });
+    const first = await runOf(host, 'first');
+    await publish('second', { idempotency_key: 'k', ref: 'b' });
+    await running.event('waiting_for_lease');
+    await cancel('second');
+    expect(await get('first')).toMatchObject({ state: 'running' });
+    first.end();
+    await running.settled(2);
+    expect(ran(host)).toEqual(['first']);
+  });
+
+  test('misses no task that arrives at the same moment', async () => {
+    const { send, cancel, get } = await indexedQueue(world);
+    const states = Array.from({ length: 60 }, async (_, n) => {
+      const { task_id, key } = await send({ data: { n } });
+      await cancel(task_id);
+      return await until('It is canceled', async () => (await get(key))?.state === 'canceled');
+    });
+    expect(await Promise.all(states)).toHaveLength(60);
+  });
+
+  test('of a dead letter does not cancel its replay, or the retry of that', async () => {
+    const host: TestHost = new TestHost(() =>
+      host.runs.length < 3 ? failed('no') : { kind: 'succeeded' },
+    );
+    const { send, cancel, running, client } = await indexedQueue(
+      world,
+      { retry: { attempts: 2, baseMs: 200 } },
+      host,
+    );
+    await send({ taskId: 'a', ref: 'r' });
+    await running.settled(2);
+    expect(await cancel('a')).toMatchObject({ canceled: false, state: 'dead_lettered' });
+    await client.replay('work', {});
+    expect((await running.settled(4))[3]?.result.kind).toBe('done');
+  });
+
+  test('drops only that message of a conversation', async () => {
+    const { send, cancel, get, host, running, consume } = await indexedQueue(world, CHAT);
+    await running.close();
+    const { task_id } = await send({ data: { chat: 'ada', text: 'oops' } });
+    await send({ data: { chat: 'ada', text: 'hello' } });
+    await cancel(task_id);
+    await consume();
+    expect((await runOf(host, 'ada')).item.data).toMatchObject({ text: 'hello' });
+    expect(await get(task_id)).toMatchObject({ state: 'canceled' });
+  });
+});
+
+test('a task that moves between version 1.1.0 and this one is found and listed from its first attempt here', async () => {
+  const release = await loadRelease('1.1.0');
+  const options = { retry: { baseMs: 200, factor: 1 } };
+  /** Fails the attempt while its consumer closes, so that the next consumer gets the retry. */
+  const attempt = async ({ host, running }: Awaited<ReturnType<typeof indexedQueue>>) => {
+    const run = await runOf(host, 'doc-42');
+    const closing = running.close();
+    await world.plain.waitForConsumers('work', 0);
+    run.end(failed('no'));
+    await closing;
+  };
+  const old = await indexedQueue(world, options, undefined, release);
+  const { key } = await old.send({ taskId: 'doc-42', ref: 'r' });
+  await attempt(old);
+  expect([await old.find(key), await old.find('doc-42')]).toMatchObject([{ key }, undefined]);
+  const today = await indexedQueue(world, options);
+  await until('It is listed', async () => (await today.list('running')).rows[0]?.name === 'doc-42');
+  await attempt(today);
+  await (
+    await indexedQueue(world, options, new TestHost(), release)
+  ).running.event('settled', ({ result }) => result.kind === 'done');
+  expect(await today.get('doc-42')).toMatchObject({ key, state: 'done' });
+  expect(await today.listed()).toEqual({ done: ['doc-42'] });
+  await release.closeIdle();
+});
+
+test('on a Cluster, tasks run and are found by ID while their slot moves, and are all listed afterwards', async () => {
+  const cluster = await startRedisCluster();
+  const own = await newWorld({ kind: 'cluster', nodes: cluster.nodes });
+  try {
+    const { send, get, running, listed, storedInput, withRedis, queueId } = await indexedQueue(
+      own,
+      {},
+      new TestHost(),
+    );
+    await storedInput((await send({ taskId: 'before', ref: 'shared', data: { n: 1 } })).key);
+    const list = await withRedis(({ keys }) => Promise.resolve(keys.taskList(queueId, 'done')));
+    const move = await cluster.move(list, ((await cluster.ownerOf(list)) + 1) % 3);
+    const { key } = await send({ taskId: 'during', ref: 'shared', data: { n: 2 } });
+    await running.settled(2);
+    expect(await get('during')).toMatchObject({ state: 'done' });
+    await move.finish();
+    expect(await storedInput(key)).toMatchObject({ value: { n: 2 } });
+    expect(await listed()).toEqual({ done: ['before', 'during'] });
+    await expect(get('shared')).rejects.toThrow('ref of 2 tasks');
+  } finally {
+    await own.end();
+    await cluster.stop();
+  }
+});

@@ -1,0 +1,75 @@
+import * as engine from '../../../src';
+import { ANY_NAME, type DispatchRequest, type NameKind } from '../../../src';
+import { readTaskInput } from '../../../src/tasks/lists/inputs';
+import { countTasks, listTasks } from '../../../src/tasks/lists/listTasks';
+import { LISTED_STATES, type ListedState } from '../../../src/tasks/lists/relist';
+import { clientOf } from '../../support/engineClient';
+import { until } from '../../support/until';
+import { type MoreStart, TestHost, type TriggerOptions, type World } from '../../support/world';
+
+export const failed = (message: string, node?: string) =>
+  ({ kind: 'failed', error: { name: 'Error', message, node } }) as const;
+/** No retry becomes due during a test. */
+export const SLOW_RETRY = { retry: { baseMs: 600_000 } } as const;
+
+/** A consumed queue whose executions go on until the test ends them, with its lists and ID index. */
+export async function indexedQueue(
+  world: World,
+  options: TriggerOptions & { queue?: string } = {},
+  host = new TestHost(() => undefined),
+  more: MoreStart = { storesInput: true },
+) {
+  const { queue = 'work' } = options;
+  const consume = () => world.consume({ prefetch: 100, ...SLOW_RETRY, ...options }, host, more);
+  const running = await consume();
+  const client = clientOf(engine, world);
+  const { withRedis } = client;
+  const { queueId } = await client.nameOf(queue, '');
+  const list = (
+    state: ListedState,
+    query: Partial<Parameters<typeof listTasks>[2]> = {},
+    queueIds = [queueId],
+  ) =>
+    withRedis((redis) =>
+      listTasks(redis, queueIds, { state, limit: 50, mayReadInput: true, ...query }),
+    );
+  const find = (key: string, kinds?: readonly NameKind[]) =>
+    withRedis((redis) => engine.resolveTask(redis, { queueId, key }, kinds));
+  const input = (key: string) => withRedis((redis) => readTaskInput(redis, { queueId, key }));
+  return {
+    ...{ host, running, consume, client, withRedis, queueId, list, find, input },
+    storedInput: (key: string) => until('The input is stored', () => input(key)),
+    /** As a foreign producer: without a timestamp. */
+    publish: (task_id: string, fields: object = {}) =>
+      world.plain.publish(queue, { task_id, intent: 'work', ...fields }),
+    /** As Dispatch after a webhook: the key is the hash of the content. */
+    async send(request: Partial<DispatchRequest>) {
+      const [result] = await engine.withPublisher(world.broker, (publisher) =>
+        engine.dispatch({
+          ...{ count: 1, publisher, withRedis },
+          request: () => ({ to: { kind: 'queue', queue }, intent: 'work', ...request }),
+          origin: () => Promise.resolve('event'),
+        }),
+      );
+      if (!result?.ok) throw result?.error;
+      return result;
+    },
+    async get(name: string) {
+      const match = await find(name);
+      return match && (await withRedis((redis) => engine.queryTask(redis, match)));
+    },
+    cancel: (key: string, kinds = ANY_NAME) =>
+      withRedis((redis) => engine.cancelByName(redis, { queueId, key }, kinds, false)),
+    /** The sorted task IDs of each list that has any. Counts first, because reading a list repairs it. */
+    async listed(): Promise<Partial<Record<ListedState, string[]>>> {
+      const counts = (await withRedis((redis) => countTasks(redis, [queueId]))).get(queueId);
+      const lists: Partial<Record<ListedState, string[]>> = {};
+      for (const state of LISTED_STATES) {
+        const { rows, count } = await list(state);
+        expect([state, counts?.[state].count, count]).toEqual([state, rows.length, rows.length]);
+        if (count > 0) lists[state] = rows.map(({ key, taskId }) => taskId ?? key).sort();
+      }
+      return lists;
+    },
+  };
+}
