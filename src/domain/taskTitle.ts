@@ -83,7 +83,7 @@ export interface ReadableName {
 
 /**
  * What people know a task by: its title, else an ID that somebody chose, else its ref, else its abbreviated ID.
- * Omit `title` for users who may not read input.
+ * Omit `title` and `ref` for users who may not read input.
  */
 export function readableName(task: {
   readonly key: string;
@@ -95,5 +95,5 @@ export function readableName(task: {
   if (title) return { name: title, isFromInput: true };
   const chosen = [taskId, key].find((id) => id && !isGeneratedId(id));
   const location = ref && !ref.startsWith('claim:') ? toLine(ref) : undefined;
-  return { name: chosen ?? location ?? shortId(taskId ?? key), isFromInput: false };
+  return { name: chosen ?? location ?? shortId(taskId ?? key), isFromInput: !chosen && !!location };
 }

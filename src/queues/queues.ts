@@ -37,6 +37,8 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   readonly spillLanes?: LaneRange | undefined;
   /** It stores excerpts and titles of the input of tasks; absent if it is of an older version. */
   readonly storesInput?: boolean | undefined;
+  /** 1 if failures are not retried; absent if it is of an older version. */
+  readonly maxAttempts?: number | undefined;
   readonly hasTenantLimits?: boolean | undefined;
   /** Longest time from the first run of a task to its end, without waits at Wait nodes, ms. */
   readonly maxLifeMs: number;

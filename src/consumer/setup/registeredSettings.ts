@@ -31,6 +31,7 @@ export function toRegisteredSettings(
     ...((settings.tenantAtOnce || settings.tenantPerMinute) && { hasTenantLimits: true }),
     deduplicationMs,
     deadLetterPayloadMs,
+    maxAttempts: settings.retry.ifRunFails === 'retry' ? settings.retry.attempts : 1,
     maxLifeMs: maxLife(settings),
     startedAt: now.toISOString(),
   };

@@ -10,7 +10,7 @@ export interface TaskDescription extends TaskName {
   readonly state: TaskState | undefined;
   /** Undefined if it is the key, or if an earlier version ran the task. */
   readonly taskId: string | undefined;
-  /** With its secrets masked. */
+  /** With its secrets masked. It counts as input, because Fan Out turns the texts of a plan into refs. */
   readonly ref: string | undefined;
   readonly name: string;
   /** Never true without `mayReadInput`. */
@@ -43,7 +43,7 @@ export function describeRecord(
   { mayReadInput }: InputAccess,
 ): TaskDescription {
   const { state, taskId, tenant, workflowId } = record;
-  const ref = record.ref && maskProse(record.ref);
+  const ref = mayReadInput && record.ref ? maskProse(record.ref) : undefined;
   const title = mayReadInput ? record.title : undefined;
   const { name, isFromInput: isNameFromInput } = readableName({ key, taskId, ref, title });
   const group = parseMembership(record.membership)?.group;
