@@ -1,4 +1,6 @@
+import { findTarget, legacyRunOf, readConversation } from '../conversations/lookup';
 import { currentTime } from '../core/time';
+import type { TaskQuery } from '../domain/task';
 import type { ReleaseCause } from '../messages/release';
 import { requestTrial } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
@@ -56,13 +58,28 @@ export async function retryQueueNow(redis: RedisClient, queueId: string): Promis
   const { counts, startsTrial } = await conclude(redis, queueId, released);
   // The set may have named tasks that have moved on.
   const { not_retrying: _ended, unknown: _expired, older_version: _some, ...waiting } = counts;
-  const older = Number(await redis.run(countOlderScript, redis.keys.retrySets(queueId), []));
+  const older = await countOlderRetries(redis, queueId);
   return { counts: { ...waiting, ...(older > 0 && { older_version: older }) }, startsTrial };
+}
+
+/** Waiting retries that an older version scheduled, which can be neither listed nor released. */
+export async function countOlderRetries(redis: RedisClient, queueId: string): Promise<number> {
+  return Number(await redis.run(countOlderScript, redis.keys.retrySets(queueId), []));
 }
 
 /** Releases the retries that wait only because a server was unavailable. */
 export async function releaseAfterOutage(redis: RedisClient, queueId: string): Promise<void> {
   await releaseAll(redis, queueId, 'outage_ended');
+}
+
+/** The key under which a task is retried. For a message or a chat ID it is that of the conversation's run. */
+export async function retryKeyOf(redis: RedisClient, query: TaskQuery): Promise<string> {
+  const target = await findTarget(redis, query);
+  if (!target) return query.key;
+  const conversation = await readConversation(redis, query.queueId, target.conversation);
+  const run = target.message?.run ?? conversation?.run ?? (await legacyRunOf(redis, query, target));
+  // Not the chat ID, which may be the key of another tenant's task.
+  return run ?? conversation?.lastEnd ?? target.conversation;
 }
 
 /** Why Retry Now would not release a task; undefined if it would. */
@@ -91,6 +108,20 @@ export function describeRetryNow({ counts, startsTrial }: RetryNowResult): strin
   if (lines.length === 0) lines.push('No task is waiting for a retry.');
   const trial = 'The queue has an outage: one task runs now, and the rest follow if it succeeds.';
   return startsTrial ? [...lines, trial] : lines;
+}
+
+/** A result as the node and the CLI return it. */
+export function reportRetryNow(result: RetryNowResult) {
+  const verdicts = Object.keys(RETRY_VERDICTS) as RetryVerdict[];
+  const countOf = (verdict: RetryVerdict) => result.counts[verdict] ?? 0;
+  const sum = (some: RetryVerdict[]) => some.reduce((total, one) => total + countOf(one), 0);
+  return {
+    released: sum(verdicts.filter(isReleased)),
+    not_released: sum(verdicts.filter((verdict) => !isReleased(verdict))),
+    verdicts: Object.fromEntries(verdicts.map((verdict) => [verdict, countOf(verdict)])),
+    trial_started: result.startsTrial,
+    message: describeRetryNow(result).join(' '),
+  };
 }
 
 async function conclude(redis: RedisClient, queueId: string, verdicts: Map<string, RetryVerdict>) {
