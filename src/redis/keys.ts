@@ -332,7 +332,7 @@ const HASHED = /^sha256-[0-9a-f]{64}$/;
 
 /** Encodes braces, because a closing one would end the hash tag early. */
 function short(part: string): string {
-  const safe = part.replace(/[%{}]/g, (sign) => encodeURIComponent(sign));
+  const safe = /[%{}]/.test(part) ? part.replace(/[%{}]/g, encodeURIComponent) : part;
   return safe.length > MAX_PART ? `sha256-${sha256(part)}` : safe;
 }
 

@@ -161,27 +161,31 @@ export class TaskLeases extends Renewer<KeptLease> {
     ];
     for (const { task, isBehind } of all) {
       const fields = this.index.lists.fieldsOf(task);
-      args.push(
-        task.messageId,
-        task.seenBefore ? 1 : 0,
-        task.fingerprint,
-        arrivalOf(task),
+      const texts = [
         task.replays ?? '',
         task.child ? serializeMembership(task.child) : '',
-        task.sentAt === undefined ? '' : Math.round(task.sentAt),
-        delayKindOf(task),
-        isBehind ? '' : Math.round(task.firstSeen),
         conversationHeaderOf(task.delivery),
-        fields.length,
+      ];
+      if (!texts.some(Boolean)) texts.length = 0;
+      const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
+      const rank = isBehind ? '' : Math.round(task.firstSeen);
+      const delivery = `${arrivalOf(task)} ${sent} ${rank} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
+      args.push(
+        task.messageId,
+        `${task.fingerprint} ${delivery} ${texts.length} ${fields.length}`,
+        ...texts,
         ...fields,
       );
     }
-    const replies = (await this.redis.run(
-      acquireLeaseScript,
-      this.keysOf(all),
-      args,
-    )) as string[][];
-    return all.map(({ key }, index) => parseAcquireResult(key, replies[index] ?? []));
+    const replies = (await this.redis.run(acquireLeaseScript, this.keysOf(all), args)) as (
+      string | string[]
+    )[];
+    return all.map(({ key }, index) => {
+      const reply = replies[index] ?? [];
+      return typeof reply === 'string'
+        ? firstAttempt(key, Number(reply))
+        : parseAcquireResult(key, reply);
+    });
   }
 
   private keysOf(some: readonly { readonly key: string }[]): string[] {
@@ -233,6 +237,13 @@ function delayKindOf({ messageId, delivery }: Task): 'wait_limit' | 'retry' | ''
 /** Identifies a delivery within this process. */
 export function arrivalOf({ delivery: { tag } }: Task): string {
   return `${tag.epoch}.${tag.number}`;
+}
+
+const FIRST_ATTEMPT: AttemptInfo = { attempt: 1, snoozes: 0, ageMs: 0, snoozedMs: 0 };
+
+function firstAttempt(key: string, fence: number): AcquireLeaseResult {
+  const lease = { key, fence, since: (fence - (fence % 1000)) / 1000, alone: false };
+  return { kind: 'acquired', lease, crashes: 0, attemptInfo: FIRST_ATTEMPT };
 }
 
 export function parseAcquireResult(key: string, reply: readonly string[]): AcquireLeaseResult {

@@ -4,14 +4,16 @@
 -- KEYS: the task hash of each delivery, all with one hash tag.
 -- ARGV: lease ms; deduplication window ms; max crashes; grace ms (how long an overdue message is waited for); owner
 --   prefix; 1 when executions may wait in a queue of n8n (else ''); 1 when other content under a known key is an error
---   (else 0); channel on which those are called that wait for a key. Then ten for each key: message id ('' for none),
---   seen before (0 or 1), fingerprint, arrival, id of the dead letter that it replays (''), group membership (''), when
---   it was sent (ms, ''), retry | wait_limit for a delayed message of a task (else ''), its rank among those that wait for
---   the key (ms since 1970; '' when another one in its process is before it), its conversation header if it is a
---   conversation's run (else ''); after these ten, how many arguments describe the task, and these: names and values of hash
---   fields. Owner prefix and arrival name the holder of the lease, so that a call whose answer was lost
---   can be repeated.
--- Reply: for each key a list. `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
+--   (else 0); channel on which those are called that wait for a key. Then for each key:
+--   1. Its message ID ('' for none).
+--   2. Separated by spaces, because each argument costs time in the client: fingerprint; arrival; when it was sent (ms, '');
+--      its rank among those that wait for the key (ms since 1970; '' when another delivery of its process is before it);
+--      seen before (0 or 1); retry | wait_limit for a delayed message of a task (else ''); the number of arguments in 3 and in 4.
+--   3. Unless all are empty: ID of the dead letter that it replays, group membership, conversation header of a run.
+--   4. Names and values of the hash fields that describe the task.
+--   Owner prefix and arrival name the holder of the lease, so that a call whose answer was lost can be repeated.
+-- Reply: for each key a list, or only the fence (the time in microseconds) for the first attempt of a task.
+--   `attempt_info` stands for four values: attempt, snoozes, age ms, and ms since the first
 --   snooze (0: none).
 --
 -- | reply | meaning |
@@ -58,12 +60,14 @@ local function begin(key, delivery, fence, longer_ttl)
     return {'wait_timed_out', fence, '1', '0', '0', '0'}
   end
   if delivery.lines ~= '' then redis.call('HSET', key, 'occupied', fence) end
-  return {'acquired', fence, '0', '1', '0', '0', '0', now}
+  return fence == first_fence and fence or {'acquired', fence, '0', '1', '0', '0', '0', now}
 end
 
-local function acquire(key, delivery)
+local function acquire(key, delivery, is_new)
   delivery.is_marked = delivery.is_delayed and redis.call('EXISTS', marker_of(key, delivery.id)) == 1
-  if delivery.rank ~= '' and not delivery.is_marked and redis.call('EXISTS', key) == 0 then return begin(key, delivery, first_fence) end
+  if delivery.rank ~= '' and not delivery.is_marked and (is_new or redis.call('EXISTS', key) == 0) then
+    return begin(key, delivery, first_fence)
+  end
   local task = read_fields(key, 'state', 'fence', 'owner', 'lease_until', 'id', 'fingerprint', 'attempts', 'crashes', 'outcome', 'released',
     'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'outcome_data', 'snoozes', 'first_seen', 'previous_id', 'idle',
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
@@ -202,14 +206,22 @@ local function acquire(key, delivery)
   return {'duplicate', state}
 end
 
-local replies, at = {}, 8
+local replies, at, is_met = {}, 8, {}
+local are_all_new = redis.call('EXISTS', unpack(KEYS)) == 0
+-- One table serves all deliveries.
+local delivery = {}
 for i, key in ipairs(KEYS) do
-  local last_field = at + 11 + ARGV[at + 11]
-  replies[i] = acquire(key, {
-    id = ARGV[at + 1], seen = ARGV[at + 2] == '1', fingerprint = ARGV[at + 3], owner = ARGV[5] .. ARGV[at + 4], replays = ARGV[at + 5],
-    group = ARGV[at + 6], sent = ARGV[at + 7], is_delayed = ARGV[at + 8] ~= '', is_wait_limit = ARGV[at + 8] == 'wait_limit',
-    rank = ARGV[at + 9], lines = ARGV[at + 10], first_field = at + 12, last_field = last_field,
-  })
-  at = last_field
+  local fingerprint, arrival, sent, rank, seen, delay, texts, fields = string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (.*)')
+  delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARGV[5] .. arrival
+  delivery.sent, delivery.rank, delivery.seen = sent, rank, seen == '1'
+  delivery.is_delayed, delivery.is_wait_limit = delay ~= '', delay == 'wait_limit'
+  if texts == '0' then
+    delivery.replays, delivery.group, delivery.lines, at = '', '', '', at + 2
+  else
+    delivery.replays, delivery.group, delivery.lines, at = ARGV[at + 3], ARGV[at + 4], ARGV[at + 5], at + 5
+  end
+  delivery.first_field, delivery.last_field = at + 1, at + fields
+  replies[i] = acquire(key, delivery, are_all_new and not is_met[key])
+  at, is_met[key] = delivery.last_field, true
 end
 return replies

@@ -15,7 +15,7 @@
 -- include tasks/messageName
 -- include tasks/notDone
 -- include tasks/result
-local ttl, not_reported = ARGV[1], ARGV[2]
+local ttl, not_reported = tonumber(ARGV[1]), ARGV[2]
 local replies = {}
 for i, key in ipairs(KEYS) do
   local at = 2 + (i - 1) * 4
@@ -43,7 +43,9 @@ for i, key in ipairs(KEYS) do
     if not task.state then redis.call('HSET', key, 'fence', fence, 'id', ARGV[at + 4]) end
     set_fingerprint(key, task, fingerprint)
     if task.state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
-    redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'failure', 'envelope', 'reason', 'error', 'idle', 'output')
+    redis.call('HDEL', key, 'owner', 'lease_until', 'released', 'envelope', 'idle')
+    if outcome or task.output then redis.call('HDEL', key, 'outcome', 'outcome_data', 'output') end
+    if task.state ~= 'running' then redis.call('HDEL', key, 'failure', 'reason', 'error') end
     -- Before the callbacks take their snapshot.
     if task.output then
       set_automatic_result(key, task.output)

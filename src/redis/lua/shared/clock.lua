@@ -5,7 +5,12 @@
 local time = redis.call('TIME')
 local now_us = tonumber(time[1]) * 1000000 + tonumber(time[2])
 local now_ms = math.floor(now_us / 1000)
-local function int(n) return string.format('%.0f', n) end
+-- Formatting is slow, and a script for many tasks writes the same time for each.
+local last_number, last_text
+local function int(n)
+  if n ~= last_number or not n then last_number, last_text = n, string.format('%.0f', n) end
+  return last_text
+end
 local function next_fence(fence) return int(math.max((tonumber(fence) or 0) + 1, now_us)) end
 local function extend_ttl(key, ms)
   ms = tonumber(ms)
