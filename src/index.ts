@@ -128,6 +128,17 @@ export type {
 export { type CostPeriod, readDay } from './costs/dateRange';
 export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
 export { readCosts } from './costs/report';
+export { pauseAndConfirm, resumeQueue } from './queues/controls';
+export {
+  isReleased,
+  reportRetryNow,
+  RETRY_VERDICTS,
+  retryKeyOf,
+  retryNow,
+  retryQueueNow,
+  type RetryVerdict,
+} from './tasks/retryNow';
+export { parseQueueId } from './redis/keys';
 export { logAct } from './deadLetters/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';

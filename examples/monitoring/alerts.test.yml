@@ -6,6 +6,12 @@ tests:
     input_series:
       - series: 'up{job="agent-swarm", instance="a"}'
         values: '1x4 0x10 1x10'
+      - series: 'agent_swarm_queue_consumers{queue="paused", vhost="/"}'
+        values: '0x40'
+      - series: 'agent_swarm_queue_waiting{queue="paused", vhost="/"}'
+        values: '5x40'
+      - series: 'agent_swarm_queue_paused{queue="paused", vhost="/"}'
+        values: '1x40'
     alert_rule_test:
       - eval_time: 5m
         alertname: AgentSwarmMetricsDown

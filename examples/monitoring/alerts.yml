@@ -15,7 +15,7 @@ groups:
         annotations:
           summary: '{{ $labels.source }} does not answer: tasks wait, and nothing is lost'
       - alert: AgentSwarmNoConsumers
-        expr: agent_swarm_queue_consumers == 0 and agent_swarm_queue_waiting > 0
+        expr: agent_swarm_queue_consumers == 0 and agent_swarm_queue_waiting > 0 unless agent_swarm_queue_paused == 1
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -52,6 +52,7 @@ groups:
           agent_swarm_queue_ready > 0 and agent_swarm_queue_consumers > 0
           unless rate(agent_swarm_tasks_received_total[15m]) > 0
           unless agent_swarm_queue_rate_limited == 1
+          unless agent_swarm_queue_paused == 1
           unless (agent_swarm_queue_ready == agent_swarm_queue_spilled and agent_swarm_queue_suspended > 0)
         for: 15m
         labels: { severity: critical }

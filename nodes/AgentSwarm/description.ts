@@ -16,6 +16,7 @@ const RESOURCES = [
   ['cost', 'Cost', 'get'],
   ['group', 'Group', 'get'],
   ['payload', 'Payload', 'store'],
+  ['queue', 'Queue', 'retryNow'],
 ] as const;
 
 const all = Object.entries(OPERATIONS).flatMap(([resource, operations]) =>

@@ -8,6 +8,9 @@ import { getGroupOperation } from './actions/group/get.operation';
 import { deletePayloadOperation } from './actions/payload/delete.operation';
 import { loadPayloadOperation } from './actions/payload/load.operation';
 import { storePayloadOperation } from './actions/payload/store.operation';
+import { pauseQueueOperation } from './actions/queue/pause.operation';
+import { resumeQueueOperation } from './actions/queue/resume.operation';
+import { retryQueueNowOperation } from './actions/queue/retryNow.operation';
 import { createOrUpdateOperation } from './actions/rateLimit/createOrUpdate.operation';
 import { getRateLimitOperation } from './actions/rateLimit/get.operation';
 import { pauseOperation } from './actions/rateLimit/pause.operation';
@@ -25,6 +28,7 @@ import { getOperation } from './actions/task/get.operation';
 import { handOffOperation } from './actions/task/handOff.operation';
 import { reportProgressOperation } from './actions/task/reportProgress.operation';
 import { retryLaterOperation } from './actions/task/retryLater.operation';
+import { retryNowOperation } from './actions/task/retryNow.operation';
 import type { Operation } from './operation';
 
 /** Every operation, by resource. The form, the credentials and the tools of the node are made from this list. */
@@ -41,6 +45,7 @@ export const OPERATIONS = {
     handOff: handOffOperation,
     reportProgress: reportProgressOperation,
     retryLater: retryLaterOperation,
+    retryNow: retryNowOperation,
   },
   deadLetter: {
     discard: discardOperation,
@@ -63,5 +68,10 @@ export const OPERATIONS = {
     delete: deletePayloadOperation,
     load: loadPayloadOperation,
     store: storePayloadOperation,
+  },
+  queue: {
+    pause: pauseQueueOperation,
+    resume: resumeQueueOperation,
+    retryNow: retryQueueNowOperation,
   },
 } as const satisfies Record<string, Record<string, Operation>>;

@@ -7,6 +7,7 @@ import { decodeFile } from '../messages/body';
 import { formatError, isAgentSwarmError, messageOf } from '../core/errors';
 import { withRedis } from '../redis/client';
 import { type KnownClusters, knownClusters } from '../queues/clusters';
+import { type QueuePause, readPause } from '../queues/controls';
 import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues/queues';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
@@ -69,6 +70,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   let queues: readonly RegisteredQueue[] = [];
   let clusters: KnownClusters = {};
   let foreign: ReadonlySet<string> = new Set();
+  const pauses = new Map<string, QueuePause | undefined>();
   const findings: Finding[] = [];
   const run = async (check: string, source: string, find: () => Promise<Finding[]>) => {
     try {
@@ -82,6 +84,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
     withRedis(settings, async (redis) => {
       queues = await registeredQueues(redis);
       clusters = await knownClusters(redis);
+      for (const { queueId } of queues) pauses.set(queueId, await readPause(redis, queueId));
       foreign = await findForeignQueues(redis, queues);
       return [
         ...(await redisFindings(redis, currentQueues(queues))),
@@ -90,7 +93,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
     }),
   );
   const own = queues.filter(({ vhost }) => vhost === broker.vhost);
-  await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, clusters, foreign));
+  await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, clusters, foreign, pauses));
   if (own.length > 0) {
     await run('lost_tasks', 'RabbitMQ', () =>
       withRedis(settings, (redis) => lostTaskFindings(broker, redis, own)),

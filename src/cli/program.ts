@@ -12,6 +12,8 @@ import { addDoctorCommand } from './doctor';
 import { addMetricsCommand } from './metrics';
 import type { Exit, Terminal } from './options';
 import { addPricesCommand } from './prices';
+import { addQueueCommand } from './queue';
+import { addRateLimitCommand } from './rateLimit';
 import { addServeCommand } from './serve';
 import { addSigningKeyCommand } from './signingKey';
 import { addTaskCommand } from './task';
@@ -44,6 +46,8 @@ export async function agentSwarm(given: Terminal): Promise<number> {
   addDoctorCommand(program, terminal, exit);
   addMetricsCommand(program, terminal);
   addPricesCommand(program, terminal);
+  addQueueCommand(program, terminal, exit);
+  addRateLimitCommand(program, terminal);
   addServeCommand(program, terminal);
   addSigningKeyCommand(program, terminal);
   addTopCommand(program, terminal);

@@ -11,6 +11,7 @@ import {
   type Snapshot,
   waitingIn,
 } from '../monitoring/snapshot';
+import { describePause, pausedSince } from '../queues/controls';
 import { listNames } from '../queues/missingTopology';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
 import {
@@ -74,6 +75,9 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
     ...(today ? [`Models today (${timeZone}): ${formatUsage(today)}`] : []),
     ...priceListWarning(today),
     ...(resumeProblem ? [`${describeResumeProblem(resumeProblem)} ${resumeProblem.hint}`] : []),
+    ...queues.flatMap(({ queue, paused, consumers }) =>
+      paused ? [`${pausedSince(queue, paused)} ${describePause(paused, consumers)}`] : [],
+    ),
     ...queues.flatMap(({ queue, outage }) =>
       outage ? [`OUTAGE of "${queue}" since ${outage.since}: ${outage.error}`] : [],
     ),
@@ -132,7 +136,8 @@ function queueRow(now: QueueSnapshot, before: QueueSnapshot | undefined, seconds
   const { queue, inFlight, consumers, deadLetters, oldest } = now;
   const rates = ['received', 'done', 'retried'].map(rate);
   const age = oldest === undefined ? undefined : `${Math.round(oldest)}s`;
-  return [queue, waitingIn(now), inFlight, consumers, ...rates, deadLetters, age];
+  const consuming = now.paused && !consumers ? 'paused' : consumers;
+  return [queue, waitingIn(now), inFlight, consuming, ...rates, deadLetters, age];
 }
 
 function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {

@@ -1,3 +1,4 @@
+import { howToResume, pausedSince } from '../queues/controls';
 import { listNames } from '../queues/missingTopology';
 import { howToMove, listDeadLettersCommand } from '../queues/queues';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
@@ -148,10 +149,12 @@ const MORE_CAPACITY = 'Add workers, raise Prefetch or the rate limit, or send fe
 const BACKLOG =
   'Tasks wait for their tenant or key, which more workers do not change: raise the tenant limits, or look for a task that keeps its key.';
 
-const capacityHint = ({ spilled, now }: QueueSnapshot): string =>
-  spilled || now?.backlogSince !== undefined
+function capacityHint({ queue, paused, spilled, now }: QueueSnapshot): string {
+  if (paused) return `${pausedSince(queue, paused)} ${howToResume(queue)}`;
+  return spilled || now?.backlogSince !== undefined
     ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
     : MORE_CAPACITY;
+}
 
 function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
   const { depth: limit, endBelow } = settings;
@@ -198,6 +201,7 @@ function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext)
     const text = `Queue "${queue}" does not exist, or no Agent Swarm Trigger has consumed it with this Redis.`;
     return { ...common, condition, text };
   }
+  if (seen.paused) return { ...common, condition: 'ok', text: pausedSince(queue, seen.paused) };
   return {
     ...common,
     condition: consumers === 0 && (isNamed || waiting > 0) ? 'problem' : 'ok',
@@ -240,7 +244,7 @@ function outageOf({ queue, outage }: QueueSnapshot, { snapshot }: RuleContext): 
     text: outage
       ? `Executions of queue "${queue}" have failed in a row since ${outage.since}: ${outage.error}.`
       : `Executions of queue "${queue}" do not fail in a row.`,
-    hint: 'Check the server that the node calls, and its credential and URL. The trigger tries single tasks, and goes on by itself when one succeeds. Until then failures use up no attempts, for 24 hours.',
+    hint: 'Check the server that the node calls, and its credential and URL. The trigger tries single tasks, and goes on by itself when one succeeds. Until then failures use up no attempts, for 24 hours. After a fix, Retry Now skips the wait.',
   };
 }
 
@@ -346,6 +350,7 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleConte
     text: `Tasks waiting in queue "${queue}": ${ready ?? 0}. Consumers: ${consumers ?? 0}.`,
     hint: "The consumers take no tasks. Either running executions fill every slot or their tenant's limit (see Executions in n8n), or the process hangs. agent-swarm doctor compares Prefetch with the slots of the workers.",
   };
+  if (seen.paused) return { ...common, condition: 'ok', text: pausedSince(queue, seen.paused) };
   if (ready === 0 || consumers === 0) return { ...common, condition: 'ok' };
   const before = earlier.snapshot?.queues.find((one) => one.queue === queue && one.vhost === vhost);
   if (ready === undefined || consumers === undefined || !before || !snapshot.sources.redis.ok) {

@@ -96,6 +96,8 @@ function writeQueue(
   gauge('queue_dead_letters', 'Tasks in the dead-letter queue', seen.deadLetters);
   const outageHelp = 'Whether executions fail in a row, so that single tasks are tried: 1 or 0';
   gauge('queue_outage', outageHelp, isKnown ? +(seen.outage !== undefined) : undefined);
+  const pausedHelp = 'Whether the queue is paused: 1 or 0';
+  gauge('queue_paused', pausedHelp, isKnown ? +(seen.paused !== undefined) : undefined);
   const limitHelp = 'Whether a rate limit that its tasks use is blocked or paused: 1 or 0';
   gauge('queue_rate_limited', limitHelp, isKnown ? +(seen.isRateLimited === true) : undefined);
   const missingHelp = 'Queues and exchanges that the trigger needs and may not declare';

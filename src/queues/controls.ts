@@ -1,3 +1,5 @@
+import { shellCommand } from '../core/commands';
+import { sleep } from '../core/retryWhileUnavailable';
 import { truncate } from '../core/text';
 import type { RedisClient, ScriptArgument } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -26,6 +28,8 @@ export interface Controls {
 }
 
 const MAX_NAME = 200;
+/** Longer than a heartbeat interval, ms. */
+const CONFIRM_MS = 8000;
 
 /** Pausing a paused queue keeps the first author and time. */
 export async function pauseQueue(
@@ -35,6 +39,30 @@ export async function pauseQueue(
 ): Promise<{ readonly isChanged: boolean; readonly pause: QueuePause }> {
   const { isChanged, pause } = await run(redis, queueId, 'pause', truncate(by ?? '', MAX_NAME));
   return { isChanged, pause: pause as QueuePause };
+}
+
+/**
+ * Pauses a queue, and waits a few seconds for its triggers to confirm.
+ *
+ * @param onPaused called before the wait, unless the queue was already paused
+ */
+export async function pauseAndConfirm(
+  redis: RedisClient,
+  queueId: string,
+  by: string | null,
+  onPaused: () => Promise<void>,
+): ReturnType<typeof pauseQueue> {
+  const { isChanged, pause: first } = await pauseQueue(redis, queueId, by);
+  if (isChanged) await onPaused();
+  const until = performance.now() + CONFIRM_MS;
+  let pause = first;
+  while (pause.confirmed < pause.triggers && performance.now() < until) {
+    await sleep(100);
+    const now = await readPause(redis, queueId);
+    if (!now) break;
+    pause = now;
+  }
+  return { isChanged, pause };
 }
 
 export async function resumeQueue(
@@ -63,6 +91,12 @@ export function describePause({ triggers, confirmed }: QueuePause, consumers = 0
   }
   return triggers > 0 ? `${own}.` : 'Paused. No trigger that supports pausing is running.';
 }
+
+export const pausedSince = (queue: string, { by, at }: QueuePause): string =>
+  `Queue "${queue}" has been paused since ${at}${by ? `, by ${by}` : ''}.`;
+
+export const howToResume = (queue: string): string =>
+  `To resume the queue: ${shellCommand('agent-swarm queue resume', [queue], {})}`;
 
 /** Tells the circuit breakers of a queue to start their next trial now. */
 export async function requestTrial(

@@ -8,6 +8,7 @@ import { type BrokerSnapshot, readQueueSnapshots } from '../../rabbitmq/brokerSt
 import { checkManagement } from '../../rabbitmq/check';
 import { ManagementApi, type QueueSettings, type Topology } from '../../rabbitmq/managementApi';
 import type { KnownClusters } from '../../queues/clusters';
+import { describePause, howToResume, pausedSince, type QueuePause } from '../../queues/controls';
 import {
   howToMove,
   queuesOf,
@@ -30,6 +31,7 @@ export async function brokerFindings(
   registered: readonly RegisteredQueue[],
   clusters: KnownClusters,
   foreign: ReadonlySet<string> = new Set(),
+  pauses: ReadonlyMap<string, QueuePause | undefined> = new Map(),
 ): Promise<Finding[]> {
   const found = new Findings('RabbitMQ: AMQP');
   const names = registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]);
@@ -37,7 +39,7 @@ export async function brokerFindings(
   const { cluster } = snapshot.broker;
   const queues = queuesOfCluster(registered, cluster, settings.hosts, clusters);
   checkVersion(snapshot, found);
-  for (const queue of queues) checkQueue(queue, snapshot, found);
+  for (const queue of queues) checkQueue(queue, pauses.get(queue.queueId), snapshot, found);
   const lost = snapshot.queues.get(UNDELIVERABLE)?.ready ?? 0;
   if (lost > 0) {
     const text = `${lost} messages in ${UNDELIVERABLE}: their queue was missing when they were due.`;
@@ -70,6 +72,7 @@ function checkVersion({ broker: { version, cluster } }: BrokerSnapshot, found: F
 
 function checkQueue(
   registered: RegisteredQueue,
+  pause: QueuePause | undefined,
   { queues, hidden }: BrokerSnapshot,
   found: Findings,
 ): void {
@@ -91,6 +94,9 @@ function checkQueue(
     found.add('warning', 'queue_missing', `Queue "${queue}" no longer exists.`, {
       hint: 'If it is still needed, publish the workflow that consumes it.',
     });
+  } else if (pause) {
+    const text = `${pausedSince(queue, pause)} ${describePause(pause, consumers)} Tasks waiting: ${ready}.`;
+    found.add('warning', 'queue_paused', text, { hint: howToResume(queue) });
   } else if (consumers === 0) {
     const text = `Queue "${queue}" has no consumer. Tasks waiting: ${ready}.`;
     found.add('warning', 'queue_consumers', text, {

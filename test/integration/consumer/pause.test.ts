@@ -111,7 +111,9 @@ test('a message without an ID that restores earlier content is not taken for a d
 });
 
 test('the tasks of an incomplete batch and of one that fails wait for the resume, and use no attempt', async () => {
-  const host = new TestHost(() => (host.runs.length === 0 ? undefined : { kind: 'succeeded' }));
+  const host: TestHost = new TestHost(() =>
+    host.runs.length === 0 ? undefined : { kind: 'succeeded' },
+  );
   const trigger = await world.consume({ batchSize: 2, batchWaitMs: 30_000, prefetch: 4 }, host);
   for (const id of ['a', 'b', 'c']) await send(id);
   await until('the third lease', async () => (await record('c')).state);
@@ -146,7 +148,9 @@ test('a retry that became due early in a long pause still goes before the next u
 });
 
 test('the messages of a conversation from before and during a pause are answered once, in order', async () => {
-  const host = new TestHost(() => (host.runs.length === 0 ? undefined : { kind: 'succeeded' }));
+  const host: TestHost = new TestHost(() =>
+    host.runs.length === 0 ? undefined : { kind: 'succeeded' },
+  );
   const trigger = await world.consume({ conversation: { from: 'data.chat', quietMs: 100 } }, host);
   const say = (text: string) => send(text, { chat: 'c', text });
   await say('1');

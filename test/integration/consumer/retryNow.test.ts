@@ -113,7 +113,7 @@ describe('the delayed original starts no run and changes no count when its task'
     );
 
   async function runCopy(): Promise<RunningConsumer> {
-    const host = new TestHost(() => (host.runs.length === 0 ? failure() : undefined));
+    const host: TestHost = new TestHost(() => (host.runs.length === 0 ? failure() : undefined));
     const trigger = await world.consume(LATE, host);
     await send('a');
     await trigger.settled(1);

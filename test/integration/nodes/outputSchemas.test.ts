@@ -81,6 +81,8 @@ test('the editor offers the fields that each operation returns before its first 
   const used = { used_calls: 1, used_list_date: 20261015, used_unmetered: '{"OpenAI":1}' };
   for (const task of await world.keys.tasks()) await world.keys.client.hset(task, used);
   await run('task/get', { ...queue, task: 'key' }, [...dispatched, { key: dead?.key }]);
+  await run('task/retryNow', queue, dispatched);
+  for (const name of ['pause', 'resume', 'retryNow']) await run(`queue/${name}`, queue);
   await run('group/get', { groupId: group?.group_id });
 
   const [stored] = await run('payload/store', { payload: '{}' });

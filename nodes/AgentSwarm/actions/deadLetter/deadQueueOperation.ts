@@ -1,10 +1,11 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type DeadLetterQueue, deadQueueOf, logAct, ValidationError } from '../../../../src';
+import { type DeadLetterQueue, deadQueueOf, ValidationError } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
 import type { FieldLabels } from '../../../shared/errors';
 import { field, type Form, type FormValues } from '../../../shared/fields';
 import { FROM_LIST, queueField } from '../../../shared/queueFields';
+import { audit } from '../../audit';
 import { redisIfChosen } from '../../credentials';
 import { oneByOne, type Operation, type OperationTexts, Run } from '../../operation';
 import { type Reach, reachOption } from '../../reach';
@@ -103,12 +104,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
         known.add(request);
         return isKnown;
       };
-      const log: Target['log'] = async (action, details) => {
-        const { name = '' } = context.getWorkflow();
-        const by = `workflow ${name}, execution ${context.getExecutionId()}`;
-        const entry = { act: action, by, queue: of ?? queue, ...details };
-        await withRedis?.((redis) => logAct(redis, entry)).catch(() => undefined);
-      };
+      const log: Target['log'] = (action, details) => audit(context, action, of ?? queue, details);
       const target = { queue: { broker, queue, withRedis }, ofTask, isRepeat, log };
       return await operation.forItem(item, target, context);
     };

@@ -9,6 +9,7 @@ export const pauseOperation = rateLimitOperation({
   description: 'Pause new calls until the rate limit is resumed',
   toolDescription: 'Pause new calls of a model until it is resumed.',
   done: 'paused',
+  act: 'pause rate limit',
   fields: { rateLimit: rateLimitField },
   prepare: (_run, rateLimits) => async (_index, rateLimit) => {
     if (!(await rateLimits.setPaused(rateLimit, 'pause'))) throw noRateLimit(rateLimit);

@@ -1,6 +1,7 @@
 import { type RateLimiter, rateLimiterFor } from '../../../../src';
 import type { Form } from '../../../shared/fields';
 import { readRateLimitName } from '../../../shared/rateLimitFields';
+import { audit } from '../../audit';
 import { redisSettings } from '../../credentials';
 import type { Output } from '../../itemResults';
 import { itemOperation, type Operation, type OperationTexts, type Run } from '../../operation';
@@ -12,6 +13,8 @@ export function rateLimitOperation<F extends Form>(
     readonly fields: F;
     /** What became of items without an error, such as "paused". */
     readonly done: string;
+    /** Its name in the audit log, which gets one entry for each rate limit. */
+    readonly act?: string;
     /** Called once for all items of an execution. */
     prepare(
       run: Run<F>,
@@ -26,7 +29,16 @@ export function rateLimitOperation<F extends Form>(
       const name = run.parameters.locator('rateLimit', label);
       const { rateLimits } = rateLimiterFor(await redisSettings(run.context));
       const forRateLimit = operation.prepare(run, rateLimits);
-      return async (index) => forRateLimit(index, readRateLimitName(name(index), label));
+      const logged = new Set<string>();
+      return async (index) => {
+        const rateLimit = readRateLimitName(name(index), label);
+        const output = await forRateLimit(index, rateLimit);
+        if (operation.act && !logged.has(rateLimit)) {
+          logged.add(rateLimit);
+          await audit(run.context, operation.act, '', { rate_limit: rateLimit });
+        }
+        return output;
+      };
     },
   });
 }

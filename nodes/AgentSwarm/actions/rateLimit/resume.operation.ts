@@ -9,6 +9,7 @@ export const resumeOperation = rateLimitOperation({
   description: 'Allow new calls again',
   toolDescription: 'Allow calls of a paused model again.',
   done: 'resumed',
+  act: 'resume rate limit',
   fields: {
     rateLimit: rateLimitField,
     clearBlock: field.flag(

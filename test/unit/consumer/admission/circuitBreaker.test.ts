@@ -130,3 +130,16 @@ test.each<[isUnavailable: boolean, error: Partial<RunError>]>([
 ])('whether a server is unavailable is %s for the error %j', (isUnavailable, error) => {
   expect(isServerUnavailable(errorWith(error))).toBe(isUnavailable);
 });
+
+test('Retry Now during a trial that then fails starts one more at once, and resets the backoff', () => {
+  const breaker = new CircuitBreaker((tries) => 1000 * tries);
+  for (let task = 0; task < 20; task += 1)
+    breaker.end(breaker.begin(), `${task}`, 'unavailable', 0);
+  const trial = breaker.begin();
+  breaker.hurry(0);
+  expect(breaker.waitMs(0)).toBe(Infinity);
+  breaker.end(trial, 'a', 'unavailable', 0);
+  expect(breaker.waitMs(0)).toBe(0);
+  breaker.end(breaker.begin(), 'b', 'unavailable', 0);
+  expect(breaker.waitMs(0)).toBe(2000);
+});

@@ -29,6 +29,7 @@ interface Lag {
  * 2. A trigger holds a bounded number of messages and consumers, and without a fault runs no more than its prefetch.
  * 3. With one trigger and no fault, a tenant's tasks of one priority start in order, unless they were deferred. A task
  *    that shares its key keeps its order only among the tasks of that key.
+ * 4. Soon after a pause, its channels hold only the deliveries of tasks that have started.
  */
 export class LimitRules {
   private readonly lags = new Map<Trigger, Lag>();
@@ -108,13 +109,23 @@ export class LimitRules {
     const spillLaneNames = Array.from({ length: spillLanes }, (_, at) =>
       laneOf(QUEUE, fairQueues + at),
     );
-    for (const { channels, calls } of triggers) {
+    for (const { channels, calls, pausedAt } of triggers) {
       if (channels.some(({ consumers }) => consumers.size > MAX_CONSUMERS)) {
         this.simulation.violate(`a channel has more than ${MAX_CONSUMERS} consumers`);
       }
       // An ack that is on its way has already made room in the trigger.
       if (calls.some(({ name }) => name === 'ack')) continue;
+      for (const [{ unacked }, at] of pausedAt) {
+        if (!this.simulation.isCalm || Date.now() - at < MINUTE_MS / 2) continue;
+        const started = this.simulation.executions.map(({ task }) => task.name);
+        const all = [...unacked.values()];
+        this.holdsAtMost(
+          0,
+          all.filter(({ message }) => !started.includes(nameIn(message))),
+        );
+      }
       const held = channels
+        .filter((channel) => !pausedAt.has(channel))
         .flatMap(({ unacked }) => [...unacked.values()])
         // With Fair Queues the queue's messages are only being moved to the lanes.
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)

@@ -18,11 +18,18 @@ interface TriggerOptions extends ProcessOptions {
  */
 export class Trigger extends SimulatedProcess {
   channels: AmqpChannel[] = [];
+  /** The channels whose session a pause has ended, and when, ms since 1970. */
+  readonly pausedAt = new Map<AmqpChannel, number>();
   private readonly stopping = new AbortController();
 
   constructor(private readonly triggerOptions: TriggerOptions) {
     super({ ...triggerOptions, hasTimers: true });
     this.ctx.joins.stop();
+    this.ctx.controls.onChange(() => {
+      for (const channel of this.channels) {
+        if (!this.pausedAt.has(channel)) this.pausedAt.set(channel, Date.now());
+      }
+    });
     void this.consume();
   }
 

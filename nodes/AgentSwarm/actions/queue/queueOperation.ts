@@ -1,0 +1,52 @@
+import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
+
+import { queueIdOfQueue, ValidationError, type WithRedis } from '../../../../src';
+import { field } from '../../../shared/fields';
+import { queueField } from '../../../shared/queueFields';
+import { itemOperation, type Operation, type OperationTexts } from '../../operation';
+
+interface Target {
+  readonly context: IExecuteFunctions;
+  readonly withRedis: WithRedis;
+  readonly queue: string;
+  readonly queueId: string;
+}
+
+const fields = {
+  queue: queueField('searchConsumedQueues', { description: 'Queue of an Agent Swarm Trigger' }),
+  options: field.options({
+    vhost: field.text('Virtual Host', 'For queues of the same name in several virtual hosts', {
+      default: '/',
+    }),
+  }),
+};
+
+/** Acts once on each queue that the items name. Repeating Retry Now for each item could use up every attempt. */
+export function queueOperation(
+  operation: OperationTexts & {
+    readonly done: string;
+    act(target: Target): Promise<IDataObject>;
+  },
+): Operation {
+  return itemOperation({
+    ...operation,
+    fields,
+    prepare({ context, values }, withRedis) {
+      const results = new Map<string, Promise<IDataObject>>();
+      const act = async (queue: string, vhost: string | undefined) => {
+        const queueId = await withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
+        return await operation.act({ context, withRedis, queue, queueId });
+      };
+      return async (index) => {
+        const { queue, options } = values(index);
+        if (queue === undefined) {
+          throw new ValidationError('Queue', 'is empty', 'Choose the queue of a trigger.');
+        }
+        const name = JSON.stringify([queue, options.vhost]);
+        const result = results.get(name) ?? act(queue, options.vhost);
+        results.set(name, result);
+        return { json: { queue, ...(await result) } };
+      };
+    },
+  });
+}

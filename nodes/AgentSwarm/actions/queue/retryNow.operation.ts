@@ -1,0 +1,17 @@
+import { reportRetryNow, retryQueueNow } from '../../../../src';
+import { audit } from '../../audit';
+import { queueOperation } from './queueOperation';
+
+export const retryQueueNowOperation = queueOperation({
+  name: 'Retry Now',
+  action: 'Retry all waiting tasks now',
+  description: 'Run all waiting retries of a queue without their delays',
+  toolDescription:
+    'Run all waiting retries of a queue now, after the cause of their failures was fixed.',
+  done: 'retried',
+  async act({ context, withRedis, queue, queueId }) {
+    const result = await withRedis((redis) => retryQueueNow(redis, queueId));
+    await audit(context, 'retry now', queue, result.counts);
+    return reportRetryNow(result);
+  },
+});

@@ -1,0 +1,71 @@
+import {
+  isReleased,
+  parseQueueId,
+  RETRY_VERDICTS,
+  retryKeyOf,
+  retryNow,
+  type RetryVerdict,
+} from '../../../../src';
+import { tokenIn } from '../../../executions/deliveryFinder';
+import { audit } from '../../audit';
+import { requireRedis } from '../../credentials';
+import { forEachItem, toOutput } from '../../itemResults';
+import { type Operation, Run } from '../../operation';
+import { field } from '../../../shared/fields';
+import { readTarget, targetFields, targetOptions } from './fields';
+
+const fields = {
+  ...targetFields,
+  // The task of the current delivery is usually running.
+  task: { ...targetFields.task, default: 'key' },
+  options: field.options(targetOptions),
+};
+
+/** By task key. Two items for one task must not start two attempts. */
+type Requests = Map<string, Promise<RetryVerdict>>;
+
+export const retryNowOperation: Operation = {
+  name: 'Retry Now',
+  action: 'Retry task now',
+  description: 'Run the waiting retry of a task without its delay',
+  toolDescription:
+    'Run the next attempt of a failed task that you dispatched now, instead of after its delay.',
+  fields,
+  execute: (context) =>
+    toOutput(context, 'retried', async () => {
+      const withRedis = await requireRedis(context);
+      const target = readTarget(new Run(context, fields), withRedis, tokenIn);
+      const queues = new Map<string, Requests>();
+      const release = async (queueId: string, key: string) => {
+        const { verdicts } = await withRedis((redis) => retryNow(redis, queueId, [key]));
+        return verdicts.get(key) ?? 'unknown';
+      };
+      const results = await forEachItem(context, async (index) => {
+        const task = await target(index);
+        if (task === 'test') return outputOf(null, 'not_retrying');
+        if (task.isUnknown) return outputOf(null, 'unknown');
+        const key = await withRedis((redis) => retryKeyOf(redis, task));
+        const requests: Requests = queues.get(task.queueId) ?? new Map<string, never>();
+        const request = requests.get(key) ?? release(task.queueId, key);
+        queues.set(task.queueId, requests.set(key, request));
+        return outputOf(key, await request);
+      });
+      // One entry for each queue: one for each item would push everything else out of the log.
+      for (const [queueId, requests] of queues) {
+        await audit(context, 'retry now', parseQueueId(queueId).queue, await summaryOf(requests));
+      }
+      return results;
+    }),
+};
+
+const outputOf = (key: string | null, verdict: RetryVerdict) => ({
+  json: { key, released: isReleased(verdict), verdict, message: RETRY_VERDICTS[verdict] },
+});
+
+async function summaryOf(requests: Requests): Promise<object> {
+  const counts: Partial<Record<RetryVerdict, number>> = {};
+  for (const result of await Promise.allSettled(requests.values())) {
+    if (result.status === 'fulfilled') counts[result.value] = (counts[result.value] ?? 0) + 1;
+  }
+  return { keys: [...requests.keys()], ...counts };
+}
