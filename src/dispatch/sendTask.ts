@@ -120,7 +120,7 @@ const readings = new WeakMap<
 >();
 
 /** Settings of the triggers that may get a message. Any may get one that goes to an exchange. */
-async function triggersFor(
+export async function triggersFor(
   redis: RedisClient,
   { exchange, routingKey }: Pick<ReadRequest, 'exchange' | 'routingKey'>,
   readingMs = READING_MS,

@@ -47,7 +47,7 @@ export async function haltGroup(
         const length = Math.min(PAGE, Number(total) - from);
         const fields = Array.from({ length }, (_, at) => `tasks:${from + at}`);
         const page = await redis.ask((client) => client.hmget(children, ...fields));
-        yield page.flatMap((tasks) => tasks?.split('\n').map(parseTask) ?? []);
+        yield page.flatMap(parseStartedTasks);
       }
     },
     async announce() {
@@ -57,6 +57,10 @@ export async function haltGroup(
     },
   };
 }
+
+/** Reads a field `tasks:<index>`: see `admitChild.lua`. */
+export const parseStartedTasks = (field: string | null | undefined): TaskName[] =>
+  field?.split('\n').map(parseTask) ?? [];
 
 function parseTask(text: string): TaskName {
   const [queueId, key] = JSON.parse(text) as [string, string];

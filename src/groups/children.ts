@@ -20,7 +20,10 @@ import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { signerOf } from '../redis/signingKeys';
+import { titleOf } from '../domain/taskTitle';
+import type { GroupDescription } from './description';
 import { GroupProgress } from './progress';
+import { indexGroup } from './swarmIndex';
 
 /** The request of a child. The group sets the other fields. */
 export type ChildRequest = Omit<
@@ -31,6 +34,18 @@ export type ChildRequest = Omit<
 /** A validated child. Nothing is stored or sent yet. */
 export interface Child extends Prepared {
   readonly index: number;
+}
+
+/** What a group stores about a child before it is published. */
+export interface RegisteredChild {
+  readonly task_id: string;
+  readonly key: string;
+  readonly intent: string;
+  readonly ref?: string | null | undefined;
+  /** Undefined when an exchange routes the child. */
+  readonly queue?: string | undefined;
+  /** Quotes its input. */
+  readonly title?: string | undefined;
 }
 
 /** @throws ValidationError naming the child and its field */
@@ -80,6 +95,7 @@ export async function register(
     readonly join: JoinSpec;
     readonly children: readonly Child[];
     readonly lineage?: Lineage;
+    readonly about?: GroupDescription;
     message(child: Child, nonce: string): Promise<Outgoing>;
   },
 ): Promise<Outgoing[] | undefined> {
@@ -109,18 +125,22 @@ export async function register(
     origin === 'event' || origin.formerName === undefined ? 0 : 1,
     place,
     work.lineage ? JSON.stringify(work.lineage) : '',
+    work.about ? JSON.stringify(work.about) : '',
   ]);
   if (state === 'taken') throw groupIdInUse(group);
   if (state !== 'opening') return undefined;
+  if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
   const messages: Outgoing[] = [];
   for (let from = 0; from < children.length; from += CHUNK) {
     const added = await Promise.all(
       children.slice(from, from + CHUNK).map(async (child) => {
-        const { task_id, intent, ref } = child.request.reference;
         const sent = await message(child, nonce);
         messages[child.index] = sent;
-        const key = sent.headers[HEADER.idempotencyKey];
-        return [child.index, JSON.stringify({ task_id, key, intent, ref }), packMessage(sent)];
+        return [
+          child.index,
+          JSON.stringify(registered(child, sent, work.about)),
+          packMessage(sent),
+        ];
       }),
     );
     const reply = await redis.run(addChildrenScript, keys, [writer, ...added.flat()]);
@@ -128,6 +148,19 @@ export async function register(
   }
   const sealed = await redis.run(sealGroupScript, keys, [writer]);
   return sealed === 'lost' ? await lostGroup(redis, group) : messages;
+}
+
+function registered(
+  { request }: Child,
+  { headers }: Outgoing,
+  about: GroupDescription | undefined,
+): RegisteredChild {
+  const { task_id, intent, ref, data } = request.reference;
+  return {
+    ...{ task_id, key: headers[HEADER.idempotencyKey] as string, intent, ref },
+    queue: request.exchange === '' ? request.routingKey : undefined,
+    title: about?.hasTitles ? titleOf(data) : undefined,
+  };
 }
 
 /** A group that was canceled during its registration counts as one that existed. @throws RejectedError otherwise */

@@ -7,6 +7,7 @@ import type { RedisClient } from '../redis/client';
 import { DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
 import { JoinDispatcher, type JoinDispatcherOptions } from './joins';
+import { unlistClosedGroup } from './swarmIndex';
 
 export { executionResumer } from './resumer';
 
@@ -38,6 +39,7 @@ export async function takeGroup(
     [JSON.stringify(waiting)],
   )) as [string, string?, string?];
   if (plan === '') return undefined;
+  await unlistClosedGroup(redis, group);
   // In an installation without a trigger nothing else would remove it.
   if (installation) await redis.ask((client) => client.zrem(redis.keys.joins(installation), group));
   return { ...(JSON.parse(plan) as JoinSpec), ...(abandoned && { isAbandoned: true }) };

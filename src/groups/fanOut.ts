@@ -29,6 +29,7 @@ import {
   register,
 } from './children';
 import { installationId } from './continuation';
+import { describeGroup, type GroupSource } from './description';
 import { delegate, type Parent, readParentTask } from './parent';
 
 export interface FanOutWork {
@@ -64,6 +65,7 @@ export interface FanOutWork {
   readonly rootExecution?: string | undefined;
   /** Max Cost per Swarm, in billionths of a dollar. */
   readonly swarmLimit?: number | undefined;
+  readonly source?: GroupSource | undefined;
   readonly traceparent?: string | undefined;
   readonly settings?: GroupOptions | undefined;
   readonly dispatch?: DispatchOptions | undefined;
@@ -166,6 +168,10 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const messages = await register(redis, {
       group,
       lineage: await startLineage(redis, starter, work.swarmLimit, settings.deadlineMs),
+      about: {
+        ...(await describeGroup(redis, work.source ?? {}, parent, children)),
+        tenant: joinTenant,
+      },
       origin: parent ? 'event' : origin,
       place: work.place,
       queueId,

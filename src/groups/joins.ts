@@ -12,6 +12,7 @@ import type { Outgoing } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { type Declined, DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { unlistClosedGroup } from './swarmIndex';
 
 const USAGE = [...USED_FIELDS, ...SWARM_FIELDS];
 
@@ -83,6 +84,7 @@ export class JoinDispatcher extends DueSet {
           ...USAGE,
         ])) as string[];
         if (kind === 'wait') return Number(reply[0]);
+        await unlistClosedGroup(redis, group);
         if (kind !== 'closed') return undefined;
         const [plan = '', join = '', closedAt, waiting, ...values] = reply;
         const used = Object.fromEntries(USAGE.map((name, at) => [name, values[at]]));

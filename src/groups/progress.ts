@@ -32,6 +32,8 @@ export interface ChildCompletion {
   readonly source?: 'automatic' | 'missing' | undefined;
   /** What its calls of models used until then. */
   readonly usage?: UsageReport | undefined;
+  /** Its first delivery and its end (ms since 1970) and its attempts, for the timeline after its record has expired. */
+  readonly span?: readonly [from: number, to: number, attempts: number] | undefined;
 }
 
 const END_FIELDS = [
@@ -42,6 +44,9 @@ const END_FIELDS = [
   'resultSource',
   'delegatedTo',
   'usage',
+  'firstSeenAt',
+  'endedAt',
+  'failedAttempts',
 ] as const;
 
 /** Longer messages are cut. */
@@ -67,15 +72,21 @@ export class GroupProgress {
     const { state, reason, error, usage, ...record } = await this.wait(() =>
       readTask(this.redis, task, ...END_FIELDS),
     );
+    const { firstSeenAt: from, endedAt: to } = record;
+    const span = from && to ? ([from, to, record.failedAttempts + 1] as const) : undefined;
     if (state === 'done') {
       if (record.delegatedTo === undefined) {
         const { result, claims } = resultOf(record.result);
-        await this.count(child, { end: state, claims, source: record.resultSource, usage }, result);
+        await this.count(
+          child,
+          { end: state, claims, source: record.resultSource, usage, span },
+          result,
+        );
       }
       return;
     }
     if (state !== 'dead_lettered' && state !== 'canceled') return;
-    await this.count(child, { end: state, reason, message: error, usage });
+    await this.count(child, { end: state, reason, message: error, usage, span });
   }
 
   /** Records the end of a join task in its group. Does nothing if the task has not ended. */
@@ -92,7 +103,7 @@ export class GroupProgress {
   async count(child: GroupMembership, ended: ChildCompletion, result?: Json): Promise<void> {
     const { redis } = this;
     const { group, nonce, index } = child;
-    const { usage, ...known } = ended;
+    const { usage, span, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
     const failure = end === 'done' ? '' : JSON.stringify({ index, ...completion });
@@ -101,7 +112,7 @@ export class GroupProgress {
         nonce,
         index,
         end,
-        JSON.stringify({ ...completion, usage }),
+        JSON.stringify({ ...completion, usage, span }),
         failure,
         result === undefined ? '' : JSON.stringify(result),
       ]),

@@ -266,8 +266,11 @@ export class Keys {
     };
   }
 
-  /** Hash: the ledger of a swarm. `updateSwarm.lua` describes it. */
+  /** Hash: the ledger of a swarm. `updateSwarm.lua` and `indexGroup.lua` describe it. */
   readonly swarm = (id: string) => `${this.base}:{swarm|${short(id)}}:swarm`;
+  /** Sorted sets by the time of the fan-out (ms since 1970): the latest swarms, and the open groups of their roots. */
+  readonly swarms = () => `${this.base}:{swarms}:recent`;
+  readonly openSwarms = () => `${this.base}:{swarms}:open`;
 
   /** Hash: usage by queue and model since the beginning, for metrics. */
   readonly costTotals = () => `${this.base}:{costs}:totals`;

@@ -7,6 +7,7 @@
 -- Reply: counted | already | late | unknown (the group does not exist); then the id of the queue whose join is due now
 --   and not sent yet, '' for none; then the time to live of the group (ms).
 -- include groups/closeGroup
+-- include groups/marks
 local MAX_FAILURES = 20
 local nonce, index, ending, completion, failure, result = unpack(ARGV)
 local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended',
@@ -51,9 +52,11 @@ if not is_first then
   return reply('already')
 end
 redis.call('HDEL', unpublished, index)
+mark_child(children, index, ending)
 if was_counted then return reply('counted') end
 if is_closed then
   redis.call('HINCRBY', base, 'late', 1)
+  redis.call('HSET', base, 'late_at', int(now_ms))
   return reply('late')
 end
 local count = redis.call('HINCRBY', base, ending, 1)

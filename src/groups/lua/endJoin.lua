@@ -10,6 +10,7 @@ local nonce = ARGV[1]
 local group = read_fields(KEYS[1], 'writer', 'remember_ms')
 if not group.writer or string.sub(group.writer, 1, #nonce) ~= nonce then return 0 end
 if ARGV[2] == 'dead_lettered' then
+  redis.call('HSET', KEYS[1], 'join_dead', 1)
   for _, key in ipairs(KEYS) do extend_ttl(key, ARGV[3]) end
   return 1
 end

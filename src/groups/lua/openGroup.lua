@@ -5,7 +5,7 @@
 --   group is remembered after its join (ms); id of the queue of the join; successes that are enough ('' for all); 1
 --   when the other children are stopped then (else 0); ttl ms; what asks for the group ('' when it belongs to whoever
 --   knows its id); 1 when version 1.0, which did not store that, may have registered it (else 0); where that asks;
---   its lineage (JSON, '').
+--   its lineage (JSON, ''); its description (JSON, '').
 -- Reply: opening | open | closed | taken (by another fan-out).
 -- include redis/clock
 -- include redis/fields
@@ -29,5 +29,6 @@ redis.call('HSET', KEYS[1], 'state', 'opening', 'writer', ARGV[1], 'total', ARGV
   'remember_ms', ARGV[5], 'queue_id', ARGV[6], 'min_done', ARGV[7], 'stop', ARGV[8], 'ttl', ARGV[9],
   'origin', origin, 'place', place, 'done', '0', 'dead_lettered', '0', 'canceled', '0', 'unpublished', '0', 'late', '0', 'failures', '', 'failure_count', '0')
 if ARGV[13] ~= '' then redis.call('HSET', KEYS[1], 'lineage', ARGV[13]) end
+if ARGV[14] ~= '' then redis.call('HSET', KEYS[1], 'about', ARGV[14]) end
 redis.call('PEXPIRE', KEYS[1], ARGV[9])
 return 'opening'

@@ -30,6 +30,7 @@ import { hintOnce } from '../../../shared/hints';
 import { isVersion3 } from '../../../shared/versions';
 import { isTool } from '../../../internals/execution';
 import { originOfExecution, readTrace } from '../../../executions/origin';
+import { groupSourceOf } from '../../../executions/groupSource';
 import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
 import { dollarsField } from '../../../shared/dollars';
 import { requireRedis } from '../../credentials';
@@ -308,6 +309,7 @@ export function groupReader(run: GroupRun, form: Form) {
       withRedis,
       passOn: reach.passOn,
       rootExecution: token?.test === false ? undefined : await rootExecutionOf(context),
+      source: await groupSourceOf(context, finder, task?.json),
       swarmLimit: swarmLimitOf(context, first),
       parent: token?.test === false ? token : undefined,
       tenant: typeof task?.json.tenant === 'string' ? task.json.tenant : undefined,

@@ -10,6 +10,8 @@
 -- continues instead of a join, JSON), canceled_at (ms, if a cancel closed it), abandoned (1: whoever started it was
 -- stopped), lineage (see costs/swarms.ts). `children` also has `tasks:<index>` (see admitChild) and `usage:<index>` (see
 -- costs/addNestedUsage). has_payloads is 1 when results of its children are stored as payloads.
+-- Only for the dashboard: about (see description.ts), late_at (ms, the last late end), join_dead (1: its join was
+-- dead-lettered), and `marks:<n>` in `children` (see shared/marks).
 --
 -- `close(closed_by)` makes the join due, with the counts of this moment. Later ends change neither, so that every
 -- process sends the same join.
