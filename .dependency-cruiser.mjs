@@ -12,7 +12,7 @@ export const LEVELS = {
     ['dispatch', 'monitoring', 'conversations'],
     ['groups'],
     ['tasks'],
-    ['deadLetters', 'metering'],
+    ['deadLetters', 'metering', 'swarms'],
     ['consumer', 'server'],
     ['cli'],
   ],

@@ -1,0 +1,160 @@
+import type { FC } from 'hono/jsx';
+
+import { parseMembership, readJoinKey } from '../../../domain/groups';
+import type { TaskRecord } from '../../../redis/taskRecord';
+import type { SwarmChild } from '../../../swarms/children';
+import { positionOfKey, type SwarmGroup } from '../../../swarms/group';
+import { childName, swarmName } from '../../../swarms/names';
+import { readSwarm, SUMMARY_LIMITS, type Swarm } from '../../../swarms/swarm';
+import { groupsIn, idOf } from '../../../swarms/tree';
+import type { Dashboard } from '../dashboard';
+import { Card } from '../ui/cards';
+import { figure } from '../ui/format';
+import { Icon } from '../ui/icons';
+import { ExecutionLink } from '../ui/n8nLinks';
+import { useView } from '../ui/view';
+import { childLink, ofTotal, ProgressMeter, swarmLink, TASK_LOOKS, taskLink } from './parts';
+import { withScope } from './scope';
+
+/** The place of a task in its swarm. */
+export interface TaskSwarm {
+  readonly swarm: Swarm;
+  /** The swarm's screen, at the row of the task. */
+  readonly href: string;
+  readonly isRoot: boolean;
+  /** Undefined for the root and its joins. */
+  readonly self: SwarmChild | undefined;
+  /** Undefined when the parent is the root. */
+  readonly parent: SwarmChild | undefined;
+  /** Those around the task, including itself. */
+  readonly siblings: readonly SwarmChild[];
+  /** The first children of the latest group that the task has fanned out or joins. */
+  readonly subtasks: readonly SwarmChild[];
+}
+
+const SHOWN = 8;
+
+/** @returns undefined for a task that is in no swarm, or whose groups have expired */
+export async function readTaskSwarm(
+  dashboard: Dashboard,
+  key: string,
+  record: Partial<TaskRecord<'membership' | 'childGroups'>> = {},
+): Promise<TaskSwarm | undefined> {
+  const position = parseMembership(record.membership) ?? positionOfKey(key);
+  const joined = readJoinKey(key);
+  const named = position ?? joined;
+  const ownId = groupsIn(record.childGroups).at(-1) ?? joined?.group;
+  const id = named?.group ?? ownId;
+  if (id === undefined) return undefined;
+  return await withScope(dashboard, async (scope) => {
+    const swarm = await readSwarm(scope, id, SUMMARY_LIMITS);
+    if (!swarm || (named && !swarm.tree.group(named))) return undefined;
+    const { tree } = swarm;
+    const around = async (group: SwarmGroup | undefined, index = 0, count = SHOWN) => {
+      if (!group) return [];
+      const length = Math.min(count, group.states.length);
+      const from = Math.max(
+        0,
+        Math.min(index - Math.floor(count / 2), group.states.length - length),
+      );
+      const positions = Array.from({ length }, (_, at) => [group, from + at] as const);
+      await tree.load(positions);
+      return positions.flatMap((one) => tree.child(...one) ?? []);
+    };
+    const group = position && tree.group(position);
+    const [siblings, [parent], subtasks] = await Promise.all([
+      around(group, position?.index),
+      around(group?.outer && tree.group(group.outer), group?.outer?.index, 1),
+      around(tree.groups.find((one) => one.group === ownId)),
+    ]);
+    const self = siblings.find(({ index }) => index === position?.index);
+    const focus = self && idOf(self.group, self.index);
+    const href = swarmLink(swarm, { focus }) + (focus ? `#row-${focus}` : '');
+    return { swarm, href, isRoot: !named, self, parent, siblings, subtasks };
+  });
+}
+
+export const SwarmCard: FC<TaskSwarm> = (place) => {
+  const { swarm, href, isRoot, self, siblings, subtasks } = place;
+  return (
+    <Card
+      title="Swarm"
+      aside={
+        <small class="end">{`${figure(swarm.progress.finished)} ${ofTotal(swarm)} finished`}</small>
+      }
+    >
+      <ul class="list relatives">
+        <li>
+          <a href={href}>
+            <b>{swarmName(swarm.first, useView().mayReadInput)}</b>
+          </a>
+          <ProgressMeter progress={swarm.progress} />
+          {!isRoot && (
+            <small>
+              Parent: <Parent {...place} />
+            </small>
+          )}
+        </li>
+        <Relatives title="Tasks of its group" shown={siblings} self={self} href={href} />
+        <Relatives title="Subtasks" shown={subtasks} self={self} href={href} />
+      </ul>
+    </Card>
+  );
+};
+
+const Parent: FC<TaskSwarm> = ({ swarm, self, parent }) => {
+  const { mayReadInput } = useView();
+  const { about, outer } = self?.group ?? swarm.first;
+  const root = outer ? undefined : swarm.root;
+  const href = parent ? childLink(parent) : root && taskLink(root);
+  const name = parent
+    ? childName(parent, mayReadInput)
+    : (about.workflow?.name ?? root?.key ?? 'unknown');
+  if (href)
+    return (
+      <a class="link" href={href}>
+        {name}
+      </a>
+    );
+  return (
+    <>
+      {name}{' '}
+      {about.execution && <ExecutionLink workflowId={about.workflow?.id} id={about.execution} />}
+    </>
+  );
+};
+
+const Relatives: FC<
+  Pick<TaskSwarm, 'self' | 'href'> & { title: string; shown: readonly SwarmChild[] }
+> = ({ title, shown, self, href }) => {
+  const { mayReadInput } = useView();
+  const states = shown[0]?.group.states;
+  if (!states) return null;
+  return (
+    <li class="siblings">
+      <small>{title}</small>
+      {shown.map((child) => {
+        const { icon, tone, label } = TASK_LOOKS[states[child.index] ?? 'unknown'];
+        const Name = childLink(child) ? 'a' : 'span';
+        return (
+          <span class="row">
+            <Icon name={icon} tone={tone} />
+            <Name
+              class="label"
+              href={childLink(child)}
+              aria-current={child === self ? 'true' : undefined}
+            >
+              {childName(child, mayReadInput)}
+            </Name>
+            <small class="end">{child === self ? 'This task' : label}</small>
+          </span>
+        );
+      })}
+      {states.length > shown.length && (
+        <small>
+          <a class="link" href={href}>{`View all ${figure(states.length)}`}</a>
+        </small>
+      )}
+    </li>
+  );
+};

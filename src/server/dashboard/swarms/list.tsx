@@ -1,0 +1,111 @@
+import { currentTime } from '../../../core/time';
+import { formatCost } from '../../../costs/format';
+import { MAX_LISTED_SWARMS } from '../../../groups/swarmIndex';
+import type { SwarmList } from '../../../swarms/lookup';
+import { swarmName } from '../../../swarms/names';
+import type { Swarm } from '../../../swarms/swarm';
+import { REFRESH_MS, type Screen } from '../frame';
+import { Card, Empty, Note } from '../ui/cards';
+import { LinkButton } from '../ui/controls';
+import { counted, duration, figure } from '../ui/format';
+import { link } from '../ui/links';
+import { State } from '../ui/state';
+import { type Column, Table } from '../ui/table';
+import { Time } from '../ui/time';
+import { ofTotal, ProgressMeter, SWARM_LOOKS, swarmLink } from './parts';
+
+function progressCell(swarm: Swarm) {
+  const { progress } = swarm;
+  const failed = progress.dead_lettered + progress.unpublished;
+  return (
+    <div class="swarm-progress">
+      <small>
+        {`${figure(progress.finished)} ${ofTotal(swarm)}`}
+        {failed > 0 && (
+          <>
+            {' · '}
+            <a
+              class="link"
+              href={swarmLink(swarm, { show: 'problems' })}
+            >{`${figure(failed)} failed`}</a>
+          </>
+        )}
+      </small>
+      <ProgressMeter progress={progress} />
+    </div>
+  );
+}
+
+const columnsFor = (withInput: boolean): Column<Swarm>[] => [
+  {
+    title: 'Swarm',
+    kind: 'name',
+    cell(swarm) {
+      const { workflow, tenant } = swarm.first.about;
+      return (
+        <>
+          <a href={swarmLink(swarm)}>{swarmName(swarm.first, withInput)}</a>
+          <small>
+            {[workflow?.name, tenant && `tenant ${tenant}`].filter(Boolean).join(' · ')}
+          </small>
+        </>
+      );
+    },
+  },
+  { title: 'State', kind: 'whole', cell: ({ state }) => <State {...SWARM_LOOKS[state]} /> },
+  { title: 'Progress', kind: 'long', cell: progressCell },
+  { title: 'Started', kind: 'whole', cell: ({ startedAt }) => <Time at={startedAt} /> },
+  {
+    title: 'Duration',
+    kind: 'number',
+    cell: ({ startedAt, endedAt = currentTime() }) => duration(endedAt - startedAt),
+  },
+  { title: 'LLM cost', kind: 'number', cell: ({ usage }) => (usage ? formatCost(usage) : '–') },
+];
+
+export function listScreen(
+  { swarms, running, next }: SwarmList,
+  from: number,
+  withInput: boolean,
+): Screen {
+  const pages = (from > 0 || next !== undefined) && (
+    <span class="row end">
+      {from > 0 && (
+        <LinkButton look="small" href="swarms">
+          Newest
+        </LinkButton>
+      )}
+      {next !== undefined && (
+        <LinkButton look="small" href={link('swarms', { from: next })}>
+          Older
+        </LinkButton>
+      )}
+    </span>
+  );
+  return {
+    title: 'Swarms',
+    section: 'swarms',
+    summary: `${running >= MAX_LISTED_SWARMS ? 'At least ' : ''}${counted(running, 'swarm is', 'swarms are')} running.`,
+    refreshMs: REFRESH_MS.normal,
+    content: (
+      <>
+        <Card title="Running and recent" footer={pages}>
+          {swarms.length > 0 ? (
+            <Table
+              columns={columnsFor(withInput)}
+              rows={swarms}
+              keyOf={({ first }) => first.nonce}
+            />
+          ) : (
+            <Empty icon="swarm" title={from > 0 ? 'No older swarms' : 'No recent swarms'}>
+              A swarm appears here when Run in Parallel or Task: Fan Out sends its tasks.
+            </Empty>
+          )}
+        </Card>
+        <Note>
+          {`The latest ${figure(MAX_LISTED_SWARMS)} swarms are listed until their groups expire. To find another swarm, or one that version 1.1 or earlier started, search for its group ID.`}
+        </Note>
+      </>
+    ),
+  };
+}

@@ -1,0 +1,60 @@
+import type { FC } from 'hono/jsx';
+
+import type { TaskName } from '../../../domain/task';
+import { parseQueueId } from '../../../redis/keys';
+import type { SwarmChild } from '../../../swarms/children';
+import { type Progress, SWARM_TASK_STATES, type SwarmTaskState } from '../../../swarms/states';
+import type { Swarm, SwarmState } from '../../../swarms/swarm';
+import { Meter } from '../ui/charts';
+import { counted } from '../ui/format';
+import { link, type Params } from '../ui/links';
+import { type Look, STATES } from '../ui/state';
+
+export const TASK_LOOKS: Readonly<Record<SwarmTaskState | 'unknown', Look>> = {
+  ...STATES,
+  unpublished: { ...STATES.dead_lettered, label: 'Not sent' },
+  unfinished: { ...STATES.unknown, label: 'Unfinished' },
+};
+
+export const SWARM_LOOKS: Readonly<Record<SwarmState, Look>> = {
+  running: STATES.running,
+  finishing: { ...STATES.running, label: 'Finishing' },
+  done: STATES.done,
+  partial: { label: 'Done with failures', tone: 'warn', icon: 'alert' },
+  timed_out: { label: 'Deadline passed', tone: 'warn', icon: 'alert' },
+  failed: { ...STATES.dead_lettered, label: 'Failed' },
+  canceled: STATES.canceled,
+};
+
+export const swarmLink = ({ first }: Swarm, params: Params = {}): string =>
+  link('swarm', { id: first.group, ...params });
+
+export const taskFields = ({ queueId, key }: TaskName) => ({
+  queue: parseQueueId(queueId).queue,
+  key,
+});
+
+export const taskLink = (task: TaskName): string => link('task', taskFields(task));
+
+/** Undefined when there is nothing to open: the task is queued, or its record has expired and it left no dead letter. */
+export function childLink({ tasks, completion }: SwarmChild, task = tasks[0]): string | undefined {
+  return task && (task.record.state || completion?.end === 'dead_lettered')
+    ? taskLink(task)
+    : undefined;
+}
+
+/** Such as "of 16 tasks". */
+export const ofTotal = ({ progress, tree }: Swarm): string =>
+  `of ${tree.isPartial ? 'at least ' : ''}${counted(progress.total, 'task')}`;
+
+export const ProgressMeter: FC<{ progress: Progress }> = ({ progress }) => (
+  <Meter
+    total={progress.total}
+    parts={SWARM_TASK_STATES.filter((state) => state !== 'queued' && state !== 'unfinished').map(
+      (state) => ({
+        tone: TASK_LOOKS[state].tone,
+        value: progress[state],
+      }),
+    )}
+  />
+);

@@ -1,0 +1,272 @@
+import type { FC, PropsWithChildren } from 'hono/jsx';
+
+import { shorten } from '../../../core/text';
+import { currentTime } from '../../../core/time';
+import { readPause } from '../../../queues/controls';
+import type { RegisteredQueue } from '../../../queues/queues';
+import type { RedisClient } from '../../../redis/client';
+import type { SwarmChild, SwarmTask } from '../../../swarms/children';
+import type { SwarmGroup } from '../../../swarms/group';
+import { childName } from '../../../swarms/names';
+import type { SwarmTaskState } from '../../../swarms/states';
+import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
+import { attemptsOfRecord } from '../../../tasks/attempts';
+import { Callout } from '../ui/cards';
+import { ActionButton, LinkButton } from '../ui/controls';
+import { counted, figure, sentence } from '../ui/format';
+import { WorkflowLink } from '../ui/n8nLinks';
+import { fromNow, Time } from '../ui/time';
+import { childLink, swarmLink, taskFields, taskLink } from './parts';
+import type { RowContext } from './rows';
+
+/** Groups whose next queued child is checked for a consumer. */
+const CHECKED_GROUPS = 20;
+
+/** Reads the children that the problems name, so that they are the same on every page of the timeline. */
+async function readExamples({ tree }: Swarm): Promise<SwarmChild[]> {
+  const firstOfGroups = (state: SwarmTaskState, count: number) =>
+    tree.groups
+      .map((group) => [group, group.states.indexOf(state)] as const)
+      .filter(([, index]) => index >= 0)
+      .slice(0, count);
+  const states = ['retrying', 'dead_lettered', 'unpublished'] as const;
+  const positions = [
+    ...states.flatMap((state) => firstOfGroups(state, 1)),
+    ...firstOfGroups('queued', CHECKED_GROUPS),
+  ];
+  await tree.load(positions);
+  return positions.flatMap((position) => tree.child(...position) ?? []);
+}
+
+/** When the root goes on. */
+function joinRule({ join, minDone }: SwarmGroup): string {
+  const when =
+    minDone === undefined
+      ? 'all tasks have finished'
+      : `${counted(minDone, 'task has', 'tasks have')} succeeded`;
+  return `${join ? 'The join starts' : 'The workflow continues'} when ${when}.`;
+}
+
+export interface ProblemSources {
+  readonly examples: readonly SwarmChild[];
+  readonly queues: readonly RegisteredQueue[];
+  readonly stalled: readonly StalledQueue[];
+}
+
+/** A queue in which tasks of the swarm wait, and which is paused or has no trigger. */
+interface StalledQueue {
+  readonly name: string;
+  readonly isPaused: boolean;
+  readonly workflowId: string | undefined;
+}
+
+export async function readProblems(
+  redis: RedisClient,
+  swarm: Swarm,
+  queues: readonly RegisteredQueue[],
+): Promise<ProblemSources> {
+  const examples = await readExamples(swarm);
+  const awaited = new Set([
+    ...examples.flatMap(({ group, index, queue, current }) => {
+      if (current) return group.states[index] === 'retrying' ? taskFields(current).queue : [];
+      return queue && group.states[index] === 'queued' ? queue : [];
+    }),
+    ...[...swarm.joins].flatMap(([group, join]) =>
+      stateOfJoin(group, join) === 'queued' ? taskFields(join).queue : [],
+    ),
+  ]);
+  const check = async (name: string) => {
+    const registered = queues.find(({ queue }) => queue === name);
+    const isPaused = Boolean(registered && (await readPause(redis, registered.queueId)));
+    // Triggers of version 1.0 send no heartbeat.
+    const isConsumed = registered && registered.report?.isNow !== false;
+    return isConsumed && !isPaused ? [] : { name, isPaused, workflowId: registered?.workflowId };
+  };
+  return { examples, queues, stalled: (await Promise.all([...awaited].map(check))).flat() };
+}
+
+/** At most one problem of each kind, with the first task that has it. */
+export const Problems: FC<ProblemSources & { context: RowContext }> = ({
+  context,
+  examples,
+  queues,
+  stalled,
+}) => {
+  const { swarm, withInput } = context;
+  const { progress, root, joins, last } = swarm;
+  const inState = (state: SwarmTaskState) =>
+    examples.filter(({ group, index }) => group.states[index] === state);
+  const others = (state: SwarmTaskState) =>
+    progress[state] > 1 && (
+      <LinkButton
+        href={swarmLink(swarm, { show: 'problems' })}
+      >{`View all ${figure(progress[state])}`}</LinkButton>
+    );
+  const ofRoot = (state: SwarmTaskState) =>
+    [root, ...joins.values()]
+      .flatMap((task) =>
+        task?.record.state === state
+          ? { task, name: task === root ? 'The parent task' : 'The join' }
+          : [],
+      )
+      .slice(0, 1);
+  const problems = [
+    ...ofRoot('dead_lettered').map(({ task, name }) => (
+      <Callout
+        tone="bad"
+        icon="dead"
+        title={`${name} is a dead letter:`}
+        detail={errorText(task.record.error)}
+        next="Fix the cause, then replay it."
+      >
+        <LinkButton href={taskLink(task)}>View task</LinkButton>
+      </Callout>
+    )),
+    ...stalled.map(stalledQueue),
+    ...ofRoot('retrying').map((retrying) => <Retrying {...retrying} queues={queues} />),
+    ...inState('retrying').map(
+      (child) =>
+        child.current && (
+          <Retrying
+            task={child.current}
+            name={childName(child, withInput)}
+            queues={queues}
+            next={last.closedBy ? undefined : joinRule(last)}
+          >
+            {others('retrying')}
+          </Retrying>
+        ),
+    ),
+    ...inState('dead_lettered').map((child) => {
+      const href = childLink(child, child.current);
+      return (
+        <Callout
+          tone="bad"
+          icon="dead"
+          title={`${childName(child, withInput)} is a dead letter:`}
+          detail={errorText(child.current?.record.error ?? child.completion?.message)}
+          next="Its parent gets no result from it, even after a replay."
+        >
+          {others('dead_lettered')}
+          {href && <LinkButton href={href}>View task</LinkButton>}
+        </Callout>
+      );
+    }),
+    ...inState('unpublished').map(({ completion }) => (
+      <Callout
+        tone="bad"
+        title={`${counted(progress.unpublished, 'task was', 'tasks were')} not sent:`}
+        detail={errorText(completion?.message ?? 'The fan-out was interrupted')}
+        next="Check the queue or exchange in the node that fans out, then run the workflow again."
+      >
+        <LinkButton href={swarmLink(swarm, { show: 'problems' })}>View tasks</LinkButton>
+      </Callout>
+    )),
+    closedEarly(swarm),
+  ].filter(Boolean);
+  return problems.length === 0 ? null : (
+    <section class="card" aria-label="Problems">
+      {problems}
+    </section>
+  );
+};
+
+const errorText = (error = 'The error is no longer stored'): string =>
+  sentence(shorten(error, 200));
+
+interface RetryingProps {
+  readonly task: SwarmTask;
+  readonly name: string;
+  readonly queues: readonly RegisteredQueue[];
+  readonly next?: string | undefined;
+}
+
+const Retrying: FC<PropsWithChildren<RetryingProps>> = ({ task, name, queues, next, children }) => {
+  const { failedAttempts: failed, retryAt = 0 } = task.record;
+  const { error, node, outcome } = attemptsOfRecord(task.record).attempts.at(-1) ?? {};
+  const max = queues.find(({ queueId }) => queueId === task.queueId)?.consumer?.maxAttempts;
+  const times = ['once', 'twice'][failed - 1] ?? `${failed} times`;
+  const isDue = retryAt <= currentTime();
+  const attempt = `Attempt ${failed + 1}${max && max > failed ? ` of ${max}` : ''}`;
+  return (
+    <Callout
+      tone="warn"
+      icon="retrying"
+      title={
+        outcome === 'failed'
+          ? `${name} has failed ${times}${node ? ` at ${node}` : ''}:`
+          : `${name} is snoozed:`
+      }
+      detail={`${errorText(error)} ${attempt} ${isDue ? 'is queued' : `starts ${fromNow(retryAt)}`}.`}
+      next={next}
+    >
+      {children}
+      <LinkButton href={taskLink(task)}>View task</LinkButton>
+      {!isDue && (
+        <ActionButton action="retry" fields={taskFields(task)} icon="retrying" look="primary">
+          Retry now
+        </ActionButton>
+      )}
+    </Callout>
+  );
+};
+
+function stalledQueue({ name, isPaused, workflowId }: StalledQueue) {
+  if (isPaused) {
+    return (
+      <Callout
+        tone="paused"
+        icon="paused"
+        title={`The queue "${name}" is paused.`}
+        next="Tasks of this swarm wait until you resume it. The deadline still applies."
+      >
+        <ActionButton action="resume" fields={{ queue: name }} icon="play">
+          Resume
+        </ActionButton>
+      </Callout>
+    );
+  }
+  return (
+    <Callout
+      tone="bad"
+      title={`No trigger consumes the queue "${name}".`}
+      detail="Tasks of this swarm are waiting for it."
+      next="Publish a workflow with Agent Swarm Trigger on this queue."
+    >
+      <WorkflowLink isButton workflowId={workflowId}>
+        Open workflow
+      </WorkflowLink>
+    </Callout>
+  );
+}
+
+function closedEarly({ tree }: Swarm) {
+  const group = tree.groups.find(
+    ({ closedBy }) => closedBy === 'deadline' || closedBy === 'hopeless',
+  );
+  if (!group) return undefined;
+  const { closedBy, minDone = 1, about } = group;
+  const node = about.node ?? 'the fan-out';
+  const text =
+    closedBy === 'deadline'
+      ? {
+          title: (
+            <>
+              {`The deadline of ${node} passed at `}
+              <Time at={group.deadline} />.
+            </>
+          ),
+          next: 'Later results are not counted. Raise the Deadline, or the Prefetch of the workers.',
+        }
+      : {
+          title: `Too many tasks failed: ${node} needed ${counted(minDone, 'success', 'successes')}.`,
+          next: 'Fix the cause of the failures, then run the workflow again.',
+        };
+  return (
+    <Callout tone="warn" {...text}>
+      <WorkflowLink isButton workflowId={about.workflow?.id}>
+        Open workflow
+      </WorkflowLink>
+    </Callout>
+  );
+}

@@ -1,0 +1,106 @@
+import type { Context } from 'hono';
+
+import { ValidationError } from '../../../core/errors';
+import { currentTime } from '../../../core/time';
+import { cancelWholeSwarm } from '../../../swarms/cancel';
+import { listSwarms } from '../../../swarms/lookup';
+import { readOutline, type Selection } from '../../../swarms/outline';
+import { readSwarm, type Swarm } from '../../../swarms/swarm';
+import type { App, Dashboard, Env } from '../dashboard';
+import { type Fields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
+import { Empty } from '../ui/cards';
+import { listScreen } from './list';
+import { swarmLink, taskFields } from './parts';
+import { readProblems } from './problems';
+import { withScope } from './scope';
+import { cancelScreen, swarmScreen } from './swarm';
+
+const SWARMS_PER_PAGE = 25;
+
+const selectionOf = ({ show, fold = '', page, focus }: Fields): Selection => ({
+  filter: oneOf('show', show || 'all', ['all', 'unfinished', 'problems']),
+  folded: fold.split(' ').filter(Boolean),
+  page: page ? positiveInteger('page', page) : undefined,
+  focus,
+});
+
+export function swarmRoutes(app: App, dashboard: Dashboard): void {
+  const find = (id = '') => withScope(dashboard, (scope) => readSwarm(scope, id));
+
+  function notFound(context: Context<Env>): Promise<Response> {
+    context.status(404);
+    const content = (
+      <div class="card">
+        <Empty icon="swarm" title="No group has this ID">
+          It may have expired: by default, a group is kept for 24 hours after its join. See the{' '}
+          <a href="swarms">recent swarms</a>.
+        </Empty>
+      </div>
+    );
+    return dashboard.render(context, { title: 'Swarm not found', section: 'swarms', content });
+  }
+
+  const alreadyEnded = (context: Context<Env>, swarm: Swarm) =>
+    dashboard.redirect(context, swarmLink(swarm), {
+      text: 'The swarm has already ended.',
+      isWarning: true,
+    });
+
+  app.get('/swarms', async (context) => {
+    const given = context.req.query('from');
+    const from = given && given !== '0' ? positiveInteger('from', given) : 0;
+    const list = await withScope(dashboard, (scope) => listSwarms(scope, from, SWARMS_PER_PAGE));
+    return await dashboard.render(
+      context,
+      listScreen(list, from, dashboard.viewOf(context).mayReadInput),
+    );
+  });
+
+  app.get('/swarm', async (context) => {
+    const selection = selectionOf(context.req.query());
+    const { mayAct, mayReadInput: withInput } = dashboard.viewOf(context);
+    const screen = await withScope(dashboard, async (scope, queues) => {
+      const swarm = await readSwarm(scope, context.req.query('id') ?? '');
+      if (!swarm) return undefined;
+      const problems = await readProblems(scope.redis, swarm, queues);
+      const outline = await readOutline(swarm, selection);
+      return swarmScreen({
+        context: { swarm, now: currentTime(), withInput },
+        outline,
+        selection,
+        ...problems,
+        mayAct,
+      });
+    });
+    return await (screen ? dashboard.render(context, screen) : notFound(context));
+  });
+
+  app.get('/cancel-swarm', dashboard.onlyIfAllowed, async (context) => {
+    const swarm = await find(context.req.query('id'));
+    if (!swarm) return await notFound(context);
+    if (swarm.endedAt !== undefined) return alreadyEnded(context, swarm);
+    return await dashboard.render(
+      context,
+      cancelScreen(swarm, dashboard.viewOf(context).mayReadInput),
+    );
+  });
+
+  app.post('/cancel-swarm', dashboard.onlyIfAllowed, async (context) => {
+    const { id = '', nonce = '' } = await readForm(context);
+    const swarm = await find(id);
+    if (!swarm) return await notFound(context);
+    if (!swarm.tree.group({ group: id, nonce })) {
+      throw new ValidationError(
+        'Group ID',
+        'belongs to a newer swarm now, so nothing was canceled',
+        RELOAD,
+      );
+    }
+    if (swarm.endedAt !== undefined) return alreadyEnded(context, swarm);
+    const task = swarm.root ?? swarm.first.join;
+    const queue = task ? taskFields(task).queue : '';
+    await dashboard.audit({ act: 'cancel swarm', by: context.get('user').name, queue, group: id });
+    await dashboard.withRedis((redis) => cancelWholeSwarm(redis, swarm, { stop: true }));
+    return dashboard.redirect(context, swarmLink(swarm), { text: 'The swarm was canceled.' });
+  });
+}

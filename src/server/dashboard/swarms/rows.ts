@@ -1,0 +1,214 @@
+import type { UsageReport } from '../../../domain/usage';
+import { isJoin, type SwarmChild, type SwarmTask } from '../../../swarms/children';
+import type { SwarmGroup } from '../../../swarms/group';
+import { childName, rootOf, swarmName } from '../../../swarms/names';
+import type { OutlineRow } from '../../../swarms/outline';
+import { isFinished } from '../../../swarms/states';
+import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
+import { usageOfChild, usageOfGroup } from '../../../swarms/usage';
+import { attemptsOfRecord } from '../../../tasks/attempts';
+import type { Look } from '../ui/state';
+import { childLink, SWARM_LOOKS, TASK_LOOKS, taskFields, taskLink } from './parts';
+import { type Period, type Span, spansOf } from './spans';
+
+/** What a row of the waterfall shows. */
+export interface RowContent {
+  readonly name: string;
+  readonly href?: string | undefined;
+  readonly look: Look;
+  readonly spans: readonly Span[];
+  /** Follows the last span. */
+  readonly note?: string | undefined;
+  readonly retryAt?: number | undefined;
+  /** It starts when its group has closed. */
+  readonly isPlanned?: boolean;
+  /** It is an event, which has no duration. */
+  readonly isEvent?: boolean;
+  readonly usage?: UsageReport | undefined;
+}
+
+export interface RowContext {
+  readonly swarm: Swarm;
+  readonly now: number;
+  readonly withInput: boolean;
+}
+
+export function contentOf(row: OutlineRow, context: RowContext): RowContent {
+  return { root: ofRoot, group: ofGroup, child: ofChild, sequel: ofSequel }[row.kind](row, context);
+}
+
+const waitFor = ({ openedAt, closedAt }: SwarmGroup, now: number): Period => ({
+  from: openedAt,
+  to: closedAt ?? now,
+});
+
+/** A task with the groups that it fanned out. It waits for those of Run in Parallel, and ends before those of Fan Out. */
+function ofTask(
+  { record }: SwarmTask,
+  below: readonly SwarmGroup[],
+  now: number,
+  queuedAt?: number,
+) {
+  const { attempts } = attemptsOfRecord(record);
+  const retryAt = record.state === 'retrying' ? record.retryAt : undefined;
+  const waits = below.filter(({ join }) => !join).map((group) => waitFor(group, now));
+  const count = attempts.length > 1 ? `${attempts.length} attempts` : undefined;
+  return {
+    spans: spansOf(attempts, { now, queuedAt, retryAt, waits }),
+    retryAt,
+    note: record.state === 'dead_lettered' ? record.error : count,
+    usage: record.usage,
+  };
+}
+
+const waitingFor = (groups: readonly SwarmGroup[], now: number): Span[] =>
+  groups.map((group) => ({ kind: 'waiting', ...waitFor(group, now) }));
+
+function ofRoot({ below }: OutlineRow, { swarm, now, withInput }: RowContext): RowContent {
+  const { root, first, state, startedAt, usage } = swarm;
+  const name = first.about.workflow?.name ?? swarmName(first, withInput);
+  const look =
+    state === 'running' ? TASK_LOOKS.waiting : TASK_LOOKS[state === 'canceled' ? state : 'done'];
+  if (!root) {
+    const planning: Span[] =
+      startedAt < first.openedAt
+        ? [{ kind: 'succeeded', from: startedAt, to: first.openedAt }]
+        : [];
+    // How it ended is known only to n8n, or was known to a record that has expired.
+    const ended = {
+      ...TASK_LOOKS.unknown,
+      label: rootOf(first) ? 'Expired' : 'Fanned out',
+      icon: 'swarm',
+    } as const;
+    return {
+      name,
+      usage,
+      look: look.tone === 'done' ? ended : look,
+      spans: [...planning, ...waitingFor(below, now)],
+    };
+  }
+  const own = root.record.state ?? 'unknown';
+  const task = ofTask(root, below, now);
+  return {
+    ...task,
+    ...{ name, usage, href: taskLink(root) },
+    look: own === 'done' || (own === 'running' && state === 'running') ? look : TASK_LOOKS[own],
+    spans: [
+      ...waitingFor(
+        below.filter(({ join }) => join),
+        now,
+      ),
+      ...task.spans,
+    ],
+  };
+}
+
+const CLOSED_LOOKS = {
+  all: { ...SWARM_LOOKS.done, label: 'Finished' },
+  enough: SWARM_LOOKS.done,
+  hopeless: SWARM_LOOKS.failed,
+  deadline: { ...SWARM_LOOKS.timed_out, label: 'Timed out' },
+  canceled: SWARM_LOOKS.canceled,
+};
+
+function ofGroup({ group, index }: OutlineRow, { swarm, now }: RowContext): RowContent {
+  const { node } = group.about;
+  return {
+    name: `Group ${index + 1}${node ? `: ${node}` : ''}`,
+    look: group.closedBy ? CLOSED_LOOKS[group.closedBy] : TASK_LOOKS.waiting,
+    spans: waitingFor([group], now),
+    usage: usageOfGroup(swarm.tree, group),
+  };
+}
+
+const END_SPANS = {
+  done: 'succeeded',
+  dead_lettered: 'failed',
+  unpublished: 'failed',
+  canceled: 'canceled',
+} as const;
+
+function ofChild(
+  { group, index, below }: OutlineRow,
+  { swarm, now, withInput }: RowContext,
+): RowContent {
+  const child = swarm.tree.child(group, index) as SwarmChild;
+  const { tasks, current, completion, isLate } = child;
+  const state = group.states[index] ?? 'unknown';
+  const spans = waitingFor(
+    below.filter(({ join }) => join),
+    now,
+  );
+  let queuedAt: number | undefined = group.openedAt;
+  let shown: Partial<RowContent> = {};
+  for (const task of tasks) {
+    const joined = below.find(({ join }) => join?.key === task.key);
+    const own = ofTask(task, below, now, joined?.closedAt ?? queuedAt);
+    spans.push(...own.spans);
+    if (task === current) shown = own;
+    queuedAt = task.record.endedAt;
+  }
+  if (state === 'queued') spans.push({ kind: 'queued', from: queuedAt ?? now, to: now });
+  if (completion && !current?.record.state) {
+    const [from, to = 0, attempts = 1] = completion.span ?? [];
+    if (from) spans.push({ kind: END_SPANS[completion.end], from, to });
+    shown = { note: completion.message ?? (attempts > 1 ? `${attempts} attempts` : undefined) };
+  }
+  const isReplayed = completion && completion.end !== state;
+  const notes = [isReplayed && 'replayed', isLate && state !== 'canceled' && 'late', shown.note];
+  return {
+    name: childName(child, withInput),
+    href: childLink(child),
+    look: TASK_LOOKS[state],
+    spans,
+    retryAt: shown.retryAt,
+    note: notes.filter(Boolean).join(', '),
+    usage: usageOfChild(swarm.tree, child),
+  };
+}
+
+/** The rows for the hand-offs and joins that have continued a child. */
+export function successorsOf(
+  { kind, group, index, below }: OutlineRow,
+  { swarm, now }: RowContext,
+): RowContent[] {
+  const tasks = kind === 'child' ? (swarm.tree.child(group, index)?.tasks ?? []) : [];
+  return tasks.slice(1).flatMap((task) => {
+    const { state } = task.record;
+    const name = isJoin(task) ? 'Join' : `Handed off to ${taskFields(task).queue}`;
+    return state
+      ? { ...ofTask(task, below, now), name, href: taskLink(task), look: TASK_LOOKS[state] }
+      : [];
+  });
+}
+
+function ofSequel({ group }: OutlineRow, { swarm, now }: RowContext): RowContent {
+  const { closedAt, continuedAt, isAbandoned } = group;
+  const name = group.join ? 'Join' : 'Workflow continues';
+  if (closedAt === undefined) {
+    return {
+      name,
+      look: { ...TASK_LOOKS.queued, label: 'Not started' },
+      spans: [],
+      isPlanned: true,
+    };
+  }
+  const queued: Span[] = [{ kind: 'queued', from: closedAt, to: swarm.endedAt ?? now }];
+  const join = swarm.joins.get(group);
+  if (join) {
+    const state = stateOfJoin(group, join);
+    const look = TASK_LOOKS[state];
+    if (!join.record.state) return { name, look, spans: isFinished(state) ? [] : queued };
+    return {
+      ...ofTask(join, swarm.tree.topGroups, now, closedAt),
+      name,
+      look,
+      href: taskLink(join),
+    };
+  }
+  if (isAbandoned) return { name, look: TASK_LOOKS.canceled, spans: [] };
+  if (continuedAt === undefined)
+    return { name, look: { ...TASK_LOOKS.queued, label: 'Not resumed' }, spans: queued };
+  const spans: Span[] = [{ kind: 'succeeded', from: continuedAt, to: continuedAt }];
+  return { name, look: { ...TASK_LOOKS.done, label: 'Resumed' }, spans, isEvent: true };
+}

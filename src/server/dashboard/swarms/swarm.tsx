@@ -1,0 +1,191 @@
+import type { FC } from 'hono/jsx';
+
+import { formatCost, formatNames } from '../../../costs/format';
+import { shortId } from '../../../domain/taskTitle';
+import { swarmName } from '../../../swarms/names';
+import type { Outline, Selection } from '../../../swarms/outline';
+import {
+  isFinished,
+  isProblem,
+  SWARM_TASK_STATES,
+  type SwarmTaskState,
+} from '../../../swarms/states';
+import { PAGE_LIMITS, type Swarm } from '../../../swarms/swarm';
+import { REFRESH_MS, type Screen } from '../frame';
+import { Callout, Note, Stat, Stats } from '../ui/cards';
+import { Legend } from '../ui/charts';
+import { ActionButton, LinkButton } from '../ui/controls';
+import { compact, counted, duration, figure } from '../ui/format';
+import { link } from '../ui/links';
+import { ExecutionLink, WorkflowLink } from '../ui/n8nLinks';
+import { State } from '../ui/state';
+import { fromNow, Time } from '../ui/time';
+import { ofTotal, ProgressMeter, SWARM_LOOKS, swarmLink, TASK_LOOKS } from './parts';
+import { Problems, type ProblemSources } from './problems';
+import type { RowContext } from './rows';
+import { Waterfall } from './waterfall';
+
+interface SwarmScreenData extends ProblemSources {
+  readonly context: RowContext;
+  readonly outline: Outline;
+  readonly selection: Selection;
+  readonly mayAct: boolean;
+}
+
+export function swarmScreen(data: SwarmScreenData): Screen {
+  const { swarm, now, withInput } = data.context;
+  const { first, tree, progress, usage } = swarm;
+  const { workflow, execution, tenant } = first.about;
+  const isActive = swarm.endedAt === undefined;
+  return {
+    title: swarmName(first, withInput),
+    section: 'swarms',
+    badge: <State {...SWARM_LOOKS[swarm.state]} pill />,
+    summary: (
+      <>
+        Started at <Time at={swarm.startedAt} />
+        {workflow && (
+          <>
+            {' '}
+            by <WorkflowLink workflowId={workflow.id}>{workflow.name}</WorkflowLink>
+          </>
+        )}
+        {tenant && ` · tenant ${tenant}`} · group{' '}
+        <code title={first.group}>{shortId(first.group)}</code>
+      </>
+    ),
+    actions: (
+      <>
+        <ExecutionLink isButton workflowId={workflow?.id} id={execution} />
+        {isActive && data.mayAct && (
+          <LinkButton
+            href={link('cancel-swarm', { id: first.group })}
+            icon="canceled"
+            look="danger"
+          >
+            Cancel swarm…
+          </LinkButton>
+        )}
+      </>
+    ),
+    // A workflow may start another round after the swarm seems to have ended.
+    refreshMs: isActive ? REFRESH_MS.fast : REFRESH_MS.normal,
+    content: (
+      <>
+        <Totals swarm={swarm} now={now} />
+        <Problems {...data} />
+        <Waterfall {...data} />
+        {tree.isPartial && (
+          <Note>
+            This swarm is too large to read completely. Some of its groups may be missing from the
+            counts and the timeline.
+          </Note>
+        )}
+        {tree.hasExpiredGroups && (
+          <Note>
+            Some groups of this swarm have expired. Their tasks are missing from the counts and the
+            timeline.
+          </Note>
+        )}
+        {progress.unfinished > 0 && (
+          <Note>
+            {`The exact state of ${counted(progress.unfinished, 'unfinished task')} is unknown: this page checks at most ${figure(PAGE_LIMITS.children)}, and only those whose record Redis has.`}
+          </Note>
+        )}
+        {usage?.unmetered_nodes && (
+          <Note>{`The cost lacks these nodes, which are not metered: ${formatNames(usage.unmetered_nodes)}.`}</Note>
+        )}
+      </>
+    ),
+  };
+}
+
+const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
+  const { progress, startedAt, endedAt, usage, tree } = swarm;
+  const deadline = Math.min(
+    ...tree.topGroups.filter(({ closedBy }) => !closedBy).map((group) => group.deadline),
+  );
+  const entryOf = (state: SwarmTaskState) => {
+    const { tone, label } = TASK_LOOKS[state];
+    const word = label.toLowerCase();
+    const show = isProblem(state) ? 'problems' : isFinished(state) ? '' : 'unfinished';
+    const text = counted(progress[state], word, state === 'dead_lettered' ? undefined : word);
+    return { tone, label: <a href={swarmLink(swarm, { show })}>{text}</a> };
+  };
+  return (
+    <Stats>
+      <div class="stat double">
+        <span>Progress</span>
+        <b>
+          {figure(progress.finished)} <small>{ofTotal(swarm)} finished</small>
+        </b>
+        <ProgressMeter progress={progress} />
+        <Legend entries={SWARM_TASK_STATES.filter((state) => progress[state] > 0).map(entryOf)} />
+      </div>
+      <Stat
+        label={endedAt ? 'Duration' : 'Elapsed'}
+        value={duration((endedAt ?? now) - startedAt)}
+        detail={
+          endedAt ? (
+            <>
+              Ended at <Time at={endedAt} />
+            </>
+          ) : (
+            deadline < Infinity && (
+              <>
+                Deadline at <Time at={deadline} />, {fromNow(deadline)}
+              </>
+            )
+          )
+        }
+      />
+      <Stat
+        label={endedAt ? 'LLM cost' : 'LLM cost so far'}
+        value={usage ? formatCost(usage) : '–'}
+        detail={requestsOf(swarm)}
+      />
+    </Stats>
+  );
+};
+
+function requestsOf({ usage, lacksRequests }: Swarm): string {
+  if (!usage || usage.calls === 0)
+    return lacksRequests ? 'Spent outside the subtasks' : 'No metered requests';
+  const tokens = compact(usage.input_tokens + usage.output_tokens);
+  return `${lacksRequests ? 'At least ' : ''}${counted(usage.calls, 'request')} · ${tokens} tokens`;
+}
+
+export function cancelScreen(swarm: Swarm, withInput: boolean): Screen {
+  const { first, last, progress, tree } = swarm;
+  const name = swarmName(first, withInput);
+  const unfinished = `${tree.isPartial ? 'at least ' : ''}${counted(progress.total - progress.finished, 'unfinished task')}`;
+  const parent = last.join
+    ? 'The join is canceled too.'
+    : 'The workflow does not continue with the results.';
+  return {
+    title: 'Cancel swarm',
+    section: 'swarms',
+    crumbs: [{ title: name, href: swarmLink(swarm) }],
+    content: (
+      <section class="card" aria-label="Confirmation">
+        <Callout
+          tone="bad"
+          icon="canceled"
+          title={`Cancel "${name}" and its ${unfinished}?`}
+          detail="This cannot be undone."
+          next={`Queued tasks are dropped, and the metered LLM requests of running tasks are aborted. ${parent}`}
+        >
+          <LinkButton href={swarmLink(swarm)}>Keep running</LinkButton>
+          <ActionButton
+            action="cancel-swarm"
+            fields={{ id: first.group, nonce: first.nonce }}
+            icon="canceled"
+            look="danger"
+          >
+            Cancel swarm
+          </ActionButton>
+        </Callout>
+      </section>
+    ),
+  };
+}

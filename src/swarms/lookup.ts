@@ -1,0 +1,124 @@
+import type { RegisteredChild } from '../groups/children';
+import type { RedisClient } from '../redis/client';
+import type { Scope } from './children';
+import {
+  type GroupHead,
+  isInVhost,
+  parseStored,
+  type Position,
+  positionOfKey,
+  readGroupHead,
+} from './group';
+import { swarmName } from './names';
+import { readSwarm, SUMMARY_LIMITS, type Swarm } from './swarm';
+import { readLedger } from './tree';
+
+export async function hasGroup(redis: RedisClient, vhost: string, id: string): Promise<boolean> {
+  const head = await readGroupHead(redis, id);
+  return head !== undefined && isInVhost(head, vhost);
+}
+
+/** An open group of each running swarm, by the ID of the swarm. Newest first. */
+async function runningSwarms(redis: RedisClient, vhost: string): Promise<Map<string, string>> {
+  const ids = await redis.ask((client) => client.zrange(redis.keys.openSwarms(), 0, -1));
+  const heads = await Promise.all(ids.reverse().map((id) => readGroupHead(redis, id)));
+  return new Map(
+    heads.flatMap((head) =>
+      head?.lineage && !head.closedBy && isInVhost(head, vhost)
+        ? [[head.lineage.swarm, head.group]]
+        : [],
+    ),
+  );
+}
+
+/** One command for each open group of a root. */
+export const countRunningSwarms = async (redis: RedisClient, vhost: string): Promise<number> =>
+  (await runningSwarms(redis, vhost)).size;
+
+/** Groups that `oldestGroupOf` tries at each end of a ledger. */
+const TRIED_GROUPS = 5;
+
+/** Undefined when the groups of the swarm have expired. */
+async function oldestGroupOf(redis: RedisClient, swarm: string): Promise<GroupHead | undefined> {
+  const { groups } = await readLedger(redis, swarm);
+  for (const id of new Set([...groups.slice(0, TRIED_GROUPS), ...groups.slice(-TRIED_GROUPS)])) {
+    const head = await readGroupHead(redis, id);
+    if (head?.lineage?.swarm === swarm) return head;
+  }
+  return undefined;
+}
+
+export interface SwarmList {
+  readonly swarms: readonly Swarm[];
+  readonly running: number;
+  /** `from` of the next page. */
+  readonly next: number | undefined;
+}
+
+/** Running swarms first, then the others, each by their latest fan-out. */
+export async function listSwarms(scope: Scope, from: number, count: number): Promise<SwarmList> {
+  const { redis, vhost } = scope;
+  const [running, recent] = await Promise.all([
+    runningSwarms(redis, vhost),
+    redis.ask((client) => client.zrange(redis.keys.swarms(), 0, -1)),
+  ]);
+  const ids = [...new Set([...running.keys(), ...recent.reverse()])];
+  const groupOf = async (swarm: string) => {
+    if (running.has(swarm)) return running.get(swarm);
+    const head = await oldestGroupOf(redis, swarm);
+    return head && isInVhost(head, vhost) ? head.group : undefined;
+  };
+  const found: { readonly group: string; readonly at: number }[] = [];
+  for (let at = from; at < ids.length && found.length <= count; at += count + 1) {
+    const groups = await Promise.all(ids.slice(at, at + count + 1).map(groupOf));
+    found.push(
+      ...groups.flatMap((group, offset) => (group === undefined ? [] : { group, at: at + offset })),
+    );
+  }
+  const swarms = await Promise.all(
+    found.slice(0, count).map(({ group }) => readSwarm(scope, group, SUMMARY_LIMITS)),
+  );
+  return {
+    swarms: swarms.filter((swarm) => swarm !== undefined),
+    running: running.size,
+    next: found[count]?.at,
+  };
+}
+
+/** The name of the swarm of each group that still exists. @param withInput whether the reader may see input */
+export async function swarmNames(
+  redis: RedisClient,
+  groups: readonly string[],
+  withInput: boolean,
+): Promise<Map<string, string>> {
+  const names = new Map<string, string>();
+  const oldest = new Map<string | undefined, Promise<GroupHead | undefined>>();
+  const readName = async (id: string) => {
+    const head = await readGroupHead(redis, id);
+    if (!head) return;
+    const swarm = head.lineage?.swarm;
+    if (swarm && !oldest.has(swarm)) oldest.set(swarm, oldestGroupOf(redis, swarm));
+    names.set(id, swarmName((await oldest.get(swarm)) ?? head, withInput));
+  };
+  await Promise.all([...new Set(groups)].map(readName));
+  return names;
+}
+
+/** Finds a child, also a queued one, by its key or its generated task ID. A task ID from a plan does not name its group. */
+export async function findChild(
+  redis: RedisClient,
+  vhost: string,
+  id: string,
+): Promise<(Position & RegisteredChild) | undefined> {
+  const [, group = '', digits] = /^(.{1,255})\.(\d{1,6})$/s.exec(id) ?? [];
+  const named = positionOfKey(id) ?? { group, index: Number(digits) };
+  if (named.group === '' || !(await hasGroup(redis, vhost, named.group))) return undefined;
+  const [, children = ''] = redis.keys.group(named.group);
+  const child = parseStored<RegisteredChild>(
+    await redis.ask((client) => client.hget(children, String(named.index))),
+  );
+  const position = positionOfKey(child?.key);
+  return position && (child?.key === id || child?.task_id === id)
+    ? { ...position, ...child }
+    : undefined;
+}

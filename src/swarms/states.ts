@@ -1,0 +1,45 @@
+/**
+ * The state of a task in a swarm. `unpublished`: no queue accepted it. `unfinished`: its group has not counted its end, and
+ * its record was not read or no longer exists.
+ */
+export const SWARM_TASK_STATES = [
+  'done',
+  'dead_lettered',
+  'unpublished',
+  'canceled',
+  'running',
+  'retrying',
+  'waiting',
+  'unfinished',
+  'queued',
+] as const;
+
+export type SwarmTaskState = (typeof SWARM_TASK_STATES)[number];
+
+export const isFailure = (state: SwarmTaskState | undefined): boolean =>
+  state === 'dead_lettered' || state === 'unpublished';
+
+export const isFinished = (state: SwarmTaskState | undefined): boolean =>
+  state === 'done' || state === 'canceled' || isFailure(state);
+
+export const isProblem = (state: SwarmTaskState): boolean =>
+  state === 'retrying' || isFailure(state);
+
+export type Progress = Readonly<Record<SwarmTaskState | 'total' | 'finished', number>>;
+
+export function progressOf(
+  groups: readonly { readonly states: readonly SwarmTaskState[] }[],
+): Progress {
+  const counts = Object.fromEntries(SWARM_TASK_STATES.map((state) => [state, 0])) as Record<
+    SwarmTaskState,
+    number
+  >;
+  for (const { states } of groups) for (const state of states) counts[state] += 1;
+  const sumOf = (states: readonly SwarmTaskState[]) =>
+    states.reduce((sum, state) => sum + counts[state], 0);
+  return {
+    ...counts,
+    total: sumOf(SWARM_TASK_STATES),
+    finished: sumOf(SWARM_TASK_STATES.filter(isFinished)),
+  };
+}

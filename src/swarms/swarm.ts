@@ -1,0 +1,182 @@
+import { DOLLAR, type UsageReport } from '../domain/usage';
+import { MAX_LISTED_GROUPS } from '../groups/swarmIndex';
+import { readTask } from '../redis/taskRecord';
+import { findTasks, isJoin, readSwarmTask, type Scope, type SwarmTask } from './children';
+import { isInVhost, readGroupHead, type SwarmGroup } from './group';
+import { rootOf } from './names';
+import { isFinished, type Progress, progressOf, type SwarmTaskState } from './states';
+import { groupsIn, type Limits, readLedger, SwarmTree } from './tree';
+import { mostComplete, sumUsage, usageOfGroup } from './usage';
+
+/**
+ * `running`: a group of the root is open. `finishing`: none is, but the root, a join or a late child has not ended.
+ * `partial`: it has ended without the results of some tasks, which failed.
+ */
+export type SwarmState =
+  'running' | 'finishing' | 'done' | 'partial' | 'timed_out' | 'failed' | 'canceled';
+
+/** Times are ms since 1970. */
+export interface Swarm {
+  readonly tree: SwarmTree;
+  /** The first and the latest group of the root. The ID of the first one identifies the swarm in links. */
+  readonly first: SwarmGroup;
+  readonly last: SwarmGroup;
+  /** Undefined when the root is an execution without a task, or its record has expired. */
+  readonly root: SwarmTask | undefined;
+  /** The joins of the root's closed groups. */
+  readonly joins: ReadonlyMap<SwarmGroup, SwarmTask>;
+  readonly state: SwarmState;
+  /** Of the children at any depth. */
+  readonly progress: Progress;
+  readonly startedAt: number;
+  readonly endedAt: number | undefined;
+  readonly usage: UsageReport | undefined;
+  /** The cost is that of the whole swarm, but some of its requests and tokens are not counted. */
+  readonly lacksRequests: boolean;
+}
+
+/** With room for the groups above one that the ledger does not list. */
+export const PAGE_LIMITS: Limits = { groups: MAX_LISTED_GROUPS + 50, children: 2000 };
+export const SUMMARY_LIMITS: Limits = { groups: 200, children: 100 };
+
+/**
+ * Reads a swarm without its queued and its successful children.
+ *
+ * @param id of any of its groups
+ * @returns undefined when that group does not exist in this virtual host
+ */
+export async function readSwarm(
+  scope: Scope,
+  id: string,
+  limits = PAGE_LIMITS,
+): Promise<Swarm | undefined> {
+  const head = await readGroupHead(scope.redis, id);
+  if (!head || !isInVhost(head, scope.vhost)) return undefined;
+  const swarmId = head.lineage?.swarm;
+  const ledger = swarmId === undefined ? undefined : await readLedger(scope.redis, swarmId);
+  const listed = ledger?.groups ?? [];
+  const tree = new SwarmTree(scope, limits);
+  tree.isPartial = ledger?.hasMoreGroups ?? false;
+  await tree.add([id]);
+  // The newest groups decide the state of a long loop, so the limit must not cut them off.
+  const ends = [...listed.slice(0, 1), ...listed.toReversed().slice(0, 10)];
+  for (const ids of [ends, listed])
+    await tree.add(ids, ({ lineage }) => lineage?.swarm === swarmId);
+  const [top] = tree.topGroups;
+  if (!top) return undefined;
+  const root = await readRoot(scope, top);
+  await tree.addFannedOut(groupsIn(root?.record.childGroups));
+  const joins = await readJoins(scope, tree);
+  await tree.inspect(listed.length > 0 && top.lineage !== undefined);
+
+  const { groups, topGroups } = tree;
+  const ofRoot = topGroups.filter(({ outer }) => !outer);
+  const [first = top] = ofRoot;
+  const parts = {
+    tree,
+    first,
+    last: ofRoot.at(-1) ?? top,
+    root,
+    joins,
+    progress: progressOf(groups),
+  };
+  const state = stateOf(parts);
+  const records = [root, ...joins.values()].flatMap((task) => task?.record ?? []);
+  const times = [
+    ...groups.flatMap(({ closedAt, lateAt, continuedAt }) => [closedAt, lateAt, continuedAt]),
+    ...records.map(({ endedAt }) => endedAt),
+  ];
+  const sum = sumUsage([
+    ...records.map(({ usage }) => usage),
+    ...topGroups.map((group) => usageOfGroup(tree, group)),
+  ]);
+  return {
+    ...parts,
+    state,
+    startedAt: Math.min(
+      top.openedAt,
+      root?.record.firstSeenAt ?? first.about.startedAt ?? Infinity,
+    ),
+    endedAt:
+      state === 'running' || state === 'finishing'
+        ? undefined
+        : Math.max(...times.map((time) => time ?? 0)),
+    ...withLedgerCost(mostComplete(root?.swarmUsage, sum), ledger?.cost ?? 0),
+  };
+}
+
+/** Undefined also when the root's key belongs to a later task by now. */
+async function readRoot(
+  scope: Scope,
+  top: SwarmGroup,
+): Promise<(SwarmTask & { readonly swarmUsage?: UsageReport | undefined }) | undefined> {
+  const name = rootOf(top);
+  if (!name) {
+    const found = await findTasks(scope, top.parentKey === undefined ? [] : [top.parentKey]);
+    return found.find(
+      (task) => !isJoin(task) && groupsIn(task.record.childGroups).includes(top.group),
+    );
+  }
+  const [task, { swarm, swarmUsage }] = await Promise.all([
+    readSwarmTask(scope.redis, name),
+    readTask(scope.redis, name, 'swarm', 'swarmUsage'),
+  ]);
+  return swarm === top.lineage?.swarm ? { ...task, swarmUsage } : undefined;
+}
+
+/** Also adds the further rounds that these joins have fanned out. */
+async function readJoins({ redis }: Scope, tree: SwarmTree): Promise<Swarm['joins']> {
+  const joins = new Map<SwarmGroup, SwarmTask>();
+  for (;;) {
+    const reads = tree.topGroups.map(async (group) => {
+      if (!group.join || !group.closedBy || joins.has(group)) return [];
+      const task = await readSwarmTask(redis, group.join);
+      joins.set(group, task);
+      return groupsIn(task.record.childGroups);
+    });
+    const rounds = (await Promise.all(reads)).flat();
+    if (rounds.length === 0) return joins;
+    await tree.addFannedOut(rounds);
+  }
+}
+
+/** The state of the join of a closed group. */
+export function stateOfJoin(group: SwarmGroup, { record }: SwarmTask): SwarmTaskState {
+  if (record.state) return record.state;
+  if (group.isAbandoned) return 'canceled';
+  if (group.continuedAt !== undefined) return 'done';
+  return group.hasDeadJoin ? 'dead_lettered' : 'queued';
+}
+
+function stateOf({
+  tree,
+  last,
+  root,
+  joins,
+  progress,
+}: Pick<Swarm, 'tree' | 'last' | 'root' | 'joins' | 'progress'>): SwarmState {
+  if (tree.topGroups.some(({ closedBy }) => !closedBy)) return 'running';
+  const states = [root?.record.state ?? 'done', ...[...joins].map((join) => stateOfJoin(...join))];
+  const isCanceled =
+    last.isAbandoned || last.closedBy === 'canceled' || states.includes('canceled');
+  if (!states.every(isFinished) || progress.finished < progress.total) return 'finishing';
+  if (isCanceled) return 'canceled';
+  if (states.includes('dead_lettered') || last.closedBy === 'hopeless') return 'failed';
+  if (last.closedBy === 'deadline') return 'timed_out';
+  // A replay gives the parent no result.
+  const hadDeadLetter = tree.knownChildren.some(
+    ({ completion }) => completion?.end === 'dead_lettered',
+  );
+  if (!hadDeadLetter && progress.dead_lettered + progress.unpublished === 0) return 'done';
+  return progress.done === 0 ? 'failed' : 'partial';
+}
+
+/** Only the ledger has the cost of a root that is no task or has expired. It does not count requests. */
+function withLedgerCost(
+  usage: UsageReport | undefined,
+  cost: number,
+): Pick<Swarm, 'usage' | 'lacksRequests'> {
+  if (cost <= Math.round((usage?.cost_usd ?? 0) * DOLLAR)) return { usage, lacksRequests: false };
+  const none = { calls: 0, input_tokens: 0, cached_tokens: 0, output_tokens: 0 };
+  return { usage: { ...none, ...usage, cost_usd: cost / DOLLAR }, lacksRequests: true };
+}

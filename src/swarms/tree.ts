@@ -1,0 +1,178 @@
+import { readJoinKey } from '../domain/groups';
+import type { RedisClient } from '../redis/client';
+import { readChildren, type Scope, type SwarmChild } from './children';
+import { type GroupHead, type Position, readGroup, type SwarmGroup } from './group';
+import type { SwarmTaskState } from './states';
+
+/** Bounds the work for one swarm. */
+export interface Limits {
+  readonly groups: number;
+  /** Unfinished and dead-lettered children whose records are read. */
+  readonly children: number;
+}
+
+export interface Ledger {
+  /** Oldest first. */
+  readonly groups: readonly string[];
+  readonly hasMoreGroups: boolean;
+  /** In billionths of a dollar. */
+  readonly cost: number;
+}
+
+/** See `indexGroup.lua` and `updateSwarm.lua`. */
+export async function readLedger(redis: RedisClient, swarm: string): Promise<Ledger> {
+  const stored = await redis.ask((client) => client.hgetall(redis.keys.swarm(swarm)));
+  const groups = Object.keys(stored)
+    .filter((field) => field.startsWith('group:'))
+    .sort((one, other) => Number(stored[one]) - Number(stored[other]))
+    .map((field) => field.slice('group:'.length));
+  const cost = Number(stored.cost ?? 0) + Number(stored.root_cost ?? 0);
+  return { groups, hasMoreGroups: 'has_more_groups' in stored, cost };
+}
+
+/** Identifies a child within its swarm. */
+export const idOf = ({ nonce }: Pick<Position, 'nonce'>, index: number): string =>
+  `${nonce}.${index}`;
+
+export const groupsIn = (childGroups = ''): string[] => childGroups.split(',').filter(Boolean);
+
+/**
+ * The groups and children of a swarm that have been read. The ledger lists the groups. Those of versions up to 1.1, and
+ * those whose ledger has expired, are found through the links between groups and tasks.
+ */
+export class SwarmTree {
+  /** The limits were reached, so groups may be missing. */
+  isPartial = false;
+  /** A group that belonged to the swarm no longer exists. */
+  hasExpiredGroups = false;
+  private readonly byId = new Map<string, SwarmGroup>();
+  private readonly requested = new Set<string>();
+  private readonly byOuter = new Map<string, SwarmGroup[]>();
+  private readonly children = new Map<string, SwarmChild>();
+
+  constructor(
+    private readonly scope: Scope,
+    private readonly limits: Limits,
+  ) {}
+
+  /** Oldest first. */
+  get groups(): SwarmGroup[] {
+    return [...this.byId.values()].sort(byAge);
+  }
+
+  /** The groups of the root, and those whose outer group has expired. */
+  get topGroups(): SwarmGroup[] {
+    return this.groups.filter(({ outer }) => !outer || !this.group(outer));
+  }
+
+  get knownChildren(): SwarmChild[] {
+    return [...this.children.values()];
+  }
+
+  group({ group, nonce }: Omit<Position, 'index'>): SwarmGroup | undefined {
+    const found = this.byId.get(group);
+    return found?.nonce === nonce ? found : undefined;
+  }
+
+  subgroups(group: GroupHead, index: number): readonly SwarmGroup[] {
+    return this.byOuter.get(idOf(group, index)) ?? [];
+  }
+
+  child(group: GroupHead, index: number): SwarmChild | undefined {
+    return this.children.get(idOf(group, index));
+  }
+
+  /**
+   * Adds groups, and the groups above them.
+   *
+   * @param belongs rejects a later group that has reused an ID
+   */
+  async add(
+    ids: readonly string[],
+    belongs: (group: GroupHead) => boolean = () => true,
+  ): Promise<void> {
+    const wanted = [...new Set(ids)].filter((id) => !this.requested.has(id));
+    const allowed = wanted.slice(0, Math.max(0, this.limits.groups - this.requested.size));
+    this.isPartial ||= allowed.length < wanted.length;
+    for (const id of allowed) this.requested.add(id);
+    const read = await Promise.all(allowed.map((id) => readGroup(this.scope.redis, id)));
+    const groups = read.flatMap((group) => (group && belongs(group) ? group : []));
+    this.hasExpiredGroups ||= groups.length < read.length;
+    for (const group of groups) {
+      this.byId.set(group.group, group);
+      if (!group.outer) continue;
+      const outer = idOf(group.outer, group.outer.index);
+      this.byOuter.set(outer, [...(this.byOuter.get(outer) ?? []), group].sort(byAge));
+    }
+    const above = groups.flatMap(
+      ({ outer, parentKey = '' }) => outer ?? readJoinKey(parentKey) ?? [],
+    );
+    if (above.length === 0) return;
+    const nonces = new Set(above.map(({ nonce }) => nonce));
+    await this.add(
+      above.map(({ group }) => group),
+      ({ nonce }) => nonces.has(nonce),
+    );
+  }
+
+  /** Reads those of the children that are not known yet. */
+  async load(positions: readonly (readonly [SwarmGroup, number])[]): Promise<SwarmChild[]> {
+    const wanted = new Map<SwarmGroup, Set<number>>();
+    for (const [group, index] of positions) {
+      if (!this.child(group, index))
+        wanted.set(group, (wanted.get(group) ?? new Set<number>()).add(index));
+    }
+    const reads = [...wanted].map(([group, indexes]) =>
+      readChildren(this.scope, group, [...indexes]),
+    );
+    const children = (await Promise.all(reads)).flat();
+    for (const child of children) {
+      const { group, index } = child;
+      this.children.set(idOf(group, index), child);
+      if (group.states[index] === 'running' && this.subgroups(group, index).some(isAwaited)) {
+        group.states[index] = 'waiting';
+      }
+    }
+    return children;
+  }
+
+  /**
+   * Reads the children whose marks do not tell their state.
+   *
+   * @param isListed whether a ledger lists the groups. Otherwise any finished child may have subgroups
+   */
+  async inspect(isListed: boolean): Promise<void> {
+    const order: SwarmTaskState[] = ['unfinished', 'dead_lettered'];
+    if (!isListed) order.push('done');
+    for (let known = 0; known < this.byId.size;) {
+      known = this.byId.size;
+      const wanted = order
+        .flatMap((state) => this.positionsIn(state))
+        .filter((one) => !this.child(...one));
+      const allowed = wanted.slice(0, Math.max(0, this.limits.children - this.children.size));
+      this.isPartial ||= !isListed && allowed.length < wanted.length;
+      const tasks = (await this.load(allowed)).flatMap((child) => child.tasks);
+      await this.addFannedOut(tasks.flatMap(({ record }) => groupsIn(record.childGroups)));
+    }
+  }
+
+  /** A task names a group before registering it, so a missing group has not necessarily expired. */
+  async addFannedOut(ids: readonly string[]): Promise<void> {
+    const { hasExpiredGroups } = this;
+    await this.add(ids);
+    this.hasExpiredGroups = hasExpiredGroups;
+  }
+
+  positionsIn(state: SwarmTaskState): [SwarmGroup, number][] {
+    const positions: [SwarmGroup, number][] = [];
+    for (const group of this.groups) {
+      group.states.forEach((own, index) => own === state && positions.push([group, index]));
+    }
+    return positions;
+  }
+}
+
+/** An execution waits for the group at Run in Parallel, which it may do without being suspended. */
+export const isAwaited = ({ join, closedBy }: GroupHead): boolean => !join && !closedBy;
+
+const byAge = (one: GroupHead, other: GroupHead): number => one.openedAt - other.openedAt;

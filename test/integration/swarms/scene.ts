@@ -1,0 +1,105 @@
+import type { DeliveryItem } from '../../../src/domain/host';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { fanOut, type FanOutWork } from '../../../src/groups/fanOut';
+import { registeredQueues } from '../../../src/queues/queues';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
+import { withRedis, withRedisOf } from '../../../src/redis/client';
+import type { Scope } from '../../../src/swarms/children';
+import { payFor } from '../../support/costs';
+import { liveToken, SUCCEEDED } from '../../support/groupWorld';
+import type { Engine } from '../../support/release';
+import { until } from '../../support/until';
+import { TestHost, type World } from '../../support/world';
+
+export const RETRIED_LATER: RunEnd = {
+  kind: 'failed',
+  error: {
+    name: 'Error',
+    message: 'HTTP 503',
+    node: 'Fetch Page',
+    httpStatus: 503,
+    retryAfterMs: 600_000,
+  },
+};
+
+export const inScope = <T>(world: World, read: (scope: Scope) => Promise<T>): Promise<T> =>
+  withRedis(world.redis, async (redis) => {
+    const queueIds = (await registeredQueues(redis)).map(({ queueId }) => queueId);
+    return await read({ redis, vhost: world.broker.vhost, queueIds });
+  });
+
+interface Plan extends Partial<FanOutWork> {
+  /** As Run in Parallel, instead of Fan Out. */
+  readonly waits?: boolean;
+  readonly engine?: Engine;
+}
+
+/**
+ * A trigger on the queue `work` with the running task `root`. The test ends each execution by the ID of its task. Children
+ * whose ID begins with `idle` go to a queue without a trigger, and those with `lost` to one that does not exist.
+ */
+export async function startScene(
+  world: World,
+  { engine, storesInput = true }: { engine?: Engine; storesInput?: boolean } = {},
+) {
+  await world.plain.declare('idle');
+  const host = new TestHost(() => undefined);
+  const consumer = await world.consume({ prefetch: 20 }, host, {
+    storesInput,
+    ...(engine && { engine }),
+  });
+  await world.plain.publish('work', { task_id: 'root', intent: 'plan' });
+  const ended = new Set<object>();
+  const runOf = (id: string) =>
+    until(`the start of ${id}`, async () =>
+      host.runs.find((run) => !ended.has(run) && run.items[0]?.task_id.startsWith(id)),
+    );
+  const item = async (id: string) => (await runOf(id)).items[0] as DeliveryItem;
+  const pay = async (id: string, cost: number | undefined) =>
+    payFor(world.redis, { task: liveToken(await item(id)), tenant: '', cost });
+  return {
+    item,
+    pay,
+    async end(id: string, end = SUCCEEDED) {
+      const run = await runOf(id);
+      ended.add(run);
+      run.end(end);
+      await consumer.settled(ended.size);
+    },
+    /** Resolves when the children in `work` have started. */
+    async split(
+      parent: string | undefined,
+      ids: readonly string[],
+      { waits, engine: sender, ...more }: Plan = {},
+    ) {
+      const queueOf = (id = '') => /^(?:idle|lost)/.exec(id)?.[0] ?? 'work';
+      const work = {
+        count: ids.length,
+        request: (index: number) => ({
+          to: { kind: 'queue', queue: queueOf(ids[index]) } as const,
+          intent: 'research',
+          taskId: ids[index],
+          data: { topic: `Topic <${ids[index]}>` },
+        }),
+        withRedis: (sender?.withRedis.bind(undefined, world.redis) ??
+          withRedisOf(world.redis)) as FanOutWork['withRedis'],
+        parent: parent === undefined ? undefined : liveToken(await item(parent)),
+        place: ids[0] ?? '',
+        source: {
+          workflow: { name: 'Research' },
+          execution: '7',
+          vhost: world.broker.vhost,
+          titles: { input: 'Topic of the swarm' },
+        },
+        ...more,
+      };
+      const sent = await (sender?.withPublisher ?? withPublisher)(world.broker, (publisher) =>
+        sender
+          ? sender.fanOut({ ...work, publisher })
+          : fanOut({ ...work, publisher }, waits ? { installation: 'n8n', asked: [] } : undefined),
+      );
+      for (const id of ids) if (queueOf(id) === 'work') await runOf(id);
+      return sent.group_id;
+    },
+  };
+}

@@ -1,0 +1,352 @@
+import { addToSwarm, swarmOfExecution } from '../../../src/costs/swarms';
+import { DOLLAR } from '../../../src/domain/usage';
+import { indexGroup, MAX_LISTED_GROUPS, MAX_LISTED_SWARMS } from '../../../src/groups/swarmIndex';
+import { Keys } from '../../../src/redis/keys';
+import { contentOf, successorsOf } from '../../../src/server/dashboard/swarms/rows';
+import { cancelWholeSwarm } from '../../../src/swarms/cancel';
+import { countRunningSwarms, findChild, listSwarms, swarmNames } from '../../../src/swarms/lookup';
+import { readOutline, type Selection } from '../../../src/swarms/outline';
+import { readSwarm, type Swarm } from '../../../src/swarms/swarm';
+import { readLedger } from '../../../src/swarms/tree';
+import { getTask } from '../../../src/tasks/getTask';
+import { replayed } from '../../support/deadLetterWorld';
+import { childrenOf, FAILED, groupOf, handOffFrom, liveToken } from '../../support/groupWorld';
+import { runLargeSwarm } from '../../support/largeSwarm';
+import { startRedisCluster } from '../../support/redisCluster';
+import { loadRelease, RELEASES } from '../../support/release';
+import { newWorld, worldForEachTest } from '../../support/world';
+import { inScope, RETRIED_LATER, startScene } from './scene';
+
+const world = worldForEachTest();
+
+/** The swarm, and its rows as "name, state, cost" with a dot for each level. */
+const view = (id: string, selection: Partial<Selection> = {}, withInput = false) =>
+  inScope(world, async (scope) => {
+    const swarm = (await readSwarm(scope, id)) as Swarm;
+    const outline = await readOutline(swarm, { filter: 'all', folded: [], ...selection });
+    const context = { swarm, now: Date.now(), withInput };
+    const contents = outline.rows.map((row) => contentOf(row, context));
+    const rows = outline.rows.flatMap((row) => {
+      let level = '';
+      for (let above = row.parent; above; above = above.parent) level += '.';
+      return [contentOf(row, context), ...successorsOf(row, context)].map(
+        ({ name, look, usage }, at) =>
+          level +
+          (at > 0 ? '.' : '') +
+          [name, look.label, usage?.cost_usd].filter(Boolean).join(', '),
+      );
+    });
+    return { ...swarm, ...outline, rows, contents };
+  });
+
+const running = () => inScope(world, ({ redis, vhost }) => countRunningSwarms(redis, vhost));
+const listed = async () =>
+  (await inScope(world, (scope) => listSwarms(scope, 0, 10))).swarms.map(
+    ({ first }) => first.group,
+  );
+const cancel = (id: string) =>
+  inScope(world, async (scope) =>
+    cancelWholeSwarm(scope.redis, (await readSwarm(scope, id)) as Swarm, { stop: true }),
+  );
+const expireTasks = async () => world.keys.client.del(await world.keys.tasks());
+const expireGroup = (id: string) => world.keys.client.del(...new Keys(world.keys.prefix).group(id));
+
+test('any group of a nested swarm leads to its tree, whose cost is that of Task: Get', async () => {
+  const scene = await startScene(world);
+  await scene.pay('root', 1);
+  const top = await scene.split('root', ['a', 'b', 'c', 'idle', 'lost'], { waits: true });
+  const nested = await scene.split('a', ['x', 'y', 'z'], { waits: true });
+  await Promise.all([scene.pay('a', 2), scene.pay('x', 4), scene.pay('y', 8), scene.pay('b', 16)]);
+  await scene.end('x');
+  await scene.end('y', RETRIED_LATER);
+  await scene.end('b', FAILED);
+  await scene.end('c');
+  const swarm = await view(nested);
+  expect(swarm.rows).toEqual([
+    'Research, Waiting, 31',
+    '.a, Waiting, 14',
+    '..x, Done, 4',
+    '..y, Retrying, 8',
+    '..z, Running',
+    '.b, Dead letter, 16',
+    '.c, Done',
+    '.idle, Queued',
+    '.lost, Not sent',
+    'Workflow continues, Not started',
+  ]);
+  expect(swarm.progress).toMatchObject({
+    total: 8,
+    finished: 4,
+    running: 1,
+    retrying: 1,
+    waiting: 1,
+    queued: 1,
+  });
+  const root = liveToken(await scene.item('root'));
+  expect(swarm.usage).toEqual(
+    (await inScope(world, ({ redis }) => getTask(redis, root))).swarm_usage,
+  );
+  expect([await running(), await listed()]).toEqual([1, [top]]);
+  expect((await view(top, { filter: 'problems' })).contents.map(({ name }) => name)).toEqual([
+    'Research',
+    'a',
+    'y',
+    'b',
+    'lost',
+  ]);
+  expect((await view(top, { folded: [`${swarm.first.nonce}.0`] })).rows).toEqual(
+    swarm.rows.filter((row) => !row.startsWith('..')),
+  );
+  expect(await inScope(world, ({ redis }) => swarmNames(redis, [nested, 'none'], false))).toEqual(
+    new Map([[nested, 'root']]),
+  );
+
+  await cancel(nested);
+  expect(await view(top)).toMatchObject({
+    state: 'canceled',
+    progress: { finished: 8, canceled: 4 },
+  });
+  expect(await running()).toBe(0);
+});
+
+test('hand-offs and joins continue their child, and state, times and cost outlive the records', async () => {
+  const scene = await startScene(world);
+  await scene.pay('root', 1);
+  const top = await scene.split('root', ['a', 'b']);
+  await scene.end('root');
+  await handOffFrom(world, await scene.item('a'), 'work', '');
+  await scene.end('a');
+  await scene.pay('a', 2);
+  await scene.split('b', ['x']);
+  await scene.end('b');
+  expect((await view(top)).rows).toContain('.b, Waiting');
+  await scene.pay('x', 4);
+  await scene.end('x');
+  await scene.pay('join', 8);
+  expect((await view(top)).rows).toEqual([
+    'Research, Waiting, 15',
+    '.a, Running, 2',
+    '..Handed off to work, Running, 2',
+    '.b, Running, 12',
+    '..Join, Running, 8',
+    '..x, Done, 4',
+    'Join, Not started',
+  ]);
+  await scene.end('join');
+  await scene.end('a');
+  await scene.pay('join', 16);
+  expect((await view(top)).state).toBe('finishing');
+  await scene.end('join', FAILED);
+  await expireTasks();
+  const swarm = await view(top);
+  expect(swarm.rows).toEqual([
+    'Research, Expired, 31',
+    '.a, Done, 2',
+    '.b, Done, 12',
+    '..x, Done, 4',
+    'Join, Dead letter',
+  ]);
+  expect(swarm).toMatchObject({ state: 'failed', lacksRequests: true });
+  expect(swarm.contents[1]).toMatchObject({ href: undefined, spans: [{ kind: 'succeeded' }] });
+});
+
+test('the rounds of a workflow without a task are one swarm, also after the first has expired', async () => {
+  const scene = await startScene(world);
+  const plan = { waits: true, rootExecution: 'execution' };
+  await inScope(world, ({ redis }) => addToSwarm(redis, swarmOfExecution('execution'), DOLLAR));
+  const first = await scene.split(undefined, ['a'], plan);
+  await scene.pay('a', 2);
+  await scene.end('a');
+  const second = await scene.split(undefined, ['b'], plan);
+  await scene.pay('b', undefined);
+  expect(await view(second)).toMatchObject({
+    rows: [
+      'Research, Waiting, 3',
+      '.Group 1, Finished, 2',
+      '..a, Done, 2',
+      '.Group 2, Waiting',
+      '..b, Running',
+      'Workflow continues, Not started',
+    ],
+    usage: { unpriced_calls: 1 },
+  });
+  expect(await listed()).toEqual([first]);
+  expect(
+    await inScope(world, (scope) => readSwarm({ ...scope, vhost: 'staging' }, first)),
+  ).toBeUndefined();
+  await expireGroup(first);
+  expect(await view(second)).toMatchObject({
+    usage: { cost_usd: 3 },
+    tree: { hasExpiredGroups: true },
+  });
+  await expireGroup(second);
+  expect(await listed()).toEqual([]);
+});
+
+test.each([
+  [{ joinWhen: 'first_success' }, 'done', 'Canceled'],
+  [{ joinWhen: 'at_least', atLeast: 1 }, 'finishing', 'Queued'],
+] as const)(
+  'with %j a late child keeps its end, and the swarm is %s',
+  async (settings, state, idle) => {
+    const scene = await startScene(world);
+    const top = await scene.split('root', ['a', 'b', 'idle'], { settings });
+    for (const id of ['root', 'a', 'join', 'b']) await scene.end(id);
+    const swarm = await view(top);
+    expect([swarm.state, swarm.contents[2]?.note, ...swarm.rows.slice(2, 4)]).toEqual([
+      state,
+      'late',
+      '.b, Done',
+      `.idle, ${idle}`,
+    ]);
+  },
+);
+
+test('a swarm that missed its deadline says so, and leaves the list of open swarms', async () => {
+  const scene = await startScene(world);
+  const top = await scene.split('root', ['a'], { settings: { deadlineMs: 3000 } });
+  for (const id of ['root', 'join', 'a']) await scene.end(id);
+  expect((await view(top)).state).toBe('timed_out');
+  expect(await world.keys.client.zcard(new Keys(world.keys.prefix).openSwarms())).toBe(0);
+});
+
+test('a replayed child shows its new state, but its swarm still lacks the result', async () => {
+  const scene = await startScene(world);
+  const top = await scene.split('root', ['a', 'b']);
+  await scene.end('a', FAILED);
+  for (const id of ['root', 'b', 'join']) await scene.end(id);
+  await replayed(world, {});
+  await scene.end('a');
+  const swarm = await view(top);
+  expect([swarm.state, swarm.rows[1], swarm.contents[1]?.note]).toEqual([
+    'partial',
+    '.a, Done',
+    'replayed, 2 attempts',
+  ]);
+});
+
+test('a cancel reaches groups below an expired task, and spares a later task with the key of the root', async () => {
+  const scene = await startScene(world);
+  const top = await scene.split('root', ['a']);
+  const nested = await scene.split('a', ['idle']);
+  for (const id of ['root', 'a']) await scene.end(id);
+  await expireTasks();
+  await world.plain.publish('work', { task_id: 'root', intent: 'other' });
+  const later = liveToken(await scene.item('root'));
+  await cancel(top);
+  expect((await groupOf(world, nested)).closed_by).toBe('canceled');
+  expect((await inScope(world, ({ redis }) => getTask(redis, later))).state).toBe('running');
+  expect((await view(top)).state).toBe('canceled');
+});
+
+test.each([
+  [true, { titles: {} }, '.Topic <a>, Running'],
+  [false, { titles: {} }, '.a, Running'],
+  [true, {}, '.a, Running'],
+])(
+  'with stored input %s at the trigger and %j from the node, a child is "%s"',
+  async (storesInput, source, row) => {
+    const scene = await startScene(world, { storesInput });
+    expect((await view(await scene.split('root', ['a'], { source }), {}, true)).rows[1]).toBe(row);
+  },
+);
+
+test('a queued child is found by its key or its generated task ID', async () => {
+  const scene = await startScene(world);
+  const request = () => ({ to: { kind: 'queue', queue: 'idle' }, intent: 'x' }) as const;
+  const top = await scene.split('root', ['idle'], { request });
+  const [{ key = '' } = {}] = await childrenOf(world, top);
+  const find = (id: string) =>
+    inScope(world, async ({ redis, vhost }) => (await findChild(redis, vhost, id))?.queue);
+  expect(
+    await Promise.all([key, `${top}.0`, `${top}.1`, `child-${top}-00000000-0`].map(find)),
+  ).toEqual(['idle', 'idle', undefined, undefined]);
+});
+
+test('a swarm of 1,000 children has true totals, and only its page and its failures are read', async () => {
+  const top = await runLargeSwarm(world);
+  const swarm = await view(top, { page: 6 }, true);
+  expect(swarm).toMatchObject({
+    pages: 10,
+    state: 'partial',
+    progress: { done: 980, dead_lettered: 20 },
+    usage: { cost_usd: 10 },
+  });
+  expect(swarm.rows.slice(0, 2)).toEqual(['Archive, Done, 10', '.Document 501, Done, 0.01']);
+  expect(swarm.tree.knownChildren).toHaveLength(118);
+  expect((await view(top, { filter: 'problems' }, true)).rows.at(-1)).toBe(
+    '.Document 1000, Dead letter, 0.01',
+  );
+  expect((await view(top, { focus: `${swarm.first.nonce}.100` })).page).toBe(2);
+}, 120_000);
+
+test('the indexes are bounded, and a swarm with unlisted groups says that it is incomplete', async () => {
+  const scene = await startScene(world);
+  const top = await scene.split('root', ['a']);
+  const { swarm = '' } = (await view(top)).first.lineage ?? {};
+  await inScope(world, async ({ redis }) => {
+    const ids = Array.from({ length: MAX_LISTED_GROUPS + 100 }, (_, at) => `g${at}`);
+    await Promise.all(
+      ids.flatMap((id) =>
+        [swarm, id].map((of) => indexGroup(redis, id, { swarm: of, ancestors: [] }, 60_000)),
+      ),
+    );
+    expect((await readLedger(redis, swarm)).groups.length).toBeLessThan(MAX_LISTED_GROUPS + 3);
+    for (const key of [redis.keys.swarms(), redis.keys.openSwarms()]) {
+      expect(await world.keys.client.zcard(key)).toBe(MAX_LISTED_SWARMS);
+      expect(await world.keys.client.pttl(key)).toBeGreaterThan(0);
+    }
+  });
+  expect((await view(top)).tree.isPartial).toBe(true);
+});
+
+describe.each(RELEASES)('with a trigger of %s', (version) => {
+  test.each(['that version', 'this version'])('the groups of %s open as a tree', async (sender) => {
+    const { engine, closeIdle } = await loadRelease(version);
+    const before = Date.now();
+    const scene = await startScene(world, { engine });
+    const plan = sender === 'that version' ? { engine } : {};
+    const top = await scene.split('root', ['a', 'b', 'idle'], plan);
+    const nested = await scene.split('a', ['x', 'y'], plan);
+    await closeIdle();
+    await scene.pay('x', 1);
+    await scene.pay('b', 2);
+    for (const id of ['root', 'a', 'x']) await scene.end(id);
+    await scene.end('b', FAILED);
+    for (const id of [top, nested]) {
+      const { rows, usage, first, root } = await view(id);
+      expect(rows.slice(1, -1)).toEqual([
+        '.a, Waiting, 1',
+        '..x, Done, 1',
+        '..y, Running',
+        '.b, Dead letter, 2',
+        '.idle, Queued',
+      ]);
+      expect([usage?.cost_usd, root?.key]).toEqual([3, 'root']);
+      expect([before <= first.openedAt, first.openedAt <= Date.now()]).toEqual([true, true]);
+    }
+    await cancel(top);
+    expect((await view(top)).state).toBe('canceled');
+  });
+});
+
+test('a nested swarm is listed, read and canceled on Redis Cluster', async () => {
+  const cluster = await startRedisCluster();
+  const own = await newWorld({ kind: 'cluster', nodes: cluster.nodes });
+  try {
+    const scene = await startScene(own);
+    const top = await scene.split('root', ['a', 'idle 1', 'idle 2']);
+    await scene.split('a', ['x'], { waits: true });
+    await inScope(own, async (scope) => {
+      const [swarm] = (await listSwarms(scope, 0, 10)).swarms;
+      expect(swarm?.progress).toMatchObject({ waiting: 1, running: 1, queued: 2 });
+      await cancelWholeSwarm(scope.redis, swarm as Swarm, { stop: true });
+      const canceled = (await readSwarm(scope, top)) as Swarm;
+      expect((await readOutline(canceled, { filter: 'all', folded: [] })).rows).toHaveLength(6);
+      expect(canceled.state).toBe('canceled');
+    });
+  } finally {
+    await own.end();
+    await cluster.stop();
+  }
+}, 120_000);
