@@ -50,7 +50,7 @@ export async function retryWhileUnavailable<T>(
   options: RetryWhileUnavailableOptions = {},
 ): Promise<T> {
   const { signal, refused = 'throw', limitMs = Infinity, onUnavailable } = options;
-  const until = performance.now() + limitMs;
+  const until = limitMs === Infinity ? limitMs : performance.now() + limitMs;
   for (let delay = FIRST_BACKOFF_MS; ; delay = Math.min(delay * 2, MAX_BACKOFF_MS)) {
     if (signal?.aborted) throw new ClosedError('closed');
     try {
