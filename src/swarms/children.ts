@@ -116,9 +116,10 @@ function stateOf(
   // Only a dead letter can run again.
   if (completion && (completion.end !== 'dead_lettered' || !state)) return completion.end;
   if (!current) return group.states[index] === 'unpublished' ? 'unpublished' : group.unstarted;
-  if (state !== 'done' || delegatedTo === undefined) return state ?? 'unfinished';
+  if (state && (state !== 'done' || delegatedTo === undefined)) return state;
+  // Its record has expired, or its successor has not started.
   if (completion) return completion.end;
-  if (delegatedTo !== HANDED_OFF)
-    return group.unstarted === 'canceled' && group.isAbandoned ? 'canceled' : 'waiting';
+  if (group.isAbandoned || group.closedBy === 'canceled') return 'canceled';
+  if (delegatedTo !== HANDED_OFF) return state ? 'waiting' : 'unfinished';
   return isRecorded ? group.unstarted : 'unfinished';
 }

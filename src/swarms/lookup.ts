@@ -63,9 +63,11 @@ export async function listSwarms(scope: Scope, from: number, count: number): Pro
     redis.ask((client) => client.zrange(redis.keys.swarms(), 0, -1)),
   ]);
   const ids = [...new Set([...running.keys(), ...recent.reverse()])];
+  const expired = new Set<string>();
   const groupOf = async (swarm: string) => {
     if (running.has(swarm)) return running.get(swarm);
     const head = await oldestGroupOf(redis, swarm);
+    if (!head) expired.add(swarm);
     return head && isInVhost(head, vhost) ? head.group : undefined;
   };
   const found: { readonly group: string; readonly at: number }[] = [];
@@ -75,13 +77,16 @@ export async function listSwarms(scope: Scope, from: number, count: number): Pro
       ...groups.flatMap((group, offset) => (group === undefined ? [] : { group, at: at + offset })),
     );
   }
+  // Otherwise every update of the list would check them again.
+  if (expired.size > 0) await redis.ask((client) => client.zrem(redis.keys.swarms(), ...expired));
+  const following = found[count];
   const swarms = await Promise.all(
     found.slice(0, count).map(({ group }) => readSwarm(scope, group, SUMMARY_LIMITS)),
   );
   return {
     swarms: swarms.filter((swarm) => swarm !== undefined),
     running: running.size,
-    next: found[count]?.at,
+    next: following && ids.slice(0, following.at).filter((id) => !expired.has(id)).length,
   };
 }
 

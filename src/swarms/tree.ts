@@ -129,7 +129,11 @@ export class SwarmTree {
     for (const child of children) {
       const { group, index } = child;
       this.children.set(idOf(group, index), child);
-      if (group.states[index] === 'running' && this.subgroups(group, index).some(isAwaited)) {
+      const state = group.states[index];
+      // An execution can wait at Run in Parallel without being suspended, and a group can outlive the record of its parent.
+      const isAwaited = ({ join, closedBy }: GroupHead) =>
+        !closedBy && (state === 'unfinished' || (state === 'running' && !join));
+      if (this.subgroups(group, index).some(isAwaited)) {
         group.states[index] = 'waiting';
       }
     }
@@ -171,8 +175,5 @@ export class SwarmTree {
     return positions;
   }
 }
-
-/** An execution waits for the group at Run in Parallel, which it may do without being suspended. */
-export const isAwaited = ({ join, closedBy }: GroupHead): boolean => !join && !closedBy;
 
 const byAge = (one: GroupHead, other: GroupHead): number => one.openedAt - other.openedAt;

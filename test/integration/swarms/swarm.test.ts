@@ -233,6 +233,7 @@ test('a cancel reaches groups below an expired task, and spares a later task wit
   await expireTasks();
   await world.plain.publish('work', { task_id: 'root', intent: 'other' });
   const later = liveToken(await scene.item('root'));
+  expect((await view(top)).rows[1]).toBe('.a, Waiting');
   await cancel(top);
   expect((await groupOf(world, nested)).closed_by).toBe('canceled');
   expect((await inScope(world, ({ redis }) => getTask(redis, later))).state).toBe('running');
@@ -250,6 +251,22 @@ test.each([
     expect((await view(await scene.split('root', ['a'], { source }), {}, true)).rows[1]).toBe(row);
   },
 );
+
+test('the list has running swarms first, and its pages skip expired swarms without losing others', async () => {
+  const scene = await startScene(world);
+  const ids: string[] = [];
+  for (const task of ['a', 'b', 'c', 'd']) {
+    ids.push(await scene.split(undefined, [task], { waits: true }));
+    if (task !== 'a') await scene.end(task);
+  }
+  await expireGroup(ids[3] ?? '');
+  const first = await inScope(world, (scope) => listSwarms(scope, 0, 2));
+  const second = await inScope(world, (scope) => listSwarms(scope, first.next ?? 0, 2));
+  expect(
+    [...first.swarms, ...second.swarms].map((swarm) => ids.indexOf(swarm.first.group)),
+  ).toEqual([0, 2, 1]);
+  expect(second.next).toBeUndefined();
+});
 
 test('a queued child is found by its key or its generated task ID', async () => {
   const scene = await startScene(world);
