@@ -1,11 +1,11 @@
 import { ValidationError } from '../core/errors';
 import type { RedisClient } from '../redis/client';
-import { pairsOf } from '../redis/script';
 import { type CostPeriod, type DateRange, rangeOf, rangeOfMonth } from './dateRange';
 import { formatNames, priceListWarning } from './format';
 import { DAYS_KEPT, type History, MONTHS_KEPT, readHistory, updateHistory } from './history';
 import { addDays, addMonths, dayIn, daysBetween, monthOf, UTC } from './periods';
-import { type Breakdown, breakdownOf, type TenantFigures } from './report';
+import { type Breakdown, breakdownOf } from './report';
+import { sumTenants } from './tenantSums';
 import { readTimeZones } from './today';
 
 /** What LLM requests cost in a range of dates. `to` is today at the latest. */
@@ -21,6 +21,8 @@ export interface RangeOptions {
   readonly timeZone?: string | undefined;
   /** Whether tenants are read, which takes the most time. By default they are. */
   readonly withTenants?: boolean | undefined;
+  /** Reads at least this many of the most expensive tenants. `tenants` and `tenantCount` may then omit the others. */
+  readonly topTenants?: number | undefined;
   /** Returns what is left of a range with lost days, instead of throwing. */
   readonly allowsLost?: boolean | undefined;
 }
@@ -40,8 +42,9 @@ const FIELDS = {
 export async function readCostRange(
   redis: RedisClient,
   period: CostPeriod,
-  { timeZone, withTenants = true, allowsLost = false }: RangeOptions = {},
+  options: RangeOptions = {},
 ): Promise<RangeReport> {
+  const { timeZone, allowsLost = false } = options;
   const range = rangeOf(period, timeZone);
   const { from, to } = range;
   const today = dayIn(timeZone ?? UTC);
@@ -79,7 +82,7 @@ export async function readCostRange(
     if (outside.some((day) => day < from)) throw notKept(fromField, from);
     if (outside.length > 0) throw notKept(toField, to);
 
-    const breakdown = await sumPeriods(redis, [...months, ...days], withTenants);
+    const breakdown = await sumPeriods(redis, [...months, ...days], options);
     // A roll-up in another process may have moved figures that were then read twice, or not at all.
     if ((await readHistory(redis)).revision !== history.revision) continue;
     const isWholeMonths = from.endsWith('-01') && to === rangeOfMonth(monthOf(to)).to;
@@ -116,7 +119,7 @@ function expired(field: string, lostUntil: string, { lost }: History): Validatio
 async function sumPeriods(
   redis: RedisClient,
   periods: readonly string[],
-  withTenants: boolean,
+  { withTenants = true, topTenants }: RangeOptions,
 ): Promise<Breakdown> {
   const all = periods.map((period) => redis.keys.costs(period));
   const hashes = await redis.ask((client) =>
@@ -126,19 +129,7 @@ async function sumPeriods(
   for (const [field, value] of hashes.flatMap((hash) => Object.entries(hash))) {
     usage[field] = combine(field, usage[field], value);
   }
-  const tenants = {
-    costs: new Map<string, number>(),
-    unpriced: new Map<string, number>(),
-    estimated: new Map<string, number>(),
-  } satisfies TenantFigures;
-  for (const keys of withTenants ? all : []) {
-    await Promise.all([
-      addScores(redis, keys.tenants, tenants.costs),
-      addScores(redis, keys.unpricedTenants, tenants.unpriced),
-      addScores(redis, keys.estimatedTenants, tenants.estimated),
-    ]);
-  }
-  return breakdownOf(usage, tenants);
+  return breakdownOf(usage, await sumTenants(redis, withTenants ? periods : [], topTenants));
 }
 
 function combine(field: string, known: string | undefined, value: string): string {
@@ -148,26 +139,4 @@ function combine(field: string, known: string | undefined, value: string): strin
   if (field.endsWith('\nunmetered'))
     return JSON.stringify({ ...JSON.parse(known), ...JSON.parse(value) });
   return String(Number(known) + Number(value));
-}
-
-/** Members that Redis returns at once. */
-const SCAN_COUNT = 1000;
-
-/** Reads in batches, because a set can have tens of thousands of tenants. */
-async function addScores(
-  redis: RedisClient,
-  key: string,
-  sums: Map<string, number>,
-): Promise<void> {
-  // ZSCAN may return a member more than once.
-  const scores = new Map<string, string>();
-  let cursor = '0';
-  do {
-    const [next, found] = await redis.ask((client) =>
-      client.zscan(key, cursor, 'COUNT', SCAN_COUNT),
-    );
-    for (const [member, score] of pairsOf(found)) scores.set(member, score);
-    cursor = next;
-  } while (cursor !== '0');
-  for (const [member, score] of scores) sums.set(member, (sums.get(member) ?? 0) + Number(score));
 }

@@ -101,7 +101,7 @@ export async function readCosts(
     redis.ask((client) => client.hgetall(keys.usage)),
     redis.ask((client) => client.zcard(keys.tenants)),
     highest(keys.tenants),
-    highest(keys.tasks),
+    readCostlyTasks(redis, day, most),
     readBudgets(redis, 0, day, most),
   ]);
   const ofTenants = async (key: string) => {
@@ -121,14 +121,35 @@ export async function readCosts(
     day,
     ...breakdown,
     tenantCount,
-    tasks: [...tasks].map(([name, cost]) => {
-      const [queueId, key] = splitAt(name);
-      // Only the total says whether requests had no price.
-      const isUnknown = cost === 0 && breakdown.total?.unpriced_calls;
-      return { ...parseQueueId(queueId), key, cost_usd: isUnknown ? null : cost / DOLLAR };
-    }),
+    tasks: tasks.map(({ queueId: _queueId, ...task }) => task),
     budgets,
   };
+}
+
+/** The most expensive tasks that made a request on this day, with their total cost. */
+export async function readCostlyTasks(
+  redis: RedisClient,
+  day: string,
+  most: number,
+): Promise<(CostReport['tasks'][number] & { readonly queueId: string })[]> {
+  const { tasks, usage } = redis.keys.costs(day);
+  const [found, unpriced] = await redis.ask((client) =>
+    Promise.all([
+      client.zrevrange(tasks, 0, Number.isFinite(most) ? most - 1 : -1, 'WITHSCORES'),
+      client.hget(usage, 'all\n\nunpriced'),
+    ]),
+  );
+  return pairsOf(found).map(([name, score]) => {
+    const [queueId, key] = splitAt(name);
+    // Only the total says whether requests had no price.
+    const isUnknown = Number(score) === 0 && Number(unpriced) > 0;
+    return {
+      ...parseQueueId(queueId),
+      queueId,
+      key,
+      cost_usd: isUnknown ? null : Number(score) / DOLLAR,
+    };
+  });
 }
 
 /** @param found the usage hash of a period, or the sum of several */

@@ -1,0 +1,99 @@
+import type { RedisClient } from '../redis/client';
+import { pairsOf } from '../redis/script';
+import type { TenantFigures } from './report';
+
+/** Members that Redis returns at once. */
+const SCAN_COUNT = 1000;
+/** How many of each period's most expensive tenants are read to find the leaders of all periods. */
+const DEPTH = 100;
+
+/**
+ * Adds up the tenants of several days or months.
+ *
+ * @param most the result contains at least this many of the most expensive tenants, and may omit the others
+ */
+export async function sumTenants(
+  redis: RedisClient,
+  periods: readonly string[],
+  most = Infinity,
+): Promise<TenantFigures> {
+  const all = periods.map((period) => redis.keys.costs(period));
+  const names =
+    most < DEPTH
+      ? await findLeaders(
+          redis,
+          all.map(({ tenants }) => tenants),
+          most,
+        )
+      : undefined;
+  const sumOf = async (set: 'tenants' | 'unpricedTenants' | 'estimatedTenants') => {
+    const sums = new Map<string, number>();
+    for (const { [set]: key } of all) {
+      const scores = names ? await readScores(redis, key, names) : await scanScores(redis, key);
+      for (const [name, score] of scores) sums.set(name, (sums.get(name) ?? 0) + Number(score));
+    }
+    return sums;
+  };
+  const [costs, unpriced, estimated] = await Promise.all([
+    sumOf('tenants'),
+    sumOf('unpricedTenants'),
+    sumOf('estimatedTenants'),
+  ]);
+  return { costs, unpriced, estimated };
+}
+
+/**
+ * The members that can be among the `most` highest sums, judged by the top of each set: a member that is not in the top
+ * has at most its lowest score. Undefined when the scores are too even to rule out the members that were not read.
+ */
+async function findLeaders(
+  redis: RedisClient,
+  keys: readonly string[],
+  most: number,
+): Promise<string[] | undefined> {
+  const replies = await redis.ask((client) =>
+    Promise.all(keys.map((key) => client.zrevrange(key, 0, DEPTH - 1, 'WITHSCORES'))),
+  );
+  const tops = replies.map((reply) => ({
+    scores: new Map(pairsOf(reply)),
+    floor: Number(reply[2 * DEPTH - 1] ?? 0),
+  }));
+  const total = (of: (top: (typeof tops)[number]) => string | number) =>
+    tops.reduce((sum, top) => sum + Number(of(top)), 0);
+  const bounds = [...new Set(tops.flatMap(({ scores }) => [...scores.keys()]))].map((name) => ({
+    name,
+    lower: total(({ scores }) => scores.get(name) ?? 0),
+    upper: total(({ scores, floor }) => scores.get(name) ?? floor),
+  }));
+  const threshold = bounds.sort((one, other) => other.lower - one.lower)[most - 1]?.lower ?? 0;
+  if (total(({ floor }) => floor) > threshold) return undefined;
+  return bounds
+    .filter(({ upper }, rank) => rank < most || upper > threshold)
+    .map(({ name }) => name);
+}
+
+async function readScores(
+  redis: RedisClient,
+  key: string,
+  names: readonly string[],
+): Promise<Map<string, string>> {
+  const scores = await redis.ask((client) =>
+    Promise.all(names.map((name) => client.zscore(key, name))),
+  );
+  return new Map(names.map((name, at) => [name, scores[at] ?? '0']));
+}
+
+/** Reads in batches, because a set can have tens of thousands of tenants. */
+async function scanScores(redis: RedisClient, key: string): Promise<Map<string, string>> {
+  // ZSCAN may return a member more than once.
+  const scores = new Map<string, string>();
+  let cursor = '0';
+  do {
+    const [next, found] = await redis.ask((client) =>
+      client.zscan(key, cursor, 'COUNT', SCAN_COUNT),
+    );
+    for (const [member, score] of pairsOf(found)) scores.set(member, score);
+    cursor = next;
+  } while (cursor !== '0');
+  return scores;
+}
