@@ -34,7 +34,7 @@ const deadLetterFilterSchema = z.object({
   tenant: z.string().min(1).optional(),
   /** Key of the task, or the chat ID of a conversation's run. */
   key: z.string().min(1).optional(),
-  /** Key or ID of the task. */
+  /** Key, ID or ref of the task. */
   task: z.string().min(1).optional(),
   /** Selects by the key of the task, for callers that may not see every task. */
   ofTask: z
@@ -62,6 +62,8 @@ const browseSchema = z.object({
   filter: deadLetterFilterSchema.prefault({}),
   /** Dead letters to return, 0 to 100,000. Further ones are only counted. */
   limit: z.int().min(0).max(100_000).default(50),
+  /** Matches to skip before the first one that is returned. */
+  offset: z.int().min(0).default(0),
   /** Stops at the limit, so that only the returned dead letters are counted. */
   untilLimit: z.boolean().default(false),
 });
@@ -155,7 +157,7 @@ async function browseIn<Message extends unknown[], Found>(
   options: BrowseOptions,
   read: (summary: DeadLetterSummary, ...message: Message) => Found,
 ): Promise<Browsed<Found>> {
-  const { filter, limit, untilLimit } = readSettings(browseSchema, options);
+  const { filter, limit, offset, untilLimit } = readSettings(browseSchema, options);
   const matches = matcher(filter);
   const deadLetters: Found[] = [];
   const counts = new DeadLetterCounts();
@@ -165,7 +167,8 @@ async function browseIn<Message extends unknown[], Found>(
     if (!matches(summary)) return true;
     progress.matched += 1;
     counts.add(summary);
-    if (deadLetters.length < limit) deadLetters.push(read(summary, ...message));
+    if (progress.matched > offset && deadLetters.length < limit)
+      deadLetters.push(read(summary, ...message));
     return !untilLimit || deadLetters.length < limit;
   });
   return { deadLetters, ...progress, groups: counts.groups };
@@ -288,7 +291,7 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
       (!filter.intent || isSameName(filter.intent, intent)) &&
       (!filter.tenant || isSameName(filter.tenant, tenant)) &&
       (!filter.key || filter.key === key || filter.key === chat) &&
-      (!filter.task || filter.task === key || filter.task === deadLetter.task_id) &&
+      (!filter.task || [key, deadLetter.task_id, deadLetter.ref].includes(filter.task)) &&
       (!ofTask || (key !== null && ofTask(key, deadLetter.queue, id))) &&
       (!error || errors.some((each) => each?.toLowerCase().includes(error))) &&
       (olderThanMs === undefined || age >= olderThanMs) &&
