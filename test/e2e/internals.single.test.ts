@@ -241,7 +241,7 @@ test('the doctor and the dashboard name the feature that is off and the n8n vers
     await page.goto(server.loginUrl ?? '');
     await page.fill('input[name=name]', 'ada');
     await page.click('text=Open');
-    expect(await page.innerText('.verdict.bad')).toContain(finding.message);
+    expect(await page.innerText('#problems')).toContain(finding.message);
   } finally {
     await browser.close();
     await server.close();

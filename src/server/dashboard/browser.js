@@ -25,12 +25,15 @@ function enhance(root) {
 
 // Selection
 
-const ROW_BOX = 'input[name=task][type=checkbox]';
+const ROW_BOX = 'input[form=selection]';
+const ALL_BOX = '#selection [name=all]';
 
 function showSelection(root) {
   const boxes = all(ROW_BOX, root);
   const count = boxes.filter((box) => box.checked).length;
-  for (const label of all('[data-selected]', root)) label.textContent = `${count} selected`;
+  const text = root.querySelector(ALL_BOX)?.checked ? 'All pages selected' : `${count} selected`;
+  for (const label of all('[data-selected]', root)) label.textContent = count > 0 ? text : '';
+  for (const button of all('#selection button', root)) button.disabled = count === 0;
   for (const box of all('[data-select-page]', root)) {
     box.checked = count > 0 && count === boxes.length;
     box.indeterminate = count > 0 && count < boxes.length;
@@ -38,11 +41,15 @@ function showSelection(root) {
 }
 
 document.addEventListener('change', ({ target }) => {
-  if (target.matches('[data-select-page]'))
-    for (const box of all(ROW_BOX)) box.checked = target.checked;
+  if (!target.matches(`${ROW_BOX}, ${ALL_BOX}, [data-select-page]`)) return;
+  if (!target.matches(ROW_BOX)) for (const box of all(ROW_BOX)) box.checked = target.checked;
+  if (!target.checked) document.querySelector(ALL_BOX).checked = false;
   showSelection(document);
   showHold();
 });
+
+// Going back restores the checkboxes without a change event.
+window.addEventListener('pageshow', () => showSelection(document));
 
 // Live updates
 
@@ -65,7 +72,7 @@ const showHold = () => (isHeld() ? showLive('Updates paused', 'paused') : showLi
 /** Keeps what the reader has typed, chosen and opened. */
 function mayUpdate(current, fresh) {
   if (current.matches('details')) fresh.open = current.open;
-  return !current.matches('#notice, .field');
+  return !current.matches('#notice, .field, .check input');
 }
 
 async function update() {
@@ -73,7 +80,7 @@ async function update() {
     headers: { 'x-live-update': '1' },
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
-  // The session has expired.
+  // For example to the login, because the session has expired.
   if (response.redirected) return location.reload();
   if (!response.ok) throw new Error(`HTTP ${response.status}`);
   const page = new DOMParser().parseFromString(await response.text(), 'text/html');

@@ -6,9 +6,16 @@ import { RejectedError } from '../../core/errors';
 import { shorten } from '../../core/text';
 import { type Act, logAct } from '../../deadLetters/auditLog';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
-import { currentQueues, type RegisteredQueue, registeredQueues } from '../../queues/queues';
+import {
+  currentQueues,
+  type RegisteredQueue,
+  registeredQueue,
+  registeredQueues,
+} from '../../queues/queues';
 import { type WithRedis, withRedisOf } from '../../redis/client';
+import { urlOf } from './forms';
 import { BareFrame, Frame, type Notice, type Screen } from './frame';
+import { observe } from './observation';
 import type { User } from './session';
 import { type View, ViewContext } from './ui/view';
 import { Watcher } from './watcher';
@@ -45,7 +52,7 @@ export class Dashboard {
     private readonly redis: RedisSettings,
   ) {
     this.withRedis = withRedisOf(redis);
-    this.watcher = new Watcher(broker, redis);
+    this.watcher = new Watcher((previous) => observe(broker, redis, previous));
   }
 
   /** Guards every action, and the screen that confirms it. */
@@ -58,9 +65,7 @@ export class Dashboard {
   viewOf(context: Context<Env>): View {
     const { readOnly, editorUrl } = this.settings;
     const { mayAct } = context.get('user');
-    const { pathname, search } = new URL(context.req.url);
-    const here = (pathname.slice(1) || './') + search;
-    return { mayAct: mayAct && !readOnly, mayReadInput: mayAct, here, editorUrl };
+    return { mayAct: mayAct && !readOnly, mayReadInput: mayAct, here: urlOf(context), editorUrl };
   }
 
   async render(context: Context<Env>, screen: Screen): Promise<Response> {
@@ -105,7 +110,9 @@ export class Dashboard {
 
   /** @throws RejectedError for an unknown queue, such as that of another environment in the same virtual host */
   async queue(name: string): Promise<RegisteredQueue> {
-    const found = (await this.queues()).find(({ queue }) => queue === name);
+    const [found, other] = (await this.queues()).filter(({ queue }) => queue === name);
+    // Rejects the name as ambiguous, with the remedy.
+    if (other) return await this.withRedis((redis) => registeredQueue(redis, name, other.vhost));
     if (found) return found;
     throw new RejectedError(
       'not_found',

@@ -2,10 +2,13 @@ import type { Context } from 'hono';
 
 import { ValidationError } from '../../core/errors';
 import { truncate } from '../../core/text';
+import { PAGE_SIZE } from './ui/pager';
 
 export type Fields = Readonly<Partial<Record<string, string>>>;
 
 export const RELOAD = 'Reload the page and try again.';
+
+export const NOTHING_SELECTED = { text: 'Select at least one task first.', isWarning: true };
 
 /**
  * Reads every value of each field.
@@ -58,6 +61,16 @@ export function oneOf<Choice extends string>(
   );
 }
 
+/** The relative URL of the requested screen. */
+export function urlOf({ req }: Context): string {
+  const { pathname, search } = new URL(req.url);
+  return (pathname.slice(1) || './') + search;
+}
+
 /** The screen to which a form returns. Anything but a URL of this dashboard leads to the fallback. */
 export const backOf = ({ back = '' }: Fields, fallback = './'): string =>
   /^(?:\.\/|[a-z-]+)(?:\?[!-~]*)?$/.test(back) ? back : fallback;
+
+/** The rows before the page that the parameter `page` selects. */
+export const offsetOf = ({ page }: Fields): number =>
+  (positiveInteger('page', page || '1') - 1) * PAGE_SIZE;

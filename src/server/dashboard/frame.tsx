@@ -3,6 +3,7 @@ import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 import { shorten } from '../../core/text';
 import { currentTime } from '../../core/time';
 import type { User } from './session';
+import { deadLetterTotal } from './taskCounts';
 import { Callout } from './ui/cards';
 import { figure } from './ui/format';
 import { Icon, Logo, Sprite } from './ui/icons';
@@ -36,9 +37,11 @@ export interface Screen {
   readonly content: Child;
   /** The interval of live updates. Absent for a static screen. */
   readonly refreshMs?: number | undefined;
+  /** When its data was read, if that was before this request. */
+  readonly readAt?: Date;
 }
 
-/** For screens that follow single tasks, and for all other live screens. */
+/** `fast` is for screens that follow tasks. */
 export const REFRESH_MS = { fast: 2000, normal: 5000 } as const;
 
 /** The result of an action, shown once on the next screen. */
@@ -140,7 +143,7 @@ const Sidebar: FC<FrameProps> = ({ screen, name, user, status }) => {
   const counts: Partial<Record<string, readonly [number | undefined, string]>> = {
     overview: [status?.problems.length, 'problems'],
     swarms: [status?.runningSwarms, 'running'],
-    deadLetters: [status?.deadLetterCount, 'in total'],
+    deadLetters: [status && deadLetterTotal(status.snapshot.queues), 'in total'],
   };
   const { rabbitmq, redis } = status?.snapshot.sources ?? {};
   return (
@@ -192,7 +195,10 @@ const Sidebar: FC<FrameProps> = ({ screen, name, user, status }) => {
 
 const MAX_CRUMB = 40;
 
-const TopBar: FC<FrameProps> = ({ screen: { title, section, crumbs = [], refreshMs }, name }) => {
+const TopBar: FC<FrameProps> = ({
+  screen: { title, section, crumbs = [], refreshMs, readAt },
+  name,
+}) => {
   const parent = section && SECTIONS[section];
   const root =
     parent && parent.title !== title ? parent : { title: name || 'Agent Swarm', href: './' };
@@ -224,7 +230,7 @@ const TopBar: FC<FrameProps> = ({ screen: { title, section, crumbs = [], refresh
           hidden
         >
           <span class="dot done" />
-          <span data-label>Live</span> · <Time at={currentTime()} />
+          <span data-label>Live</span> · <Time at={readAt ?? currentTime()} />
         </button>
       )}
     </header>

@@ -1,15 +1,25 @@
+import type { Context } from 'hono';
+import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
 import type { FC } from 'hono/jsx';
 
 import type { App, Dashboard } from './dashboard';
-import { readForm } from './forms';
+import { backOf, readForm, urlOf } from './forms';
 import type { Sessions } from './session';
 
 const LINK_EXPIRES =
   'The link in the terminal works once, within an hour. Restart the server for a new one.';
 
+/** The screen that the login leads to, so that a link from an alert or a colleague survives it. */
+const BACK_COOKIE = 'agent_swarm_back';
+
+const returnTo = (context: Context, url: string): void =>
+  setCookie(context, BACK_COOKIE, url, { httpOnly: true, sameSite: 'Lax', maxAge: 600 });
+
+/** Every route that is added after these requires a login. */
 export function loginRoutes(app: App, dashboard: Dashboard, sessions: Sessions): void {
   app.get('/login', (context) => {
-    const given = context.req.query('token');
+    const { token: given, back } = context.req.query();
+    if (back) returnTo(context, back);
     const token = sessions.needsLink ? (given ?? '') : sessions.hasLink ? given : undefined;
     return dashboard.render(context, { title: 'Log in', content: <LoginForm token={token} /> });
   });
@@ -17,7 +27,11 @@ export function loginRoutes(app: App, dashboard: Dashboard, sessions: Sessions):
   app.post('/login', async (context) => {
     const { name = '', secret = '' } = await readForm(context);
     const login = await sessions.login(context, name, secret);
-    if (login === 'open') return context.redirect('./', 303);
+    if (login === 'open') {
+      const back = getCookie(context, BACK_COOKIE);
+      if (back) deleteCookie(context, BACK_COOKIE);
+      return context.redirect(backOf({ back }), 303);
+    }
     context.status(403);
     const hints = [
       login === 'wait' && 'Too many passwords were wrong. Wait a minute.',
@@ -36,6 +50,20 @@ export function loginRoutes(app: App, dashboard: Dashboard, sessions: Sessions):
   app.post('/logout', (context) => {
     sessions.logout(context);
     return context.redirect('login', 303);
+  });
+
+  app.use(async (context, next) => {
+    // Links are relative, so they would lead nowhere from there.
+    if (context.req.path.slice(1).includes('/')) return context.notFound();
+    const user = await sessions.user(context);
+    if (!user) {
+      const isNavigation =
+        context.req.method === 'GET' && context.req.header('accept')?.includes('text/html');
+      if (isNavigation) returnTo(context, urlOf(context));
+      return context.redirect('login', 303);
+    }
+    context.set('user', user);
+    return await next();
   });
 }
 

@@ -10,14 +10,15 @@ import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
-import { costPage } from '../../../src/server/dashboard/costs/screen';
 import { redisOf, runCli } from '../../support/cli';
 import { askBudget, payFor } from '../../support/costs';
 import { engineWorld } from '../../support/engineProcess';
+import { dashboardsOf } from '../server/dashboardWorld';
 
 jest.setTimeout(60_000);
 
 const { world, n8n } = engineWorld();
+const openDashboard = dashboardsOf(world);
 
 /** A time zone whose date differs from that of UTC, and does not change within half an hour. */
 const minuteOfDay = new Date().getUTCHours() * 60 + new Date().getUTCMinutes();
@@ -97,15 +98,12 @@ test("top and the dashboard show today in the workflows' time zone, and the dash
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
   expect(out).toContain(`Models today (${timeZone}): cost $0.90`);
   expect(out).toContain(`The price list of ${listDate} is more than`);
-  const pageOf = async (query: object) => {
-    const { title, content } = await withRedis(world.redis, (redis) => costPage(redis, query, '/'));
-    return `${title} ${(content as { toString(): string }).toString()}`;
-  };
-  const day = await pageOf({});
-  expect(day).toContain(`Costs on ${today} (${timeZone})`);
-  for (const period of ['day', 'month']) expect(day).toContain(`>${period} (${timeZone})<`);
-  const month = await pageOf({ month: lastMonth });
-  expect(month).toContain('cost $8.00, 3 calls');
+  const { read } = await openDashboard();
+  const day = await read('costs?day=today');
+  expect(day).toContain(`Costs ${today} (${timeZone})`);
+  for (const period of ['day', 'month']) expect(day).toContain(`per ${period} (${timeZone})`);
+  const month = await read(`costs?month=${lastMonth}`);
+  expect(month).toContain('$8.00 LLM requests 3');
   expect(month).toContain(`The price list of ${listDate} is more than`);
 });
 

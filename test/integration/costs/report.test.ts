@@ -85,14 +85,14 @@ test('the page shows the costs of a day and the budgets that are almost used up,
         ' ',
       );
     const [overview, costs] = [await read(''), await read('costs')];
-    expect(overview).toContain('One problem');
     expect(overview).toContain('is almost used up: $0.90 of $1.00 are spent today (UTC).');
-    expect(overview).toContain('cost at least $1.15, 3 calls (1 without a known price)');
-    expect(costs).toContain('Agents &lt;b&gt;, &lt;img src=x&gt; red &quot;1&quot;');
-    expect(costs).toContain('! 90 %');
-    expect(costs).toContain('llama3:8b (ollama)');
+    expect(overview).toContain('<small>at least </small>$1.15');
+    expect(costs).toContain('1 without a price');
+    expect(costs).toContain('<b>&lt;img src=x&gt; red &quot;1&quot;');
+    expect(costs).toContain('>90%<');
+    expect(costs).toMatch(/llama3:8b <span class="aside">ollama.*?unknown/);
     expect(costs).toContain('<a href="task?queue=work&amp;key=a%2F1">a/1</a>');
-    expect(overview + costs).not.toMatch(/<img|<b>/);
+    expect(overview + costs).not.toMatch(/<img|Agents <b>/);
     expect(await read('costs?day=2026-01-01')).toContain('No LLM request was metered');
     expect(await read('costs?day=x')).toContain('Date is &quot;x&quot;');
   } finally {

@@ -1,4 +1,4 @@
-import { readQueueMinutes, readRateLimitMinutes } from '../../../src/server/dashboard/watcher';
+import { readQueueMinutes, readRateLimitMinutes } from '../../../src/server/dashboard/minutes';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';
 import { registeredQueues } from '../../../src/queues/queues';

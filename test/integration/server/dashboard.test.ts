@@ -70,7 +70,7 @@ test('the overview names all workflows that consume a queue', async () => {
   const second = await consume('copy');
   await second.event('queue_shared');
   const { read } = await start();
-  expect(await read('')).toMatch(/2, of 2 workflows: (daily, copy|copy, daily) /);
+  expect(await read('')).toMatch(/work (daily, copy|copy, daily) 2 consumers/);
 });
 
 const failure = (message: string): RunEnd => ({ kind: 'failed', error: { name: 'E', message } });
@@ -98,15 +98,20 @@ test('the columns of a queue add up to the tasks that were sent, wherever they a
   await Promise.all(['runs 1', 'runs 2', 'runs 3', 'runs 4', 'runs 5'].map(send));
   await host.started(11);
   const { row } = await start();
-  // One of those that run stands at a Wait node.
-  const expected = { Waiting: '3', Running: '3', Retrying: '2', 'Done in an hour': '4' };
+  const expected = {
+    Queued: '3',
+    Running: '2',
+    Waiting: '1',
+    Retrying: '2',
+    'Done (last hour)': '4',
+  };
   await until('all are in their columns', async () => {
     const found = await row();
-    return isDeepStrictEqual({ ...found, ...expected, Failed: '1, 1 stopped' }, found);
+    return isDeepStrictEqual({ ...found, ...expected, 'Dead letters': '2 1 stopped' }, found);
   });
 });
 
-test('a queue whose attempts all fail has a cross and the error before its first dead letter, until one succeeds', async () => {
+test('a queue whose attempts all fail is shown as failing, with the error, before its first dead letter, until one succeeds', async () => {
   let isBroken = true;
   const host = new TestHost(() =>
     isBroken ? failure('no such model, sk-123456789012345678901234') : { kind: 'succeeded' },
@@ -116,15 +121,13 @@ test('a queue whose attempts all fail has a cross and the error before its first
   await settled(1);
   const { read } = await start();
   await until('the error is shown', async () =>
-    /✖ One problem The last attempt of "work" failed\. no such model, .*✖ work/.test(
-      await read(''),
-    ),
+    /The last attempt of "work" failed\. no such model, .*work a test Failing/.test(await read('')),
   );
   expect(await read('')).not.toContain('sk-1234');
   isBroken = false;
   await world.plain.publish(QUEUE, { task_id: 'b', intent: 'x' });
   await settled(2);
-  await until('it works again', async () => (await read('')).includes('✓ Everything works'));
+  await until('it works again', async () => (await read('')).includes('work a test Healthy'));
 });
 
 test('a task that a person stopped in n8n is no problem, and one that failed beside it is', async () => {
@@ -139,13 +142,13 @@ test('a task that a person stopped in n8n is no problem, and one that failed bes
   await world.plain.waitForDepth(DEAD, 1);
   const { read } = await start();
   const page = await read('');
-  expect(page).toContain('✓ Everything works');
+  expect(page).toContain('Everything works');
   expect(page).toContain('1 stopped');
-  expect(await read('task?key=runaway')).toContain('was stopped by a person');
+  expect(await read('task?key=runaway')).toContain('A user stopped its execution');
   await world.plain.publish(QUEUE, { task_id: 'bad', intent: 'x' });
   await settled(2);
   await until('it is a problem', async () =>
-    (await read('')).includes('1 task of "work" failed for good. no such column.'),
+    (await read('')).includes('Queue "work" has 1 dead letter. no such column.'),
   );
 });
 
@@ -163,7 +166,7 @@ test('a message that RabbitMQ dead-lettered is a problem, although more tasks we
   await world.plain.publish(DEAD, { task_id: 'crashes', intent: 'x' });
   await world.plain.waitForDepth(DEAD, 1);
   const { read } = await start();
-  expect(await read('')).toContain('✖ One problem 1 task of "work" failed for good.');
+  expect(await read('')).toContain('Queue "work" has 1 dead letter.');
 });
 
 test('a dead letter whose ID is a hash is named by the words of its data, with its tenant', async () => {
@@ -171,10 +174,10 @@ test('a dead letter whose ID is a hash is named by the words of its data, with i
   await fail([key], { tenant: 'acme', data: { mail: { nr: 7, text: 'Dear shop, my parcel' } } });
   const { read } = await start();
   const list = await read(`dead-letters?queue=${QUEUE}`);
-  expect(list).toContain('7, Dear shop, my parcel acme · abababab…');
+  expect(list).toContain('Dear shop, my parcel abababab… · x acme');
   expect(list).not.toContain(key);
   expect(await read(`task?key=${key}`)).toMatch(
-    new RegExp(`Task 7, Dear shop, my parcel .*Key: ${key}`),
+    new RegExp(`Dear shop, my parcel Dead letter .*Key ${key}`),
   );
   expect(await read(`act?queue=${QUEUE}&kind=replay`)).toContain('somebody retried in n8n');
 });
@@ -194,10 +197,10 @@ test('rate limits have the name of their model, and a block of seconds is no pro
     await rateLimits.block(names[0] ?? '', 3_600_000);
   });
   const { read } = await start();
-  const page = await read('');
-  expect(page).toContain('✓ qwen3:8b');
-  expect(page).toContain('✓ gpt-5 (openai, ba98)');
-  expect(page).toMatch(/✖ One problem Rate limit "gpt-5 \(openai, 0123\)" is blocked for/);
+  expect(await read('rate-limits')).toMatch(/gpt-5 \(openai, ba98\) .* qwen3:8b ollama/);
+  expect((await read('')).match(/Rate limit ".*?" is blocked/g)).toEqual([
+    'Rate limit "gpt-5 (openai, 0123)" is blocked',
+  ]);
 });
 
 test('a person cancels a task, and chooses whether its execution stops', async () => {
@@ -208,7 +211,7 @@ test('a person cancels a task, and chooses whether its execution stops', async (
   const token = readToken(host.runs[0]?.items[0]?.swarm.delivery) as LiveToken;
   await reportProgress(withRedisOf(world.redis), token, { percent: 40, message: 'page 4' });
   const shown = await read(`task?queue=${QUEUE}&key=${token.key}`);
-  expect(shown).toContain('and stop its execution');
+  expect(shown).toContain('Also abort LLM requests');
   expect(shown).toContain('40 %, page 4');
   const stops: unknown[] = [];
   for (const [key, choice] of [
@@ -227,15 +230,13 @@ test('a person cancels a task, and chooses whether its execution stops', async (
 test('a task is found by its key, and a dead letter also by its task ID, even when Redis has forgotten the task', async () => {
   await fail(['invoice 7'], { idempotency_key: 'shop/7' });
   const { read } = await start();
-  expect(await read('task?key=shop/7')).toContain('failed for good in work');
-  expect(await read('task?key=invoice+7')).toMatch(/Task invoice 7 .*Key: shop\/7/);
+  expect(await read('task?key=shop/7')).toContain('invoice 7 Dead letter');
+  expect(await read('task?key=invoice+7')).toMatch(/Task ID invoice 7 Key shop\/7/);
   await world.keys.client.del(...(await world.keys.tasks()));
   const forgotten = await read('task?key=invoice+7');
-  expect(forgotten).toContain('failed for good in work');
-  expect(forgotten).toMatch(/History .* failed no /);
-  expect(await read('task?key=invoice+8')).toContain(
-    'No task has this key, and no dead letter has this key or task ID.',
-  );
+  expect(forgotten).toContain('invoice 7 Dead letter');
+  expect(forgotten).toMatch(/#1 Failed no /);
+  expect(await read('task?key=invoice+8')).toContain('No task, swarm or dead letter has this ID');
 });
 
 test('without a login each address leads to the login, and a page that others can reach needs a password', async () => {
@@ -247,7 +248,15 @@ test('without a login each address leads to the login, and a page that others ca
     'act?queue=a&kind=discard',
     'progress?act=x',
   ];
-  for (const path of [...paths, 'download?queue=a']) {
+  for (const path of [
+    ...paths,
+    'download?queue=a',
+    'tasks',
+    'swarms',
+    'rate-limits',
+    'costs.csv',
+    'log',
+  ]) {
     const { status, headers } = await fetch(`${url}/${path}`, { redirect: 'manual' });
     expect([path, status, headers.get('location')]).toEqual([path, 303, 'login']);
   }
@@ -294,7 +303,7 @@ test('a damaged form, or one from another site, is rejected with what to do', as
     fetch(`${server?.url}/login`, { method: 'POST', headers, body: '--x\r\nbroken' });
   const type = 'multipart/form-data; boundary=x';
   const damaged = await post({ 'content-type': type, origin: server?.url ?? '' });
-  const answer = [400, expect.stringContaining('Load the page and send it again.')];
+  const answer = [400, expect.stringContaining('Reload the page')];
   expect([damaged.status, await textOf(damaged)]).toEqual(answer);
   const files = new FormData();
   files.set('secret', new Blob(['x']), 'x.txt');
@@ -425,7 +434,11 @@ test('a form without a valid number, kind or rate changes nothing, and neither d
   wrong.push({ kind: '' }, { kind: 'replay', rate: 'slow' }, { kind: 'replay', rate: '-1' });
   for (const change of wrong) {
     const [status, text] = await refused('act', { ...form, ...change });
-    expect([change, status, text]).toEqual([change, 400, expect.stringContaining('Load the page')]);
+    expect([change, status, text]).toEqual([
+      change,
+      400,
+      expect.stringContaining('Reload the page'),
+    ]);
   }
   const redis = { ...world.redis, prefix: `${world.redis.prefix}-b` };
   others.push(await serve({ redis }));
@@ -476,7 +489,7 @@ test('ten requests for the overview share one request to the servers', async () 
   const { read } = await start();
   const pages = await Promise.all(Array.from({ length: 10 }, () => read('')));
   expect(pages[0]).toContain('HTTP 404: no.');
-  const looks = pages.map((page) => /Seen (\S+Z)/.exec(page)?.[1]);
+  const looks = pages.map((page) => /Live · (\S+Z)/.exec(page)?.[1]);
   expect(new Set(looks)).toEqual(new Set([expect.stringMatching(/Z$/)]));
 });
 
@@ -494,9 +507,9 @@ test('a task that has ended at Fan Out shows the cost of its swarm, and a person
   await payFor(world.redis, { task, tenant: '', cost: 0.25 });
   const { read, send } = await start();
   expect(await read(`task?queue=${PARENTS}&key=master`)).toMatch(
-    /Cancel swarm.*Whole swarm: cost \$0.25/,
+    /Cancel with subtasks.*With subtasks: \$0.25/,
   );
   const page = await send('cancel', { queue: PARENTS, key: 'master', stop: 'on' });
-  expect(await read(page)).not.toContain('Cancel swarm');
+  expect(await read(page)).not.toContain('Cancel with subtasks');
   expect(await groupOf(world, group)).toMatchObject({ closed_by: 'canceled', canceled: 3 });
 });

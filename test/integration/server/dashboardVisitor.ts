@@ -1,13 +1,20 @@
+import { untilWithBackoff } from '../../support/until';
+
+type Form = Record<string, string | string[]>;
+
 export const ENV = { AGENT_SWARM_PASSWORD: 'correct horse' };
 
 /** Keeps cookies by host, like a browser, and follows no redirect after a form. */
 export function newBrowser() {
   const cookies = new Map<string, string>();
-  const visit = async (url: string, form?: Record<string, string>): Promise<Response> => {
+  const visit = async (url: string, form?: Form): Promise<Response> => {
     const cookie = [...cookies].map((pair) => pair.join('=')).join('; ');
+    const pairs = Object.entries(form ?? {}).flatMap(([name, values]) =>
+      [values].flat().map((value): [string, string] => [name, value]),
+    );
     const answer = await fetch(url, {
       headers: { origin: new URL(url).origin, cookie },
-      ...(form && { method: 'POST', redirect: 'manual', body: new URLSearchParams(form) }),
+      ...(form && { method: 'POST', redirect: 'manual', body: new URLSearchParams(pairs) }),
     });
     for (const set of answer.headers.getSetCookie()) {
       const [, name = '', value = ''] = /^([^=]+)=([^;]*)/.exec(set) ?? [];
@@ -22,19 +29,37 @@ export function newBrowser() {
 export interface Visitor {
   /** The text of a page, with times as the server gives them. */
   read(path: string): Promise<string>;
+  /** Reloads a page until its text matches, and returns that text. */
+  sees(path: string, wanted: string | RegExp): Promise<string>;
+  html(path: string): Promise<string>;
+  get(path: string): Promise<Response>;
+  post(path: string, form: Form): Promise<Response>;
   /** The first queue on the overview. */
   row(): Promise<Record<string, string>>;
   /** Sends a form, and returns the address that it leads to. */
-  send(path: string, form: Record<string, string>): Promise<string>;
+  send(path: string, form: Form): Promise<string>;
   /** Sends a form, and returns the status and text of the answer. */
-  refused(path: string, form: Record<string, string>): Promise<[number, string]>;
+  refused(path: string, form: Form): Promise<[number, string]>;
 }
 
 export async function login(url: string, secret = ENV.AGENT_SWARM_PASSWORD): Promise<Visitor> {
   const visit = newBrowser();
   await visit(`${url}/login`, { name: 'ada', secret });
+  const get = (path: string) => visit(`${url}/${path}`);
   return {
-    read: async (path) => textOf(await visit(`${url}/${path}`)),
+    get,
+    post: (path, form) => visit(`${url}/${path}`, form),
+    html: async (path) => (await get(path)).text(),
+    read: async (path) => textOf(await get(path)),
+    async sees(path, wanted) {
+      let text = '';
+      const matches = async () => {
+        text = await textOf(await get(path));
+        return typeof wanted === 'string' ? text.includes(wanted) : wanted.test(text);
+      };
+      await untilWithBackoff(path, matches, 45_000).catch(() => expect(text).toMatch(wanted));
+      return text;
+    },
     row: async () => rowOf(await visit(url)),
     send: async (path, form) => (await visit(`${url}/${path}`, form)).headers.get('location') ?? '',
     refused: async (path, form) => {
@@ -44,10 +69,10 @@ export async function login(url: string, secret = ENV.AGENT_SWARM_PASSWORD): Pro
   };
 }
 
-/** The cells of the first row, by their titles; charts with their sum. */
+/** The cells of the first row, by their titles. */
 async function rowOf(answer: Response): Promise<Record<string, string>> {
-  const [row = ''] = /<tr><td.*?<\/tr>/s.exec(await answer.text()) ?? [];
-  const cells = [...row.matchAll(/<td data-title="([^"]+)"[^>]*>(.*?)<\/td>/gs)];
+  const [row = ''] = /<tr data-key.*?<\/tr>/s.exec(await answer.text()) ?? [];
+  const cells = [...row.matchAll(/<td [^>]*data-title="([^"]+)"[^>]*>(.*?)<\/td>/gs)];
   const textIn = (cell = '') => cell.replace(/<svg.*<\/svg>|<[^>]+>/gs, '').trim();
   return Object.fromEntries(cells.map(([, title = '', cell]) => [title, textIn(cell)] as const));
 }
@@ -58,3 +83,17 @@ export const textOf = async (answer: Response) =>
     .replace(/<[^>]+>/g, ' ')
     .replace(/\s+/g, ' ')
     .replaceAll('&quot;', '"');
+
+export const unescaped = (text: string) =>
+  text.replaceAll('&quot;', '"').replaceAll('&#39;', "'").replaceAll('&amp;', '&');
+
+/** The hidden fields of the first form with this action. */
+export function hiddenFieldsOf(html: string, action: string): Form {
+  const [form = ''] = html.split(` action="${action}"`)[1]?.split('</form>') ?? [];
+  const fields: Record<string, string[]> = {};
+  for (const [, name = '', value = ''] of form.matchAll(
+    /type="hidden" name="(\w+)" value="([^"]*)"/g,
+  ))
+    (fields[name] ??= []).push(unescaped(value));
+  return fields;
+}

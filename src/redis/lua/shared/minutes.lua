@@ -1,4 +1,4 @@
--- `count_minute(name, n)` counts by the minute, for charts of the last day (src/server/dashboard/watcher.ts). The last key of
+-- `count_minute(name, n)` counts by the minute, for charts of the last day (src/server/dashboard/minutes.ts). The last key of
 -- the script is the hash of this hour: `<minute since 1970>:<name>`. Charts must not stop a task or a call, so errors
 -- are ignored.
 -- include redis/clock

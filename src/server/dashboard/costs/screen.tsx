@@ -1,215 +1,329 @@
-import type { Child } from 'hono/jsx';
+import type { FC } from 'hono/jsx';
 
-import { formatCost, formatDollars, formatUsage } from '../../../costs/format';
-import { readDay } from '../../../costs/dateRange';
+import { type Forecast, forecastOf, readDailyCosts } from '../../../costs/dailyCosts';
+import { formatDollars } from '../../../costs/format';
 import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../../costs/history';
 import { addDays, addMonths, dayIn, monthOf } from '../../../costs/periods';
-import { readCostRange } from '../../../costs/rangeReport';
-import { type Breakdown, type BudgetUse, readBudgets, readCosts } from '../../../costs/report';
-import { readCurrentBudgets, readTimeZones } from '../../../costs/today';
+import { type RangeReport, readCostRange, warningsAbout } from '../../../costs/rangeReport';
+import { readCosts } from '../../../costs/report';
+import { readToday } from '../../../costs/today';
 import type { UsageReport } from '../../../domain/usage';
-import { BUDGET_SHARE } from '../../../monitoring/snapshot';
 import type { RedisClient } from '../../../redis/client';
+import { REFRESH_MS, type Screen } from '../frame';
+import { Callout, Card, Note, Stat, Stats } from '../ui/cards';
+import { LinkButton, Segments } from '../ui/controls';
+import { Cost } from '../ui/cost';
+import { compact, figure } from '../ui/format';
 import { link } from '../ui/links';
-import { PriceListWarning } from './priceListWarning';
-import { figure, Live, Table } from '../layout';
+import { PAGE_SIZE, Pager } from '../ui/pager';
+import { BudgetBars, budgetsOf } from './budgets';
+import { CostChart, MODEL_TONES } from './chart';
+import { type Dimension, DIMENSIONS } from './csv';
+import { dayTitle, monthTitle, type Period } from './period';
+import {
+  costlyTasks,
+  type Reader,
+  spendersOf,
+  SpenderTable,
+  taskDayOf,
+  TopSpenders,
+} from './spenders';
 
-/** Rows of each table. */
-const MAX_ROWS = 20;
+/** Rows of each card. */
+const TOP = 6;
+const TOP_BUDGETS = 4;
 
-interface CostPage {
-  readonly title: string;
-  readonly content: Child;
-}
-
-/**
- * The page of a day, by default today, or of a month.
- *
- * @param vhost that of this dashboard; tasks of other virtual hosts have no page here
- * @throws ValidationError for an invalid date, and for a month that is out of range
- */
-export async function costPage(
+/** @param tenants how many of the most expensive tenants are needed */
+async function readReport(
   redis: RedisClient,
-  { day, month }: { readonly day?: string; readonly month?: string },
-  vhost: string,
-): Promise<CostPage> {
-  const timeZones = await readTimeZones(redis);
-  if (month) return await monthPage(redis, month, timeZones);
-  return await dayPage(redis, day ? readDay(day) : dayIn(timeZones[0]), timeZones, vhost);
-}
-
-type TimeZones = Awaited<ReturnType<typeof readTimeZones>>;
-
-async function dayPage(
-  redis: RedisClient,
-  day: string,
-  timeZones: TimeZones,
-  vhost: string,
-): Promise<CostPage> {
+  period: Period,
+  tenants: number,
+): Promise<RangeReport> {
+  const {
+    kind,
+    query,
+    from,
+    to,
+    timeZones: [timeZone],
+  } = period;
+  if (kind !== 'day') {
+    return await readCostRange(redis, query, {
+      timeZone,
+      allowsLost: true,
+      withTenants: tenants > 0,
+      topTenants: tenants,
+    });
+  }
   await maintainHistory(redis);
-  const today = dayIn(timeZones[0]);
-  const report = await readCosts(redis, day, MAX_ROWS + 1);
-  const budgets = day === today ? await readCurrentBudgets(redis, 0, MAX_ROWS + 1) : report.budgets;
-  const hasNext = timeZones.some((timeZone) => day < dayIn(timeZone));
-  const isOld = day < addDays(today, -DAYS_KEPT);
-  const none = isOld
-    ? `No LLM request was metered on this day, or its costs are no longer kept: after ${DAYS_KEPT} days they only count in their month.`
-    : 'No LLM request was metered on this day.';
-  const content = (
-    <Live id="costs">
-      <nav aria-label="Periods">
-        {day > addDays(today, -DAYS_KEPT) && (
-          <a href={`costs?day=${addDays(day, -1)}`}>Previous day</a>
-        )}
-        {hasNext && <a href={`costs?day=${addDays(day, 1)}`}>Next day</a>}
-        <a href={`costs?month=${monthOf(day)}`}>Whole month</a>
-      </nav>
-      <Total total={report.total} none={none} until={day} timeZones={timeZones} />
-      <Budgets title={day === today ? 'Current budgets' : 'Daily budgets'} budgets={budgets} />
-      <Breakdowns {...report} />
-      <Spending
-        title="Task"
-        rows={report.tasks.slice(0, MAX_ROWS)}
-        name={({ queue, key, ...task }) =>
-          task.vhost === vhost ? <a href={link('task', { queue, key })}>{key}</a> : key
-        }
-      />
-    </Live>
-  );
-  return { title: `Costs on ${day} (${timeZones.toSorted().join(', ')})`, content };
+  return { ...(await readCosts(redis, from, Math.max(1, tenants))), from, to, isOpen: false };
 }
 
-/** Not refreshed in the browser, because it reads every tenant of every day. */
-async function monthPage(
+/** Only a single day is live: a longer period may have to read every tenant of every day. */
+export async function costScreen(
   redis: RedisClient,
-  text: string,
-  timeZones: TimeZones,
-): Promise<CostPage> {
-  const [timeZone] = timeZones;
-  const report = await readCostRange(
-    redis,
-    { kind: 'month', text },
-    { timeZone, allowsLost: true },
+  period: Period,
+  reader: Reader,
+): Promise<Screen> {
+  const { kind, hasToday, params, timeZones } = period;
+  const [report, budgets, tasks, today] = await Promise.all([
+    readReport(redis, period, TOP),
+    budgetsOf(redis, period, TOP_BUDGETS),
+    costlyTasks(redis, period, reader, 0, TOP),
+    readToday(redis, timeZones[0]),
+  ]);
+  const days =
+    kind === 'day'
+      ? undefined
+      : await readDailyCosts(
+          redis,
+          report.from,
+          report.to,
+          report.models.slice(0, MODEL_TONES.length),
+        );
+  const forecast = days && kind === 'month' && hasToday ? forecastOf(days) : undefined;
+  const all = (by: string, title = `All ${by}s`) => (
+    <a class="link" href={link('costs', { ...params, by })}>
+      {title}
+    </a>
   );
-  const [month, thisMonth] = [monthOf(report.from), monthOf(dayIn(timeZone))];
-  const budgets = await readBudgets(redis, 0, month, MAX_ROWS + 1);
+  const [byTenant, byWorkflow, byModel, byQueue] = DIMENSIONS.map((by) => (
+    <Card title={`By ${by}`} aside={<small class="end">{period.title}</small>} footer={all(by)}>
+      <TopSpenders rows={spendersOf(report, by).slice(0, TOP)} />
+    </Card>
+  ));
+  const budgetCard = (
+    <Card
+      title={hasToday ? 'Current budgets' : 'Budgets'}
+      footer={
+        <>
+          {all('budget')}
+          <span class="end">Alerts start at the 80% mark.</span>
+        </>
+      }
+    >
+      <BudgetBars budgets={budgets} />
+    </Card>
+  );
   const content = (
-    <div id="costs">
-      <nav aria-label="Periods">
-        {month > addMonths(thisMonth, -MONTHS_KEPT) && (
-          <a href={`costs?month=${addMonths(month, -1)}`}>Previous month</a>
-        )}
-        {month < thisMonth && <a href={`costs?month=${addMonths(month, 1)}`}>Next month</a>}
-        <a href="costs">Today</a>
-      </nav>
-      {report.lostUntil && (
-        <p class="bad">
-          Incomplete: costs up to {report.lostUntil} may be missing, because an earlier version of
-          this package kept them for only {DAYS_KEPT} days.
-        </p>
-      )}
-      <Total
-        total={report.total}
-        none="No LLM requests are recorded for this month."
-        until={report.to}
-        timeZones={timeZones}
-      />
-      <Budgets title="Monthly budgets" budgets={budgets} />
-      <Breakdowns {...report} />
-    </div>
-  );
-  return { title: `Costs in ${month} (${timeZones.toSorted().join(', ')})`, content };
-}
-
-function Total(props: {
-  total: UsageReport | undefined;
-  none: string;
-  until: string;
-  timeZones: TimeZones;
-}) {
-  const { total, none, until, timeZones } = props;
-  return (
     <>
-      <p>{total ? `All models: ${formatUsage(total)}.` : none}</p>
-      <PriceListWarning usage={total} day={until} />
-      {timeZones.length > 1 && <p>Each request counts on its date in its workflow's time zone.</p>}
+      <Totals period={period} total={report.total} today={today} forecast={forecast} />
+      <Warnings period={period} report={report} />
+      {days && (
+        <div class="split wide">
+          <CostChart period={period} models={report.models} days={days} forecast={forecast} />
+          {budgetCard}
+        </div>
+      )}
+      <div class="split three">
+        {byTenant}
+        {byWorkflow}
+        {byModel}
+      </div>
+      <div class={days ? 'split' : 'split three'}>
+        {!days && budgetCard}
+        {byQueue}
+        <Card
+          title="Most expensive tasks"
+          aside={<small class="end">{hasToday ? 'Today' : dayTitle(period.to)}</small>}
+          footer={all('task', 'Top 1,000 tasks')}
+        >
+          <TopSpenders rows={tasks} />
+        </Card>
+      </div>
+      <Note>
+        LLM requests are priced at list prices unless you have set your own.
+        {report.total?.price_list_date && ` The price list is of ${report.total.price_list_date}.`}
+        {timeZones.length > 1 && " Each request counts on its date in its workflow's time zone."}
+      </Note>
     </>
   );
+  return {
+    title: 'Costs',
+    section: 'costs',
+    summary: summaryOf(period),
+    actions: (
+      <>
+        <PeriodPicker period={period} />
+        <Export period={period} by="tenant" />
+      </>
+    ),
+    content,
+    refreshMs: kind === 'day' && hasToday ? REFRESH_MS.normal : undefined,
+  };
 }
 
-/** @param budgets one more than is shown, if there are more */
-function Budgets({ title, budgets }: { title: string; budgets: readonly BudgetUse[] }) {
-  if (budgets.length === 0) return null;
-  return (
-    <Table<BudgetUse>
-      caption={budgets.length > MAX_ROWS ? `${title}, the ${MAX_ROWS} fullest` : title}
-      rows={budgets.slice(0, MAX_ROWS)}
-      columns={[
-        {
-          title: 'Budget',
-          cell: ({ budget, tenant }) => (tenant === undefined ? budget : `${budget}, ${tenant}`),
-        },
-        {
-          title: 'Per',
-          cell: ({ isMonthly, timeZone }) =>
-            (isMonthly ? 'month' : 'day') + (timeZone ? ` (${timeZone})` : ''),
-        },
-        { title: 'Used', cell: useOf },
-        { title: 'Spent', cell: (one) => formatDollars(one.spent_usd) },
-        { title: 'Limit', cell: (one) => formatDollars(one.limit_usd) },
-      ]}
-    />
+export const LISTS = [...DIMENSIONS, 'task', 'budget'] as const;
+
+/** One page of everything that a card of the Costs screen shows the top of. */
+export async function costListScreen(
+  redis: RedisClient,
+  period: Period,
+  reader: Reader,
+  by: (typeof LISTS)[number],
+  offset: number,
+): Promise<Screen> {
+  // One more than a page tells whether there is a next one.
+  const end = offset + PAGE_SIZE + 1;
+  const common = { section: 'costs', summary: summaryOf(period) } as const;
+  const paged = <Row,>(rows: readonly Row[], List: FC<{ rows: readonly Row[] }>) => (
+    <div class="card">
+      <List rows={rows.slice(0, PAGE_SIZE)} />
+      <Pager
+        offset={offset}
+        shown={Math.min(PAGE_SIZE, rows.length)}
+        hasMore={rows.length > PAGE_SIZE}
+      />
+    </div>
   );
+  if (by === 'budget') {
+    const budgets = (await budgetsOf(redis, period, end)).slice(offset);
+    return {
+      ...common,
+      title: 'Budgets',
+      content: paged(budgets, ({ rows }) => <BudgetBars budgets={rows} />),
+    };
+  }
+  if (by === 'task') {
+    const tasks = await costlyTasks(redis, period, reader, offset, PAGE_SIZE + 1);
+    const summary = `Tasks that made an LLM request on ${taskDayOf(period)}, with the cost of all their attempts.`;
+    return {
+      ...common,
+      summary,
+      title: 'Most expensive tasks',
+      content: paged(tasks, SpenderTable),
+    };
+  }
+  const report = await readReport(redis, period, by === 'tenant' ? end : 0);
+  return {
+    ...common,
+    title: `Costs by ${by}`,
+    actions: (
+      <>
+        <PeriodPicker period={period} by={by} />
+        <Export period={period} by={by} />
+      </>
+    ),
+    content: (
+      <>
+        <Warnings period={period} report={report} />
+        {paged(spendersOf(report, by).slice(offset, end), SpenderTable)}
+      </>
+    ),
+  };
 }
 
-const Breakdowns = ({ tenants, tenantCount, workflows, queues, models }: Breakdown) => (
-  <>
-    <Spending title="Tenant" rows={tenants} count={tenantCount} name={({ tenant }) => tenant} />
-    <Spending title="Workflow" rows={workflows} name={({ name }) => name} />
-    <Spending title="Queue" rows={queues} name={({ queue }) => queue} />
-    <Spending
-      title="Model"
-      rows={models}
-      name={({ provider, model }) => `${model} (${provider})`}
-    />
-  </>
+const summaryOf = ({ from, to, timeZones }: Period): string =>
+  `${from === to ? from : `${from} to ${to}`} (${timeZones.toSorted().join(', ')})`;
+
+const Export: FC<{ period: Period; by: Dimension }> = ({ period, by }) => (
+  <LinkButton icon="download" href={link('costs.csv', { ...period.params, by })}>
+    Export CSV
+  </LinkButton>
 );
 
-function useOf({ share, isUsedUp }: BudgetUse): string {
-  const percent = `${Math.floor(share * 100)} %`;
-  if (isUsedUp) return `✖ refuses calls, ${percent}`;
-  return `${share < BUDGET_SHARE ? '✓' : '!'} ${percent}`;
-}
-
-const captionOf = (title: string, count: number) =>
-  count > MAX_ROWS ? `${title}, the first ${MAX_ROWS} of ${figure(count)}` : title;
-
-/** The highest cost first. Tenants and tasks have only their cost. */
-function Spending<Row extends Partial<UsageReport> & Pick<UsageReport, 'cost_usd'>>(props: {
-  title: string;
-  rows: readonly Row[];
-  count?: number;
-  name: (row: Row) => Child;
-}) {
-  const { title, rows, count = rows.length, name } = props;
-  const [first] = rows;
-  if (!first) return null;
-  const amounts = [
-    { title: 'Calls', cell: ({ calls }: Row) => figure(calls) },
+const PeriodPicker: FC<{ period: Period; by?: Dimension }> = ({ period, by }) => {
+  const { kind, from, today, hasToday, params, timeZones } = period;
+  const isDay = kind === 'day';
+  const current = isDay ? from : monthOf(from);
+  const first = isDay ? addDays(today, -DAYS_KEPT) : addMonths(monthOf(today), -MONTHS_KEPT);
+  const hasNext = timeZones.some((timeZone) => period.to < dayIn(timeZone));
+  const step = (count: number) =>
+    link('costs', { [kind]: (isDay ? addDays : addMonths)(current, count), by });
+  const lastDays = (days: string) => ({
+    title: `${days} days`,
+    href: link('costs', { days, by }),
+    isCurrent: params.days === days,
+  });
+  const choices = [
+    { title: 'Today', href: link('costs', { day: 'today', by }), isCurrent: isDay && hasToday },
+    lastDays('7'),
     {
-      title: 'Tokens',
-      cell: ({ input_tokens: input = 0, output_tokens: output = 0 }: Row) => figure(input + output),
+      title: monthTitle(today),
+      href: link('costs', { by }),
+      isCurrent: kind === 'month' && hasToday,
     },
+    lastDays('35'),
   ];
   return (
-    <Table<Row>
-      caption={captionOf(`By ${title.toLowerCase()}`, count)}
-      rows={rows.slice(0, MAX_ROWS)}
-      columns={[
-        { title, cell: name },
-        { title: 'Cost', cell: formatCost },
-        ...(first.calls === undefined ? [] : amounts),
-      ]}
-    />
+    <>
+      {kind !== 'days' && current > first && (
+        <LinkButton look="quiet" href={step(-1)}>
+          Previous {kind}
+        </LinkButton>
+      )}
+      {kind !== 'days' && hasNext && (
+        <LinkButton look="quiet" href={step(1)}>
+          Next {kind}
+        </LinkButton>
+      )}
+      <Segments label="Period" choices={choices} />
+    </>
   );
+};
+
+interface TotalsProps {
+  readonly period: Period;
+  readonly total: UsageReport | undefined;
+  readonly today: UsageReport | undefined;
+  readonly forecast: Forecast | undefined;
 }
+
+const Totals: FC<TotalsProps> = ({ period, total, today, forecast }) => {
+  if (!total) return null;
+  const { calls, cost_usd: cost, input_tokens: input, unpriced_calls: unpriced = 0 } = total;
+  const perRequest = [
+    cost && `${formatDollars(cost / (calls - unpriced))} per request`,
+    unpriced && `${figure(unpriced)} without a price`,
+  ];
+  return (
+    <Stats>
+      <Stat
+        label={period.title}
+        value={<Cost usage={total} />}
+        detail={forecast && `Forecast for the month: ${formatDollars(forecast.month)}`}
+      />
+      {period.kind !== 'day' && period.hasToday && (
+        <Stat
+          label="Today"
+          href="costs?day=today"
+          value={today ? <Cost usage={today} /> : '$0'}
+          detail={forecast && `Recent daily average: ${formatDollars(forecast.daily)}`}
+        />
+      )}
+      <Stat
+        label="LLM requests"
+        value={figure(calls)}
+        detail={perRequest.filter(Boolean).join(' · ')}
+      />
+      <Stat
+        label="Tokens"
+        value={compact(input + total.output_tokens)}
+        detail={
+          input > 0 &&
+          `${Math.round((100 * total.cached_tokens) / input)}% of input tokens were cached`
+        }
+      />
+    </Stats>
+  );
+};
+
+const Warnings: FC<{ period: Period; report: RangeReport }> = ({ period, report }) => {
+  const isOld = period.kind === 'day' && period.from < addDays(period.today, -DAYS_KEPT);
+  const none = isOld
+    ? `No LLM request was metered on this day, or its costs are no longer kept: after ${DAYS_KEPT} days they only count in their month.`
+    : 'No LLM request was metered in this period.';
+  const warnings = warningsAbout(report);
+  if (report.lostUntil) {
+    warnings.push(
+      `Costs up to ${report.lostUntil} may be missing, because an earlier version of this package kept them for only ${DAYS_KEPT} days.`,
+    );
+  }
+  return report.total && warnings.length === 0 ? null : (
+    <div class="card">
+      {!report.total && <Callout tone="queued" icon="info" title={none} />}
+      {warnings.map((warning) => (
+        <Callout tone="warn" title="Check before billing." detail={warning} />
+      ))}
+    </div>
+  );
+};

@@ -136,6 +136,11 @@ export const Plot: FC<PropsWithChildren<PlotProps>> = ({
 /** The share of its slot that a column fills. */
 const COLUMN_WIDTH = 0.68;
 
+export const columnAt = (at: number, count: number): { x: string; width: string } => ({
+  x: percent((at + (1 - COLUMN_WIDTH) / 2) / count),
+  width: percent(COLUMN_WIDTH / count),
+});
+
 /** Stacked columns, evenly spread over the plot. A title is the tooltip of its column. */
 export const Columns: FC<{
   scale: Scale;
@@ -144,7 +149,6 @@ export const Columns: FC<{
   <>
     {columns.map(({ title, parts }, at) => {
       const shown = parts.filter(({ value }) => value > 0);
-      const x = percent((at + (1 - COLUMN_WIDTH) / 2) / columns.length);
       let top = 0;
       const bars = shown.map(({ tone, value }) => {
         top += value;
@@ -152,8 +156,8 @@ export const Columns: FC<{
         return (
           <rect
             class={`bar ${tone}`}
-            x={x}
-            width={percent(COLUMN_WIDTH / columns.length)}
+            {...columnAt(at, columns.length)}
+
             y={scale.y(top)}
             height={height}
             rx="1"

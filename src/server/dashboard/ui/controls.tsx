@@ -93,3 +93,45 @@ export const TextFilter: FC<{ label: string; value: string | undefined }> = ({
     <input name="text" value={value} placeholder={label} />
   </label>
 );
+
+/** A text field with suggestions, because there may be more tenants than a menu can hold. */
+export const TenantFilter: FC<{ value: string | undefined; known: readonly string[] }> = ({
+  value = '',
+  known,
+}) => (
+  <>
+    <label class="field">
+      Tenant
+      <input
+        name="tenant"
+        value={value}
+        list="tenants"
+        size={10}
+        placeholder="All"
+        autocomplete="off"
+      />
+    </label>
+    <datalist id="tenants">
+      {known.map((tenant) => (
+        <option value={tenant} />
+      ))}
+    </datalist>
+  </>
+);
+
+/** For a table row. */
+export const PauseButton: FC<{ fields: Params; name: string; isPaused: boolean }> = ({
+  fields,
+  name,
+  isPaused,
+}) => (
+  <ActionButton
+    action={isPaused ? 'resume' : 'pause'}
+    fields={fields}
+    icon={isPaused ? 'play' : 'pause'}
+    look={isPaused ? 'small' : 'small quiet'}
+  >
+    {isPaused ? 'Resume' : 'Pause'}
+    <span class="hidden"> {name}</span>
+  </ActionButton>
+);

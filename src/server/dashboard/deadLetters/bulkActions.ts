@@ -1,35 +1,16 @@
 import { randomUUID } from 'node:crypto';
 
-import { formatError } from '../../core/errors';
-import { type Act as LogEntry, logAct } from '../../deadLetters/auditLog';
-import { browse, type DeadLetterFilter } from '../../deadLetters/browse';
-import type { DeadLetterQueue } from '../../deadLetters/deadLetter';
-import { discard } from '../../deadLetters/discard';
-import { replay } from '../../deadLetters/replay';
-import { withPublisher } from '../../rabbitmq/publisher';
-import type { WithRedis } from '../../redis/client';
+import { formatError } from '../../../core/errors';
+import { type Act as LogEntry, logAct } from '../../../deadLetters/auditLog';
+import { browse } from '../../../deadLetters/browse';
+import type { DeadLetterQueue } from '../../../deadLetters/deadLetter';
+import { discard } from '../../../deadLetters/discard';
+import { replay } from '../../../deadLetters/replay';
+import { withPublisher } from '../../../rabbitmq/publisher';
+import type { WithRedis } from '../../../redis/client';
+import { filterOf, type Selection } from './selection';
 
 export type ActionKind = 'replay' | 'discard';
-
-/** Some dead letters of a queue, as the address of a page names them. */
-export interface Selection {
-  readonly queue: string;
-  readonly kind?: ActionKind | undefined;
-  readonly cause?: string | undefined;
-  /** Text in the error. */
-  readonly text?: string | undefined;
-  /** Id of one dead letter. */
-  readonly id?: string | undefined;
-  readonly key?: string | undefined;
-}
-
-export function filterOf({ cause, text, id }: Selection): DeadLetterFilter {
-  return {
-    ...(cause && { cause }),
-    ...(text && { error: text }),
-    ...(id && { ids: [id] }),
-  };
-}
 
 /** A replay or discard that somebody started. */
 export interface BulkAction {
@@ -145,7 +126,7 @@ export class BulkActions {
     return action;
   }
 
-  async log(entry: LogEntry): Promise<void> {
+  private async log(entry: LogEntry): Promise<void> {
     const { groups: _groups, looked_at: _looked, matched: _matched, ...kept } = entry;
     await this.withRedis((redis) => logAct(redis, kept));
     this.print(entry);

@@ -1,0 +1,60 @@
+import type { FC } from 'hono/jsx';
+
+import { formatDollars } from '../../../costs/format';
+import { monthOf } from '../../../costs/periods';
+import { type BudgetUse, readBudgets } from '../../../costs/report';
+import { readCurrentBudgets } from '../../../costs/today';
+import { BUDGET_SHARE } from '../../../monitoring/snapshot';
+import type { RedisClient } from '../../../redis/client';
+import { Empty } from '../ui/cards';
+import { Meter } from '../ui/charts';
+import type { Period } from './period';
+
+/** The current budgets if the period includes today, and otherwise those of that day or month. The fullest first. */
+export function budgetsOf(
+  redis: RedisClient,
+  { hasToday, kind, from }: Period,
+  most: number,
+): Promise<BudgetUse[]> {
+  if (hasToday) return readCurrentBudgets(redis, 0, most);
+  return readBudgets(redis, 0, kind === 'month' ? monthOf(from) : from, most);
+}
+
+export const BudgetBars: FC<{ budgets: readonly BudgetUse[] }> = ({ budgets }) =>
+  budgets.length === 0 ? (
+    <Empty icon="costs" title="No budget in use">
+      Set one in Agent Swarm Trigger or Rate-Limited Chat Model.
+    </Empty>
+  ) : (
+    <ul class="list">
+      {budgets.map((budget) => (
+        <BudgetBar {...budget} />
+      ))}
+    </ul>
+  );
+
+const BudgetBar: FC<BudgetUse> = (use) => {
+  const { budget, tenant, isMonthly, timeZone, share, isUsedUp } = use;
+  const tone = isUsedUp ? 'bad' : share >= BUDGET_SHARE ? 'warn' : 's1';
+  return (
+    <li class="budget">
+      <span class="row">
+        <b>{tenant || budget}</b>
+        <span class="end muted whole">
+          <span class={`ink ${tone}`}>{formatDollars(use.spent_usd)}</span> of{' '}
+          {formatDollars(use.limit_usd)}
+        </span>
+      </span>
+      <Meter parts={[{ tone, value: share }]} total={1} mark={BUDGET_SHARE} />
+      <small class="row">
+        <span>
+          {tenant && `${budget} · `}per {isMonthly ? 'month' : 'day'}
+          {timeZone && ` (${timeZone})`}
+        </span>
+        <span class={`end whole ${isUsedUp ? 'ink bad' : ''}`}>
+          {isUsedUp ? 'Used up' : `${Math.floor(share * 100)}%`}
+        </span>
+      </small>
+    </li>
+  );
+};

@@ -1,0 +1,52 @@
+import { type CsvValue, formatCsv } from '../../../core/csv';
+import type { RangeReport } from '../../../costs/rangeReport';
+import { DOLLAR, type UsageReport } from '../../../domain/usage';
+import { sum } from '../ui/format';
+
+export const DIMENSIONS = ['tenant', 'workflow', 'model', 'queue'] as const;
+
+export type Dimension = (typeof DIMENSIONS)[number];
+
+/** Named as in the items of Cost: Get. */
+const COST = ['cost_usd', 'unpriced_calls', 'is_estimated', 'price_list_date'];
+const USAGE = [...COST, 'calls', 'input_tokens', 'cached_tokens', 'output_tokens'];
+
+const COLUMNS: Readonly<Record<Dimension, readonly string[]>> = {
+  tenant: ['tenant', ...COST],
+  workflow: ['workflow', 'workflow_id', ...USAGE],
+  model: ['provider', 'model', ...USAGE],
+  queue: ['queue', 'vhost', ...USAGE],
+};
+
+/** One row per name. A last row without a name has the requests without a tenant or queue, so the rows add up to the total. */
+export function costCsv(report: RangeReport, by: Dimension): string {
+  const named: readonly Partial<UsageReport>[] =
+    by === 'workflow'
+      ? report.workflows.map((row) => ({ ...row, workflow: row.name, workflow_id: row.id }))
+      : report[`${by}s`];
+  const rows = [...named, ...remainderOf(report.total, named)].map(
+    ({ unmetered_nodes: nodes, ...row }) => {
+      const values: Record<string, CsvValue> = row;
+      return [
+        report.from,
+        report.to,
+        ...COLUMNS[by].map((name) => values[name]),
+        nodes?.join(', '),
+      ];
+    },
+  );
+  return formatCsv([['from', 'to', ...COLUMNS[by], 'unmetered_nodes'], ...rows]);
+}
+
+/** Also carries the unmetered nodes that no row names, because the bill is incomplete without them. */
+function remainderOf(
+  total: UsageReport | undefined,
+  rows: readonly Partial<UsageReport>[],
+): Partial<UsageReport>[] {
+  const billionths = (row: Partial<UsageReport> = {}) => Math.round((row.cost_usd ?? 0) * DOLLAR);
+  const cost = Math.max(0, billionths(total) - sum(rows.map(billionths))) / DOLLAR;
+  const named = new Set(rows.flatMap((row) => row.unmetered_nodes ?? []));
+  const nodes = total?.unmetered_nodes?.filter((node) => !named.has(node)) ?? [];
+  if (nodes.length > 0) return [{ cost_usd: cost || null, unmetered_nodes: nodes }];
+  return cost > 0 ? [{ cost_usd: cost }] : [];
+}

@@ -1,0 +1,51 @@
+import { bookAbandonedRequests } from '../../../costs/inFlight';
+import { readCostRange } from '../../../costs/rangeReport';
+import type { App, Dashboard } from '../dashboard';
+import { offsetOf, oneOf } from '../forms';
+import { Problems } from '../overview/problemList';
+import { costCsv, DIMENSIONS } from './csv';
+import { readPeriod } from './period';
+import { costListScreen, costScreen, LISTS } from './screen';
+
+export function costRoutes(app: App, dashboard: Dashboard): void {
+  app.get('/costs', async (context) => {
+    const query = context.req.query();
+    const reader = { ...dashboard.viewOf(context), vhost: dashboard.broker.vhost };
+    const screen = await dashboard.withRedis(async (redis) => {
+      const period = await readPeriod(redis, query);
+      if (!query.by) return await costScreen(redis, period, reader);
+      return await costListScreen(
+        redis,
+        period,
+        reader,
+        oneOf('by', query.by, LISTS),
+        offsetOf(query),
+      );
+    });
+    const status = query.by ? undefined : await dashboard.watcher.recent();
+    const content = (
+      <>
+        <Problems status={status} only={({ alert }) => alert === 'budget_used_up'} />
+        {screen.content}
+      </>
+    );
+    return await dashboard.render(context, { ...screen, content });
+  });
+
+  app.get('/costs.csv', async (context) => {
+    const by = oneOf('by', context.req.query('by') ?? 'tenant', DIMENSIONS);
+    await bookAbandonedRequests(dashboard.withRedis);
+    // Like Cost: Get, this fails rather than return a partial bill.
+    const report = await dashboard.withRedis(async (redis) => {
+      const { query, timeZones } = await readPeriod(redis, context.req.query());
+      return await readCostRange(redis, query, {
+        timeZone: timeZones[0],
+        withTenants: by === 'tenant',
+      });
+    });
+    return context.body(costCsv(report, by), 200, {
+      'content-type': 'text/csv; charset=utf-8',
+      'content-disposition': `attachment; filename="costs-by-${by}-${report.from}-to-${report.to}.csv"`,
+    });
+  });
+}

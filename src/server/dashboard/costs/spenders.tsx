@@ -1,0 +1,125 @@
+import type { Child, FC } from 'hono/jsx';
+
+import { formatCost } from '../../../costs/format';
+import { type Breakdown, readCostlyTasks } from '../../../costs/report';
+import type { UsageReport } from '../../../domain/usage';
+import type { RedisClient } from '../../../redis/client';
+import { describeTasks } from '../../../tasks/lists/describeTasks';
+import { Empty } from '../ui/cards';
+import { Meter } from '../ui/charts';
+import { figure } from '../ui/format';
+import { link } from '../ui/links';
+import { WorkflowLink } from '../ui/n8nLinks';
+import { type Column, Table } from '../ui/table';
+import type { Dimension } from './csv';
+import type { Period } from './period';
+
+/** A tenant, workflow, model, queue or task. Tenants and tasks have only their cost. */
+export interface Spender extends Partial<UsageReport> {
+  readonly label: Child;
+  readonly cost_usd: number | null;
+}
+
+export function spendersOf(report: Breakdown, by: Dimension): Spender[] {
+  switch (by) {
+    case 'tenant':
+      return report.tenants.map((row) => ({ ...row, label: row.tenant }));
+    case 'workflow':
+      return report.workflows.map((row) => ({
+        ...row,
+        label: <WorkflowLink workflowId={row.id}>{row.name}</WorkflowLink>,
+      }));
+    case 'model':
+      return report.models.map((row) => ({
+        ...row,
+        label: (
+          <>
+            {row.model} <span class="aside">{row.provider}</span>
+          </>
+        ),
+      }));
+    case 'queue':
+      return report.queues.map((row) => ({ ...row, label: row.queue }));
+  }
+}
+
+/** Who is looking. Tasks of other virtual hosts have no screen in this dashboard. */
+export interface Reader {
+  readonly vhost: string;
+  readonly mayReadInput: boolean;
+}
+
+/** Tasks are ranked per day, so a longer period shows those of its last day. */
+export const taskDayOf = ({ hasToday, today, to }: Period): string => (hasToday ? today : to);
+
+export async function costlyTasks(
+  redis: RedisClient,
+  period: Period,
+  reader: Reader,
+  offset: number,
+  count: number,
+): Promise<Spender[]> {
+  const tasks = (await readCostlyTasks(redis, taskDayOf(period), offset + count)).slice(offset);
+  const described = await describeTasks(redis, tasks, reader);
+  return tasks.map(({ queue, vhost, key, cost_usd }, at) => ({
+    cost_usd,
+    label:
+      vhost === reader.vhost ? (
+        <a href={link('task', { queue, key })}>{described[at]?.name}</a>
+      ) : (
+        key
+      ),
+  }));
+}
+
+const NONE = <Empty icon="costs" title="Nothing recorded" />;
+
+/** The bars are relative to the first row. */
+export const TopSpenders: FC<{ rows: readonly Spender[] }> = ({ rows }) =>
+  rows.length === 0 ? (
+    NONE
+  ) : (
+    <table>
+      <tbody>
+        {rows.map((row) => (
+          <tr>
+            <th scope="row">{row.label}</th>
+            <td class="share">
+              <Meter
+                parts={[{ tone: 's1', value: row.cost_usd ?? 0 }]}
+                total={rows[0]?.cost_usd ?? 0}
+              />
+            </td>
+            <td class="number tight">{formatCost(row)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+
+const AMOUNTS = {
+  Requests: 'calls',
+  'Input tokens': 'input_tokens',
+  'Of these cached': 'cached_tokens',
+  'Output tokens': 'output_tokens',
+} as const;
+
+export const SpenderTable: FC<{ rows: readonly Spender[] }> = ({ rows }) => {
+  const amounts = Object.entries(AMOUNTS).map(([title, field]): Column<Spender> => ({
+    title,
+    kind: 'number',
+    cell: (row) => figure(row[field]),
+  }));
+  return rows.length === 0 ? (
+    NONE
+  ) : (
+    <Table<Spender>
+      rows={rows}
+      columns={[
+        { title: 'Name', kind: 'name', cell: ({ label }) => label },
+        ...(rows[0]?.calls === undefined ? [] : amounts),
+        { title: 'Cost', kind: 'number', cell: formatCost },
+      ]}
+    />
+  );
+};

@@ -1,0 +1,155 @@
+import type { FC } from 'hono/jsx';
+
+import { shortId } from '../../../domain/taskTitle';
+import type { TaskReport } from '../../../tasks/getTask';
+import { Note } from '../ui/cards';
+import { Meter } from '../ui/charts';
+import { ActionButton, Hidden, LinkButton } from '../ui/controls';
+import { counted, figure } from '../ui/format';
+import { link } from '../ui/links';
+import { useView } from '../ui/view';
+import type { ActionKind, BulkAction } from './bulkActions';
+import type { Selection } from './selection';
+
+export const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', discard: 'Discard' };
+
+/** Dead letters that can be downloaded at once. */
+export const MAX_DOWNLOAD = 10_000;
+
+/** Says what will happen to how many tasks, before anything happens. */
+export const ConfirmAction: FC<{ kind: ActionKind; selection: Selection; count: number }> = ({
+  kind,
+  selection,
+  count,
+}) => {
+  const { queue, key, cause, text, tenant } = selection;
+  const filters = Object.entries({
+    Task: key,
+    Cause: cause,
+    'Error contains': text,
+    Tenant: tenant,
+  });
+  return (
+    <form class="card body narrow" method="post" action="act">
+      <Hidden fields={{ ...selection, kind, count }} />
+      <p>
+        <b>
+          {counted(count, 'task')} of "{queue}"
+        </b>{' '}
+        {kind === 'replay'
+          ? 'will start again with the first attempt. Tasks that have succeeded since are skipped.'
+          : 'will be deleted permanently, and will never run again.'}
+      </p>
+      {filters.map(
+        ([label, value]) =>
+          value && (
+            <p>
+              <span class="muted">{label}:</span> {value}
+            </p>
+          ),
+      )}
+      {kind === 'replay' ? (
+        <>
+          <Note>
+            An execution that somebody retried in n8n counts as a success only if an Agent Swarm
+            node ran again in it. Otherwise its task runs a second time: discard it instead.
+          </Note>
+          <label class="labeled">
+            Tasks per second
+            <span class="field">
+              <input name="rate" type="number" min="1" max="1000" placeholder="No limit" />
+            </span>
+          </label>
+        </>
+      ) : (
+        <p>
+          <a href={link('download', { ...selection })} download>
+            Download them first
+          </a>
+          {count > MAX_DOWNLOAD &&
+            ` (only the first ${figure(MAX_DOWNLOAD)}; agent-swarm dead-letters discard prints all)`}
+        </p>
+      )}
+      <div class="row">
+        {kind === 'replay' && count > 1 && (
+          <button class="button" name="count" value="1">
+            Try one first
+          </button>
+        )}
+        <button
+          class={`button ${kind === 'discard' ? 'danger' : 'primary'}`}
+          disabled={count === 0}
+        >
+          {VERBS[kind]} {figure(count)}
+        </button>
+        <LinkButton
+          look="quiet"
+          href={
+            key
+              ? link('task', { ...selection })
+              : link('dead-letters', { ...selection, id: undefined })
+          }
+        >
+          Back
+        </LinkButton>
+      </div>
+    </form>
+  );
+};
+
+interface ProgressProps {
+  readonly action: BulkAction;
+  /** The number of replayed tasks in each state. */
+  readonly states: ReadonlyMap<TaskReport['state'], number>;
+}
+
+export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
+  const { kind, selection, progress, count, keys, end, problem } = action;
+  const { queue, key } = selection;
+  const changed = (kind === 'replay' ? progress.replayed : progress.discarded) ?? 0;
+  const left = action.matched - changed - (progress.done ?? 0);
+  return (
+    <div class="card body narrow">
+      <p aria-live="polite">
+        <b>{end ?? 'Running'}:</b> {figure(changed)} of {figure(count)} {kind}ed.
+      </p>
+      <Meter
+        parts={[{ tone: end === 'Done' ? 'done' : 'running', value: changed }]}
+        total={count}
+      />
+      {progress.done ? (
+        <p>{figure(progress.done)} had already succeeded, and stay in the dead-letter queue.</p>
+      ) : null}
+      {problem && <p class="ink bad">{problem}</p>}
+      {states.size > 0 && (
+        <p>
+          Current state{count > keys.length && ` of the first ${figure(keys.length)}`}:{' '}
+          {[...states]
+            .map(([state, tasks]) => `${figure(tasks)} ${state.replace('_', '-')}`)
+            .join(', ')}
+          .
+        </p>
+      )}
+      <div class="row">
+        {end === undefined && (
+          <ActionButton action="stop" fields={{ act: action.id }}>
+            Stop
+          </ActionButton>
+        )}
+        {end !== undefined && left > 0 && useView().mayAct && (
+          <LinkButton look="primary" href={link('act', { ...selection, kind })}>
+            {VERBS[kind]} the others…
+          </LinkButton>
+        )}
+        {key && (
+          <a class="link" href={link('task', { queue, key })}>
+            Task {shortId(key)}
+          </a>
+        )}
+        <LinkButton look="quiet" href={link('dead-letters', { queue })}>
+          Back to dead letters
+        </LinkButton>
+      </div>
+    </div>
+  );
+};

@@ -1,0 +1,241 @@
+import type { FC } from 'hono/jsx';
+
+import type { Browsed, CauseCount } from '../../../deadLetters/browse';
+import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
+import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
+import type { QueueSnapshot } from '../../../monitoring/snapshot';
+import { Card, Empty, Note } from '../ui/cards';
+import { Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
+import { counted, figure } from '../ui/format';
+import { link } from '../ui/links';
+import { ExecutionLink } from '../ui/n8nLinks';
+import { Pager } from '../ui/pager';
+import { selectColumn, SelectionBar } from '../ui/selection';
+import { Table } from '../ui/table';
+import { Time } from '../ui/time';
+import { useView } from '../ui/view';
+import type { Status } from '../watcher';
+import type { Selection } from './selection';
+
+type AnyDeadLetter = DeadLetterSummary | DeadLetter;
+
+/** Viewers may read dead letters, so this name may come from the body for everybody. */
+export function nameOf(deadLetter: AnyDeadLetter): string {
+  const { id, key, ref, task_id: taskId } = deadLetter;
+  const body = 'body' in deadLetter && deadLetter.body_is !== 'base64' ? deadLetter.body : null;
+  // A message that names its task has its content in `data`.
+  const data = taskId === null ? body : (body as { readonly data?: unknown } | null)?.data;
+  return readableName({ key: key ?? id, taskId, ref, title: titleOf(data) }).name;
+}
+
+/** Lead to the confirmation. */
+export const ReplayOrDiscard: FC<{ selection: Selection; isSmall?: boolean }> = ({
+  selection,
+  isSmall,
+}) =>
+  useView().mayAct ? (
+    <span class="row whole">
+      <LinkButton
+        look={isSmall ? 'small danger' : 'danger'}
+        href={link('act', { ...selection, kind: 'discard' })}
+      >
+        Discard…
+      </LinkButton>
+      <LinkButton
+        look={isSmall ? 'small' : 'primary'}
+        icon="retrying"
+        href={link('act', { ...selection, kind: 'replay' })}
+      >
+        Replay…
+      </LinkButton>
+    </span>
+  ) : null;
+
+const NONE = (
+  <Empty icon="done" title="No dead letters">
+    A task that cannot succeed is kept here until you replay or discard it.
+  </Empty>
+);
+
+export const DeadLetterQueues: FC<{ status: Status; queues: readonly QueueSnapshot[] }> = ({
+  status,
+  queues,
+}) => (
+  <div class="card">
+    {queues.length === 0 ? (
+      NONE
+    ) : (
+      <Table
+        rows={queues}
+        columns={[
+          {
+            title: 'Queue',
+            kind: 'name',
+            cell: ({ queue }) => (
+              <a class="link" href={link('dead-letters', { queue })}>
+                {queue}
+              </a>
+            ),
+          },
+          {
+            title: 'Most common cause',
+            kind: 'long',
+            cell: ({ queueId }) => status.deadLetters.get(queueId)?.topCause?.cause ?? '–',
+          },
+          {
+            title: 'Dead letters',
+            kind: 'number',
+            cell: ({ queue, deadLetters }) => (
+              <a href={link('dead-letters', { queue })}>{figure(deadLetters)}</a>
+            ),
+          },
+        ]}
+      />
+    )}
+  </div>
+);
+
+interface ListProps extends Browsed<AnyDeadLetter> {
+  readonly selection: Selection;
+  readonly offset: number;
+  readonly queues: readonly string[];
+}
+
+export const DeadLetterList: FC<ListProps> = (props) => {
+  const { selection, queues, matched, groups } = props;
+  const { queue, cause, text, tenant, id } = selection;
+  const isFiltered = (cause ?? text ?? tenant ?? id) !== undefined;
+  const tenants = Object.keys(groups.tenant).filter(
+    (name) => name !== '(none)' && name !== '(others)',
+  );
+  return (
+    <>
+      <form class="row" aria-label="Filters">
+        <TextFilter label="Filter by error" value={text} />
+        <Select
+          label="Queue"
+          name="queue"
+          value={queue}
+          options={queues.map((name) => [name, name])}
+        />
+        <TenantFilter value={tenant} known={tenants} />
+        <button class="button">Apply</button>
+        {isFiltered && (
+          <LinkButton look="quiet" href={link('dead-letters', { queue })}>
+            Clear filters
+          </LinkButton>
+        )}
+      </form>
+      {matched === 0 ? (
+        <div class="card">
+          {isFiltered ? <Empty icon="search" title="No dead letter matches these filters" /> : NONE}
+        </div>
+      ) : (
+        <>
+          <Causes {...props} />
+          <Rows {...props} />
+          <Note>
+            The oldest dead letters come first. A replay starts a task again with its first attempt.
+          </Note>
+        </>
+      )}
+    </>
+  );
+};
+
+const Causes: FC<ListProps> = ({ selection, matched, groups }) => (
+  <Card title={`${counted(matched, 'dead letter')} by cause`}>
+    <Table<CauseCount>
+      rows={groups.causes}
+      columns={[
+        {
+          title: 'Cause',
+          kind: 'name',
+          cell: ({ cause }) => <a href={link('dead-letters', { ...selection, cause })}>{cause}</a>,
+        },
+        {
+          title: 'Tasks',
+          kind: 'number',
+          cell: ({ cause, count }) => (
+            <a href={link('dead-letters', { ...selection, cause })}>{figure(count)}</a>
+          ),
+        },
+        { title: 'First', kind: 'whole', cell: ({ first }) => <Time at={first} /> },
+        { title: 'Last', kind: 'whole', cell: ({ last }) => <Time at={last} /> },
+        useView().mayAct && {
+          title: 'Actions',
+          kind: 'control',
+          cell: ({ cause }) => <ReplayOrDiscard selection={{ ...selection, cause }} isSmall />,
+        },
+      ]}
+    />
+  </Card>
+);
+
+const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset }) => {
+  const { mayAct } = useView();
+  const { queue } = selection;
+  const rows = deadLetters.map((one) => ({ ...one, name: nameOf(one) }));
+  return (
+    <div class="card">
+      {mayAct && (
+        <SelectionBar method="get" action="act" all={`Select all ${figure(matched)}`}>
+          <Hidden fields={{ ...selection, id: undefined, selected: 1 }} />
+          <button class="button danger" name="kind" value="discard">
+            Discard selected…
+          </button>
+          <button class="button" name="kind" value="replay">
+            Replay selected…
+          </button>
+        </SelectionBar>
+      )}
+      <Table
+        rows={rows}
+        columns={[
+          mayAct &&
+            selectColumn<(typeof rows)[number]>('id', ({ id, name }) => ({
+              value: id,
+              label: name,
+            })),
+          {
+            title: 'Task',
+            kind: 'name',
+            cell: ({ id, key, name, task_id: taskId, intent }) => (
+              <>
+                <a href={link('task', { queue, key, id })}>{name}</a>
+                <small>
+                  {[shortId(taskId ?? key ?? id), intent]
+                    .filter((part) => part && part !== name)
+                    .join(' · ')}
+                </small>
+              </>
+            ),
+          },
+          { title: 'Tenant', cell: ({ tenant }) => tenant ?? '–' },
+          {
+            title: 'Error',
+            kind: 'long',
+            cell: ({ message, reason, node }) => (
+              <>
+                {message ?? reason}
+                <small>{node}</small>
+              </>
+            ),
+          },
+          { title: 'Failed', kind: 'whole', cell: ({ failed_at: at }) => <Time at={at} /> },
+          {
+            title: 'Execution',
+            kind: 'number',
+            cell: (one) => <ExecutionLink id={one.execution} workflowId={one.workflow_id} />,
+          },
+        ]}
+      />
+      <Pager
+        offset={offset}
+        shown={rows.length}
+        total={figure(matched)}
+        hasMore={offset + rows.length < matched}
+      />
+    </div>
+  );
+};

@@ -1,0 +1,159 @@
+import type { Context } from 'hono';
+
+import { RejectedError } from '../../../core/errors';
+import {
+  browse,
+  browseForDisplay,
+  browseWhole,
+  copyDeadLetters,
+} from '../../../deadLetters/browse';
+import { formatDeadLetterJson } from '../../../deadLetters/copy';
+import { queryTask, type TaskReport } from '../../../tasks/getTask';
+import type { App, Dashboard } from '../dashboard';
+import {
+  NOTHING_SELECTED,
+  offsetOf,
+  oneOf,
+  positive,
+  positiveInteger,
+  readForm,
+  readFormValues,
+} from '../forms';
+import { REFRESH_MS } from '../frame';
+import { link } from '../ui/links';
+import { PAGE_SIZE } from '../ui/pager';
+import { ActionProgress, ConfirmAction, MAX_DOWNLOAD, VERBS } from './action';
+import type { BulkAction, BulkActions } from './bulkActions';
+import { DeadLetterList, DeadLetterQueues } from './list';
+import { filterOf, type Selection, selectionOf, sourceOf } from './selection';
+
+/** While a replay or a discard runs. */
+const PROGRESS_MS = 700;
+const section = 'deadLetters';
+
+const selectionIn = ({ req }: Context): Selection => selectionOf(new URL(req.url).searchParams);
+const crumbsOf = ({ queue }: Selection) => [
+  { title: queue, href: link('dead-letters', { queue }) },
+];
+
+export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkActions): void {
+  const { onlyIfAllowed } = dashboard;
+  const deadQueueOf = async ({ queue }: Selection) =>
+    sourceOf(dashboard, await dashboard.queue(queue));
+
+  app.get('/dead-letters', async (context) => {
+    const selection = selectionIn(context);
+    const screen = { title: 'Dead letters', section } as const;
+    if (!selection.queue) {
+      const status = await dashboard.watcher.statusOf('redis', 'rabbitmq');
+      const queues = status.snapshot.queues.filter(
+        ({ deadLetters, exists }) => deadLetters !== 0 && (deadLetters || exists !== false),
+      );
+      if (queues.length === 1)
+        return context.redirect(
+          link('dead-letters', { ...selection, queue: queues[0]?.queue }),
+          303,
+        );
+      return await dashboard.render(context, {
+        ...screen,
+        content: <DeadLetterQueues status={status} queues={queues} />,
+        refreshMs: REFRESH_MS.normal,
+      });
+    }
+    const offset = offsetOf(context.req.query());
+    const found = await browseForDisplay(await deadQueueOf(selection), {
+      filter: filterOf(selection),
+      offset,
+      limit: PAGE_SIZE,
+    });
+    const queues = (await dashboard.queues()).map(({ queue }) => queue);
+    return await dashboard.render(context, {
+      ...screen,
+      content: <DeadLetterList {...found} {...{ selection, offset, queues }} />,
+    });
+  });
+
+  app.get('/download', async (context) => {
+    const selection = selectionIn(context);
+    const source = await deadQueueOf(selection);
+    const all = { filter: filterOf(selection), limit: MAX_DOWNLOAD };
+    // The original messages have the tokens of callback URLs, so only those who may discard get them.
+    const deadLetters = dashboard.viewOf(context).mayAct
+      ? await copyDeadLetters(source, all)
+      : (await browseWhole(source, all)).deadLetters;
+    context.header('content-disposition', 'attachment; filename="dead-letters.ndjson"');
+    return context.text(deadLetters.map((one) => formatDeadLetterJson(one)).join(''));
+  });
+
+  app.get('/act', onlyIfAllowed, async (context) => {
+    const query = context.req.query();
+    const selection = { ...selectionIn(context), ...(query.all && { id: undefined }) };
+    // An empty selection must not mean all.
+    if (query.selected && !query.all && !selection.id)
+      return dashboard.redirect(context, link('dead-letters', selection), NOTHING_SELECTED);
+    const kind = query.kind === 'discard' ? 'discard' : 'replay';
+    const { matched } = await browse(await deadQueueOf(selection), {
+      filter: filterOf(selection),
+      limit: 0,
+    });
+    const content = <ConfirmAction kind={kind} selection={selection} count={matched} />;
+    return await dashboard.render(context, {
+      title: `${VERBS[kind]} dead letters?`,
+      section,
+      crumbs: crumbsOf(selection),
+      content,
+    });
+  });
+
+  app.post('/act', onlyIfAllowed, async (context) => {
+    const values = await readFormValues(context);
+    const [selection, form] = [selectionOf(values), Object.fromEntries(values)];
+    const kind = oneOf('kind', form.kind, ['replay', 'discard']);
+    // No more than the user has confirmed: others may have arrived since.
+    const limit = positiveInteger('count', form.count);
+    const rate = form.rate ? positive('rate', form.rate) : undefined;
+    const { id } = await actions.start(kind, await deadQueueOf(selection), selection, {
+      by: context.get('user').name,
+      limit,
+      rate,
+    });
+    return context.redirect(link('progress', { act: id }), 303);
+  });
+
+  app.post('/stop', onlyIfAllowed, async (context) => {
+    const { act = '' } = await readForm(context);
+    actions.stop(act, context.get('user').name);
+    return context.redirect(link('progress', { act }), 303);
+  });
+
+  app.get('/progress', async (context) => {
+    const action = actions.get(context.req.query('act') ?? '');
+    if (!action)
+      throw new RejectedError(
+        'not_found',
+        'This server does not know the action: it may have restarted.',
+        'See the audit log and the dead letters.',
+      );
+    return await dashboard.render(context, {
+      title: `${VERBS[action.kind]} of dead letters`,
+      section,
+      crumbs: crumbsOf(action.selection),
+      content: <ActionProgress action={action} states={await statesAfter(dashboard, action)} />,
+      refreshMs: action.end === undefined ? PROGRESS_MS : REFRESH_MS.fast,
+    });
+  });
+}
+
+async function statesAfter(
+  dashboard: Dashboard,
+  { kind, end, selection, keys }: BulkAction,
+): Promise<Map<TaskReport['state'], number>> {
+  const states = new Map<TaskReport['state'], number>();
+  if (kind !== 'replay' || end === undefined) return states;
+  const { queueId } = await dashboard.queue(selection.queue);
+  const reports = await dashboard.withRedis((redis) =>
+    Promise.all(keys.map((key) => queryTask(redis, { queueId, key, scope: { match: 'key' } }))),
+  );
+  for (const { state } of reports) states.set(state, (states.get(state) ?? 0) + 1);
+  return states;
+}

@@ -1,0 +1,46 @@
+import { currentTime, HOUR_MS } from '../../core/time';
+import type { RedisClient } from '../../redis/client';
+
+/** Each series has one value per minute, oldest first, and ends with the current minute. */
+type Series<Name extends string> = Readonly<Record<Name, readonly number[]>>;
+
+export type QueueMinutes = Series<'done' | 'canceled' | 'retried' | 'deadLettered'>;
+export type RateLimitMinutes = Series<'requests' | 'inputTokens' | 'outputTokens' | 'refused'>;
+
+/** Finished tasks, and failed attempts that were retried. @param minutes 1 to 1440 */
+export async function readQueueMinutes(
+  redis: RedisClient,
+  queueId: string,
+  minutes = 1440,
+): Promise<QueueMinutes> {
+  const read = await readMinutes(redis, minutes, (at) => redis.keys.queueMinutes(queueId, at));
+  return {
+    done: read('done'),
+    canceled: read('canceled'),
+    retried: read('retried'),
+    deadLettered: read('dead'),
+  };
+}
+
+/** Granted requests, their tokens, and requests that the provider refused. */
+export async function readRateLimitMinutes(
+  redis: RedisClient,
+  name: string,
+  minutes = 1440,
+): Promise<RateLimitMinutes> {
+  const read = await readMinutes(redis, minutes, (at) => redis.keys.rateLimitMinutes(name, at));
+  const tokens = { inputTokens: read('used:i'), outputTokens: read('used:o') };
+  return { requests: read('granted'), ...tokens, refused: read('pushed_back') };
+}
+
+/** @returns the counts with a name that `shared/minutes.lua` writes, with 0 where nothing happened */
+async function readMinutes(redis: RedisClient, minutes: number, keyAt: (ms: number) => string) {
+  const first = Math.floor(currentTime() / 60_000) - minutes + 1;
+  const hours = Array.from({ length: Math.ceil(minutes / 60) + 1 }, (_, hour) =>
+    keyAt(first * 60_000 + hour * HOUR_MS),
+  );
+  const found = await redis.ask((client) => Promise.all(hours.map((key) => client.hgetall(key))));
+  const counts = new Map(found.flatMap((hour) => Object.entries(hour)));
+  return (name: string): readonly number[] =>
+    Array.from({ length: minutes }, (_, at) => Number(counts.get(`${first + at}:${name}`) ?? 0));
+}

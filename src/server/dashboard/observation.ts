@@ -1,0 +1,125 @@
+import { browse, type CauseCount } from '../../deadLetters/browse';
+import type { BrokerSettings, RedisSettings } from '../../domain/settings';
+import { readMissingInternals } from '../../monitoring/missingInternals';
+import {
+  collectSnapshot,
+  type QueueSnapshot,
+  type Snapshot,
+  sourceResultOf,
+} from '../../monitoring/snapshot';
+import { registeredQueues } from '../../queues/queues';
+import { type RedisClient, withRedis, withRedisOf } from '../../redis/client';
+import { countRunningSwarms } from '../../swarms/lookup';
+import { listTasks } from '../../tasks/lists/listTasks';
+import type { TaskRow } from '../../tasks/lists/taskRow';
+import { type QueueMinutes, readQueueMinutes } from './minutes';
+import { readTaskCounts, type TaskCounts } from './taskCounts';
+
+interface DeadLetterCauses {
+  /** They are counted again when this changes. */
+  readonly version: string;
+  /** Tasks that a user stopped, and may replay. They are not a problem. */
+  readonly stopped: number;
+  readonly topCause: CauseCount | undefined;
+}
+
+/** Maps are by queue ID. */
+interface Details {
+  readonly taskCounts: ReadonlyMap<string, TaskCounts>;
+  readonly lastHour: ReadonlyMap<string, QueueMinutes>;
+  /** The retry that is due last. */
+  readonly lastRetries: ReadonlyMap<string, TaskRow | undefined>;
+  /** The workflow that consumed the queue last, even if it no longer does. */
+  readonly workflowIds: ReadonlyMap<string, string | undefined>;
+  readonly missingInternals: Awaited<ReturnType<typeof readMissingInternals>>;
+  readonly runningSwarms?: number;
+}
+
+/** What the overview and the sidebar show. Empty while Redis is unavailable. */
+export interface Observation extends Details {
+  readonly snapshot: Snapshot;
+  readonly deadLetters: ReadonlyMap<string, DeadLetterCauses | undefined>;
+}
+
+const NO_DETAILS: Details = {
+  taskCounts: new Map(),
+  lastHour: new Map(),
+  lastRetries: new Map(),
+  workflowIds: new Map(),
+  missingInternals: [],
+};
+
+/** The causes of more dead letters are only counted on their own screen. */
+const MAX_COUNTED = 10_000;
+
+/** A server that does not answer is reported in the snapshot's `sources`. */
+export async function observe(
+  broker: BrokerSettings,
+  redis: RedisSettings,
+  previous: Observation | undefined,
+): Promise<Observation> {
+  const snapshot = await collectSnapshot(redis, broker);
+  const { queues, sources } = snapshot;
+  const details = sources.redis.ok
+    ? await sourceResultOf(withRedis(redis, (client) => readDetails(client, queues, broker.vhost)))
+    : sources.redis;
+  if (!details.ok) {
+    return {
+      ...NO_DETAILS,
+      deadLetters: new Map(),
+      snapshot: { ...snapshot, sources: { ...sources, redis: details } },
+    };
+  }
+  const countCauses = async ({ queueId, deadQueue, deadLetters = 0, counts }: QueueSnapshot) => {
+    const version = JSON.stringify([
+      deadLetters,
+      Object.entries(counts).filter(([name]) => name.startsWith('dead:')),
+    ]);
+    const known = previous?.deadLetters.get(queueId);
+    if (known?.version === version || deadLetters > MAX_COUNTED) return known;
+    const found = await browse(
+      { broker, queue: deadQueue, withRedis: withRedisOf(redis) },
+      { limit: 0 },
+    ).catch(() => undefined);
+    if (!found) return known;
+    const { causes, reason } = found.groups;
+    const topCause = causes.find(({ cause }) => !cause.endsWith('(canceled_by_user)'));
+    return { version, stopped: reason.canceled_by_user ?? 0, topCause };
+  };
+  const deadLetters = await byQueue(
+    queues.filter((queue) => queue.deadLetters),
+    countCauses,
+  );
+  return { snapshot, deadLetters, ...details.value };
+}
+
+const LAST_RETRY = { state: 'retrying', order: 'desc', limit: 1, mayReadInput: false } as const;
+
+async function readDetails(
+  redis: RedisClient,
+  queues: readonly QueueSnapshot[],
+  vhost: string,
+): Promise<Details> {
+  const [taskCounts, lastHour, missingInternals, runningSwarms, registered] = await Promise.all([
+    readTaskCounts(redis, queues),
+    byQueue(queues, ({ queueId }) => readQueueMinutes(redis, queueId, 60)),
+    readMissingInternals(redis),
+    countRunningSwarms(redis, vhost),
+    registeredQueues(redis),
+  ]);
+  const lastRetries = await byQueue(
+    queues.filter(({ queueId }) => taskCounts.get(queueId)?.retrying),
+    async ({ queueId }) => (await listTasks(redis, [queueId], LAST_RETRY)).rows[0],
+  );
+  const workflowIds = new Map(registered.map(({ queueId, workflowId }) => [queueId, workflowId]));
+  return { taskCounts, lastHour, lastRetries, workflowIds, missingInternals, runningSwarms };
+}
+
+async function byQueue<T>(
+  queues: readonly QueueSnapshot[],
+  read: (queue: QueueSnapshot) => Promise<T>,
+): Promise<Map<string, T>> {
+  return new Map(
+    await Promise.all(queues.map(async (queue) => [queue.queueId, await read(queue)] as const)),
+  );
+}

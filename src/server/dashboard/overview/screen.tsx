@@ -1,0 +1,131 @@
+import type { Child, FC } from 'hono/jsx';
+
+import type { QueueSnapshot } from '../../../monitoring/snapshot';
+import type { RedisClient } from '../../../redis/client';
+import { PriceListWarning } from '../costs/priceListWarning';
+import type { App, Dashboard } from '../dashboard';
+import { readQueueMinutes, readRateLimitMinutes } from '../minutes';
+import { busiestFirst, TokenChart } from '../rateLimits';
+import { deadLetterTotal, type TaskCounts, totalOf } from '../taskCounts';
+import { Stat, Stats } from '../ui/cards';
+import { Cost } from '../ui/cost';
+import { counted, figure, sum } from '../ui/format';
+import { Icon } from '../ui/icons';
+import { link } from '../ui/links';
+import { STATES } from '../ui/state';
+import type { Status } from '../watcher';
+import { HourPicker, hoursOf, refreshFor, ThroughputChart } from './charts';
+import { Verdict } from './problemList';
+import { Queues } from './queues';
+
+export function overviewRoutes(app: App, dashboard: Dashboard): void {
+  app.get('/', async (context) => {
+    const hours = hoursOf(context.req.query());
+    const status = await dashboard.watcher.status();
+    const { at, sources, today } = status.snapshot;
+    const figures = sources.redis.ok && (
+      <>
+        <Totals status={status} />
+        {await dashboard.withRedis((redis) => readCharts(redis, status, hours))}
+        <Queues status={status} />
+        <PriceListWarning usage={today} />
+      </>
+    );
+    return await dashboard.render(context, {
+      title: 'Overview',
+      section: 'overview',
+      actions: <HourPicker hours={hours} />,
+      content: (
+        <>
+          <Verdict status={status} />
+          {figures}
+        </>
+      ),
+      refreshMs: refreshFor(hours),
+      readAt: at,
+    });
+  });
+}
+
+async function readCharts(
+  redis: RedisClient,
+  { snapshot, lastHour }: Status,
+  hours: number,
+): Promise<Child> {
+  const queues =
+    hours === 1
+      ? [...lastHour.values()]
+      : await Promise.all(
+          snapshot.queues.map(({ queueId }) => readQueueMinutes(redis, queueId, hours * 60)),
+        );
+  const throughput = <ThroughputChart queues={queues} hours={hours} />;
+  const [busiest] = snapshot.rateLimits.toSorted(busiestFirst);
+  if (!busiest) return queues.length > 0 && throughput;
+  const minutes = await readRateLimitMinutes(redis, busiest.name, hours * 60);
+  return (
+    <div class="split">
+      {throughput}
+      <TokenChart rateLimit={busiest} minutes={minutes}>
+        <small class="end">
+          <a class="link" href="rate-limits">
+            All rate limits
+          </a>
+        </small>
+      </TokenChart>
+    </div>
+  );
+}
+
+const Totals: FC<{ status: Status }> = ({ status: { snapshot, taskCounts, lastHour } }) => {
+  const { queues, today, timeZone } = snapshot;
+  const countOf =
+    (state: keyof TaskCounts) =>
+    ({ queueId }: QueueSnapshot) =>
+      taskCounts.get(queueId)?.[state];
+  const spread = (of: (queue: QueueSnapshot) => number | undefined) =>
+    queues.some(of) && `in ${counted(queues.filter(of).length, 'queue')}`;
+  const label = (state: keyof typeof STATES, text = STATES[state].label) => (
+    <>
+      <Icon name={STATES[state].icon} tone={STATES[state].tone} />
+      {text}
+    </>
+  );
+  const stat = (state: keyof TaskCounts, detail?: Child) => (
+    <Stat
+      label={label(state)}
+      value={figure(totalOf(queues, countOf(state)))}
+      detail={detail || spread(countOf(state))}
+      href={link('tasks', { state })}
+    />
+  );
+  const paused = totalOf(
+    queues.filter((queue) => queue.paused),
+    countOf('queued'),
+  );
+  return (
+    <Stats>
+      {stat('queued', paused && `${figure(paused)} paused`)}
+      {stat('running')}
+      {stat('retrying')}
+      {stat('waiting')}
+      <Stat
+        label={label('done')}
+        value={figure(sum([...lastHour.values()].flatMap(({ done }) => done)))}
+        detail="in the last hour"
+        href="tasks?state=done"
+      />
+      <Stat
+        label={label('dead_lettered', 'Dead letters')}
+        value={figure(deadLetterTotal(queues))}
+        detail={spread((queue) => queue.deadLetters)}
+        href="dead-letters"
+      />
+      <Stat
+        label="LLM cost today"
+        value={today ? <Cost usage={today} /> : '$0'}
+        detail={`${counted(today?.calls ?? 0, 'request')} · ${timeZone}`}
+        href="costs?day=today"
+      />
+    </Stats>
+  );
+};

@@ -1,0 +1,130 @@
+import type { CauseCount } from '../../deadLetters/browse';
+import { type AlertCheck, checkRules } from '../../monitoring/alertRules';
+import { ALERT_TYPES, monitorSchema } from '../../monitoring/settings';
+import type { QueueSnapshot, Snapshot } from '../../monitoring/snapshot';
+import type { Observation } from './observation';
+
+/** Something that needs attention. */
+export interface Problem extends Pick<
+  AlertCheck,
+  'id' | 'of' | 'name' | 'tenant' | 'value' | 'text' | 'hint'
+> {
+  /**
+   * `failing`: the last executions failed, and their tasks are retried. `missing_internal`: a feature is off in this n8n
+   * version.
+   */
+  readonly alert: AlertCheck['alert'] | 'failing' | 'missing_internal';
+  /** When it began, or else when this server first saw it. */
+  readonly since: Date;
+  /** The most frequent cause of dead letters, or the last error. */
+  readonly cause?: Pick<CauseCount, 'cause' | 'count'> | undefined;
+}
+
+const SETTINGS = monitorSchema.parse({ watch: [...ALERT_TYPES] });
+
+/** The problems that stop tasks, the most urgent first. All others only delay tasks, and follow them. */
+const SEVERE: readonly Problem['alert'][] = [
+  'redis_unavailable',
+  'rabbitmq_unavailable',
+  'missing_internal',
+  'topology_missing',
+  'no_consumers',
+  'resume_failed',
+  'outage',
+  'budget_used_up',
+  'dead_letters',
+  'failing',
+  'stalled',
+  'rate_limit_blocked',
+];
+
+export const isSevere = ({ alert }: Problem): boolean => SEVERE.includes(alert);
+
+/** Consecutive failures that are a problem although executions succeeded within the hour: single ones are normal. */
+const MIN_FAILURES = 3;
+
+/** Applies the alert rules to consecutive observations. */
+export class ProblemFinder {
+  private previous: Snapshot | undefined;
+  private since = new Map<string, Date>();
+
+  /** @returns the most urgent first */
+  find(observation: Observation): Problem[] {
+    const { snapshot, missingInternals } = observation;
+    const { at: now, queues } = snapshot;
+    const checks = checkRules(snapshot, SETTINGS, { snapshot: this.previous, notes: new Map() });
+    const internals = missingInternals.map(
+      ({ message: text, hint }) =>
+        ({
+          id: `missing_internal::${text}`,
+          alert: 'missing_internal',
+          of: 'server',
+          name: 'n8n',
+          text,
+          hint,
+          beginMs: 0,
+        }) as const,
+    );
+    const found = [...checks.filter(({ condition }) => condition === 'problem'), ...internals].map(
+      (check) => ({ ...check, since: this.since.get(check.id) ?? now }),
+    );
+    this.previous = snapshot;
+    this.since = new Map(found.map(({ id, since }) => [id, since]));
+
+    // A rule without a delay of its own is shown at once, because somebody is looking.
+    const lasting = found.filter(({ since, beginMs = 0 }) => +now - +since >= beginMs);
+    const rank = (problem: Problem) =>
+      isSevere(problem) ? SEVERE.indexOf(problem.alert) : SEVERE.length;
+    return [
+      ...lasting.flatMap((problem) => withCause(problem, observation)),
+      ...queues.flatMap((queue) => failing(queue, observation)),
+    ].sort((one, other) => rank(one) - rank(other));
+  }
+}
+
+/** Nothing for dead letters that users have all stopped themselves. */
+function withCause(problem: Problem, { snapshot, deadLetters }: Observation): Problem[] {
+  const queue = snapshot.queues.find((one) => one.queue === problem.name);
+  if (problem.alert === 'outage' && queue?.outage) {
+    const { since, error } = queue.outage;
+    return [
+      {
+        ...problem,
+        since: new Date(since),
+        cause: { cause: queue.now?.failing?.error ?? error, count: 1 },
+      },
+    ];
+  }
+  if (problem.alert !== 'dead_letters' || !queue) return [problem];
+  const { stopped = 0, topCause: cause } = deadLetters.get(queue.queueId) ?? {};
+  const value = (problem.value ?? 0) - stopped;
+  return value > 0
+    ? [{ ...problem, value, cause, since: new Date(cause?.first ?? problem.since) }]
+    : [];
+}
+
+/** Nothing unless the last executions of a queue failed, it has unfinished tasks, and no other problem of it says why. */
+function failing(
+  { queueId, queue, now, outage }: QueueSnapshot,
+  observation: Observation,
+): Problem[] {
+  const { queued = 0, running = 0, retrying = 0 } = observation.taskCounts.get(queueId) ?? {};
+  if (!now?.failing || queued + running + retrying === 0) return [];
+  const { count, since, error } = now.failing;
+  const hasSuccess = observation.lastHour.get(queueId)?.done.some((done) => done > 0) ?? false;
+  const lastDeadLetter = observation.deadLetters.get(queueId)?.topCause?.last;
+  const isExplained = outage !== undefined || Date.parse(lastDeadLetter ?? '') >= since.getTime();
+  if (isExplained || (hasSuccess && count < MIN_FAILURES)) return [];
+  return [
+    {
+      id: `failing::${queue}`,
+      alert: 'failing',
+      of: 'queue',
+      name: queue,
+      text: `${count === 1 ? 'The last attempt' : `The last ${count} attempts`} of "${queue}" failed.`,
+      hint: 'A task becomes a dead letter when its attempts are used up.',
+      since,
+      cause: { cause: error, count },
+    },
+  ];
+}

@@ -1,0 +1,212 @@
+import type { FC, PropsWithChildren } from 'hono/jsx';
+
+import { BUDGET_SHARE, type RateLimitSnapshot, usedLimits } from '../../monitoring/snapshot';
+import type { App, Dashboard } from './dashboard';
+import { type RateLimitMinutes, readRateLimitMinutes } from './minutes';
+import { HourPicker, hoursOf, refreshFor, UsageChart } from './overview/charts';
+import { Problems } from './overview/problemList';
+import { Empty, Note } from './ui/cards';
+import { Meter } from './ui/charts';
+import { PauseButton } from './ui/controls';
+import { compact, duration, figure, sum } from './ui/format';
+import { withParams } from './ui/links';
+import { type Look, State, STATES } from './ui/state';
+import { Table } from './ui/table';
+import { useView } from './ui/view';
+
+export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
+  app.get('/rate-limits', async (context) => {
+    const query = context.req.query();
+    const hours = hoursOf(query);
+    const status = await dashboard.watcher.statusOf('redis');
+    const { rateLimits, at } = status.snapshot;
+    const screen = {
+      title: 'Rate limits',
+      section: 'rateLimits',
+      refreshMs: refreshFor(hours),
+      readAt: at,
+    } as const;
+    const chosen =
+      rateLimits.find(({ name }) => name === query.name) ?? rateLimits.toSorted(busiestFirst)[0];
+    if (!chosen) return await dashboard.render(context, { ...screen, content: NONE });
+    const minutes = await dashboard.withRedis((redis) =>
+      readRateLimitMinutes(redis, chosen.name, hours * 60),
+    );
+    const content = (
+      <>
+        <Problems status={status} only={({ of }) => of === 'rate_limit'} />
+        <div class="split">
+          <UsageChart
+            title="LLM requests per minute"
+            aside={<small>{chosen.title}</small>}
+            values={minutes.requests}
+            limit={limitOf(chosen, 'requests')}
+          />
+          <TokenChart rateLimit={chosen} minutes={minutes} />
+        </div>
+        <RateLimitTable rateLimits={rateLimits} />
+        <Note>
+          Select a rate limit to chart it. Pausing one makes its LLM requests wait in every
+          workflow, until their Max Wait ends.
+        </Note>
+      </>
+    );
+    return await dashboard.render(context, {
+      ...screen,
+      actions: <HourPicker hours={hours} />,
+      content,
+    });
+  });
+}
+
+const NONE = (
+  <div class="card">
+    <Empty icon="gauge" title="No rate limits yet">
+      A rate limit appears with the first metered LLM request of a model.
+    </Empty>
+  </div>
+);
+
+const recentRequests = ({ state }: RateLimitSnapshot) =>
+  state ? state.minute.requests + state.calls + state.waiting : 0;
+
+export const busiestFirst = (one: RateLimitSnapshot, other: RateLimitSnapshot): number =>
+  recentRequests(other) - recentRequests(one) ||
+  (other.counts.granted ?? 0) - (one.counts.granted ?? 0);
+
+/** The lower of the configured limit per minute and the one that the provider reports. */
+function limitOf(
+  { state }: RateLimitSnapshot,
+  amount: 'requests' | 'input' | 'output' | 'total',
+): number | undefined {
+  const limit = Math.min(
+    state?.limits.minute[amount] ?? Infinity,
+    state?.provider?.[amount]?.limit ?? Infinity,
+  );
+  return Number.isFinite(limit) ? limit : undefined;
+}
+
+export const TokenChart: FC<
+  PropsWithChildren<{ rateLimit: RateLimitSnapshot; minutes: RateLimitMinutes }>
+> = ({ rateLimit, minutes, children }) => {
+  const [total, input, output] = (['total', 'input', 'output'] as const).map((amount) =>
+    limitOf(rateLimit, amount),
+  );
+  const values = minutes.inputTokens.map((count, at) => count + (minutes.outputTokens[at] ?? 0));
+  const both = input !== undefined && output !== undefined ? input + output : undefined;
+  return (
+    <UsageChart
+      title="LLM tokens per minute"
+      aside={
+        <>
+          <small>{rateLimit.title}</small>
+          {children}
+        </>
+      }
+      values={values}
+      limit={total ?? both}
+    />
+  );
+};
+
+/** An open rate limit says nothing about whether its requests succeed, so it is never shown as healthy. */
+function lookOf(rateLimit: RateLimitSnapshot): Look {
+  const { state } = rateLimit;
+  if (!state) return STATES.unknown;
+  if (state.paused) return { label: 'Paused', tone: 'paused', icon: 'paused' };
+  if (state.blockedMs > 0)
+    return { label: `Blocked for ${duration(state.blockedMs)}`, tone: 'warn', icon: 'alert' };
+  if (state.waiting > 0) return { label: 'Throttling', tone: 'warn', icon: 'gauge' };
+  return recentRequests(rateLimit) > 0
+    ? { ...STATES.running, label: 'In use' }
+    : { ...STATES.queued, label: 'Idle' };
+}
+
+const UNITS = {
+  requests: 'requests',
+  input: 'input tokens',
+  output: 'output tokens',
+  total: 'tokens',
+};
+
+const FullestLimit: FC<RateLimitSnapshot> = ({ state }) => {
+  const [fullest] = (['minute', 'day'] as const)
+    .flatMap((span) =>
+      (state ? usedLimits(state, span) : []).map((one) => ({
+        ...one,
+        span,
+        share: one.used / one.limit,
+      })),
+    )
+    .sort((one, other) => other.share - one.share);
+  if (!fullest)
+    return <span class="muted">{state?.provider ? 'Follows the provider' : 'None set'}</span>;
+  const { amount, used, limit, span, share } = fullest;
+  return (
+    <>
+      <small>
+        {compact(used)} of {compact(limit)} {UNITS[amount]} per {span}
+      </small>
+      <Meter parts={[{ tone: share < BUDGET_SHARE ? 's1' : 'warn', value: used }]} total={limit} />
+    </>
+  );
+};
+
+const RateLimitTable: FC<{ rateLimits: readonly RateLimitSnapshot[] }> = ({ rateLimits }) => {
+  const { here, mayAct } = useView();
+  return (
+    <div class="card" id="rate-limits">
+      <Table
+        rows={rateLimits.toSorted((one, other) => one.title.localeCompare(other.title))}
+        keyOf={({ name }) => `rate limit ${name}`}
+        columns={[
+          {
+            title: 'Rate limit',
+            kind: 'name',
+            cell: ({ name, title }) => (
+              <>
+                <a href={withParams(here, { name })}>{title}</a>
+                {name !== title && <small>{name}</small>}
+              </>
+            ),
+          },
+          { title: 'Status', cell: (row) => <State {...lookOf(row)} pill /> },
+          { title: 'Fullest limit', kind: 'long', cell: (row) => <FullestLimit {...row} /> },
+          { title: 'In flight', kind: 'number', cell: ({ state }) => figure(state?.calls) },
+          { title: 'Waiting', kind: 'number', cell: ({ state }) => figure(state?.waiting) },
+          { title: 'Mostly throttled by', cell: mainConstraint },
+          mayAct && {
+            title: 'Actions',
+            kind: 'control',
+            cell: ({ name, title, state }) =>
+              state && (
+                <PauseButton fields={{ rate_limit: name }} name={title} isPaused={state.paused} />
+              ),
+          },
+        ]}
+      />
+    </div>
+  );
+};
+
+/** Constraints that are not limits of the provider. */
+const CONSTRAINTS: Readonly<Record<string, string>> = {
+  adaptive: 'adaptive concurrency',
+  calls: 'concurrency',
+  tenant_share: 'share per tenant',
+  line: 'earlier requests',
+};
+
+/** The constraint that most requests have waited for, such as "input tokens per minute (82%)". */
+function mainConstraint({ counts }: RateLimitSnapshot): string {
+  const waits = Object.entries(counts).filter(([name]) => name.startsWith('waits:'));
+  const [top] = waits.sort(([, one], [, other]) => other - one);
+  if (!top) return '–';
+  const constraint = top[0].slice('waits:'.length);
+  const limit = constraint
+    .replace(/^(input|output)/, '$1 tokens')
+    .replace(/^total/, 'tokens')
+    .replace(/_(?=minute|day)/, ' per ')
+    .replaceAll('_', ' ');
+  return `${CONSTRAINTS[constraint] ?? limit} (${Math.round((100 * top[1]) / sum(waits.map(([, count]) => count)))}%)`;
+}

@@ -1,0 +1,157 @@
+import type { FC } from 'hono/jsx';
+
+import { chunksOf } from '../../../core/chunks';
+import { currentTime } from '../../../core/time';
+import type { RedisClient } from '../../../redis/client';
+import { readTask } from '../../../redis/taskRecord';
+import { cancelSwarm } from '../../../tasks/cancelSwarm';
+import { cancelQueried } from '../../../tasks/reportOutcome';
+import type { App, Dashboard } from '../dashboard';
+import { backOf, NOTHING_SELECTED, positiveInteger, readForm, readFormValues } from '../forms';
+import { Hidden, LinkButton } from '../ui/controls';
+import { counted, figure } from '../ui/format';
+import { Icon } from '../ui/icons';
+import { link, type Params } from '../ui/links';
+import { scopeOf, taskParams } from './address';
+import { auditedKeys, MORE_MAY_MATCH, selectedTasks } from './selection';
+
+/** Tasks that are canceled concurrently. */
+const CHUNK = 100;
+
+const Consequences: FC = () => (
+  <>
+    <p>
+      A canceled task and its subtasks do not run again, and cannot be replayed. An execution that
+      has started continues.
+    </p>
+    <label class="check">
+      <input type="checkbox" name="stop" checked />
+      Also abort LLM requests
+    </label>
+  </>
+);
+
+/** A button that opens the confirmation for one task. */
+export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, label }) => (
+  <details class="popover" id="cancel">
+    <summary class="button danger">
+      <Icon name="canceled" />
+      {label}…
+    </summary>
+    <form class="card body" method="post" action="cancel">
+      <Hidden fields={fields} />
+      <Consequences />
+      <p>
+        <button class="button danger">{label}</button>
+      </p>
+    </form>
+  </details>
+);
+
+export function cancelRoutes(app: App, dashboard: Dashboard): void {
+  const { onlyIfAllowed, withRedis } = dashboard;
+
+  app.post('/cancel', onlyIfAllowed, async (context) => {
+    const form = await readForm(context);
+    const { queue = '', key = '' } = form;
+    const stop = form.stop !== undefined;
+    const task = { queueId: (await dashboard.queue(queue)).queueId, key, scope: scopeOf(form) };
+    await dashboard.audit({ act: 'cancel', by: context.get('user').name, queue, key, stop });
+    const { state, canceledGroups } = await withRedis((redis) => cancelQueried(redis, task, stop));
+    const text =
+      state === 'canceled'
+        ? 'The task was canceled.'
+        : `The task had already ended${canceledGroups ? ', and its subtasks were canceled' : ''}.`;
+    return dashboard.redirect(context, link('task', taskParams(queue, task)), {
+      text,
+      isWarning: state !== 'canceled' && !canceledGroups,
+    });
+  });
+
+  app.post('/confirm-cancel', onlyIfAllowed, async (context) => {
+    const values = await readFormValues(context);
+    const form = Object.fromEntries(values);
+    const { queues, count } = await selectedTasks(dashboard, values);
+    if (count === 0) return dashboard.redirect(context, backOf(form), NOTHING_SELECTED);
+    const content = (
+      <form class="card body narrow" method="post" action="cancel-tasks">
+        <Hidden fields={{ ...form, task: values.getAll('task'), count, until: currentTime() }} />
+        <p>
+          <b>
+            {queues
+              .map(({ queue, keys }) => `${counted(keys.length, 'task')} of "${queue}"`)
+              .join(', ')}
+          </b>
+        </p>
+        <Consequences />
+        <div class="row">
+          <button class="button danger">Cancel {counted(count, 'task')}</button>
+          <LinkButton look="quiet" href={backOf(form)}>
+            Back
+          </LinkButton>
+        </div>
+      </form>
+    );
+    return await dashboard.render(context, { title: 'Cancel tasks?', section: 'tasks', content });
+  });
+
+  app.post('/cancel-tasks', onlyIfAllowed, async (context) => {
+    const values = await readFormValues(context);
+    const form = Object.fromEntries(values);
+    const [confirmed, until] = [
+      positiveInteger('count', form.count),
+      positiveInteger('until', form.until),
+    ];
+    const stop = form.stop !== undefined;
+    const { queues, isCapped } = await selectedTasks(dashboard, values);
+    let canceled = 0;
+    for (const { queue, queueId, keys: selected } of queues) {
+      const known = await withRedis((redis) => unfinishedSince(redis, queueId, selected, until));
+      const keys = known.slice(0, confirmed - canceled);
+      if (keys.length === 0) continue;
+      await dashboard.audit({
+        act: 'cancel',
+        by: context.get('user').name,
+        queue,
+        ...auditedKeys(keys),
+        stop,
+      });
+      for (const chunk of chunksOf(keys, CHUNK)) {
+        const results = await withRedis((redis) =>
+          Promise.all(chunk.map((key) => cancelSwarm(redis, { queueId, key }, { stop }))),
+        );
+        canceled += results.filter(({ state }) => state === 'canceled').length;
+      }
+    }
+    const caveats = [
+      canceled < confirmed && `Skipped ${figure(confirmed - canceled)} whose state had changed.`,
+      isCapped && MORE_MAY_MATCH,
+    ].filter(Boolean);
+    return dashboard.redirect(context, backOf(form), {
+      text: [`Canceled ${counted(canceled, 'task')}.`, ...caveats].join(' '),
+      isWarning: caveats.length > 0,
+    });
+  });
+}
+
+/** Leaves out the tasks that began after the confirmation was shown, which the user has never seen, even under a reused key. */
+async function unfinishedSince(
+  redis: RedisClient,
+  queueId: string,
+  keys: readonly string[],
+  until: number,
+): Promise<string[]> {
+  const found: string[] = [];
+  for (const chunk of chunksOf(keys, CHUNK)) {
+    const records = await Promise.all(
+      chunk.map((key) => readTask(redis, { queueId, key }, 'firstSeenAt', 'endedAt')),
+    );
+    found.push(
+      ...chunk.filter(
+        (_key, at) =>
+          records[at]?.endedAt === undefined && (records[at]?.firstSeenAt ?? Infinity) <= until,
+      ),
+    );
+  }
+  return found;
+}

@@ -1,0 +1,171 @@
+import { currentTime } from '../../../core/time';
+import { browseWhole } from '../../../deadLetters/browse';
+import type { DeadLetter } from '../../../deadLetters/deadLetter';
+import type { TaskName, TaskQuery } from '../../../domain/task';
+import { sourceResultOf } from '../../../monitoring/snapshot';
+import { type QueuePause, readPause } from '../../../queues/controls';
+import { earlierQueues, type RegisteredQueue } from '../../../queues/queues';
+import { workflowsOf } from '../../../queues/queueWorkflows';
+import type { RedisClient } from '../../../redis/client';
+import { decodeTask, readWholeTask, type TaskRecord } from '../../../redis/taskRecord';
+import { childName } from '../../../swarms/names';
+import { attemptsOfDeadLetter, attemptsOfRecord, type TaskAttempts } from '../../../tasks/attempts';
+import { queryTask, type TaskReport } from '../../../tasks/getTask';
+import { describeRecord, type TaskDescription } from '../../../tasks/lists/describeTasks';
+import { readTaskInput } from '../../../tasks/lists/inputs';
+import type { Dashboard } from '../dashboard';
+import { nameOf } from '../deadLetters/list';
+import { sourceOf } from '../deadLetters/selection';
+import type { Fields } from '../forms';
+import { readTaskSwarm, type TaskSwarm } from '../swarms/card';
+import { scopeOf } from './address';
+
+/** Everything that the screen of a task shows. For a message or a chat, all but `query` and `report.key` describe its run. */
+export interface TaskDetails extends TaskAttempts {
+  readonly queue: RegisteredQueue;
+  readonly pause: QueuePause | undefined;
+  readonly query: TaskQuery;
+  readonly report: TaskReport;
+  readonly record: TaskRecord;
+  readonly about: TaskDescription;
+  readonly workflowName: string | undefined;
+  /** Undefined for viewers. */
+  readonly input?: Awaited<ReturnType<typeof readTaskInput>>;
+  /** When the record expires, ms since 1970. */
+  readonly keptUntil?: number | undefined;
+  readonly deadLetter?: DeadLetter | undefined;
+  /** Why the dead-letter queue could not be read. */
+  readonly deadLetterError?: string | undefined;
+  readonly swarm?: TaskSwarm | undefined;
+}
+
+export async function readTaskDetails(
+  dashboard: Dashboard,
+  fields: Fields,
+  mayReadInput: boolean,
+): Promise<TaskDetails> {
+  const { key = '', id } = fields;
+  const queue = await dashboard.queue(fields.queue ?? '');
+  const query = { queueId: queue.queueId, key, scope: scopeOf(fields) };
+  const stored = await dashboard.withRedis((redis) =>
+    readStored(redis, queue, query, mayReadInput),
+  );
+  const details = withSwarm(
+    stored,
+    await readTaskSwarm(dashboard, stored.about.key, stored.record),
+    mayReadInput,
+  );
+  if (!id && stored.report.state !== 'dead_lettered') return details;
+
+  // A key that failed repeatedly has several dead letters.
+  const wanted = id || stored.record.deadLetterId;
+  const filter = wanted ? { ids: [wanted] } : { key: stored.about.key };
+  const found = await sourceResultOf(
+    browseWhole(sourceOf(dashboard, queue), { filter, limit: 1, untilLimit: true }),
+  );
+  if (!found.ok) return { ...details, deadLetterError: found.error };
+  const [deadLetter] = found.value.deadLetters;
+  return deadLetter ? withDeadLetter(details, deadLetter) : details;
+}
+
+async function readStored(
+  redis: RedisClient,
+  queue: RegisteredQueue,
+  query: TaskQuery,
+  mayReadInput: boolean,
+): Promise<TaskDetails> {
+  const { queueId } = queue;
+  const report = await queryTask(redis, query);
+  const key = report.conversation ? report.conversation.run : query.key;
+  const [task, record] =
+    key === undefined ? [query, decodeTask({})] : await findRecord(redis, { queueId, key });
+  const [pause, workflows, ttl, input] = await Promise.all([
+    readPause(redis, queueId),
+    workflowsOf(redis, queueId),
+    redis.ask((client) => client.pttl(redis.keys.task(task.queueId, task.key))),
+    mayReadInput && record.state ? readTaskInput(redis, task) : undefined,
+  ]);
+  const about = {
+    ...describeRecord(task, record, { mayReadInput }),
+    workflowId: record.workflowId ?? queue.workflowId,
+  };
+  return {
+    ...{ queue, pause, query, report, record, about, input },
+    ...attemptsOfRecord(record),
+    workflowName: workflows.find(({ id }) => id === about.workflowId)?.name,
+    keptUntil: ttl > 0 && record.endedAt !== undefined ? currentTime() + ttl : undefined,
+  };
+}
+
+/** Like `queryTask`, also looks in the queues that had this name before RabbitMQ moved. */
+async function findRecord(redis: RedisClient, task: TaskName): Promise<[TaskName, TaskRecord]> {
+  const record = await readWholeTask(redis, task);
+  for (const queueId of record.state ? [] : await earlierQueues(redis, task.queueId)) {
+    const earlier = await readWholeTask(redis, { ...task, queueId });
+    if (earlier.state) return [{ ...task, queueId }, earlier];
+  }
+  return [task, record];
+}
+
+/** A subtask that has not started has no record, but its group knows it. */
+function withSwarm(
+  details: TaskDetails,
+  swarm: TaskSwarm | undefined,
+  mayReadInput: boolean,
+): TaskDetails {
+  const { report, about, record } = details;
+  const child = swarm?.self;
+  if (!child || record.firstSeenAt !== undefined) return { ...details, swarm };
+  const inGroup = child.group.states[child.index];
+  const state =
+    report.state === 'unknown' && (inGroup === 'queued' || inGroup === 'canceled')
+      ? inGroup
+      : report.state;
+  return {
+    ...details,
+    swarm,
+    report: { ...report, state },
+    about: {
+      ...about,
+      name: childName(child, mayReadInput),
+      taskId: child.task_id,
+      group: child.group.group,
+    },
+  };
+}
+
+/** A dead letter outlives the record of its task, and its key may belong to a later task by now. It then stands alone. */
+function withDeadLetter(details: TaskDetails, deadLetter: DeadLetter): TaskDetails {
+  const { queue, pause, query, record } = details;
+  const { reason, usage, attempts } = deadLetter;
+  const common = {
+    deadLetter,
+    about: {
+      ...details.about,
+      name: nameOf(deadLetter),
+      taskId: deadLetter.task_id ?? undefined,
+      tenant: deadLetter.tenant ?? undefined,
+      ref: deadLetter.ref ?? undefined,
+      workflowId: deadLetter.workflow_id ?? queue.workflowId,
+    },
+    workflowName: deadLetter.workflow ?? undefined,
+  };
+  if (record.deadLetterId === deadLetter.id) return { ...details, ...common };
+  const report: TaskReport = {
+    ...{ key: query.key, state: 'dead_lettered', reason, usage, history: [] },
+    ...{ failed_attempts: attempts.length, snoozes: 0, crashes: 0 },
+    message: deadLetter.message ?? undefined,
+    execution: deadLetter.execution ?? undefined,
+    ended_at: deadLetter.failed_at ?? undefined,
+  };
+  return {
+    queue,
+    pause,
+    query,
+    report,
+    record: decodeTask({}),
+    swarm: details.swarm,
+    ...common,
+    ...attemptsOfDeadLetter(deadLetter),
+  };
+}

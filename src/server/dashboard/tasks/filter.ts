@@ -1,0 +1,30 @@
+import type { RegisteredQueue } from '../../../queues/queues';
+import type { TaskFilter } from '../../../tasks/lists/listTasks';
+import type { Dashboard } from '../dashboard';
+import { type Fields, oneOf } from '../forms';
+
+/** The filters of a task list, named as in its URL. */
+export interface ListParams extends Pick<TaskFilter, 'text' | 'tenant' | 'error' | 'order'> {
+  readonly queue?: string | undefined;
+}
+
+export const listParamsOf = ({ queue, text, tenant, error, order }: Fields): ListParams => ({
+  queue: queue || undefined,
+  text: text?.trim() || undefined,
+  tenant: tenant?.trim() || undefined,
+  error: error || undefined,
+  order: order ? oneOf('order', order, ['asc', 'desc'] as const) : undefined,
+});
+
+export const queuesFor = async (
+  dashboard: Dashboard,
+  { queue }: ListParams,
+): Promise<RegisteredQueue[]> =>
+  queue === undefined ? await dashboard.queues() : [await dashboard.queue(queue)];
+
+export const idsOf = (queues: readonly RegisteredQueue[]): string[] =>
+  queues.map(({ queueId }) => queueId);
+
+/** The value of a row's checkbox. It is encoded, because browsers change the line breaks in a field. */
+export const checkboxValue = (queue: string, key: string): string =>
+  new URLSearchParams({ queue, key }).toString();

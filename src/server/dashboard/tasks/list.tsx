@@ -1,0 +1,248 @@
+import type { Child, FC } from 'hono/jsx';
+
+import type { RegisteredQueue } from '../../../queues/queues';
+import type { RedisClient } from '../../../redis/client';
+import { swarmNames } from '../../../swarms/lookup';
+import {
+  type CommonError,
+  commonError,
+  countTasks,
+  listTasks,
+  listTenants,
+  type TaskCount,
+} from '../../../tasks/lists/listTasks';
+import { LISTED_STATES, type ListedState, MAX_LISTED } from '../../../tasks/lists/relist';
+import type { Dashboard } from '../dashboard';
+import { type Fields, offsetOf, oneOf } from '../forms';
+import { REFRESH_MS, type Screen } from '../frame';
+import { deadLetterTotal, totalOf } from '../taskCounts';
+import { Callout, Note } from '../ui/cards';
+import { ActionButton, Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
+import { figure, sentence, sum } from '../ui/format';
+import { Icon } from '../ui/icons';
+import { link } from '../ui/links';
+import { PAGE_SIZE } from '../ui/pager';
+import { STATES } from '../ui/state';
+import { Time } from '../ui/time';
+import type { Status } from '../watcher';
+import { adviceFor } from './advice';
+import { idsOf, type ListParams, listParamsOf, queuesFor } from './filter';
+import { QueuedTasks } from './queued';
+import { cappedFigure, TaskRows } from './rows';
+
+const TABS = [
+  'queued',
+  'running',
+  'retrying',
+  'waiting',
+  'done',
+  'dead_lettered',
+  'canceled',
+] as const;
+
+/** A filter examines every listed task, so a long filtered list is not live. */
+const MAX_LIVE_FILTERED = 2000;
+
+type Counts = Readonly<Record<ListedState, TaskCount>>;
+
+async function readCounts(redis: RedisClient, queues: readonly RegisteredQueue[]): Promise<Counts> {
+  const all = [...(await countTasks(redis, idsOf(queues))).values()];
+  const total = (state: ListedState) => ({
+    count: sum(all.map((one) => one[state].count)),
+    isCapped: all.some((one) => one[state].isCapped),
+  });
+  return Object.fromEntries(LISTED_STATES.map((state) => [state, total(state)])) as Counts;
+}
+
+/** The first list that has tasks. */
+export async function defaultState(dashboard: Dashboard, query: Fields): Promise<ListedState> {
+  const queues = await queuesFor(dashboard, listParamsOf(query));
+  const counts = await dashboard.withRedis((redis) => readCounts(redis, queues));
+  return (
+    (['running', 'retrying', 'waiting'] as const).find((state) => counts[state].count > 0) ?? 'done'
+  );
+}
+
+export async function listScreen(
+  dashboard: Dashboard,
+  query: Fields,
+  mayReadInput: boolean,
+): Promise<Screen> {
+  const { watcher, withRedis } = dashboard;
+  const state = oneOf('state', query.state, ['queued', ...LISTED_STATES]);
+  const params = listParamsOf(query);
+  const queues = await queuesFor(dashboard, params);
+  const counts = await withRedis((redis) => readCounts(redis, queues));
+  const screen = (status: Status | undefined, content: Child, isLive = true): Screen => ({
+    title: 'Tasks',
+    section: 'tasks',
+    content: (
+      <>
+        <Tabs {...{ state, params, counts, status }} />
+        {content}
+      </>
+    ),
+    refreshMs: isLive ? REFRESH_MS.fast : undefined,
+  });
+  if (state === 'queued') {
+    const status = await watcher.statusOf('redis');
+    return screen(status, <QueuedTasks status={status} queue={params.queue} />);
+  }
+
+  const [ids, offset] = [idsOf(queues), offsetOf(query)];
+  const filter = { ...params, mayReadInput };
+  const [page, tenants, common, status, all] = await withRedis((redis) =>
+    Promise.all([
+      listTasks(redis, ids, { ...filter, state, offset, limit: PAGE_SIZE }),
+      listTenants(redis, ids),
+      state === 'retrying' ? commonError(redis, ids, filter) : undefined,
+      watcher.recent(),
+      dashboard.queues(),
+    ]),
+  );
+  const swarms = await withRedis((redis) =>
+    swarmNames(
+      redis,
+      page.rows.flatMap(({ group }) => group ?? []),
+      mayReadInput,
+    ),
+  );
+  const isFiltered = (params.text ?? params.tenant ?? params.error) !== undefined;
+  const content = (
+    <>
+      <Filters state={state} params={params} queues={all} tenants={tenants} />
+      {common && common.count > 1 && <SharedError common={common} params={params} />}
+      <TaskRows {...{ state, params, page, offset, queues, swarms, isFiltered }} />
+      <Note>
+        {MEANINGS[state]}
+        {page.isCapped &&
+          ` The list is incomplete: it keeps ${figure(MAX_LISTED)} tasks per queue, and filters examine only listed tasks. Search finds the others by ID.`}{' '}
+        Tasks that are{' '}
+        <a href={link('tasks', { state: 'queued', queue: params.queue })}>still in RabbitMQ</a>{' '}
+        cannot be listed, nor can those that a trigger of version 1.1 or older ran.
+      </Note>
+    </>
+  );
+  return screen(status, content, !isFiltered || counts[state].count <= MAX_LIVE_FILTERED);
+}
+
+const MEANINGS: Readonly<Record<ListedState, string>> = {
+  running:
+    'A running task without an execution is waiting for a rate limit, a worker or the end of an outage.',
+  retrying: 'When its retry is due, a task returns to the end of its queue.',
+  waiting: 'The execution of a waiting task is suspended at a Wait node or at Run in Parallel.',
+  done: 'A finished task is listed for twice its Deduplication Window, 48 hours by default.',
+  canceled: 'A canceled task is listed for ten days.',
+};
+
+interface TabsProps {
+  readonly state: (typeof TABS)[number];
+  readonly params: ListParams;
+  readonly counts: Counts;
+  readonly status: Status | undefined;
+}
+
+/** The counts ignore all filters but the queue. */
+const Tabs: FC<TabsProps> = ({ state, params: { queue, tenant, text }, counts, status }) => {
+  const queues = status?.snapshot.queues.filter(
+    (one) => queue === undefined || one.queue === queue,
+  );
+  const countOf = (tab: TabsProps['state']) => {
+    if (tab === 'dead_lettered') return figure(queues && deadLetterTotal(queues));
+    if (tab !== 'queued') return cappedFigure(counts[tab]);
+    return figure(
+      queues && totalOf(queues, ({ queueId }) => status?.taskCounts.get(queueId)?.queued),
+    );
+  };
+  return (
+    <nav class="tabs" aria-label="State">
+      {TABS.map((tab) => {
+        const { label, tone, icon } = STATES[tab];
+        const isDead = tab === 'dead_lettered';
+        const href = isDead
+          ? link('dead-letters', { queue, tenant })
+          : link('tasks', { state: tab, queue, tenant, text });
+        return (
+          <a class={tone} href={href} aria-current={tab === state ? 'true' : undefined}>
+            <Icon name={icon} />
+            {isDead ? 'Dead letters' : label}
+            <span class="count">{countOf(tab)}</span>
+          </a>
+        );
+      })}
+    </nav>
+  );
+};
+
+interface FiltersProps {
+  readonly state: ListedState;
+  readonly params: ListParams;
+  readonly queues: readonly RegisteredQueue[];
+  readonly tenants: readonly string[];
+}
+
+const Filters: FC<FiltersProps> = ({
+  state,
+  params: { queue, text, tenant, error, order },
+  queues,
+  tenants,
+}) => (
+  <form class="row" aria-label="Filters">
+    <Hidden fields={{ state, error }} />
+    <TextFilter label="Filter by name, ID or error" value={text} />
+    <Select
+      label="Queue"
+      name="queue"
+      value={queue}
+      options={[['', 'All'], ...queues.map((one) => [one.queue, one.queue] as const)]}
+    />
+    <TenantFilter value={tenant} known={tenants} />
+    <Select
+      label="Sort"
+      name="order"
+      value={order}
+      options={Object.entries(
+        state === 'retrying'
+          ? { asc: 'Due first', desc: 'Due last' }
+          : { desc: 'Newest', asc: 'Oldest' },
+      )}
+    />
+    <button class="button">Apply</button>
+    {(text ?? tenant ?? error) && (
+      <LinkButton look="quiet" href={link('tasks', { state, queue })}>
+        Clear filters
+      </LinkButton>
+    )}
+  </form>
+);
+
+const SharedError: FC<{ common: CommonError; params: ListParams }> = ({ common, params }) => {
+  const { count, total, isCapped, message, node, cause, lastDueAt } = common;
+  const only = { ...params, state: 'retrying', error: cause };
+  const share =
+    count === total && !isCapped ? 'All' : `${figure(count)} of ${isCapped ? 'the next' : 'these'}`;
+  return (
+    <section id="shared-error" class="card" aria-label="Most common error">
+      <Callout
+        tone="bad"
+        title={`${share} ${figure(total)} tasks have the same error${node ? ` in ${node}` : ''}:`}
+        detail={sentence(message)}
+        next={
+          <>
+            {adviceFor(message)}{' '}
+            {!isCapped && (
+              <>
+                Otherwise the last one runs at <Time at={lastDueAt} />.
+              </>
+            )}
+          </>
+        }
+      >
+        {count < total && <LinkButton href={link('tasks', only)}>Show only these</LinkButton>}
+        <ActionButton action="retry" fields={{ ...only, all: 'on' }} icon="retrying">
+          Retry {isCapped ? 'these' : figure(count)} now
+        </ActionButton>
+      </Callout>
+    </section>
+  );
+};

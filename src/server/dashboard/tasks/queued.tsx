@@ -1,0 +1,60 @@
+import type { FC } from 'hono/jsx';
+
+import { healthOf } from '../overview/queues';
+import { Callout } from '../ui/cards';
+import { LinkButton, PauseButton } from '../ui/controls';
+import { duration, figure } from '../ui/format';
+import { State } from '../ui/state';
+import { Table } from '../ui/table';
+import { useView } from '../ui/view';
+import type { Status } from '../watcher';
+
+/** Counts only, because RabbitMQ cannot show a message without delivering it. */
+export const QueuedTasks: FC<{ status: Status; queue: string | undefined }> = ({
+  status,
+  queue: only,
+}) => {
+  const rows = status.snapshot.queues
+    .filter(({ queue }) => only === undefined || queue === only)
+    .map((queue) => ({ ...queue, queued: status.taskCounts.get(queue.queueId)?.queued }))
+    .sort((one, other) => one.queue.localeCompare(other.queue));
+  return (
+    <div class="card">
+      <Callout
+        tone="queued"
+        icon="info"
+        title="These tasks are still in RabbitMQ, which can count them but not list them."
+        next="A task is listed once a trigger starts it, and a subtask always appears in its swarm. Tasks that were dispatched with a delay are not counted until they are due."
+      >
+        <LinkButton href="swarms">View swarms</LinkButton>
+      </Callout>
+      <Table
+        rows={rows}
+        keyOf={({ queueId }) => queueId}
+        columns={[
+          { title: 'Queue', kind: 'name', cell: ({ queue }) => queue },
+          { title: 'Status', cell: (queue) => <State {...healthOf(queue, status)} pill /> },
+          { title: 'Queued', kind: 'number', cell: ({ queued }) => figure(queued) },
+          {
+            title: 'Of these, held by triggers',
+            kind: 'number',
+            cell: ({ queued, ready = 0 }) => figure(queued && queued - ready),
+          },
+          {
+            title: 'Longest wait, at most',
+            kind: 'number',
+            cell: ({ oldest }) => (oldest ? duration(oldest * 1000) : '–'),
+          },
+          { title: 'Consumers', kind: 'number', cell: ({ consumers }) => figure(consumers) },
+          useView().mayAct && {
+            title: 'Actions',
+            kind: 'control',
+            cell: ({ queue, paused }) => (
+              <PauseButton fields={{ queue }} name={queue} isPaused={paused !== undefined} />
+            ),
+          },
+        ]}
+      />
+    </div>
+  );
+};

@@ -1,0 +1,63 @@
+import {
+  describeRetryNow,
+  retryNow,
+  type RetryNowResult,
+  retryQueueNow,
+  type RetryVerdict,
+} from '../../../tasks/retryNow';
+import type { App, Dashboard } from '../dashboard';
+import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
+import type { Notice } from '../frame';
+import { counted } from '../ui/format';
+import { auditedKeys, MORE_MAY_MATCH, selectedTasks } from './selection';
+
+const act = 'retry now';
+
+export function retryRoutes(app: App, dashboard: Dashboard): void {
+  const { onlyIfAllowed, withRedis } = dashboard;
+
+  app.post('/retry', onlyIfAllowed, async (context) => {
+    const values = await readFormValues(context);
+    const back = backOf(Object.fromEntries(values));
+    const { queues, count, isCapped } = await selectedTasks(dashboard, values);
+    if (count === 0 && !values.has('all'))
+      return dashboard.redirect(context, back, NOTHING_SELECTED);
+    const results: RetryNowResult[] = [];
+    for (const { queue, queueId, keys } of queues) {
+      await dashboard.audit({ act, by: context.get('user').name, queue, ...auditedKeys(keys) });
+      results.push(await withRedis((redis) => retryNow(redis, queueId, keys)));
+    }
+    return dashboard.redirect(context, back, noticeOf(results, isCapped));
+  });
+
+  // A route of its own, so that an empty selection in the list of a queue cannot mean the whole queue.
+  app.post('/retry-queue', onlyIfAllowed, async (context) => {
+    const form = await readForm(context);
+    const { queue, queueId } = await dashboard.queue(form.queue ?? '');
+    await dashboard.audit({ act, by: context.get('user').name, queue });
+    const result = await withRedis((redis) => retryQueueNow(redis, queueId));
+    return dashboard.redirect(context, backOf(form), noticeOf([result], false));
+  });
+}
+
+function noticeOf(results: readonly RetryNowResult[], isCapped: boolean): Notice {
+  const counts: Partial<Record<RetryVerdict, number>> = {};
+  for (const [verdict, count] of results.flatMap(
+    (result) => Object.entries(result.counts) as [RetryVerdict, number][],
+  )) {
+    counts[verdict] = (counts[verdict] ?? 0) + count;
+  }
+  const lines = describeRetryNow({
+    counts,
+    startsTrial: results.some(({ startsTrial }) => startsTrial),
+  });
+  // `released` is the first verdict.
+  if (counts.released) lines[0] = `Retrying ${counted(counts.released, 'task')} now.`;
+  if (isCapped) lines.push(MORE_MAY_MATCH);
+  return {
+    text: lines.join(' '),
+    isWarning:
+      isCapped ||
+      Object.keys(counts).some((verdict) => verdict !== 'released' && verdict !== 'already_due'),
+  };
+}

@@ -1,0 +1,46 @@
+import type { App, Dashboard } from '../dashboard';
+import { link } from '../ui/links';
+import { cancelRoutes } from './cancel';
+import { readTaskDetails } from './details';
+import { defaultState, listScreen } from './list';
+import { retryRoutes } from './retry';
+import { search, searchScreen } from './search';
+import { taskScreen } from './task';
+
+export function taskRoutes(app: App, dashboard: Dashboard): void {
+  app.get('/tasks', async (context) => {
+    const query = context.req.query();
+    // The URL names the state, so that a live update does not switch to another list.
+    if (!query.state)
+      return context.redirect(
+        link('tasks', { ...query, state: await defaultState(dashboard, query) }),
+        303,
+      );
+    return await dashboard.render(
+      context,
+      await listScreen(dashboard, query, dashboard.viewOf(context).mayReadInput),
+    );
+  });
+
+  app.get('/task', async (context) => {
+    const query = context.req.query();
+    const { mayReadInput } = dashboard.viewOf(context);
+    if (query.queue)
+      return await dashboard.render(
+        context,
+        taskScreen(await readTaskDetails(dashboard, query, mayReadInput)),
+      );
+    // An ID that is copied from JSON may come with its quotes.
+    const typed = (query.key ?? '').trim();
+    const unquoted = /^"([^"]+)",?$/.exec(typed)?.[1];
+    let result = await search(dashboard, typed, mayReadInput);
+    if (unquoted && result.hits.length === 0)
+      result = await search(dashboard, unquoted, mayReadInput);
+    const [only, ...others] = result.hits;
+    if (only && others.length === 0 && !result.caveat) return context.redirect(only.href, 303);
+    return await dashboard.render(context, searchScreen(typed, result));
+  });
+
+  retryRoutes(app, dashboard);
+  cancelRoutes(app, dashboard);
+}

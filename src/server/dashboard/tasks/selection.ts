@@ -1,0 +1,60 @@
+import type { RegisteredQueue } from '../../../queues/queues';
+import { matchingTasks } from '../../../tasks/lists/listTasks';
+import type { Dashboard } from '../dashboard';
+import { oneOf } from '../forms';
+import { sum } from '../ui/format';
+import { idsOf, listParamsOf, queuesFor } from './filter';
+
+export interface SelectedTasks {
+  readonly queues: readonly (RegisteredQueue & { readonly keys: readonly string[] })[];
+  readonly count: number;
+  /** More tasks may match the filters than were examined. */
+  readonly isCapped: boolean;
+}
+
+/** The tasks that a form names: `all` that match its filters, each `task` that is checked, or one `key` of a `queue`. */
+export async function selectedTasks(
+  dashboard: Dashboard,
+  values: URLSearchParams,
+): Promise<SelectedTasks> {
+  const form = Object.fromEntries(values);
+  if (form.all) {
+    const params = listParamsOf(form);
+    const state = oneOf('state', form.state, ['running', 'retrying', 'waiting']);
+    const queues = await queuesFor(dashboard, params);
+    const { tasks, isCapped } = await dashboard.withRedis((redis) =>
+      matchingTasks(redis, idsOf(queues), { ...params, state, mayReadInput: true }),
+    );
+    return collect(
+      queues,
+      ({ queueId }) => tasks.filter((task) => task.queueId === queueId),
+      isCapped,
+    );
+  }
+  const checked = values
+    .getAll('task')
+    .map((value) => Object.fromEntries(new URLSearchParams(value)));
+  const tasks = [form, ...checked].flatMap(({ queue = '', key }) => (key ? [{ queue, key }] : []));
+  const queues = await Promise.all(
+    [...new Set(tasks.map(({ queue }) => queue))].map((name) => dashboard.queue(name)),
+  );
+  return collect(queues, ({ queue }) => tasks.filter((task) => task.queue === queue), false);
+}
+
+function collect(
+  all: readonly RegisteredQueue[],
+  tasksOf: (queue: RegisteredQueue) => readonly { key: string }[],
+  isCapped: boolean,
+): SelectedTasks {
+  const queues = all
+    .map((queue) => ({ ...queue, keys: [...new Set(tasksOf(queue).map(({ key }) => key))] }))
+    .filter(({ keys }) => keys.length > 0);
+  return { queues, count: sum(queues.map(({ keys }) => keys.length)), isCapped };
+}
+
+export const MORE_MAY_MATCH =
+  'More tasks may match than could be selected at once: repeat the action.';
+
+/** For the audit log and the server's output. */
+export const auditedKeys = (keys: readonly string[]): object =>
+  keys.length === 1 ? { key: keys[0] } : { count: keys.length, keys: keys.slice(0, 20) };

@@ -1,0 +1,225 @@
+import type { Child, FC } from 'hono/jsx';
+
+import { retryObstacle, RETRY_VERDICTS } from '../../../tasks/retryNow';
+import { formatProgress } from '../../../tasks/taskProgress';
+import { WAITS } from '../../../tasks/waits';
+import { PriceListWarning } from '../costs/priceListWarning';
+import { ReplayOrDiscard } from '../deadLetters/list';
+import { REFRESH_MS, type Screen } from '../frame';
+import { PauseRow } from '../overview/problemList';
+import { SwarmCard } from '../swarms/card';
+import { Callout } from '../ui/cards';
+import { ActionButton, LinkButton } from '../ui/controls';
+import { sentence } from '../ui/format';
+import { CodeCard } from '../ui/json';
+import { link } from '../ui/links';
+import { ExecutionLink } from '../ui/n8nLinks';
+import { State, STATES } from '../ui/state';
+import { fromNow, Time } from '../ui/time';
+import { useView } from '../ui/view';
+import { taskParams } from './address';
+import { adviceFor } from './advice';
+import { Attempts } from './attempts';
+import { CancelButton } from './cancel';
+import { Details, Input, Result, Usage } from './cards';
+import type { TaskDetails } from './details';
+
+/** The reason of a task whose execution a user stopped in n8n. */
+const STOPPED = 'canceled_by_user';
+
+const isUnfinished = ({ report }: TaskDetails): boolean =>
+  ['queued', 'running', 'retrying', 'waiting'].includes(report.state);
+const hasOpenGroup = ({ report }: TaskDetails): boolean =>
+  report.history.some(({ group }) => group?.state === 'open');
+
+export function taskScreen(task: TaskDetails): Screen {
+  const {
+    queue: { queue },
+    pause,
+    report,
+    about,
+    deadLetter,
+    swarm,
+  } = task;
+  const isLive = isUnfinished(task) || report.state === 'unknown' || hasOpenGroup(task);
+  const content = (
+    <>
+      <div class="card" id="problems">
+        {report.state === 'retrying' && <Retrying {...task} />}
+        {(deadLetter ?? report.state === 'dead_lettered') && <DeadLettered {...task} />}
+        {isLive && report.state !== 'done' && <PauseRow queue={queue} paused={pause} />}
+      </div>
+      <div class="split wide">
+        <div class="stack start">
+          <Attempts {...task} />
+          <Input {...task} />
+          <Result {...report} />
+          {deadLetter && <CodeCard title="Headers" value={deadLetter.headers} />}
+          {deadLetter?.stack && <CodeCard title="Stack trace" value={deadLetter.stack} />}
+        </div>
+        <div class="stack start">
+          <Usage {...report} />
+          <PriceListWarning usage={report.swarm_usage ?? report.usage} />
+          <Details {...task} />
+          {swarm && <SwarmCard {...swarm} />}
+        </div>
+      </div>
+    </>
+  );
+  return {
+    title: about.name,
+    section: deadLetter ? 'deadLetters' : 'tasks',
+    crumbs: [{ title: queue, href: link(deadLetter ? 'dead-letters' : 'tasks', { queue }) }],
+    badge: <State {...STATES[report.state]} pill />,
+    summary: (
+      <>
+        {summaryOf(task)}{' '}
+        {report.progress && (
+          <>
+            Progress at <Time at={report.progress.at} />: {formatProgress(report.progress)}
+          </>
+        )}
+      </>
+    ),
+    actions: <Actions {...task} />,
+    content,
+    refreshMs: isLive ? REFRESH_MS.fast : undefined,
+  };
+}
+
+function summaryOf({
+  queue,
+  report,
+  record: { retryAt = 0, state: recorded },
+}: TaskDetails): Child {
+  const { state, ended_at: endedAt, waits_for: wait } = report;
+  const [number, max = 0] = [report.failed_attempts + 1, queue.consumer?.maxAttempts];
+  const attempt = number <= max ? `${number} of ${max}` : number;
+  const at = endedAt && (
+    <>
+      {' '}
+      at <Time at={endedAt} />
+    </>
+  );
+  if (wait) return `Waiting for ${WAITS[wait]}.`;
+  switch (state) {
+    case 'unknown':
+      return 'Redis has no record of this task. It may still be in RabbitMQ, or its record may have expired.';
+    case 'queued':
+      return 'It has not started yet.';
+    case 'running':
+      return `Attempt ${attempt} is running.`;
+    case 'retrying':
+      return (
+        <>
+          Attempt {attempt} is due at <Time at={retryAt} /> ({fromNow(retryAt)}).
+        </>
+      );
+    case 'waiting':
+      return (
+        <>
+          Its execution is suspended at a Wait node or at Run in Parallel, until{' '}
+          <Time at={retryAt} /> at the latest.
+        </>
+      );
+    case 'done':
+      return (
+        <>
+          Succeeded{at}
+          {recorded && ` on attempt ${attempt}`}.
+        </>
+      );
+    case 'dead_lettered':
+      return (
+        <>
+          {report.reason === STOPPED ? 'A user stopped its execution' : 'Dead-lettered'}
+          {at}.
+        </>
+      );
+    case 'canceled':
+      return <>Canceled{at}.</>;
+  }
+}
+
+const Actions: FC<TaskDetails> = (task) => {
+  const { queue, query, report, about, attempts, swarm } = task;
+  return (
+    <>
+      {swarm && <LinkButton href={swarm.href}>View swarm</LinkButton>}
+      <ExecutionLink
+        id={report.execution ?? attempts.at(-1)?.execution}
+        workflowId={about.workflowId}
+        isButton
+      />
+      {useView().mayAct && (isUnfinished(task) || hasOpenGroup(task)) && (
+        <CancelButton
+          fields={taskParams(queue.queue, query)}
+          label={hasOpenGroup(task) ? 'Cancel with subtasks' : 'Cancel task'}
+        />
+      )}
+    </>
+  );
+};
+
+const Retrying: FC<TaskDetails> = ({ queue: { queue }, about: { key }, record, attempts }) => {
+  const { error = '', node, outcome } = attempts.at(-1) ?? {};
+  const obstacle = retryObstacle(record);
+  const isSnoozed = outcome === 'snoozed';
+  return (
+    <Callout
+      tone="retrying"
+      icon="retrying"
+      title={
+        isSnoozed
+          ? 'The task was postponed without using up an attempt.'
+          : `The last attempt failed${node ? ` in ${node}` : ''}.`
+      }
+      detail={error && sentence(error)}
+      next={obstacle ? RETRY_VERDICTS[obstacle] : adviceFor(error)}
+    >
+      {!obstacle && (
+        <ActionButton action="retry" fields={{ queue, key }} icon="retrying" look="primary">
+          Retry now
+        </ActionButton>
+      )}
+    </Callout>
+  );
+};
+
+const DeadLettered: FC<TaskDetails> = ({
+  queue: { queue },
+  report,
+  about,
+  deadLetter,
+  deadLetterError,
+}) => {
+  const { reason, message } = deadLetter ?? report;
+  const { key, state: current } = about;
+  let next: Child =
+    reason === STOPPED ? 'Replay it to run it again.' : 'Fix the cause, then replay it.';
+  if (!deadLetter)
+    next = deadLetterError ?? 'Its dead letter has been replayed, discarded or removed.';
+  else if (report.state === 'done')
+    next = 'The task has succeeded since, so you can discard its dead letter.';
+  else if (current && current !== 'dead_lettered') {
+    next = (
+      <>
+        Check{' '}
+        <a href={link('task', { queue, key, type: 'delivery' })}>
+          the {current} task with the same key
+        </a>{' '}
+        before you replay it.
+      </>
+    );
+  }
+  return (
+    <Callout
+      tone={reason === STOPPED ? 'canceled' : 'bad'}
+      title={sentence(message ?? 'The task was dead-lettered')}
+      detail={<code>{reason}</code>}
+      next={next}
+    >
+      {deadLetter && <ReplayOrDiscard selection={{ queue, key, id: deadLetter.id }} />}
+    </Callout>
+  );
+};

@@ -1,0 +1,60 @@
+import type { Child, FC } from 'hono/jsx';
+
+import { Card } from './cards';
+import { counted } from './format';
+
+/** Longer texts are not highlighted, which would make the page several times as large. */
+const MAX_HIGHLIGHTED = 20_000;
+
+/** A line of indented JSON: its indentation, its key if it has one, and the rest. */
+const KEY = /^( *)("(?:[^"\\]|\\.)*"): /;
+const LITERAL = /^ *(?:-?\d|true|false|null)/;
+
+function highlight(line: string): Child {
+  const [head = '', indent, key] = KEY.exec(line) ?? [];
+  const value = line.slice(head.length);
+  return (
+    <>
+      {key && (
+        <>
+          {indent}
+          <span class="key">{key}</span>:{' '}
+        </>
+      )}
+      {LITERAL.test(value) ? <span class="value">{value}</span> : value}
+      {'\n'}
+    </>
+  );
+}
+
+interface CodeProps {
+  readonly title: string;
+  /** A string is shown as it is, so that JSON with long integers keeps its digits. */
+  readonly value: unknown;
+  /** The size of the original, if the value is only a part of it. */
+  readonly bytes?: number | undefined;
+  readonly note?: Child;
+  readonly footer?: Child;
+}
+
+export const CodeCard: FC<CodeProps> = ({ title, value, bytes, note, footer }) => {
+  const isText = typeof value === 'string';
+  const text = isText ? value : JSON.stringify(value, null, 2);
+  const aside = (
+    <>
+      <small>
+        {counted(bytes ?? Buffer.byteLength(isText ? value : JSON.stringify(value)), 'byte')}
+      </small>
+      <span class="note end">{note}</span>
+      <button class="button small" data-copy data-scripted hidden>
+        Copy
+      </button>
+    </>
+  );
+  const isHighlighted = /^[[{]/.test(text) && text.length <= MAX_HIGHLIGHTED;
+  return (
+    <Card title={title} aside={aside} footer={footer}>
+      <pre tabindex={0}>{isHighlighted ? text.split('\n').map(highlight) : text}</pre>
+    </Card>
+  );
+};

@@ -1,0 +1,43 @@
+import type { Observation } from '../../../../src/server/dashboard/observation';
+import { Watcher } from '../../../../src/server/dashboard/watcher';
+
+/** Each read ends when the test says so, and reports its number as `runningSwarms`. */
+function watched() {
+  const reads: (() => void)[] = [];
+  const sources = { redis: { ok: true }, rabbitmq: { ok: false, error: 'RabbitMQ is down.' } };
+  const snapshot = { at: new Date(), sources, queues: [], rateLimits: [], budgets: [] };
+  const watcher = new Watcher(() => {
+    const observation = { snapshot, missingInternals: [], runningSwarms: reads.length };
+    return new Promise((resolve) =>
+      reads.push(() => resolve(observation as unknown as Observation)),
+    );
+  });
+  return { watcher, finish: () => reads.forEach((end) => end()) };
+}
+
+test('requests share a read, unless it began before an action', async () => {
+  const { watcher, finish } = watched();
+  const statuses = [watcher.status(), watcher.status()];
+  watcher.invalidate();
+  statuses.push(watcher.status());
+  finish();
+  expect((await Promise.all(statuses)).map(({ runningSwarms }) => runningSwarms)).toEqual([
+    0, 0, 1,
+  ]);
+});
+
+test('a server that does not answer does not hold up the sidebar', async () => {
+  const { watcher, finish } = watched();
+  expect(await watcher.recent()).toBeUndefined();
+  finish();
+  await watcher.status();
+  watcher.invalidate();
+  expect(await watcher.recent()).toMatchObject({ runningSwarms: 0 });
+});
+
+test('a screen that needs an unavailable server fails instead of looking empty', async () => {
+  const { watcher, finish } = watched();
+  const status = watcher.statusOf('redis', 'rabbitmq');
+  finish();
+  await expect(status).rejects.toThrow('RabbitMQ is down.');
+});
