@@ -1,6 +1,6 @@
 /**
  * Draws the pictures of README and docs anew: the examples, and swarms at work, as n8n's editor shows them. Arguments:
- * names of examples, to draw only those.
+ * `dashboard`, or names of examples, to draw only those.
  */
 import type { Page } from 'playwright-core';
 
@@ -10,7 +10,7 @@ import { ndvOf, openNode, openRan, output } from './e2e/editorSteps';
 import { answerAboutBees, buildParallelLine, runParallelLine } from './e2e/parallelSteps';
 import { drawCanvas, drawNodes, drawPart, drawShown } from './pictures/camera';
 import { agentWithTools, masterOf, swarmWithJoin, withoutNotes } from './pictures/drawn';
-import { drawPage } from './pictures/page';
+import { drawDashboard } from './pictures/dashboard';
 import { openEditor } from './support/editor';
 import type { WorkflowDraft } from './support/n8nRecords';
 import { startOwning } from './support/owned';
@@ -94,6 +94,8 @@ async function drawResearch(page: Page, world: SwarmWorld, made: WorkflowDraft):
 
 async function main(): Promise<void> {
   const only = process.argv.slice(2);
+  if (only.length === 0 || only[0] === 'dashboard') await drawDashboard();
+  if (only[0] === 'dashboard') return;
   const running = await startOwning(async ({ own, stop }) => {
     const provider = await own(startProvider({ answer }));
     const world = await own(
@@ -137,8 +139,6 @@ async function main(): Promise<void> {
     await drawWorkflow(page, world, masterOf(swarm), 'swarm-master');
     await drawWorkflow(page, world, agentWithTools(known), 'swarm-tools');
     const large = await own(openEditor(n8n, LARGE));
-    // Before there are queues of the research, which would push the rate limits off the picture.
-    await drawPage(world);
     await drawResearch(large.page, world, swarm);
     return { stop };
   });

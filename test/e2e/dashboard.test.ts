@@ -1,111 +1,75 @@
 import axe from 'axe-core';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 
 import { brokerSchema, type BrokerSettings } from '../../src/domain/settings';
 import { startServer, type Server } from '../../src/server/server';
-import { askBudget, payFor } from '../support/costs';
+import { type Scene, startScene } from '../support/dashboardScene';
 import { launchBrowser } from '../support/editor';
-import { joinSwarmWorld } from '../support/sharedWorld';
-import { chain, triggerNode, type SwarmWorld } from '../support/swarmWorld';
-import { publish } from '../support/workflowNodes';
+import { FAILED, SUCCEEDED } from '../support/groupWorld';
+import { draft, inTurn, publish } from '../support/workflowNodes';
 import { startConsumer, TestHost, type RunningConsumer } from '../support/world';
+import { type AgentWorld, startAgentWorld } from './agentWorld';
 
-const HOSTILE = '<script>alert(1)</script>"\'><img src=x onerror=alert(1)> \u0000\u202e';
-const SCREENS = [
-  '',
-  'dead-letters?queue=page',
-  'costs',
-  `costs?month=${new Date().toISOString().slice(0, 7)}`,
-  'task?key=bad-seen-0',
-  'act?queue=page&kind=discard',
-  'act?queue=page&kind=replay',
-  // A task that is tried again, and one that a person stopped.
-  'task?key=late-seen-0',
-  'task?key=ended-seen-0',
-];
+const MARKUP = ' <script>alert(1)</script>"\'><img src=x onerror=alert(1)>';
+const PASSWORD = 'correct horse';
+const API_KEY = 'the-right-key';
 
-let world: SwarmWorld;
+let world: AgentWorld;
 let broker: BrokerSettings;
 let browser: Browser;
-let server: Server | undefined;
-let acts: object[];
+let server: Server;
 const running: RunningConsumer[] = [];
+/** What the browser reports, such as a violation of the CSP. */
+const errors: string[] = [];
 
 beforeAll(async () => {
-  world = await joinSwarmWorld('single');
+  world = await startAgentWorld('single', { apiKey: API_KEY });
   const { vhost } = world.brokerDraft().data as { vhost: string };
   broker = brokerSchema.parse({ hosts: [{ host: '127.0.0.1', port: world.broker.port }], vhost });
   browser = await launchBrowser();
+  server = await startServer({
+    ...{ broker, redis: world.redis, env: { AGENT_SWARM_PASSWORD: PASSWORD } },
+    listen: { host: '127.0.0.1', port: 0 },
+    page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
+    log: () => undefined,
+  });
 });
 afterEach(async () => {
   for (const context of browser.contexts()) await context.close();
-  await server?.close();
   for (const consumer of running.splice(0)) await consumer.close();
+  expect(errors.splice(0)).toEqual([]);
 });
 afterAll(async () => {
   await browser?.close();
+  await server?.close();
   await world?.stop();
 });
 
-async function start(): Promise<void> {
-  acts = [];
-  server = await startServer({
-    broker,
-    redis: world.redis,
-    env: {},
-    listen: { host: '127.0.0.1', port: 0 },
-    page: {
-      name: 'test',
-      editorUrl: world.n8n.url,
-      readOnly: false,
-      logAct: (entry) => acts.push(entry),
-    },
-    log: () => undefined,
-  });
-}
-
-/** Logs in with the link. The test fails when the browser reports an error. */
-async function open(options: object = {}): Promise<Page> {
-  const context = await browser.newContext({ baseURL: `${server?.url}/`, ...options });
-  // The overview is cached for 20 times as long as its requests took.
+/** Opens a screen by way of the login. */
+async function open(path = './', options: BrowserContextOptions = {}): Promise<Page> {
+  const context = await browser.newContext({ baseURL: `${server.url}/`, ...options });
   context.setDefaultTimeout(60_000);
   const page = await context.newPage();
   const report = (text: string) => void errors.push(text);
   page.on('dialog', (dialog) => report(`dialog ${dialog.message()}`));
   page.on('pageerror', (error) => report(String(error)));
   page.on('console', (message) => message.type() === 'error' && report(message.text()));
-  await page.goto(server?.loginUrl ?? '');
-  await page.fill('input[name=name]', 'ada');
-  await page.click('text=Open');
-  await page.waitForSelector('h1:text("Overview")');
+  await page.goto(path);
+  await page.getByLabel('Your name').fill('ada');
+  await page.getByLabel('Password').fill(PASSWORD);
+  await page.click('text=Open dashboard');
+  await page.waitForURL(path);
   return page;
 }
-const errors: string[] = [];
-afterEach(() => expect(errors.splice(0)).toEqual([]));
 
-/**
- * A consumer whose tasks named `bad-...` fail until `repaired` is called. Those named `late-...` are tried again much
- * later, and a person stops those named `ended-...`.
- */
-async function consume(queue: string) {
-  let isBroken = true;
-  const error = { name: 'Error', message: `refused ${HOSTILE}` };
-  const host = new TestHost(([item]) => {
-    const [name = ''] = String(item?.task_id).split('-');
-    // The backoff alone has full jitter, so it may end during a test.
-    if (name === 'late') return { kind: 'failed', error: { ...error, retryAfterMs: 3_600_000 } };
-    if (name === 'ended') return { kind: 'stopped', error };
-    return isBroken && name === 'bad'
-      ? { kind: 'failed', error: { ...error, httpStatus: 404 } }
-      : { kind: 'succeeded' };
-  });
+async function consume(queue: string, host: TestHost): Promise<RunningConsumer> {
   const consumer = await startConsumer(
     { broker, redis: world.redis },
-    { queue, prefetch: 50, retry: { baseMs: 3_600_000, capMs: 3_600_000 } },
+    { queue, prefetch: 50 },
     host,
   );
   running.push(consumer);
-  return { ...consumer, repaired: () => void (isBroken = false) };
+  return consumer;
 }
 
 const send = (queue: string, name: string, count: number) =>
@@ -114,119 +78,173 @@ const send = (queue: string, name: string, count: number) =>
       world.plain.publish(queue, {
         task_id: `${name}-${at}`,
         intent: 'x',
-        data: { text: HOSTILE },
+        data: { subject: `Mail ${at}` },
       }),
     ),
   );
 
-test('a person finds the cause of dead letters, replays one of them, then the others, and sees the result', async () => {
-  const { settled, repaired, host } = await consume('page');
-  await send('page', 'bad', 40);
-  await send('page', 'good', 10);
-  await settled(50);
-  await start();
-  const page = await open();
-  const summary = page.locator('.verdict');
-  await summary.getByText('40 tasks of "page" failed for good').waitFor();
-  await page.click('text=see and replay them');
-  await page.getByText('40 dead letters by cause').waitFor();
-  repaired();
-  await page.click('text=Replay…');
-  await page.click('text=Try one first');
-  await page.getByText('1 of 1 replayed').waitFor();
-  await settled(51);
-  await page.click('text=Replay the others…');
-  await page.click('text=Replay 39');
-  await page.getByText('39 of 39 replayed').waitFor();
-  await settled(90);
-  await page.getByText('What became of them: 39 done').waitFor();
-  expect(host.runs).toHaveLength(90);
-  expect(acts).toEqual(
-    expect.arrayContaining([expect.objectContaining({ act: 'replay', by: 'ada', count: 39 })]),
-  );
-  await page.goto('./');
-  await page.getByText('Everything works').waitFor();
-});
+test.each([
+  ['a few tasks wait for their retry', 4, /The last \d+ attempts of/],
+  ['the failures amount to an outage', 20, /Every task of/],
+])(
+  'after a wrong API key is fixed, Retry now finishes all tasks when %s',
+  async (_when, count, title) => {
+    const { node, n8n, provider } = world;
+    const queue = `mails-${count}`;
+    const withKey = (apiKey: string) => ({
+      name: queue,
+      type: 'openAiApi',
+      data: { apiKey, url: provider.url },
+    });
+    const credential = await n8n.api.createCredential(withKey('wrong'));
+    // Without Retry now, the tasks would wait for up to 15 minutes.
+    const nodes = [
+      node.trigger(queue, { retries: { initialBackoffSeconds: 900 } }),
+      node.chain(),
+      node.model(credential),
+    ];
+    await publish(
+      n8n,
+      draft(queue, nodes, [
+        ...inTurn('Trigger', 'Chain'),
+        { from: 'Model', to: 'Chain', as: 'ai_languageModel' },
+      ]),
+    );
+    await send(queue, queue, count);
 
-test('the keyboard is enough for a replay', async () => {
-  const { settled, repaired } = await consume('page');
-  await send('page', 'bad-keys', 2);
-  await settled(2);
-  await start();
+    const page = await open();
+    const problem = page.locator('.problem', { hasText: title });
+    const retrying = page.locator('tr', { hasText: queue }).locator('[data-title=Retrying]');
+    await retrying.getByText(count < 10 ? String(count) : /\d\d/).waitFor();
+    expect(await problem.innerText()).toMatch(/401.*Fix the credential in n8n/s);
+    const execution = await problem.getByRole('link', { name: 'Execution' }).getAttribute('href');
+    expect((await n8n.api.executionEnd(execution?.split('/').at(-1) ?? '')).status).toBe('error');
+
+    await n8n.api.rest('PATCH', `/credentials/${credential.id}`, withKey(API_KEY));
+    const answered = () =>
+      provider.calls.filter(({ status, taskId }) => status === 200 && taskId?.startsWith(queue));
+    await page.getByRole('button', { name: 'Retry now' }).click();
+    await page.getByRole('link', { name: 'Tasks', exact: true }).click();
+    await page.locator('.tabs').getByText('Done').click();
+    await page.waitForURL(/state=done/);
+    await page.selectOption('[name=queue]', queue);
+    await page.click('text=Apply');
+    await page.waitForURL(/queue=/);
+    await page.getByText(`1–${count} of ${count}`).waitFor();
+    expect(answered()).toHaveLength(count);
+
+    await page.keyboard.type(`/${queue}-0\n`);
+    await page.getByRole('heading', { name: 'Mail 0' }).waitFor();
+    expect(await page.innerText('main')).toMatch(
+      /401.*Succeeded.*"subject": "Mail 0".*Result.*"text"/s,
+    );
+    await page.goto('./');
+    await page.getByText('Everything works').waitFor();
+  },
+);
+
+test('with the keyboard alone, a user finds the cause of dead letters, replays one, and then the others', async () => {
+  let end = FAILED;
+  const { settled, host } = await consume('pages', new TestHost(() => end));
+  await send('pages', 'page', 5);
+  await settled(5);
   const page = await open();
-  await page.getByText('2 tasks of "page" failed for good').waitFor();
-  repaired();
+  await page
+    .getByText('Queue "pages" has 5 dead letters. HTTP 404: there is no such page')
+    .waitFor();
+  end = SUCCEEDED;
   const activate = async (text: string) => {
     const target = page.getByText(text, { exact: true }).first();
     await target.waitFor();
     const isFocused = async () => (await target.and(page.locator(':focus')).count()) === 1;
-    for (let tabs = 0; tabs < 40 && !(await isFocused()); tabs += 1) {
+    for (let tabs = 0; tabs < 40 && !(await isFocused()); tabs += 1)
       await page.keyboard.press('Tab');
-    }
     expect([text, await isFocused()]).toEqual([text, true]);
     await page.keyboard.press('Enter');
   };
-  for (const text of ['see and replay them', 'Replay…', 'Replay 2']) await activate(text);
-  await page.getByText('2 of 2 replayed').waitFor();
-  await settled(4);
+  for (const text of [
+    'View dead letters',
+    'Replay…',
+    'Try one first',
+    'Replay the others…',
+    'Replay 4',
+  ])
+    await activate(text);
+  await page.getByText('Current state: 4 done').waitFor();
+  await settled(10);
+  expect(host.runs).toHaveLength(10);
+  await page.goto('./');
+  await page.getByText('Everything works').waitFor();
 });
 
-test('a dead letter has a link to its execution in n8n', async () => {
-  const nodes = [
-    triggerNode(world.credentials, 'in-n8n', { ifRunFails: 'dead_letter' }),
-    {
-      name: 'Breaks',
-      type: 'n8n-nodes-base.stopAndError',
-      typeVersion: 1,
-      parameters: { errorMessage: 'no such customer' },
-    },
-  ];
-  const { api } = world.n8n;
-  await publish(world.n8n, chain('in n8n', nodes));
-  await world.plain.publish('in-n8n', { task_id: 'lost-customer', intent: 'x' });
-  await world.plain.waitForDepth('in-n8n.dead', 1, 60_000);
-  await start();
-  const page = await open();
-  await page.fill('input[name=key]', 'lost-customer');
-  await page.click('text=Find');
-  await page.getByText('no such customer').first().waitFor();
-  const address = await page.locator('a[href*="/executions/"]').first().getAttribute('href');
-  const [, id = ''] = /\/executions\/(\d+)$/.exec(address ?? '') ?? [];
-  expect((await api.executionEnd(id)).status).toBe('error');
+test('live updates keep typed text and the focus, hold still for a selection, and say when they fail', async () => {
+  const { host, settled } = await consume('live', new TestHost(() => undefined));
+  const page = await open('tasks?state=running&queue=live');
+  const filter = page.getByPlaceholder('Filter by name');
+  await filter.fill('half a wo');
+  await send('live', 'live', 3);
+  await page.getByText('1–3 of 3').waitFor();
+  await page.keyboard.type('rd');
+  expect(await filter.inputValue()).toBe('half a word');
+
+  await page.getByLabel('Select all 3').check();
+  await page.getByLabel('Select live-1').uncheck();
+  expect(await page.innerText('#live')).toContain('Updates paused');
+  await page.click('text=Cancel selected…');
+  await page.getByRole('button', { name: 'Cancel 2 tasks' }).click();
+  await page.getByText('Canceled 2 tasks.').waitFor();
+  expect(await page.locator('tbody th a').allInnerTexts()).toEqual(['live-1']);
+  for (const run of host.runs) run.end(SUCCEEDED);
+  await settled(3);
+  await page.getByText('No running tasks').waitFor();
+  expect(await page.innerText('#notice')).toContain('Canceled 2 tasks.');
+
+  page.removeAllListeners('console');
+  await page.context().setOffline(true);
+  await page.getByText('Update failed').waitFor();
+  await page.context().setOffline(false);
+  await page.locator('#live').getByText('Live').waitFor();
 });
 
-test('the page is accessible, fits a narrow screen, has light and dark colours, and needs no JavaScript to be read', async () => {
-  const { settled } = await consume('page');
-  await send('page', 'bad-seen', 3);
-  await send('page', 'late-seen', 1);
-  await send('page', 'ended-seen', 1);
-  await settled(5);
-  const failing = await consume('failing');
-  await send('failing', 'late', 3);
-  await failing.settled(3);
-  await payFor(world.redis, { tenant: HOSTILE, cost: 0.9 });
-  await askBudget(world.redis, { tenant: HOSTILE, limit: 1 });
-  for (const options of [
-    { colorScheme: 'light' },
-    { colorScheme: 'dark', viewport: { width: 320, height: 700 } },
-    { javaScriptEnabled: false },
-  ]) {
-    await server?.close();
-    await start();
-    const page = await open(options);
-    await page.getByText('The last 3 attempts of "failing" failed.').waitFor();
-    for (const screen of SCREENS) {
-      await page.goto(screen || './');
-      await page.waitForSelector('h1');
-      if ('javaScriptEnabled' in options) {
-        expect(await page.locator('main').innerText()).toMatch(/seen-0|tasks|\$0\.90/);
-        continue;
-      }
-      // The policy of the page allows no inline script, and this is one.
-      const { violations } = await page.evaluate<axe.AxeResults>(`${axe.source}; axe.run()`);
-      expect(violations.map(({ id, nodes }) => [screen, id, nodes[0]?.html])).toEqual([]);
-      const widths = 'document.documentElement.scrollWidth - document.documentElement.clientWidth';
-      expect([screen, await page.evaluate(widths)]).toEqual([screen, 0]);
+describe('every screen, with markup in names and errors', () => {
+  let scene: Scene;
+  beforeAll(async () => {
+    scene = await startScene({ ...world, broker }, { text: MARKUP });
+  });
+  afterAll(() => scene?.stop());
+
+  test.each([
+    ['light', 1440],
+    ['dark', 1024],
+    ['light', 320],
+  ] as const)('passes axe in %s colors and fits %i px', async (colorScheme, width) => {
+    const page = await open('./', { colorScheme, viewport: { width, height: 900 } });
+    const found: unknown[] = [];
+    for (const path of [...Object.values(scene.screens), 'login']) {
+      await page.goto(path);
+      // Live updates are paused, so that axe examines one state.
+      const script = `document.getElementById('live')?.click(); ${axe.source}; axe.run({ resultTypes: ['violations'] })`;
+      const { violations } = await page.evaluate<axe.AxeResults>(script);
+      found.push(...violations.map(({ id, nodes }) => [path, id, nodes[0]?.html]));
+      // A card clips its content, so the width of the document is not enough.
+      const tooWide = await page.evaluate<string[]>(
+        `[...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth + 1).map((one) => one.innerText.slice(0, 40))`,
+      );
+      found.push(...tooWide.map((text) => [path, 'overflow', text]));
     }
-  }
+    expect(found).toEqual([]);
+  });
+
+  test('can be read, and acted on, without JavaScript', async () => {
+    const page = await open('tasks?state=waiting', { javaScriptEnabled: false });
+    await page.getByLabel('Select Approve: Terms of delivery').check();
+    await page.click('text=Cancel selected…');
+    await page.getByRole('button', { name: 'Cancel 1 task' }).click();
+    await page.getByText('Canceled 1 task.').waitFor();
+    await page.goto(scene.screens['task-retrying'] ?? '');
+    expect(await page.innerText('h1')).toContain('Refund for order 88213 <script>');
+    await page.click('text=Cancel task…');
+    await page.getByRole('button', { name: 'Cancel task', exact: true }).click();
+    await page.getByText('The task was canceled.').waitFor();
+  });
 });

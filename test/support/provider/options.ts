@@ -35,6 +35,8 @@ export interface ProviderOptions extends CountingOptions, LimitOptions {
   /** Random variation of the latency, as a share of it, 0 to 1. */
   jitter: number;
   faults: Fault[];
+  /** The only bearer token that is accepted. By default any is. */
+  apiKey?: string;
   /** Compress responses other than streams when the client accepts gzip, as real providers do. */
   gzip?: boolean;
   /** Tool calls to answer with. With an empty list the answer is text. */

@@ -106,6 +106,10 @@ export class ProviderServer {
       return send(200, { object: 'list', data });
     }
     if (route === undefined) return refuse(404, errors.unknownPath(request.method ?? '', path));
+    const { apiKey } = this.options;
+    if (apiKey !== undefined && request.headers.authorization !== `Bearer ${apiKey}`) {
+      return refuse(401, errors.errorBody('Incorrect API key provided.', 'invalid_request_error'));
+    }
     let read: LlmRequest;
     try {
       read = readRequest(
