@@ -26,10 +26,10 @@ async function runDemo(node, env) {
  * @param {string[]} stages names of stages.mjs
  * @returns {Promise<number>} the exit code
  */
-export async function launch({ once, documents, provider, servers }, stages) {
+export async function launch({ once, stay, documents, provider, servers }, stages) {
   await announce(stages);
   const env = { ...isolatedEnvironment(), ...(await prepare(stages, { build: true })) };
-  const stayOpen = !once && process.stdout.isTTY === true;
+  const stayOpen = stay || (!once && process.stdout.isTTY === true);
   env.AGENT_SWARM_DEMO = JSON.stringify({ stayOpen, documents, provider, servers });
   return await runDemo(env.AGENT_SWARM_NODE, env);
 }

@@ -5,12 +5,12 @@ import type { DemoSettings } from './settings';
 import type { Work } from './work';
 import type { World } from './world';
 
-/** Lines that say where to look in n8n and in a terminal. */
+/** Lines that say where to look in n8n, in a terminal and in the dashboard. */
 export async function placesToLook(
   world: World,
   { published: { documents, research } }: Work,
   places: DemoSettings['servers'],
-  pageUrl: string,
+  dashboardUrl: string,
 ): Promise<string[]> {
   const { url, api } = world.n8n;
   /** The newest one, unless `which` says otherwise. */
@@ -33,13 +33,15 @@ export async function placesToLook(
   return [
     `n8n is open at ${url}/workflow/${documents.id}`,
     `  email ${OWNER.email}, password ${OWNER.password}`,
-    `Queues, dead letters and tasks: ${pageUrl}`,
     'Executions to look at first:',
     ...(await look(documents, 'success', 'a summarised document')),
     ...(await look(documents, 'error', 'a failed call, retried later')),
     // The run for the question started before those of its agents.
     ...(await look(research, 'success', 'the report of the swarm', -1)),
     `The queues in another terminal, in this folder: ${topCommand(world, places)}`,
+    '',
+    `Open the dashboard to see ${research ? 'the swarm, ' : ''}the tasks and their cost:`,
+    `  ${dashboardUrl}`,
   ];
 }
 

@@ -1,7 +1,7 @@
 import { Closing } from './closing';
+import { openDashboard } from './dashboard';
 import { countFigures } from './figures';
 import { placesToLook } from './lookAround';
-import { openPage } from './page';
 import { Progress } from './progress';
 import { readSettings } from './settings';
 import { formatTable, isWrong } from './table';
@@ -44,8 +44,10 @@ async function runDemo(closing: Closing, signal: AbortSignal): Promise<number> {
     say(wrong ? 'Some promises were broken: see ✗ above.' : 'All promises were kept.');
     if (settings.stayOpen) {
       for (const workflow of published) await api.activate(workflow);
-      const page = await openPage(world, closing);
-      await stayOpen(await placesToLook(world, work, settings.servers, page), signal);
+      const dashboardUrl = await openDashboard(world, closing);
+      await stayOpen(await placesToLook(world, work, settings.servers, dashboardUrl), signal);
+    } else {
+      say('To explore such a run and its swarm in the dashboard: npm run demo -- --stay');
     }
     return wrong ? 1 : 0;
   } catch (error) {

@@ -5,6 +5,7 @@
  * @typedef {object} Options
  * @property {boolean} help
  * @property {boolean} once
+ * @property {boolean} stay
  * @property {number} [documents]
  * @property {{apiKey: string, url: string, model?: string}} [provider] absent with the mock LLM
  * @property {{rabbitmq: Place, redis: Place}} servers
@@ -17,7 +18,7 @@ const OPT_INS = {
   rabbitmq: { variable: 'RABBITMQ_URL', otherwise: 'starts its own RabbitMQ' },
   redis: { variable: 'REDIS_URL', otherwise: 'starts its own Redis' },
 };
-const FLAGS = ['once', 'documents', ...Object.keys(OPT_INS), 'help'];
+const FLAGS = ['once', 'stay', 'documents', ...Object.keys(OPT_INS), 'help'];
 
 /** With the mock LLM there must be enough documents for some to be in progress when n8n is killed. */
 const MIN_DOCUMENTS = 60;
@@ -29,7 +30,8 @@ Installs what is missing, starts n8n with the package, RabbitMQ and Redis, and s
 with a local mock LLM. The mock has a rate limit, and some of its requests fail. A research swarm
 runs at the same time, and n8n is killed halfway. At the end a table shows the results.
 
-  --once               exit after the table; otherwise n8n stays open in a terminal session
+  --once               exit after the table; the default when the output is not a terminal
+  --stay               keep n8n and the dashboard open after the table; the default in a terminal
   --documents <count>  ${MIN_DOCUMENTS} to ${MAX_DOCUMENTS}, default 100; with --openai 1 to ${MAX_DOCUMENTS}, default 25
   --openai             use OpenAI with OPENAI_API_KEY, which costs money; runs without the swarm,
                        the injected failures and the kill. OPENAI_BASE_URL selects another
@@ -109,6 +111,7 @@ function readProvider(env) {
 export function readOptions(args, env) {
   rejectFlagsTakenByNpm(env);
   const flags = parseFlags(args);
+  if (flags.has('once') && flags.has('stay')) throw new Error('Use either --once or --stay.');
   const notices = [];
   for (const [flag, { variable, otherwise }] of Object.entries(OPT_INS)) {
     if (flags.has(flag) && !env[variable]) {
@@ -126,6 +129,7 @@ export function readOptions(args, env) {
   return {
     help: flags.has('help'),
     once: flags.has('once'),
+    stay: flags.has('stay'),
     documents: flags.has('documents')
       ? readDocuments(flags.get('documents'), provider ? 1 : MIN_DOCUMENTS)
       : undefined,

@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 
+import { newBrowser, textOf } from '../integration/server/dashboardVisitor';
+
 const REPOSITORY = join(__dirname, '../..');
 
 /** A developer's shell, in which every exported server is the listener on this port. */
@@ -31,11 +33,11 @@ function exportedVariables(port: number): Record<string, string> {
   };
 }
 
-/** Runs the demo without a terminal. */
+/** Runs the demo without a terminal, follows its link to the dashboard, and interrupts it. */
 async function demo(
   args: string[],
   exported: Record<string, string>,
-): Promise<{ code: number | null; output: string }> {
+): Promise<{ code: number | null; output: string; screen: string }> {
   const child = spawn(process.execPath, [join(REPOSITORY, 'scripts/demo.mjs'), ...args], {
     cwd: REPOSITORY,
     env: { ...process.env, ...exported },
@@ -45,8 +47,25 @@ async function demo(
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (bytes: Buffer) => (output += bytes.toString()));
   }
-  const code = await new Promise<number | null>((resolve) => child.on('close', resolve));
-  return { code, output };
+  const closed = new Promise<number | null>((resolve) => child.on('close', resolve));
+  const offered = new Promise((resolve) =>
+    child.stdout.on('data', () => output.includes('Press Ctrl-C') && resolve(true)),
+  );
+  await Promise.race([closed, offered]);
+  const screen = await follow(/http\S+login\?token=\S+/.exec(output)?.[0] ?? '').catch(String);
+  child.kill('SIGTERM');
+  return { code: await closed, output, screen };
+}
+
+async function follow(link: string): Promise<string> {
+  const { origin, searchParams } = new URL(link);
+  const visit = newBrowser();
+  await visit(link);
+  const { headers } = await visit(`${origin}/login`, {
+    name: 'ada',
+    secret: searchParams.get('token') ?? '',
+  });
+  return await textOf(await visit(`${origin}/${headers.get('location')}`));
 }
 
 /** The figures of the table. The demo compares them itself, and its exit code says whether they are right. */
@@ -61,7 +80,7 @@ const PROMISES = {
   'No summary is stored twice, unless n8n is killed at that moment': 1,
 };
 
-test('the demo kills n8n while its tasks run, keeps all its promises, and connects to no server named in the environment', async () => {
+test('the demo kills n8n while its tasks run, keeps all its promises, offers its swarm in the dashboard, and connects to no server named in the environment', async () => {
   let connections = 0;
   const listener = createServer((socket) => {
     connections += 1;
@@ -69,8 +88,8 @@ test('the demo kills n8n while its tasks run, keeps all its promises, and connec
   });
   await once(listener.listen(0, '127.0.0.1'), 'listening');
   const exported = exportedVariables((listener.address() as AddressInfo).port);
-  const { code, output } = await demo(['--once', '--documents', '60'], exported).finally(() =>
-    listener.close(),
+  const { code, output, screen } = await demo(['--stay', '--documents', '60'], exported).finally(
+    () => listener.close(),
   );
   const rows = [...output.matchAll(/^ {2}✓ (\S.*?) {2,}(\d+)(?: of \d+)?$/gm)];
   const found = Object.fromEntries(rows.map(([, name, value]) => [name, Number(value)]));
@@ -80,6 +99,7 @@ test('the demo kills n8n while its tasks run, keeps all its promises, and connec
     found: PROMISES,
     output,
   });
+  expect(screen).toMatch(/What are these packages for\? Done .*8 of 8 tasks finished/);
   expect(output.match(/^\w+(?= is ignored.* -- --\w+$)/gm)).toEqual([
     'OPENAI_API_KEY',
     'RABBITMQ_URL',
