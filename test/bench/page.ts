@@ -1,37 +1,41 @@
 /**
- * The page of `agent-swarm serve` while a queue has 10,000 dead letters: what a first visit transfers, how long an answer
- * takes when all tabs share one look, and the memory of the process.
+ * The dashboard after 100,000 tasks, 10,000 dead letters and a swarm of 1,000 subtasks have run through the engine: how long
+ * each screen takes over HTTP, what a first visit transfers, and the memory of the process.
  *
- * Then the same queue by its index in Redis: how long it takes, also for two people at the same
+ * Then the dead-letter queue by its index in Redis: how long it takes, also for two people at the same
  * time, what it changes in RabbitMQ, and what a dead letter costs in Redis. Then a replay of one cause, how long a discard
  * takes to stop, building the index again, and looking without Redis.
  *
- * Arguments: --letters 10000 --json (the last line alone)
+ * Arguments: --tasks 100000 --letters 10000 --json (the last line alone)
  */
 import { execFileSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 
 import { Redis } from 'ioredis';
 
+import { chunksOf } from '../../src/core/chunks';
 import { browse, type BrowseOptions } from '../../src/deadLetters/browse';
 import { discard } from '../../src/deadLetters/discard';
 import { replay } from '../../src/deadLetters/replay';
 import { readQueueSnapshots } from '../../src/rabbitmq/brokerState';
-import { closeIdlePublishers, withPublisher } from '../../src/rabbitmq/publisher';
-import { closeIdleRedisClients, withRedisOf } from '../../src/redis/client';
+import { withPublisher } from '../../src/rabbitmq/publisher';
+import { withRedisOf } from '../../src/redis/client';
 import { peakMemory } from '../support/childProcess';
+import { runLargeSwarm } from '../support/largeSwarm';
 import { median } from '../support/median';
-import { connectPlainBroker, type PlainBroker } from '../support/plainRabbitmq';
 import { quantile } from '../support/quantile';
 import { startRabbitMq } from '../support/rabbitMq';
 import { startRedis } from '../support/redis';
 import { runMain } from '../support/runMain';
-import { NO_RETRY, startConsumer, TestHost } from '../support/world';
-import { machine, readOptions, settingsFor, startServe } from './shared/benchmark';
+import { until } from '../support/until';
+import { newWorld, NO_RETRY, TestHost, type World } from '../support/world';
+import { machine, readOptions, startServe } from './shared/benchmark';
 
-const { letters, json } = readOptions({ letters: 10_000 });
+const { tasks, letters, json } = readOptions({ tasks: 100_000, letters: 10_000 });
 const ROUNDS = 9;
 const VISITS = 200;
 const DEAD = 'work.dead';
+const TARGETS = { tasks_first_50_ms: 200, swarm_1000_ms: 500, dead_letters_first_50_ms: 200 };
 
 async function timed<T>(act: () => Promise<T>): Promise<{ ms: number; value: T }> {
   const began = performance.now();
@@ -40,8 +44,12 @@ async function timed<T>(act: () => Promise<T>): Promise<{ ms: number; value: T }
 }
 
 /** As a browser would: log in with the link, then the page with its files, then the overview again and again. */
-async function measurePage(servers: Parameters<typeof startServe>[0]) {
-  const { child, line } = await startServe(servers, /login\?token=/);
+async function measurePage(
+  servers: Parameters<typeof startServe>[0],
+  prefix: string,
+  group: string,
+) {
+  const { child, line } = await startServe(servers, /login\?token=/, ['--prefix', prefix]);
   const link = new URL(/http\S+/.exec(line)?.[0] ?? '');
   const { headers } = await fetch(new URL('login', link), {
     method: 'POST',
@@ -50,36 +58,71 @@ async function measurePage(servers: Parameters<typeof startServe>[0]) {
     body: new URLSearchParams({ name: 'bench', secret: link.searchParams.get('token') ?? '' }),
   });
   const cookie = headers.get('set-cookie')?.split(';')[0] ?? '';
-  const get = (path: string) =>
+  const get = (path: string, expected = '') =>
     timed(async () => {
       const answer = await fetch(new URL(path, link), { headers: { cookie } });
-      return (await answer.arrayBuffer()).byteLength;
+      const text = await answer.text();
+      if (!answer.ok || !text.includes(expected)) throw new Error(`${path} lacks "${expected}"`);
+      return Buffer.byteLength(text);
     });
-  const files = await Promise.all(['/', '/style.css', '/browser.js'].map(get));
-  const timesOf = async (path: string, count: number) => {
+  const files = await Promise.all(['/', '/style.css', '/browser.js'].map((path) => get(path)));
+  const timesOf = async (path: string, count: number, expected?: string) => {
     const times: number[] = [];
-    while (times.length < count) times.push((await get(path)).ms);
+    while (times.length < count) times.push((await get(path, expected)).ms);
     return times;
   };
+  const slowest: Record<string, number> = {};
+  const screen = async (name: string, path: string, expected: string) => {
+    const times = await timesOf(path, ROUNDS, expected);
+    slowest[name] = Math.max(...times);
+    return median(times);
+  };
   const figures = {
+    tasks_first_50_ms: await screen('tasks', '/tasks?state=done', '1–50 of'),
+    swarm_1000_ms: await screen('swarm', `/swarm?id=${group}`, 'of 1,000 tasks'),
+    dead_letters_first_50_ms: await screen('dead_letters', '/dead-letters?queue=work', '1–50 of'),
+    tasks_filtered_ms: await screen('filtered', '/tasks?state=done&text=invoice+9', '1–50 of'),
+    // This task has long left the lists.
+    search_ms: await screen('search', '/task?key=invoice-0', 'Succeeded'),
+    costs_ms: await screen('costs', '/costs', '$10.00'),
+    slowest_ms: slowest,
     first_visit_kb: Math.round(files.reduce((sum, { value }) => sum + value, 0) / 1024),
     answer_p95_ms: quantile(await timesOf('/', VISITS), 0.95),
-    dead_letters_screen_ms: median(await timesOf('/dead-letters?queue=work', ROUNDS)),
     peak_memory_mb: await peakMemory(child.pid),
   };
   await child.stop();
   return figures;
 }
 
+/** Successful tasks of 100 tenants in two queues, each with an ID, a key, a ref and stored input. */
+async function runTasks(world: World) {
+  const queues = ['invoices', 'invoices.eu'];
+  const start = (queue: string) =>
+    world.consume({ queue, prefetch: 500 }, new TestHost(), { storesInput: true });
+  const consumers = await Promise.all(queues.map(start));
+  const send = (at: number) =>
+    world.plain.publish(queues[at % 2] ?? '', {
+      ...{ task_id: `invoice-${at}`, idempotency_key: randomUUID(), ref: `pg:invoices/${at}` },
+      ...{ intent: 'book', tenant: `tenant-${at % 100}`, data: { title: `Invoice ${at}` } },
+    });
+  for (const chunk of chunksOf([...Array(tasks).keys()], 1000)) await Promise.all(chunk.map(send));
+  await until(
+    'all tasks',
+    async () => consumers.reduce((sum, { host }) => sum + host.runs.length, 0) >= tasks,
+    600_000,
+  );
+  await Promise.all(consumers.map((consumer) => consumer.close()));
+}
+
 /** Fails every task; each tenth one has another cause. */
-async function makeDeadLetters(servers: ReturnType<typeof settingsFor>, plain: PlainBroker) {
+async function makeDeadLetters({ plain, consume }: World) {
   const host = new TestHost(([item]) => {
     const isLost = Number(item?.task_id) % 10 === 0;
     const message = isLost ? 'no such page' : `try again in ${Math.random()}s`;
     return { kind: 'failed', error: { name: 'ApiError', message, node: 'HTTP' } };
   });
   const options = { queue: 'work', prefetch: 500, ...NO_RETRY };
-  const consumer = await startConsumer(servers, options, host);
+  const consumer = await consume(options, host);
   for (let task = 0; task < letters; task += 1) {
     await plain.publish('work', { task_id: String(task), intent: 'read', data: { task } });
   }
@@ -91,11 +134,17 @@ async function makeDeadLetters(servers: ReturnType<typeof settingsFor>, plain: P
 async function main(): Promise<void> {
   const [rabbit, redisServer] = await Promise.all([startRabbitMq(), startRedis()]);
   const plainRedis = new Redis(redisServer.url);
-  const plain = await connectPlainBroker(rabbit.url, rabbit.node);
+  const address = { kind: 'standalone', host: '127.0.0.1', port: redisServer.port } as const;
+  const world = await newWorld(
+    address,
+    { url: `amqp://127.0.0.1:${rabbit.port}/%2F`, giveBack: () => undefined },
+    rabbit.node,
+  );
+  const { broker, redis, plain } = world;
   try {
-    const servers = settingsFor({ rabbit, redisServer });
-    const { broker, redis } = servers;
-    await makeDeadLetters(servers, plain);
+    await runTasks(world);
+    await makeDeadLetters(world);
+    const group = await runLargeSwarm(world);
 
     const queue = { broker, queue: DEAD, withRedis: withRedisOf(redis) };
     const look = async (more: BrowseOptions) => {
@@ -122,8 +171,8 @@ async function main(): Promise<void> {
       plain.depth(DEAD),
     ]);
     const after = await state();
-    const page = await measurePage({ rabbit, redisServer });
-    const keys = await plainRedis.keys('*:dead-letters*');
+    const page = await measurePage({ rabbit, redisServer }, redis.prefix, group);
+    const keys = await plainRedis.keys(`*${DEAD}}:dead-letters*`);
     const sizes = await Promise.all(
       keys.map(async (key) => {
         const size = Number(await plainRedis.memory('USAGE', key, 'SAMPLES', 0));
@@ -154,11 +203,15 @@ async function main(): Promise<void> {
     );
     const { queues } = await readQueueSnapshots(broker, [DEAD]);
     const versions = { rabbitmq: rabbit.version, redis: await redisServer.version() };
+    const misses = Object.entries(TARGETS).flatMap(([name, max]) =>
+      page[name as keyof typeof TARGETS] > max ? [`${name} exceeds ${max}`] : [],
+    );
+    if (misses.length > 0) process.exitCode = 1;
     const result = {
       bench: 'page',
       ...page,
-      dead_letters_first_50_ms: first50.ms,
-      settings: { letters, rounds: ROUNDS, ...versions, ...machine() },
+      misses,
+      settings: { tasks, letters, rounds: ROUNDS, ...versions, ...machine() },
       first_50: first50,
       first_50_and_counts_of_all: withCounts,
       get_many_1: getMany1,
@@ -182,7 +235,7 @@ async function main(): Promise<void> {
     if (!json) console.dir(result, { depth: 5 });
     console.log(JSON.stringify(result));
   } finally {
-    await Promise.all([closeIdlePublishers(), closeIdleRedisClients(), plain.close()]);
+    await world.end();
     plainRedis.disconnect();
     await Promise.all([rabbit.stop(), redisServer.stop()]);
   }
