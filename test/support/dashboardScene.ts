@@ -89,7 +89,7 @@ const failure = (
 function endOf({ task_id: id, data, swarm }: DeliveryItem, text: string): RunEnd | undefined {
   const number = Number(id.split('-')[1]);
   const later = 900_000 + (number % 10 || 0) * 47_000;
-  const unavailable = (ms?: number) => failure('Fetch Page', 503, 'Service unavailable', ms);
+  const unavailable = (ms?: number) => failure('Fetch Page', 502, 'Bad gateway', ms);
   if (id.startsWith('ticket'))
     return failure('AI Agent', 401, `Incorrect API key provided${text}`, later);
   if (id.startsWith('approval')) return { kind: 'waiting' };

@@ -31,11 +31,11 @@ const SEVERE: readonly Problem['alert'][] = [
   'no_consumers',
   'resume_failed',
   'outage',
-  'budget_used_up',
-  'dead_letters',
   'failing',
   'stalled',
   'rate_limit_blocked',
+  'budget_used_up',
+  'dead_letters',
 ];
 
 export const isSevere = ({ alert }: Problem): boolean => SEVERE.includes(alert);

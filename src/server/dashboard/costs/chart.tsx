@@ -13,7 +13,7 @@ import { dayTitle, type Period } from './period';
 /** The most expensive models have a color each, and the others share `s4`. */
 export const MODEL_TONES = ['s1', 's2', 's3'] as const;
 
-const HEIGHT = 232;
+const HEIGHT = 268;
 /** In dollars. */
 const MIN_STEP = 0.0001;
 

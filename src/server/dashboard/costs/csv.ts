@@ -38,13 +38,21 @@ export function costCsv(report: RangeReport, by: Dimension): string {
   return formatCsv([['from', 'to', ...COLUMNS[by], 'unmetered_nodes'], ...rows]);
 }
 
+/** The dollars of a total that the rows do not account for. */
+export function restOf(
+  total: UsageReport | undefined,
+  rows: readonly Partial<UsageReport>[],
+): number {
+  const billionths = (row: Partial<UsageReport> = {}) => Math.round((row.cost_usd ?? 0) * DOLLAR);
+  return Math.max(0, billionths(total) - sum(rows.map(billionths))) / DOLLAR;
+}
+
 /** Also carries the unmetered nodes that no row names, because the bill is incomplete without them. */
 function remainderOf(
   total: UsageReport | undefined,
   rows: readonly Partial<UsageReport>[],
 ): Partial<UsageReport>[] {
-  const billionths = (row: Partial<UsageReport> = {}) => Math.round((row.cost_usd ?? 0) * DOLLAR);
-  const cost = Math.max(0, billionths(total) - sum(rows.map(billionths))) / DOLLAR;
+  const cost = restOf(total, rows);
   const named = new Set(rows.flatMap((row) => row.unmetered_nodes ?? []));
   const nodes = total?.unmetered_nodes?.filter((node) => !named.has(node)) ?? [];
   if (nodes.length > 0) return [{ cost_usd: cost || null, unmetered_nodes: nodes }];

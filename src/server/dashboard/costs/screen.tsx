@@ -27,6 +27,7 @@ import {
   SpenderTable,
   taskDayOf,
   TopSpenders,
+  withRest,
 } from './spenders';
 
 /** Rows of each card. */
@@ -88,7 +89,7 @@ export async function costScreen(
   );
   const [byTenant, byWorkflow, byModel, byQueue] = DIMENSIONS.map((by) => (
     <Card title={`By ${by}`} aside={<small class="end">{period.title}</small>} footer={all(by)}>
-      <TopSpenders rows={spendersOf(report, by).slice(0, TOP)} />
+      <TopSpenders rows={withRest(spendersOf(report, by).slice(0, TOP), report.total, by)} />
     </Card>
   ));
   const budgetCard = (

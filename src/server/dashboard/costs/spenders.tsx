@@ -11,7 +11,7 @@ import { figure } from '../ui/format';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { type Column, Table } from '../ui/table';
-import type { Dimension } from './csv';
+import { type Dimension, restOf } from './csv';
 import type { Period } from './period';
 
 /** A tenant, workflow, model, queue or task. Tenants and tasks have only their cost. */
@@ -41,6 +41,17 @@ export function spendersOf(report: Breakdown, by: Dimension): Spender[] {
     case 'queue':
       return report.queues.map((row) => ({ ...row, label: row.queue }));
   }
+}
+
+/** Adds a row for the rest of the total, so that a card adds up. */
+export function withRest(
+  rows: readonly Spender[],
+  total: UsageReport | undefined,
+  by: Dimension,
+): readonly Spender[] {
+  const cost = restOf(total, rows);
+  const label = by === 'tenant' || by === 'queue' ? `Other or no ${by}` : `Other ${by}s`;
+  return cost > 0 ? [...rows, { label: <span class="muted">{label}</span>, cost_usd: cost }] : rows;
 }
 
 /** Who is looking. Tasks of other virtual hosts have no screen in this dashboard. */
@@ -74,7 +85,7 @@ export async function costlyTasks(
 
 const NONE = <Empty icon="costs" title="Nothing recorded" />;
 
-/** The bars are relative to the first row. */
+/** The bars are relative to the highest cost. */
 export const TopSpenders: FC<{ rows: readonly Spender[] }> = ({ rows }) =>
   rows.length === 0 ? (
     NONE
@@ -87,7 +98,7 @@ export const TopSpenders: FC<{ rows: readonly Spender[] }> = ({ rows }) =>
             <td class="share">
               <Meter
                 parts={[{ tone: 's1', value: row.cost_usd ?? 0 }]}
-                total={rows[0]?.cost_usd ?? 0}
+                total={Math.max(...rows.map((one) => one.cost_usd ?? 0))}
               />
             </td>
             <td class="number tight">{formatCost(row)}</td>

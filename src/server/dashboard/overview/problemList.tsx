@@ -15,7 +15,7 @@ import { useView } from '../ui/view';
 import type { Status } from '../watcher';
 
 /** Further entries are folded, and those beyond the maximum only counted: each of many tenants may have a budget. */
-const UNFOLDED = 5;
+const UNFOLDED = 4;
 const MAX_SHOWN = 50;
 /** A retry that is due sooner is not worth a notice. */
 const LONG_RETRY_MS = 30_000;
@@ -156,7 +156,7 @@ const ProblemRow: FC<ProblemProps> = ({ problem, status }) => {
       detail={
         <>
           {cause && share + sentence(cause.cause)}{' '}
-          <span class="muted">
+          <span class="muted since">
             {cause ? 'Since' : 'Seen since'} <Time at={since} />.
           </span>
         </>

@@ -123,7 +123,7 @@ export const Details: FC<TaskDetails> = ({
 }) => {
   const { taskId, ref, tenant, group, workflowId } = about;
   const { key, conversation, callbacks = [] } = report;
-  const code = (text: string | undefined) => text && <code>{text}</code>;
+  const code = (text: string | undefined) => text && <code title={text}>{text}</code>;
   const time = (at: number | string | undefined) => at && <Time at={at} />;
   return (
     <Card title="Details">

@@ -54,13 +54,21 @@ async function readCounts(redis: RedisClient, queues: readonly RegisteredQueue[]
   return Object.fromEntries(LISTED_STATES.map((state) => [state, total(state)])) as Counts;
 }
 
-/** The first list that has tasks. */
-export async function defaultState(dashboard: Dashboard, query: Fields): Promise<ListedState> {
-  const queues = await queuesFor(dashboard, listParamsOf(query));
-  const counts = await dashboard.withRedis((redis) => readCounts(redis, queues));
-  return (
-    (['running', 'retrying', 'waiting'] as const).find((state) => counts[state].count > 0) ?? 'done'
-  );
+/** The first list that has a task which matches the filters. */
+export async function defaultState(
+  dashboard: Dashboard,
+  query: Fields,
+  mayReadInput: boolean,
+): Promise<ListedState> {
+  const params = listParamsOf(query);
+  const ids = idsOf(await queuesFor(dashboard, params));
+  for (const state of ['running', 'retrying', 'waiting'] as const) {
+    const { count } = await dashboard.withRedis((redis) =>
+      listTasks(redis, ids, { ...params, state, mayReadInput, limit: 1 }),
+    );
+    if (count > 0) return state;
+  }
+  return 'done';
 }
 
 export async function listScreen(
@@ -119,7 +127,7 @@ export async function listScreen(
           ` The list is incomplete: it keeps ${figure(MAX_LISTED)} tasks per queue, and filters examine only listed tasks. Search finds the others by ID.`}{' '}
         Tasks that are{' '}
         <a href={link('tasks', { state: 'queued', queue: params.queue })}>still in RabbitMQ</a>{' '}
-        cannot be listed, nor can those that a trigger of version 1.1 or older ran.
+        cannot be listed, nor can those that release 1.1.0 or earlier ran.
       </Note>
     </>
   );

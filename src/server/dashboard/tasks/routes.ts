@@ -10,16 +10,14 @@ import { taskScreen } from './task';
 export function taskRoutes(app: App, dashboard: Dashboard): void {
   app.get('/tasks', async (context) => {
     const query = context.req.query();
+    const { mayReadInput } = dashboard.viewOf(context);
     // The URL names the state, so that a live update does not switch to another list.
     if (!query.state)
       return context.redirect(
-        link('tasks', { ...query, state: await defaultState(dashboard, query) }),
+        link('tasks', { ...query, state: await defaultState(dashboard, query, mayReadInput) }),
         303,
       );
-    return await dashboard.render(
-      context,
-      await listScreen(dashboard, query, dashboard.viewOf(context).mayReadInput),
-    );
+    return await dashboard.render(context, await listScreen(dashboard, query, mayReadInput));
   });
 
   app.get('/task', async (context) => {

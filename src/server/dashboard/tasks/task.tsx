@@ -1,5 +1,6 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { currentTime } from '../../../core/time';
 import { retryObstacle, RETRY_VERDICTS } from '../../../tasks/retryNow';
 import { formatProgress } from '../../../tasks/taskProgress';
 import { WAITS } from '../../../tasks/waits';
@@ -27,6 +28,9 @@ import type { TaskDetails } from './details';
 /** The reason of a task whose execution a user stopped in n8n. */
 const STOPPED = 'canceled_by_user';
 
+/** The input, the last costs and the dead letter of a task may be stored a moment after its end. */
+const SETTLING_MS = 10_000;
+
 const isUnfinished = ({ report }: TaskDetails): boolean =>
   ['queued', 'running', 'retrying', 'waiting'].includes(report.state);
 const hasOpenGroup = ({ report }: TaskDetails): boolean =>
@@ -41,13 +45,15 @@ export function taskScreen(task: TaskDetails): Screen {
     deadLetter,
     swarm,
   } = task;
-  const isLive = isUnfinished(task) || report.state === 'unknown' || hasOpenGroup(task);
+  const mayRun = isUnfinished(task) || report.state === 'unknown';
+  const isLive =
+    mayRun || hasOpenGroup(task) || currentTime() - (task.record.endedAt ?? 0) < SETTLING_MS;
   const content = (
     <>
       <div class="card" id="problems">
         {report.state === 'retrying' && <Retrying {...task} />}
         {(deadLetter ?? report.state === 'dead_lettered') && <DeadLettered {...task} />}
-        {isLive && report.state !== 'done' && <PauseRow queue={queue} paused={pause} />}
+        {mayRun && <PauseRow queue={queue} paused={pause} />}
       </div>
       <div class="split wide">
         <div class="stack start">

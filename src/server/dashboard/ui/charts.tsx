@@ -176,14 +176,15 @@ export const Columns: FC<{
   </>
 );
 
-/** A line with the area below it, over the whole width. */
+/** A line with the area below it. The last value is still being counted, so it is left out while it would look like a drop. */
 export const Area: FC<{ scale: Scale; values: readonly number[]; tone: Tone }> = ({
   scale,
   values,
   tone,
 }) => {
   const last = Math.max(1, values.length - 1);
-  const points = values.map((value, at) => `${at},${scale.y(value)}`).join(' ');
+  const shown = (values.at(-1) ?? 0) < (values.at(-2) ?? 0) ? values.slice(0, -1) : values;
+  const points = shown.map((value, at) => `${at},${scale.y(value)}`).join(' ');
   return (
     <svg
       class={tone}
@@ -191,7 +192,10 @@ export const Area: FC<{ scale: Scale; values: readonly number[]; tone: Tone }> =
       preserveAspectRatio="none"
       overflow="visible"
     >
-      <polygon class="area" points={`0,${scale.height} ${points} ${last},${scale.height}`} />
+      <polygon
+        class="area"
+        points={`0,${scale.height} ${points} ${shown.length - 1},${scale.height}`}
+      />
       <polyline class="curve" points={points} />
     </svg>
   );
