@@ -96,6 +96,6 @@ test('a blank password is none, and the line break at the end of a password is n
   const env = { AGENT_SWARM_PASSWORD: ' ', AGENT_SWARM_VIEWER_PASSWORD: 'viewer\n' };
   await serve([], env, async (url) => {
     expect(await (await login(url, ' ')).read('log')).toContain('Your name');
-    expect(await (await login(url, 'viewer')).read('log')).toContain('Who replayed');
+    expect(await (await login(url, 'viewer')).read('log')).toContain('No actions recorded');
   });
 });

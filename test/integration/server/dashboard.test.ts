@@ -121,13 +121,13 @@ test('a queue whose attempts all fail is shown as failing, with the error, befor
   await settled(1);
   const { read } = await start();
   await until('the error is shown', async () =>
-    /The last attempt of "work" failed\. no such model, .*work a test Failing/.test(await read('')),
+    /The last attempt of "work" failed\. no such model, .*work – Failing/.test(await read('')),
   );
   expect(await read('')).not.toContain('sk-1234');
   isBroken = false;
   await world.plain.publish(QUEUE, { task_id: 'b', intent: 'x' });
   await settled(2);
-  await until('it works again', async () => (await read('')).includes('work a test Healthy'));
+  await until('it works again', async () => (await read('')).includes('work – Healthy'));
 });
 
 test('a task that a person stopped in n8n is no problem, and one that failed beside it is', async () => {

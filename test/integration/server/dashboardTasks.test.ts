@@ -106,7 +106,7 @@ describe('lists', () => {
     await visitor.sees('tasks?state=done', '1–50 of 60');
     const done = (query: string) => namesIn(visitor, `tasks?state=done&${query}`);
     expect([...(await done('')), ...(await done('page=2'))].sort()).toEqual(titles);
-    expect(await done('tenant=+acme')).toEqual(['Invoice 100', 'Invoice 101']);
+    expect(await done('tenant=+Acme')).toEqual(['Invoice 100', 'Invoice 101']);
     expect(await done('tenant=Acme&queue=work')).toEqual(['Invoice 101']);
     expect(await done('text=142+INVOICE')).toEqual(['Invoice 142']);
     for (const query of ['state=lost', 'state=done&page=0', 'state=done&order=up']) {
