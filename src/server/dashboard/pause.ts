@@ -21,6 +21,16 @@ export function pauseRoutes(app: App, dashboard: Dashboard): void {
       return dashboard.redirect(context, backOf(form), { text: `You ${act}d ${subject}.` });
     });
   }
+
+  // Ends a wait that the provider asked for, such as after missing credits. A pause stays.
+  app.post('/unblock', dashboard.onlyIfAllowed, async (context) => {
+    const form = await readForm(context);
+    const { rate_limit: name = '' } = form;
+    await setRateLimit(dashboard, 'unblock', name, context.get('user').name);
+    return dashboard.redirect(context, backOf(form), {
+      text: `You unblocked rate limit "${modelOf(name)}".`,
+    });
+  });
 }
 
 async function setQueue(dashboard: Dashboard, act: Act, queue: string, by: string): Promise<void> {
@@ -33,7 +43,7 @@ async function setQueue(dashboard: Dashboard, act: Act, queue: string, by: strin
 
 async function setRateLimit(
   dashboard: Dashboard,
-  act: Act,
+  act: Act | 'unblock',
   name: string,
   by: string,
 ): Promise<void> {

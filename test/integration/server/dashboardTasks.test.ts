@@ -314,6 +314,9 @@ describe('actions', () => {
     const form = { rate_limit: 'gpt', back: 'rate-limits' };
     expect(await read(await post('pause', form))).toContain('gpt Paused');
     expect(await read(await post('resume', form))).toContain('gpt Idle');
+    await withRedis(world.redis, (redis) => new RateLimits(redis).block('gpt', 3_600_000));
+    await sees('rate-limits', /Unblock .*gpt Blocked/);
+    expect(await read(await post('unblock', form))).toContain('gpt Idle');
     expect((await refused('pause', { rate_limit: 'typo' }))[0]).toBe(404);
     const log = await read('log');
     expect(log).toMatch(
@@ -343,6 +346,7 @@ describe('actions', () => {
       'confirm-cancel',
       'cancel-tasks',
       'resume',
+      'unblock',
       'pause',
     ]) {
       expect([path, (await refused(path, form))[0]]).toEqual([path, status]);

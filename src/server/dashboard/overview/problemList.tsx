@@ -218,7 +218,16 @@ const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
       </ActionButton>
     );
   if (of === 'rate_limit')
-    return <LinkButton href={link('rate-limits', { name })}>View rate limit</LinkButton>;
+    return (
+      <>
+        <LinkButton href={link('rate-limits', { name })}>View rate limit</LinkButton>
+        {alert === 'rate_limit_blocked' && Number(problem.value) > 0 && (
+          <ActionButton action="unblock" fields={{ rate_limit: name }} icon="play">
+            Unblock
+          </ActionButton>
+        )}
+      </>
+    );
   if (alert === 'resume_failed') return <LinkButton href="swarms">View swarms</LinkButton>;
   const queue = status.snapshot.queues.find((one) => of === 'queue' && one.queue === name);
   if (!queue) return <LinkButton href={here}>Check again</LinkButton>;
