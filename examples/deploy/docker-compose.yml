@@ -87,7 +87,7 @@ services:
       n8n:
         condition: service_healthy
 
-  # The page at http://localhost:8780, and POST /tasks/<queue> for the queues and clients of intake.json.
+  # The dashboard at http://localhost:8780, and POST /tasks/<queue> for the queues and clients of intake.json.
   swarm:
     image: n8n-agent-swarm:${N8N_VERSION}
     restart: unless-stopped

@@ -236,7 +236,7 @@ const withSelection = (command: Command): Command =>
     .option('--all', 'all dead letters of the queue')
     .option('--limit <count>', 'at most this many, the oldest first', parseCount)
     .option('--dry-run', 'only show what would happen')
-    .option('--by <name>', 'your name for the log on the page, instead of your login name');
+    .option('--by <name>', 'your name for the audit log, instead of your login name');
 
 function filterOf(flags: Flags): DeadLetterFilter {
   const { cause, intent, tenant, key, error } = flags;

@@ -113,7 +113,7 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
   return readSettings(redisSchema, { kind: 'standalone', ...first, database, ...common });
 }
 
-/** Who does something, for the log of the page. */
+/** Who does something, for the audit log. */
 export const operatorOf = ({ by }: { readonly by?: string }, env: Environment): string | null =>
   by || env.SUDO_USER || env.USER || null;
 

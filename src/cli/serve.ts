@@ -37,9 +37,7 @@ interface Flags extends ServerFlags {
 export function addServeCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('serve')
-    .description(
-      'Show queues, dead letters and tasks on a web page, and accept tasks over HTTP, until Ctrl-C.',
-    )
+    .description('Serve the dashboard and accept tasks over HTTP, until Ctrl-C.')
     .option('--listen <host:port>', 'address of the server', parseListen, {
       host: '127.0.0.1',
       port: 8780,
@@ -51,8 +49,8 @@ export function addServeCommand(program: Command, terminal: Terminal): void {
       parseListen,
     )
     .option('--no-page', 'only accept tasks and serve metrics')
-    .option('--read-only', 'nobody can replay or discard on the page')
-    .option('--name <name>', 'shown on the page, such as production')
+    .option('--read-only', 'disable all actions in the dashboard')
+    .option('--name <name>', 'shown in the dashboard, such as production')
     .option('--n8n <url>', 'address of the n8n editor, for links (env: N8N_EDITOR_BASE_URL)')
     .option(
       '--user-header <name>',

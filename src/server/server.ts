@@ -26,16 +26,16 @@ export interface ServerOptions {
   /** Where Prometheus reads metrics. Without it there are none. */
   readonly metrics?: ListenAddress | undefined;
   readonly prices?: ReadonlyMap<string, Price> | undefined;
-  /** Without it there is no page. */
+  /** Without it there is no dashboard. */
   readonly page?: (DashboardSettings & Pick<DashboardOptions, 'signIn'>) | undefined;
-  /** With the API keys of the clients, and the passwords of the page. */
+  /** With the API keys of the clients, and the passwords of the dashboard. */
   readonly env: Readonly<Record<string, string | undefined>>;
   log(text: string): void;
 }
 
 export interface Server {
   readonly url: string;
-  /** Logs the first person in. Undefined without a page, or when it has a password. */
+  /** Logs the first person in. Undefined without a dashboard, or when it has a password. */
   readonly loginUrl: string | undefined;
   readonly metricsUrl: string | undefined;
   /** Answers the requests that have begun, then closes all connections. */
@@ -119,7 +119,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
 
 const LOOPBACK = /^(localhost|127\.[\d.]+|::1)$/;
 
-/** @throws ValidationError when others can reach the page and it has no password */
+/** @throws ValidationError when others can reach the dashboard and it has no password */
 function readPasswords(env: ServerOptions['env'], { host }: ListenAddress): Passwords {
   // A password field cannot contain the line break with which a secret from a file often ends.
   const [full, viewer] = [env.AGENT_SWARM_PASSWORD, env.AGENT_SWARM_VIEWER_PASSWORD].map((text) =>
@@ -128,8 +128,8 @@ function readPasswords(env: ServerOptions['env'], { host }: ListenAddress): Pass
   if (full || LOOPBACK.test(host)) return { full, viewer };
   throw new ValidationError(
     'AGENT_SWARM_PASSWORD',
-    `is not set, and others can reach the page at ${host}`,
-    'Set a password, listen on 127.0.0.1, or leave the page out with --no-page.',
+    `is not set, and others can reach the dashboard at ${host}`,
+    'Set a password, listen on 127.0.0.1, or disable the dashboard with --no-page.',
   );
 }
 
