@@ -57,6 +57,11 @@ export class HandBack {
     this.progress.set(tag, hadLease ? LEASED : WAITED);
   }
 
+  /** Where step 1 is impossible, lets the consumers fill their prefetch, so that nothing is in flight when they are canceled. */
+  async beforeCancel(): Promise<void> {
+    if (!this.canRequeue(this.options.settings.topology.queue)) await sleep(POLL_MS);
+  }
+
   /** Resolves when the unstarted deliveries are back in their queues. @param channels without consumers */
   async drain(channels: readonly ConsumerChannel[]): Promise<void> {
     for (const channel of channels) this.draining.add(channel);

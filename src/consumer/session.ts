@@ -144,7 +144,7 @@ export async function openSession(
   controls.onChange(async () => {
     isPausing = true;
     stopped.abort();
-    const canceled = opening.then(cancel, () => undefined);
+    const canceled = opening.then(() => handBack.beforeCancel()).then(cancel, () => undefined);
     void canceled.then(() => handBack.drain(opened)).then(() => end(''));
     await closeWithTimeout(canceled);
   }, signal);

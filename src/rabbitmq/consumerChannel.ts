@@ -162,6 +162,7 @@ export class ConsumerChannel {
   lastPushed: Held | undefined;
   private open = true;
   private isCanceled = false;
+  private registrations = 0;
   private deliveryListener: (() => void) | undefined;
   private readonly acks = new Acks((tag, upTo) => this.sendAck(tag, upTo));
 
@@ -259,6 +260,8 @@ export class ConsumerChannel {
         this.deliveryListener?.();
       },
       {
+        // When a channel closes, RabbitMQ 3 requeues consumer by consumer, sorted by tag. Random tags would shuffle a backlog.
+        consumerTag: `agent-swarm-${this.epoch}-${String(++this.registrations).padStart(9, '0')}`,
         noAck: false,
         ...(priority !== undefined && { priority }),
         ...(consumerTimeoutMs !== undefined && {

@@ -77,20 +77,20 @@ test.each<[string, TriggerOptions, typeof updates, number]>([
   },
 );
 
-test('a queue with a single active consumer, which the trigger has not declared, is paused too', async () => {
+test('a queue with a single active consumer, which the trigger has not declared, is paused too and keeps its order', async () => {
   await world.plain.declare('work', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true });
   const host = new GatedHost();
-  await world.consume({ topology: { queue: 'work', mode: 'use_existing' }, prefetch: 20 }, host);
-  const sent = await updates('a', 10);
+  await world.consume({ topology: { queue: 'work', mode: 'use_existing' }, prefetch: 2 }, host);
+  const sent = await updates('a', 30);
   await host.started(1);
-  await untilUnacked(10);
+  await untilUnacked(30);
   await pause();
   host.release();
-  sent.push(...(await updates('a', 5, { from: 10 })));
+  sent.push(...(await updates('a', 5, { from: 30 })));
   await untilUnacked(0);
   expect(host.runs).toHaveLength(1);
   await resume();
-  expect(await host.ran('a', 15)).toEqual(sent);
+  expect(await host.ran('a', 35)).toEqual(sent);
 });
 
 test('a message without an ID that restores earlier content is not taken for a duplicate', async () => {
