@@ -144,10 +144,11 @@ const FIELDS = {
   hasWaited: flag('waited'),
   deadLetterId: text('dead_id'),
   reason: text('reason'),
-  /** The failure context as JSON, with its message and node. */
+  /** The failure context as JSON, with its message, node and HTTP status. */
   failure: text('failure'),
   error: text('error'),
   errorNode: text('error_node'),
+  errorStatus: number('error_status'),
 
   // The next task with the same key, which waits for this one to end
   nextMessage: text('ahead'),

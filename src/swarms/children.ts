@@ -7,7 +7,7 @@ import { HANDED_OFF } from '../groups/handOff';
 import type { ChildCompletion } from '../groups/progress';
 import type { RedisClient } from '../redis/client';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
-import { ATTEMPT_FIELDS } from '../tasks/attempts';
+import { ATTEMPT_FIELDS, isRequeued } from '../tasks/attempts';
 import { parseStored, type SwarmGroup } from './group';
 import type { SwarmTaskState } from './states';
 
@@ -82,7 +82,7 @@ export async function readChildren(
     read(children, 'usage:'),
     read(completions),
   ]);
-  const registered = entries.map((entry) => parseStored<RegisteredChild>(entry));
+  const registered = entries.map((entry) => parseStored(entry) as RegisteredChild | undefined);
   // A task that ends before its admission is not recorded in its group, and neither is a task of an earlier version.
   const unrecorded = indexes.flatMap((index, at) =>
     started[at] || group.states[index] === 'queued' ? [] : (registered[at]?.key ?? []),
@@ -92,13 +92,13 @@ export async function readChildren(
     const tasks =
       found.get(registered[at]?.key ?? '') ??
       (await Promise.all(parseStartedTasks(started[at]).map((task) => readSwarmTask(redis, task))));
-    const usage = usageIn(parseStored(used[at]) ?? {}, '');
+    const usage = usageIn(JSON.parse(used[at] ?? '{}') as Record<string, string>, '');
     const child = {
       ...registered[at],
       ...{ group, index, tasks },
       current:
         tasks.findLast(({ record }) => record.state && record.state !== 'done') ?? tasks.at(-1),
-      completion: parseStored<ChildCompletion>(ends[at]?.replace(/^!/, '')),
+      completion: parseStored(ends[at]?.replace(/^!/, '')) as ChildCompletion | undefined,
       isLate: ends[at]?.startsWith('!') ?? false,
       usage: usage && reportUsageOf(usage),
     };
@@ -116,6 +116,7 @@ function stateOf(
   // Only a dead letter can run again.
   if (completion && (completion.end !== 'dead_lettered' || !state)) return completion.end;
   if (!current) return group.states[index] === 'unpublished' ? 'unpublished' : group.unstarted;
+  if (isRequeued(current.record)) return group.unstarted;
   if (state && (state !== 'done' || delegatedTo === undefined)) return state;
   // Its record has expired, or its successor has not started.
   if (completion) return completion.end;

@@ -78,8 +78,8 @@ const PAGE = 1000;
 
 type Stored = Readonly<Record<string, string | undefined>>;
 
-export const parseStored = <T>(json: string | null | undefined): T | undefined =>
-  json ? (JSON.parse(json) as T) : undefined;
+export const parseStored = (json: string | null | undefined): unknown =>
+  json ? JSON.parse(json) : undefined;
 
 const numberIn = (text: string | undefined) => (text ? Number(text) : undefined);
 
@@ -99,9 +99,11 @@ const storedOf = (values: readonly (string | null)[]): Stored =>
 function headOf(group: string, stored: Stored, planJson: string | null): GroupHead {
   const { writer = '', queue_id: queueId = '' } = stored;
   const name = { group, nonce: writer.slice(0, NONCE_DIGITS) };
-  const plan = parseStored<JoinSpec>(planJson);
-  const about = parseStored<GroupDescription>(stored.about) ?? { tenant: plan?.tenant };
-  const lineage = parseStored<Lineage>(stored.lineage);
+  const plan = parseStored(planJson) as JoinSpec | undefined;
+  const about = (parseStored(stored.about) as GroupDescription | undefined) ?? {
+    tenant: plan?.tenant,
+  };
+  const lineage = parseStored(stored.lineage) as Lineage | undefined;
   const join = queueId.startsWith(installationId('')) ? undefined : { queueId, key: joinKey(name) };
   const task = lineage?.ancestors[0] ?? join;
   return {
@@ -116,7 +118,7 @@ function headOf(group: string, stored: Stored, planJson: string | null): GroupHe
     openedAt: Number(stored.due) - (Number(stored.ttl) - GROUP_TTL_MS),
     deadline: Number(stored.due),
     closedAt: numberIn(stored.closed),
-    closedBy: parseStored<JoinCondition>(stored.join)?.closed_by,
+    closedBy: (parseStored(stored.join) as JoinCondition | undefined)?.closed_by,
     lateAt: numberIn(stored.late_at),
     continuedAt: numberIn(stored.join_ended),
     hasDeadJoin: stored.join_dead !== undefined,
@@ -166,7 +168,7 @@ export async function readGroup(redis: RedisClient, id: string): Promise<SwarmGr
   // An earlier version may have started a child without marking it.
   const unmarked = isComplete && head.lineage ? unstarted : 'unfinished';
   const states = Array.from(marks, (mark) => MARKED[mark] ?? unmarked);
-  const neverSent = parseStored<JoinCondition>(stored.join)?.unpublished ?? 0;
+  const neverSent = (parseStored(stored.join) as JoinCondition | undefined)?.unpublished ?? 0;
   if (neverSent === states.length && ended === 0) states.fill('unpublished');
   else if (neverSent > Number(stored.unpublished)) {
     const indexes = (await redis.ask((client) => client.hkeys(unpublished))).map(Number);

@@ -119,9 +119,9 @@ export async function findChild(
   const named = positionOfKey(id) ?? { group, index: Number(digits) };
   if (named.group === '' || !(await hasGroup(redis, vhost, named.group))) return undefined;
   const [, children = ''] = redis.keys.group(named.group);
-  const child = parseStored<RegisteredChild>(
+  const child = parseStored(
     await redis.ask((client) => client.hget(children, String(named.index))),
-  );
+  ) as RegisteredChild | undefined;
   const position = positionOfKey(child?.key);
   return position && (child?.key === id || child?.task_id === id)
     ? { ...position, ...child }

@@ -11,6 +11,7 @@ import {
   type NumberedEntry,
   replayedSeries,
   type Series,
+  withStatus,
 } from './historyEntries';
 
 /*
@@ -67,6 +68,8 @@ export const ATTEMPT_FIELDS = [
   'reason',
   'error',
   'errorNode',
+  'errorStatus',
+  'isReleased',
   'usage',
 ] as const;
 
@@ -95,12 +98,17 @@ export function attemptsOfRecord(record: AttemptsRecord): TaskAttempts {
   return withUsage([...earlier, ...currentRuns(record)], record.usage);
 }
 
+/** The task gave its lease back before an execution began, as for a pause or a rate limit. That is no attempt. */
+export const isRequeued = ({ state, isReleased, execution }: AttemptsRecord): boolean =>
+  state === 'running' && isReleased && execution === undefined;
+
 function currentRuns(record: AttemptsRecord): Run[] {
   const { state, firstSeenAt, lastStartedAt, endedAt, reason } = record;
   if (state === undefined || firstSeenAt === undefined) return [];
   const series = currentSeries(record);
   const { entries } = series;
   const runs = endedRuns(series, false);
+  if (isRequeued(record)) return runs;
   const startedAt = Math.max(lastStartedAt ?? firstSeenAt, record.beganAt ?? 0);
   const isBetweenRuns =
     record.retryId !== undefined && !isWait(entries.findLast((entry) => !isOverturned(entry)));
@@ -122,7 +130,11 @@ function currentRuns(record: AttemptsRecord): Run[] {
       endedAt,
       execution: record.execution,
       followsCut: sinceLastRun.some(isCut) && lastStartedAt !== undefined,
-      ...(state === 'dead_lettered' && { reason, error: record.error, node: record.errorNode }),
+      ...(state === 'dead_lettered' && {
+        reason,
+        error: record.error && withStatus(record.error, record.errorStatus),
+        node: record.errorNode,
+      }),
     },
   ];
 }
@@ -135,7 +147,8 @@ function endedRuns({ firstSeenAt, entries, followsCut }: Series, isBeforeReplay:
   let next: Partial<Run> = { startedAt: firstSeenAt, followsCut };
   let previous: NumberedEntry | undefined;
   for (const entry of entries) {
-    const { number, error, node, reason, execution, run } = entry;
+    const { number, node, reason, execution, run } = entry;
+    const error = entry.error && withStatus(entry.error, entry.status);
     const at = Date.parse(entry.at);
     if (isCut(entry)) next = { followsCut: true };
     if (isWait(entry)) next = { suspendedAt: at, ...next };
@@ -200,6 +213,7 @@ interface DeadLetterAttempts {
   readonly message: string | null;
   readonly node: string | null;
   readonly execution: string | null;
+  readonly http_status?: number | null;
   readonly first_seen: string | null;
 }
 
@@ -220,7 +234,12 @@ export function attemptsOfDeadLetter(deadLetter: DeadLetterAttempts): TaskAttemp
     stored.length >= MAX_IN_DEAD_LETTER || entries.some(isCut) || Number(entries[0]?.number) > 1;
   const firstSeenAt = mayBeCut ? undefined : Date.parse(deadLetter.first_seen ?? '') || undefined;
   const last = entries.at(-1);
-  const ofLast = { reason, node: node ?? undefined, execution: execution ?? undefined };
+  const ofLast = {
+    reason,
+    status: deadLetter.http_status ?? undefined,
+    node: node ?? undefined,
+    execution: execution ?? undefined,
+  };
   if (last && last.counts === undefined)
     entries.splice(-1, 1, { ...last, ...ofLast, error: message ?? last.error });
   const attempts = endedRuns({ firstSeenAt, entries }, false).map(

@@ -13,12 +13,18 @@ export type RunMark = readonly [
 /** An entry of a task's history. Versions up to 1.1 stored only the fields of `Attempt`. */
 export interface HistoryEntry extends Attempt {
   readonly node?: string | undefined;
+  /** The HTTP status of the error. */
+  readonly status?: number | undefined;
   readonly run?: RunMark | undefined;
   /** In the last entry before a replay: how many attempts had failed before this one. */
   readonly failed?: number | undefined;
   /** In the first entry before a replay: the entries of still earlier replays were deleted. */
   readonly cut?: boolean | undefined;
 }
+
+/** n8n's messages often omit the HTTP status, which is what people search for. */
+export const withStatus = (error: string, status: number | undefined): string =>
+  status && !error.split(/\D+/).includes(String(status)) ? `HTTP ${status}: ${error}` : error;
 
 /** Entries that are not failures are told apart by their text, which is part of the stored format. */
 export const isWait = (entry: Attempt | undefined): boolean =>

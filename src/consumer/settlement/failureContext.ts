@@ -63,7 +63,7 @@ export function failureContext(source: FailureSource, now: number = currentTime(
     usage: source.usage,
     attempts: [
       ...attemptsOf(source.history).map(
-        ({ run: _run, node: _node, ...attempt }: HistoryEntry) => attempt,
+        ({ run: _run, node: _node, status: _status, ...attempt }: HistoryEntry) => attempt,
       ),
       ...(source.ran ? [{ at: failedAt, error: shorten(message, MAX_ATTEMPT) }] : []),
     ].slice(-MAX_ATTEMPTS),
@@ -79,7 +79,12 @@ export function failureContext(source: FailureSource, now: number = currentTime(
 
 /** An entry of a task's history: an attempt that is followed by another. Redis adds the execution if the error has none. */
 export function attemptEntry(
-  { message, execution, node }: Pick<RunError, 'message' | 'execution' | 'node'>,
+  {
+    message,
+    execution,
+    node,
+    httpStatus,
+  }: Pick<RunError, 'message' | 'execution' | 'node' | 'httpStatus'>,
   delayMs: number,
   counts: boolean,
   now = currentTime(),
@@ -92,6 +97,7 @@ export function attemptEntry(
     counts,
     execution,
     node: node && shorten(node, MAX_ATTEMPT),
+    status: httpStatus,
   };
   return JSON.stringify(entry);
 }

@@ -8,7 +8,7 @@ import {
   type InputAccess,
   type TaskDescription,
 } from './describeTasks';
-import type { HistoryEntry } from '../historyEntries';
+import { type HistoryEntry, withStatus } from '../historyEntries';
 
 export interface LastError {
   readonly message: string;
@@ -61,7 +61,8 @@ export function lastErrorOf({
     ({ counts }) => state === 'retrying' || counts !== false,
   );
   if (!last) return undefined;
-  const { error: message, node } = last;
+  const { node } = last;
+  const message = withStatus(last.error, last.status);
   const status = HTTP_STATUS.exec(message)?.[1];
   return { message, node, cause: errorPatternOf({ message, node, status }) };
 }

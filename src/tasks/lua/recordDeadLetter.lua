@@ -22,6 +22,7 @@ local is_json, failure = pcall(cjson.decode, ARGV[4])
 if is_json and type(failure) == 'table' and failure.message then
   redis.call('HSET', key, 'error', failure.message)
   if failure.node then redis.call('HSET', key, 'error_node', failure.node) end
+  if type(failure.http_status) == 'number' then redis.call('HSET', key, 'error_status', failure.http_status) end
 end
 extend_ttl(key, ttl)
 if task.callbacks then schedule_callbacks(key, task.callbacks) end

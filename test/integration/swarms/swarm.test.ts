@@ -268,11 +268,20 @@ test('the list has running swarms first, and its pages skip expired swarms witho
   expect(second.next).toBeUndefined();
 });
 
+test('a child that has given its lease back is queued, without an attempt', async () => {
+  const scene = await startScene(world);
+  const top = await scene.split('root', ['a']);
+  const { queueId, key } = liveToken(await scene.item('a'));
+  await world.keys.client.hset(new Keys(world.keys.prefix).task(queueId, key), 'released', 1);
+  const { progress, contents } = await view(top);
+  expect([progress.queued, contents[1]?.spans]).toMatchObject([1, [{ kind: 'queued' }]]);
+});
+
 test('a queued child is found by its key or its generated task ID', async () => {
   const scene = await startScene(world);
   const request = () => ({ to: { kind: 'queue', queue: 'idle' }, intent: 'x' }) as const;
   const top = await scene.split('root', ['idle'], { request });
-  const [{ key = '' } = {}] = await childrenOf(world, top);
+  const key = (await childrenOf(world, top))[0]?.key ?? '';
   const find = (id: string) =>
     inScope(world, async ({ redis, vhost }) => (await findChild(redis, vhost, id))?.queue);
   expect(

@@ -5,6 +5,7 @@ import { readWholeTask } from '../../../src/redis/taskRecord';
 import { attemptsOfDeadLetter, attemptsOfRecord } from '../../../src/tasks/attempts';
 import { cancelSwarm } from '../../../src/tasks/cancelSwarm';
 import { readHistory } from '../../../src/tasks/history';
+import { lastErrorOf } from '../../../src/tasks/lists/taskRow';
 import { payFor } from '../../support/costs';
 import { replayed } from '../../support/deadLetterWorld';
 import { consumeWith, liveToken, report, SUCCEEDED } from '../../support/groupWorld';
@@ -52,7 +53,17 @@ test('each run has its own start, end, error and cost, and a snooze keeps the nu
   ]);
   const record = await task.record();
   const { attempts } = attemptsOfRecord(record);
-  expect(attempts[2]).toMatchObject({ error: 'two', node: 'Fetch Page', usage: { calls: 1 } });
+  expect(attempts[2]).toMatchObject({
+    error: 'HTTP 500: two',
+    node: 'Fetch Page',
+    usage: { calls: 1 },
+  });
+  expect(lastErrorOf(record)?.message).toBe('HTTP 500: two');
+  expect(readHistory(record, []).flatMap(({ error }) => error ?? [])).toEqual([
+    'one',
+    'busy',
+    'two',
+  ]);
   const times = attempts.flatMap(({ startedAt, endedAt }) => [startedAt ?? 0, endedAt ?? 0]);
   expect(times).toEqual(times.toSorted((one, other) => one - other));
   expect(
@@ -84,6 +95,7 @@ test('attempts before a replay keep their numbers and costs', async () => {
   ]);
   expect(attemptsOfRecord(await task.record()).attempts[1]).toMatchObject({
     isBeforeReplay: true,
+    error: 'HTTP 500: two (attempt 2 of 2)',
     reason: 'max_attempts_exceeded',
     node: 'Fetch Page',
   });

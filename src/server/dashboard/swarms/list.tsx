@@ -85,7 +85,10 @@ export function listScreen(
   return {
     title: 'Swarms',
     section: 'swarms',
-    summary: `${running >= MAX_LISTED_SWARMS ? 'At least ' : ''}${counted(running, 'swarm is', 'swarms are')} running.`,
+    summary:
+      running === 0
+        ? 'No swarm is running.'
+        : `${running >= MAX_LISTED_SWARMS ? 'At least ' : ''}${counted(running, 'swarm is', 'swarms are')} running.`,
     refreshMs: REFRESH_MS.normal,
     content: (
       <>

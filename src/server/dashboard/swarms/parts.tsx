@@ -36,8 +36,12 @@ export const taskFields = ({ queueId, key }: TaskName) => ({
 
 export const taskLink = (task: TaskName): string => link('task', taskFields(task));
 
-/** Undefined when there is nothing to open: the task is queued, or its record has expired and it left no dead letter. */
-export function childLink({ tasks, completion }: SwarmChild, task = tasks[0]): string | undefined {
+/** Undefined when there is nothing to open: its queue is not known yet, or its record has expired and it left no dead letter. */
+export function childLink(
+  { tasks, completion, queue, key }: SwarmChild,
+  task = tasks[0],
+): string | undefined {
+  if (!task && !completion && queue) return link('task', { queue, key });
   return task && (task.record.state || completion?.end === 'dead_lettered')
     ? taskLink(task)
     : undefined;

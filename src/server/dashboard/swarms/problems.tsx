@@ -10,12 +10,14 @@ import type { SwarmGroup } from '../../../swarms/group';
 import { childName } from '../../../swarms/names';
 import type { SwarmTaskState } from '../../../swarms/states';
 import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
-import { attemptsOfRecord } from '../../../tasks/attempts';
+import { attemptsOfRecord, isRequeued } from '../../../tasks/attempts';
 import { Callout } from '../ui/cards';
-import { ActionButton, LinkButton } from '../ui/controls';
+import { ActionButton, Hidden, LinkButton } from '../ui/controls';
 import { counted, figure, sentence } from '../ui/format';
+import { Icon } from '../ui/icons';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { fromNow, Time } from '../ui/time';
+import { useView } from '../ui/view';
 import { childLink, swarmLink, taskFields, taskLink } from './parts';
 import type { RowContext } from './rows';
 
@@ -68,7 +70,10 @@ export async function readProblems(
   const examples = await readExamples(swarm);
   const awaited = new Set([
     ...examples.flatMap(({ group, index, queue, current }) => {
-      if (current) return group.states[index] === 'retrying' ? taskFields(current).queue : [];
+      if (current)
+        return current.record.state === 'retrying' || isRequeued(current.record)
+          ? taskFields(current).queue
+          : [];
       return queue && group.states[index] === 'queued' ? queue : [];
     }),
     ...[...swarm.joins].flatMap(([group, join]) =>
@@ -129,6 +134,9 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
         child.current && (
           <Retrying
             task={child.current}
+            all={swarm.tree.knownChildren.flatMap(({ current }) =>
+              current?.record.state === 'retrying' ? current : [],
+            )}
             name={childName(child, withInput)}
             queues={queues}
             next={last.closedBy ? undefined : joinRule(last)}
@@ -145,7 +153,7 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
           icon="dead"
           title={`${childName(child, withInput)} is a dead letter:`}
           detail={errorText(child.current?.record.error ?? child.completion?.message)}
-          next="Its parent gets no result from it, even after a replay."
+          next="Its parent gets no result from it, even after a replay. If the result is needed, fix the cause and run the workflow again."
         >
           {others('dead_lettered')}
           {href && <LinkButton href={href}>View task</LinkButton>}
@@ -178,10 +186,19 @@ interface RetryingProps {
   readonly task: SwarmTask;
   readonly name: string;
   readonly queues: readonly RegisteredQueue[];
+  /** What its button retries, by default the task alone. */
+  readonly all?: readonly SwarmTask[];
   readonly next?: string | undefined;
 }
 
-const Retrying: FC<PropsWithChildren<RetryingProps>> = ({ task, name, queues, next, children }) => {
+const Retrying: FC<PropsWithChildren<RetryingProps>> = ({
+  task,
+  name,
+  queues,
+  all,
+  next,
+  children,
+}) => {
   const { failedAttempts: failed, retryAt = 0 } = task.record;
   const { error, node, outcome } = attemptsOfRecord(task.record).attempts.at(-1) ?? {};
   const max = queues.find(({ queueId }) => queueId === task.queueId)?.consumer?.maxAttempts;
@@ -202,12 +219,31 @@ const Retrying: FC<PropsWithChildren<RetryingProps>> = ({ task, name, queues, ne
     >
       {children}
       <LinkButton href={taskLink(task)}>View task</LinkButton>
-      {!isDue && (
-        <ActionButton action="retry" fields={taskFields(task)} icon="retrying" look="primary">
-          Retry now
-        </ActionButton>
-      )}
+      <RetryButton tasks={all ?? [task]} />
     </Callout>
+  );
+};
+
+/** Keeps the form below the size limit of requests. */
+const MAX_RETRIED = 100;
+
+const RetryButton: FC<{ tasks: readonly SwarmTask[] }> = ({ tasks }) => {
+  const { mayAct, here } = useView();
+  const delayed = tasks
+    .filter(({ record }) => (record.retryAt ?? 0) > currentTime())
+    .slice(0, MAX_RETRIED);
+  if (!mayAct || delayed.length === 0) return null;
+  return (
+    <form method="post" action="retry">
+      <Hidden fields={{ back: here }} />
+      {delayed.map((task) => (
+        <Hidden fields={{ task: new URLSearchParams(taskFields(task)).toString() }} />
+      ))}
+      <button class="button primary">
+        <Icon name="retrying" />
+        {tasks.length > 1 ? `Retry ${delayed.length} now` : 'Retry now'}
+      </button>
+    </form>
   );
 };
 

@@ -56,7 +56,7 @@ function ofTask(
   return {
     spans: spansOf(attempts, { now, queuedAt, retryAt, waits }),
     retryAt,
-    note: record.state === 'dead_lettered' ? record.error : count,
+    note: record.state === 'dead_lettered' ? attempts.at(-1)?.error : count,
     usage: record.usage,
   };
 }
@@ -146,7 +146,7 @@ function ofChild(
     const own = ofTask(task, below, now, joined?.closedAt ?? queuedAt);
     spans.push(...own.spans);
     if (task === current) shown = own;
-    queuedAt = task.record.endedAt;
+    queuedAt = task.record.endedAt ?? own.spans.at(-1)?.to ?? queuedAt;
   }
   if (state === 'queued') spans.push({ kind: 'queued', from: queuedAt ?? now, to: now });
   if (completion && !current?.record.state) {

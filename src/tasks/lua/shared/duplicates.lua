@@ -121,11 +121,11 @@ local function order_of(key, delivery, task)
 end
 
 local function history_before_replay(key, task)
-  local before = read_fields(key, 'earlier', 'history', 'error', 'error_node', 'first_seen')
+  local before = read_fields(key, 'earlier', 'history', 'error', 'error_node', 'error_status', 'first_seen')
   local is_cut = before.earlier and #before.earlier >= MAX_HISTORY or nil
   local began = {at = tonumber(before.first_seen) or now_ms, attempt = 1, cut = is_cut}
   local ended = {at = tonumber(task.ended) or now_ms, reason = task.reason, error = before.error, node = before.error_node,
-    failed = tonumber(task.attempts)}
+    status = tonumber(before.error_status), failed = tonumber(task.attempts)}
   local history = cjson.encode(began) .. ',' .. (before.history and before.history .. ',' or '') .. with_run(key, cjson.encode(ended))
   return before.earlier and not is_cut and before.earlier .. ',' .. history or history
 end

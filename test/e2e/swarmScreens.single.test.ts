@@ -1,0 +1,204 @@
+import { join } from 'node:path';
+
+import axe from 'axe-core';
+import type { Browser, Page } from 'playwright-core';
+
+import { brokerSchema } from '../../src/domain/settings';
+import { type Server, startServer } from '../../src/server/server';
+import { launchBrowser } from '../support/editor';
+import { NEWEST_VERSION } from '../support/nodeVersions';
+import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import { type AgentWorld, chainRoot, openAiModel, startAgentWorld } from './agentWorld';
+
+let world: AgentWorld;
+let browser: Browser;
+let server: Server;
+
+beforeAll(async () => {
+  world = await startAgentWorld('single', {
+    usage: () => ({ input: 100, output: 1000 }),
+    faults: [{ kind: 'hang', tasks: ['Italy'] }],
+  });
+  const { vhost } = world.brokerDraft().data as { vhost: string };
+  browser = await launchBrowser();
+  server = await startServer({
+    broker: brokerSchema.parse({ hosts: [{ host: '127.0.0.1', port: world.broker.port }], vhost }),
+    redis: world.redis,
+    env: {},
+    listen: { host: '127.0.0.1', port: 0 },
+    page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
+    log: () => undefined,
+  });
+});
+afterAll(async () => {
+  await browser?.close();
+  await server?.close();
+  await world?.stop();
+});
+
+/** Publishes a workflow that makes one LLM request for $0.10 after its trigger. */
+function publishAgent(name: string, trigger: NodeDraft, ...rest: NodeDraft[]) {
+  const root = chainRoot();
+  const ask = {
+    ...root,
+    name: 'Ask',
+    parameters: { ...root.parameters, text: '=task_id: {{ $json.data?.topic }}' },
+  };
+  const line = [trigger, ask, ...rest];
+  const models = [
+    world.node.limitedModel('swarm', { prices: { input: 0, output: 100 } }),
+    openAiModel(world, 'swarm', 1.3),
+  ];
+  const links: Link[] = [
+    { from: 'Model', to: 'Limited Model', as: 'ai_languageModel' },
+    { from: 'Limited Model', to: 'Ask', as: 'ai_languageModel' },
+  ];
+  return publish(
+    world.n8n,
+    draft(name, [...line, ...models], [...inTurn(...line.map((node) => node.name)), ...links]),
+  );
+}
+
+/** @param plan the queue of each topic */
+const parallel = (plan: Record<string, string>): NodeDraft => ({
+  name: 'Run in Parallel',
+  type: 'n8n-nodes-agent-swarm.runInParallel',
+  typeVersion: NEWEST_VERSION,
+  parameters: {
+    childrenFrom: 'list',
+    children: JSON.stringify(Object.entries(plan).map(([topic, queue]) => ({ topic, queue }))),
+    queue: 'research',
+    options: { childQueues: Object.values(plan).join(',') },
+  },
+  credentials: world.credentials,
+});
+
+const fails = (errorMessage: string): NodeDraft => ({
+  name: 'Fetch Page',
+  type: 'n8n-nodes-base.stopAndError',
+  typeVersion: 1,
+  parameters: { errorMessage },
+});
+
+/** Saves the screenshots in the folder `AGENT_SWARM_SCREENS`, if that is set. */
+async function expectAccessible(page: Page, name: string): Promise<void> {
+  for (const [colorScheme, width] of [
+    ['light', 320],
+    ['dark', 1440],
+    ['light', 1440],
+  ] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    const folder = process.env.AGENT_SWARM_SCREENS;
+    if (folder)
+      await page.screenshot({
+        path: join(folder, `${name}-${colorScheme}-${width}.png`),
+        fullPage: true,
+        caret: 'initial',
+      });
+    const { violations } = await page.evaluate<axe.AxeResults>(
+      `${axe.source}; axe.run({ preload: false })`,
+    );
+    expect(violations.map(({ id, nodes }) => [name, id, nodes[0]?.html])).toEqual([]);
+    expect([name, await page.evaluate('document.documentElement.scrollWidth')]).toEqual([
+      name,
+      width,
+    ]);
+  }
+}
+
+test('nested Run in Parallel is a live tree with costs, which folds and can be canceled', async () => {
+  const { trigger, webhook } = world.node;
+  const later = world.node.task('Later', 'retryLater', {
+    reason: 'The register is closed',
+    countsAsAttempt: true,
+    options: { delayMinutes: 15 },
+  });
+  await publishAgent('Research', trigger('research', { prefetch: 2 }));
+  await publishAgent('Registers', trigger('registers'), later);
+  await publishAgent(
+    'Patents',
+    trigger('patents', { retries: { maxAttempts: 2 } }),
+    fails('The patent office is unavailable'),
+  );
+  await publishAgent(
+    'Countries',
+    trigger('countries'),
+    parallel({ Germany: 'research', Poland: 'registers', Italy: 'research' }),
+  );
+  await publishAgent(
+    'Brands',
+    trigger('brands'),
+    parallel({ 'Nordic brands': 'research', 'Asian brands': 'research' }),
+  );
+  const start = {
+    ...webhook('swarm-screens'),
+    parameters: { httpMethod: 'POST', path: 'swarm-screens' },
+  };
+  const { id: workflowId } = await publishAgent(
+    'Market research',
+    start,
+    parallel({
+      'Market size and growth': 'research',
+      'Subsidies by country': 'countries',
+      'Manufacturer profiles': 'brands',
+      'Patent filings': 'patents',
+    }),
+  );
+
+  const page = await browser.newPage();
+  const errors: string[] = [];
+  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+  page.setDefaultTimeout(120_000);
+  await page.goto(server.loginUrl ?? '');
+  await page.fill('input[name=name]', 'ada');
+  await page.press('input[name=name]', 'Enter');
+  await page.click('nav a[href=swarms]');
+  await fetch(`${world.n8n.url}/webhook/swarm-screens`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ topic: 'EU heat pump market' }),
+  });
+  await page.click('text=EU heat pump market');
+  for (const text of ['6 of 9 tasks finished', '1 retrying', '1 running', '1 waiting'])
+    await page.getByLabel('Totals').getByText(text).waitFor();
+  const rows = async () => {
+    const column = (selector: string) =>
+      page.locator(`.waterfall tbody ${selector}`).allTextContents();
+    const [names = [], ...others] = await Promise.all(
+      ['.label', '.status', 'td:last-child'].map(column),
+    );
+    return names.map((name, at) => [name, ...others.map((cells) => cells[at])].join(', '));
+  };
+  await page.getByText('Poland has failed once').waitFor();
+  await expectAccessible(page, 'swarm');
+  expect(await rows()).toEqual([
+    'Market research, Waiting, $1.000',
+    'Market size and growth, Done, $0.100',
+    'Subsidies by country, Waiting, $0.300',
+    'Germany, Done, $0.100',
+    'Poland, Retrying, $0.100',
+    'Italy, Running, –',
+    'Manufacturer profiles, Done, $0.300',
+    'Nordic brands, Done, $0.100',
+    'Asian brands, Done, $0.100',
+    'Patent filings, Dead letter, $0.200',
+    'Workflow continues, Not started, –',
+  ]);
+
+  await page.click('button:has-text("Retry now")');
+  await page.getByText('Poland has failed twice').waitFor();
+  await page.getByLabel('1/3 subtasks of Subsidies by country finished').click();
+  await page.waitForURL(/fold=/);
+  expect(await rows()).toHaveLength(8);
+  await page.click('.waterfall a:text("Patent filings")');
+  await page.getByText('Parent: Market research').waitFor();
+  await page.click('.relatives >> text=EU heat pump market');
+  await page.click('text=Cancel swarm…');
+  await page.waitForURL(/cancel-swarm/);
+  await expectAccessible(page, 'cancel');
+  await page.click('button:has-text("Cancel swarm")');
+  await page.waitForSelector('.pill:has-text("Canceled")');
+  await world.n8n.api.recorded(1, { workflowId, status: 'error' }, 120_000);
+  expect(errors).toEqual([]);
+});
