@@ -19,7 +19,7 @@ export interface Scope {
   readonly queueIds: readonly string[];
 }
 
-const FIELDS = [...ATTEMPT_FIELDS, 'retryAt', 'delegatedTo', 'childGroups'] as const;
+const FIELDS = [...ATTEMPT_FIELDS, 'retryAt', 'retryCopy', 'delegatedTo', 'childGroups'] as const;
 
 export interface SwarmTask extends TaskName {
   /** Its state is undefined before its first delivery, and after it has expired. */

@@ -1,7 +1,6 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
 import { shorten } from '../../../core/text';
-import { currentTime } from '../../../core/time';
 import { readPause } from '../../../queues/controls';
 import type { RegisteredQueue } from '../../../queues/queues';
 import type { RedisClient } from '../../../redis/client';
@@ -11,6 +10,7 @@ import { childName } from '../../../swarms/names';
 import type { SwarmTaskState } from '../../../swarms/states';
 import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
 import { attemptsOfRecord, isRequeued } from '../../../tasks/attempts';
+import { RETRY_VERDICTS, retryObstacle } from '../../../tasks/retryNow';
 import { Callout } from '../ui/cards';
 import { ActionButton, Hidden, LinkButton } from '../ui/controls';
 import { counted, figure, sentence } from '../ui/format';
@@ -203,7 +203,8 @@ const Retrying: FC<PropsWithChildren<RetryingProps>> = ({
   const { error, node, outcome } = attemptsOfRecord(task.record).attempts.at(-1) ?? {};
   const max = queues.find(({ queueId }) => queueId === task.queueId)?.consumer?.maxAttempts;
   const times = ['once', 'twice'][failed - 1] ?? `${failed} times`;
-  const isDue = retryAt <= currentTime();
+  const obstacle = retryObstacle(task.record);
+  const isDue = obstacle === 'already_due';
   const attempt = `Attempt ${failed + 1}${max && max > failed ? ` of ${max}` : ''}`;
   return (
     <Callout
@@ -215,7 +216,7 @@ const Retrying: FC<PropsWithChildren<RetryingProps>> = ({
           : `${name} is snoozed:`
       }
       detail={`${errorText(error)} ${attempt} ${isDue ? 'is queued' : `starts ${fromNow(retryAt)}`}.`}
-      next={next}
+      next={obstacle && !isDue ? RETRY_VERDICTS[obstacle] : next}
     >
       {children}
       <LinkButton href={taskLink(task)}>View task</LinkButton>
@@ -229,9 +230,7 @@ const MAX_RETRIED = 100;
 
 const RetryButton: FC<{ tasks: readonly SwarmTask[] }> = ({ tasks }) => {
   const { mayAct, here } = useView();
-  const delayed = tasks
-    .filter(({ record }) => (record.retryAt ?? 0) > currentTime())
-    .slice(0, MAX_RETRIED);
+  const delayed = tasks.filter(({ record }) => !retryObstacle(record)).slice(0, MAX_RETRIED);
   if (!mayAct || delayed.length === 0) return null;
   return (
     <form method="post" action="retry">
