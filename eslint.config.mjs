@@ -136,7 +136,7 @@ export default defineConfig(
         'error',
         calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settlement/settle.ts.'),
         calls(
-          '/^(nack|nackAll)$/',
+          '/^(nack|nackAll|requeueSome)$/',
           'A nack counts toward the delivery limit and requeues at once.',
         ),
       ],

@@ -154,6 +154,7 @@ export class HandBack {
   }
 
   private async requeueUnstarted(channel: ConsumerChannel): Promise<void> {
+    // eslint-disable-next-line no-restricted-syntax -- The consumers are canceled, so this cannot loop.
     await channel.requeueSome(
       this.unstartedOn(channel).filter(({ queue }) => this.canRequeue(queue)),
     );
