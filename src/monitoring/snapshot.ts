@@ -161,9 +161,11 @@ export const BUDGET_SHARE = 0.8;
 export async function collectSnapshot(
   redisSettings: RedisSettings,
   broker: BrokerSettings,
+  { maxBudgets }: { readonly maxBudgets?: number } = {},
 ): Promise<Snapshot> {
   const at = new Date();
-  const redis = await sourceResultOf(withDeadline(withRedis(redisSettings, readRedis), 'Redis'));
+  const reading = withRedis(redisSettings, (client) => readRedis(client, maxBudgets));
+  const redis = await sourceResultOf(withDeadline(reading, 'Redis'));
   const { queues, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const registered = queues.filter(({ vhost }) => vhost === broker.vhost);
   const names = [
@@ -307,7 +309,7 @@ const NO_FIGURES: RedisFigures = {
   budgets: [],
 };
 
-async function readRedis(redis: RedisClient): Promise<RedisFigures> {
+async function readRedis(redis: RedisClient, maxBudgets?: number): Promise<RedisFigures> {
   const { keys } = redis;
   const rateLimits = new RateLimits(redis);
   const queues = await registeredQueues(redis);
@@ -340,7 +342,7 @@ async function readRedis(redis: RedisClient): Promise<RedisFigures> {
       })),
     ),
     totals: usagesIn(await redis.ask((client) => client.hgetall(keys.costTotals()))),
-    budgets: await readCurrentBudgets(redis, BUDGET_SHARE),
+    budgets: await readCurrentBudgets(redis, BUDGET_SHARE, maxBudgets),
     resumeProblem: await readResumeProblem(redis),
     timeZone,
     today: await readToday(redis, timeZone),
