@@ -101,6 +101,8 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
             'RETRIED/s',
             'DEAD',
             'OLDEST',
+            'RUNNING',
+            'RETRYING',
           ],
           queues.map((queue) => {
             const earlier = before?.queues.find(
@@ -136,8 +138,19 @@ function queueRow(now: QueueSnapshot, before: QueueSnapshot | undefined, seconds
   const { queue, inFlight, consumers, deadLetters, oldest } = now;
   const rates = ['received', 'done', 'retried'].map(rate);
   const age = oldest === undefined ? undefined : `${Math.round(oldest)}s`;
+  const { running, retrying } = now.now ?? {};
   const consuming = now.paused && !consumers ? 'paused' : consumers;
-  return [queue, waitingIn(now), inFlight, consuming, ...rates, deadLetters, age];
+  return [
+    queue,
+    waitingIn(now),
+    inFlight,
+    consuming,
+    ...rates,
+    deadLetters,
+    age,
+    running,
+    retrying,
+  ];
 }
 
 function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {

@@ -33,7 +33,19 @@ test('--once prints one snapshot, as text or as JSON', async () => {
   expect(out).toMatch(
     /^agent-swarm top {2}\S+Z {2}redis ok, rabbitmq ok, management not configured$/m,
   );
-  expect(row(out, 'documents')).toEqual(['documents', '0', '-', '1', '-', '-', '-', '0', '0s']);
+  expect(row(out, 'documents')).toEqual([
+    'documents',
+    '0',
+    '-',
+    '1',
+    '-',
+    '-',
+    '-',
+    '0',
+    '0s',
+    expect.stringMatching(/^[01]$/),
+    '0',
+  ]);
   expect(row(out, 'gpt')).toEqual(['gpt', '0', '0', '0/500', '0/90000', '-', 'paused']);
   const look = async () => JSON.parse((await top(['--once', '--json'])).out) as Snapshot;
   // Counts are written once a second.
@@ -68,5 +80,17 @@ test('the screen shows rates, and names a server that is unavailable', async () 
   const away = await top(['--once', '--rabbitmq', `amqp://${address}/${vhost}`]);
   expect(away.out).toContain('rabbitmq UNAVAILABLE');
   expect(away.out).toContain(address);
-  expect(row(away.out, 'documents')).toEqual(['documents', '-', '-', '-', '-', '-', '-', '-', '-']);
+  expect(row(away.out, 'documents')).toEqual([
+    'documents',
+    '-',
+    '-',
+    '-',
+    '-',
+    '-',
+    '-',
+    '-',
+    '-',
+    expect.stringMatching(/^\d+$/),
+    '0',
+  ]);
 });
