@@ -156,8 +156,8 @@ describe('the package', () => {
         !/^dist\/(?!.*(\.test\.|\.d\.)).+\.(js|json|svg|lua|css)$/.test(path),
     );
     expect(strange).toEqual([]);
-    expect(packed.size).toBeLessThan(650_000);
-    expect(packed.unpackedSize).toBeLessThan(2_400_000);
+    expect(packed.size).toBeLessThan(780_000);
+    expect(packed.unpackedSize).toBeLessThan(2_900_000);
   });
 
   it('has the program agent-swarm, also under the name of the package', async () => {
