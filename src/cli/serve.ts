@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type * as ServerModule from '../server/server';
 
 import { notJson, parseBody, readTextFile } from '../messages/body';
@@ -38,10 +38,11 @@ export function addServeCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('serve')
     .description('Serve the dashboard and accept tasks over HTTP, until Ctrl-C.')
-    .option('--listen <host:port>', 'address of the server', parseListen, {
-      host: '127.0.0.1',
-      port: 8780,
-    })
+    .addOption(
+      new Option('--listen <host:port>', 'address of the server')
+        .argParser(parseListen)
+        .default({ host: '127.0.0.1', port: 8780 }, '127.0.0.1:8780'),
+    )
     .option('--intake <file>', 'JSON file with the queues and clients of POST /tasks/<queue>')
     .option(
       '--metrics <host:port>',
