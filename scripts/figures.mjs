@@ -21,6 +21,7 @@ const BENCHES = [
   'chats',
   'tenants',
   'stop',
+  'page',
 ];
 const FOLDER = join(repository, 'docs', 'figures');
 

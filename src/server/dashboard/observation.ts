@@ -49,6 +49,8 @@ const NO_DETAILS: Details = {
   missingInternals: [],
 };
 
+/** Only the fullest budgets are read, because each of thousands of tenants may have one. */
+export const MAX_BUDGETS = 20;
 /** The causes of more dead letters are only counted on their own screen. */
 const MAX_COUNTED = 10_000;
 
@@ -58,7 +60,7 @@ export async function observe(
   redis: RedisSettings,
   previous: Observation | undefined,
 ): Promise<Observation> {
-  const snapshot = await collectSnapshot(redis, broker);
+  const snapshot = await collectSnapshot(redis, broker, { maxBudgets: MAX_BUDGETS });
   const { queues, sources } = snapshot;
   const details = sources.redis.ok
     ? await sourceResultOf(withRedis(redis, (client) => readDetails(client, queues, broker.vhost)))

@@ -50,6 +50,16 @@ test('every tenant and budget is on some page', async () => {
   );
 });
 
+test('the overview has only the fullest of many exhausted budgets, and says so', async () => {
+  for (let at = 1; at <= 30; at += 1) {
+    await payFor(world.redis, { tenant: `t${at}`, cost: at });
+    await askBudget(world.redis, { tenant: `t${at}`, limit: 1 });
+  }
+  const overview = await (await open()).read('');
+  expect(overview.match(/of tenant "t\d+"/g)).toHaveLength(20);
+  expect(overview).toMatch(/"t30".*only the 20 fullest budgets/);
+});
+
 test('the CSV adds up to the total, leaves an unknown cost empty, and has no formula', async () => {
   const costs = { '=SUM(A1)': 3, 'Müller, "M"': 0.000_000_15, local: undefined, '': 2 };
   for (const [tenant, cost] of Object.entries(costs))

@@ -3,6 +3,7 @@ import type { Child, FC } from 'hono/jsx';
 import { currentTime } from '../../../core/time';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { describePause } from '../../../queues/controls';
+import { MAX_BUDGETS } from '../observation';
 import { isSevere, type Problem } from '../problems';
 import { adviceFor } from '../tasks/advice';
 import { Callout } from '../ui/cards';
@@ -14,40 +15,46 @@ import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
 import type { Status } from '../watcher';
 
-/** Further entries are folded, and those beyond the maximum only counted: each of many tenants may have a budget. */
+/** Further entries are folded. */
 const UNFOLDED = 4;
-const MAX_SHOWN = 50;
 /** A retry that is due sooner is not worth a notice. */
 const LONG_RETRY_MS = 30_000;
 
-const Folded: FC<{ entries: readonly Child[] }> = ({ entries }) => (
+const Folded: FC<{ entries: readonly Child[]; hasMoreBudgets: boolean }> = ({
+  entries,
+  hasMoreBudgets,
+}) => (
   <section id="problems" class="card" aria-label="Problems">
     {entries.slice(0, UNFOLDED)}
     {entries.length > UNFOLDED && (
       <details>
         <summary>
           {figure(entries.length - UNFOLDED)} more
-          {entries.length > MAX_SHOWN && `, of which ${MAX_SHOWN - UNFOLDED} are shown`}
+          {hasMoreBudgets && `, including only the ${MAX_BUDGETS} fullest budgets`}
         </summary>
-        {entries.slice(UNFOLDED, MAX_SHOWN)}
+        {entries.slice(UNFOLDED)}
       </details>
     )}
   </section>
 );
+
+const rowsOf = (problems: readonly Problem[], status: Status): Child[] =>
+  problems.map((problem) => <ProblemRow problem={problem} status={status} />);
+
+const isBudgetListFull = (problems: readonly Problem[]): boolean =>
+  problems.filter(({ of }) => of === 'budget').length >= MAX_BUDGETS;
 
 /** The problems that belong to the subject of a screen. */
 export const Problems: FC<{ status: Status | undefined; only: (problem: Problem) => boolean }> = ({
   status,
   only,
 }) => {
-  const entries =
-    status?.problems
-      .filter(only)
-      .map((problem) => <ProblemRow problem={problem} status={status} />) ?? [];
-  return entries.length > 0 ? <Folded entries={entries} /> : null;
+  const problems = status?.problems.filter(only) ?? [];
+  if (!status || problems.length === 0) return null;
+  return <Folded entries={rowsOf(problems, status)} hasMoreBudgets={isBudgetListFull(problems)} />;
 };
 
-/** All problems, then what else keeps tasks from running. */
+/** Severe problems, then what else keeps tasks from running, then warnings. */
 export const Verdict: FC<{ status: Status }> = ({ status }) => {
   const { problems, snapshot, lastRetries } = status;
   const hasLongRetry = ({ queueId, queue }: QueueSnapshot) =>
@@ -56,11 +63,15 @@ export const Verdict: FC<{ status: Status }> = ({ status }) => {
       ({ alert, name }) => name === queue && (alert === 'outage' || alert === 'failing'),
     );
   const entries = [
-    ...problems.map((problem) => <ProblemRow problem={problem} status={status} />),
+    ...rowsOf(problems.filter(isSevere), status),
     ...snapshot.queues.filter(({ paused }) => paused).map((queue) => <PauseRow {...queue} />),
     ...snapshot.queues
       .filter(hasLongRetry)
       .map((queue) => <RetryRow queue={queue} status={status} />),
+    ...rowsOf(
+      problems.filter((problem) => !isSevere(problem)),
+      status,
+    ),
   ];
   const healthy = (
     <Callout
@@ -70,7 +81,12 @@ export const Verdict: FC<{ status: Status }> = ({ status }) => {
       detail="No queue, rate limit or budget needs attention."
     />
   );
-  return <Folded entries={entries.length > 0 ? entries : [healthy]} />;
+  return (
+    <Folded
+      entries={entries.length > 0 ? entries : [healthy]}
+      hasMoreBudgets={isBudgetListFull(problems)}
+    />
+  );
 };
 
 export const PauseRow: FC<Pick<QueueSnapshot, 'queue' | 'paused' | 'consumers'>> = ({

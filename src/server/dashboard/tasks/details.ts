@@ -140,6 +140,7 @@ function withDeadLetter(details: TaskDetails, deadLetter: DeadLetter): TaskDetai
   const { reason, usage, attempts } = deadLetter;
   const common = {
     deadLetter,
+    keptUntil: undefined,
     about: {
       ...details.about,
       name: nameOf(deadLetter),

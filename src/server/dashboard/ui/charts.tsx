@@ -122,7 +122,7 @@ export const Plot: FC<PropsWithChildren<PlotProps>> = ({
         <text
           x={percent(x)}
           y={scale.height + 19}
-          text-anchor="middle"
+          text-anchor={x > 0.98 ? 'end' : 'middle'}
           class={isMinor ? 'minor' : undefined}
           data-clock={time}
         >
