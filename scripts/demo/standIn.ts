@@ -90,7 +90,9 @@ const READ_TWICE = 2;
 export const PARTS = SOURCES + READ_TWICE;
 
 function planOf(sources: string[]): string {
-  const parts = (refs: string[], find: string) => refs.map((ref) => ({ ref, data: { find } }));
+  const nameOf = (ref: string) => decodeURIComponent(ref.slice(ref.lastIndexOf('/') + 1));
+  const parts = (refs: string[], find: string) =>
+    refs.map((ref) => ({ ref, data: { title: `${nameOf(ref)}: ${find}`, find } }));
   return JSON.stringify([
     ...parts(sources, 'what it is for'),
     ...parts(sources.slice(0, READ_TWICE), 'who needs it'),

@@ -68,6 +68,7 @@ describe('the options of the demo', () => {
   test('without flags, exported variables are ignored, and one line each names the flag', () => {
     expect(readOptions([], EXPORTED)).toEqual({
       once: false,
+      stay: false,
       help: false,
       servers: { rabbitmq: OWN, redis: OWN },
       notices: [
@@ -91,6 +92,7 @@ describe('the options of the demo', () => {
 
   test.each([
     [['--documents', '60', '--once'], { documents: 60, once: true }],
+    [['--stay'], { stay: true }],
     [['--documents=1', '--openai'], { documents: 1 }],
   ])('%j is accepted', (args, options) => {
     expect(readOptions(args, EXPORTED)).toMatchObject(options);
