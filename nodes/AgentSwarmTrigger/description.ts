@@ -80,7 +80,7 @@ export const triggerForm = {
   storeInput: {
     ...field.flag(
       'Store Input',
-      'Whether the dashboard shows the input of tasks and names them after it. Redis then keeps the first 2 KiB, in which secrets are masked and personal data is not.',
+      'Whether the dashboard shows the input of tasks and names them after it. Redis then keeps the first 2 KiB, in which secrets are masked and personal data is not. Messages that wait for a retry are kept either way.',
       { default: true, show: { '@version': [{ _cnd: { gte: 3 } }] } },
     ),
     isNodeSetting: true,

@@ -33,9 +33,6 @@ local ids = (task.ids or name_of(from, fingerprint)) .. '\n' .. name_of(retry_id
 if #ids <= 4000 or new_state == 'waiting' then redis.call('HSET', key, 'ids', ids) end
 add_to_history(key, ARGV[10])
 if new_state == 'retrying' then
-  local after = ARGV[14] ~= '' and ' ' .. int(now_ms + ARGV[14]) or ''
-  redis.call('HSET', key, 'retry_copy', retry_id .. ' ' .. ARGV[13] .. after)
-  if envelope ~= '' then redis.call('SET', KEYS[4], envelope, 'PX', int(delay_ms + 1000)) end
   for at, member in ipairs({ARGV[12], retry_id}) do
     local set = KEYS[at + 1]
     redis.call('ZREMRANGEBYSCORE', set, '-inf', int(now_ms))
@@ -44,6 +41,12 @@ if new_state == 'retrying' then
   end
   -- A released retry may fail again before finishRelease has removed it.
   redis.call('ZREM', KEYS[3], from)
+  -- Redis may report no memory limit, or that of its container's host. The other copies are assumed to have this size.
+  local MAX_COPY_BYTES = 128 * 1024 * 1024
+  local status = redis.call('ZCARD', KEYS[2]) * #envelope > MAX_COPY_BYTES and 'no_memory' or ARGV[13]
+  local after = ARGV[14] ~= '' and ' ' .. int(now_ms + ARGV[14]) or ''
+  redis.call('HSET', key, 'retry_copy', retry_id .. ' ' .. status .. after)
+  if status == 'stored' then redis.call('SET', KEYS[4], envelope, 'PX', int(delay_ms + 1000)) end
 elseif envelope ~= '' then
   redis.call('HSET', key, 'envelope', envelope, 'waited', 1)
   -- It reached a Wait node although a new message should have stopped it. So it goes on.

@@ -178,6 +178,16 @@ test('retries without a stored copy are reported, and keep waiting', async () =>
   expect(await state()).toMatchObject({ retrying: 2 });
 });
 
+test('the copies of a queue are bounded although Redis reports free memory', async () => {
+  const trigger = await world.consume(LATE, failingRuns(2));
+  const others = Array.from({ length: 2000 }, (_, at) => [Date.now() + 600_000, `other ${at}`]);
+  await onQueue(({ keys, client }, id) => client.zadd(keys.retries(id), ...others.flat()));
+  await send('large', { text: 'x'.repeat(60_000) });
+  await send('small');
+  await trigger.settled(2);
+  expect((await retry('large', 'small')).counts).toEqual({ no_memory: 1, released: 1 });
+});
+
 test('without a trigger the release is reported as pending, and the next trigger completes it', async () => {
   const first = await world.consume(LATE, failingRuns(1));
   await send('a');
