@@ -117,7 +117,7 @@ export class Dashboard {
     throw new RejectedError(
       'not_found',
       `No Agent Swarm Trigger with the Key Prefix "${this.redis.prefix}" has consumed "${name}".`,
-      'Open the dashboard of its environment.',
+      'Publish the workflow that consumes it, or open the dashboard of its environment.',
     );
   }
 }

@@ -1,5 +1,5 @@
 import { UnavailableError } from '../../core/errors';
-import { withTimeout } from '../../core/retryWhileUnavailable';
+import { sleep } from '../../core/retryWhileUnavailable';
 import type { Observation } from './observation';
 import { type Problem, ProblemFinder } from './problems';
 
@@ -12,9 +12,10 @@ export interface Status extends Observation {
 const REUSE_MS = 2000;
 const REUSE_FACTOR = 10;
 const MAX_REUSE_MS = 30_000;
-/** The sidebar accepts a status of this age, and waits this long for one when there is none. */
+/** Beyond this age the sidebar briefly waits for a new status, and beyond the maximum it shows none. */
+const STALE_MS = 5000;
 const MAX_AGE_MS = 60_000;
-const SIDEBAR_WAIT_MS = 150;
+const SIDEBAR_WAIT_MS = 100;
 
 /** Reads the status of all queues and rate limits on demand, once for everybody who has the dashboard open. */
 export class Watcher {
@@ -57,10 +58,9 @@ export class Watcher {
   /** For the sidebar, which must not delay a screen: the last status, while the next one is read in the background. */
   async recent(): Promise<Status | undefined> {
     const next = this.status().catch(() => undefined);
-    if (this.last && performance.now() - this.last.at < MAX_AGE_MS) return this.last.status;
-    return await withTimeout(SIDEBAR_WAIT_MS, next, () => new Error('timeout')).catch(
-      () => undefined,
-    );
+    const age = () => performance.now() - (this.last?.at ?? -Infinity);
+    if (age() > STALE_MS) await Promise.race([next, sleep(SIDEBAR_WAIT_MS)]);
+    return age() < MAX_AGE_MS ? this.last?.status : undefined;
   }
 
   /** After an action. A read that is in flight may have missed it, so it is not reused either. */

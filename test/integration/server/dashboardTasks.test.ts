@@ -250,8 +250,13 @@ describe('actions', () => {
     expect(await read('log')).toMatch(/ada retry now work –.* ada retry now work count: 2/);
   });
 
-  test('Cancel for all matching tasks spares those that began after the confirmation', async () => {
-    const { host, settled } = await consume();
+  test('Cancel for all matching tasks cancels only those that were confirmed', async () => {
+    const host = new TestHost(([item]) =>
+      item?.intent === 'fails' && item.swarm.attempt === 1 ? failure('once') : undefined,
+    );
+    const { settled } = await consume('work', host);
+    await send('retried', 'fails', { tenant: 'acme' });
+    await settled(1);
     for (const [id, tenant] of Object.entries({ ends: 'acme', stays: 'acme', other: 'blue' }))
       await send(id, 'runs', { tenant });
     const { sees, post, send: submit, read } = await open();
@@ -262,15 +267,17 @@ describe('actions', () => {
     ).text();
     expect(confirmation).toContain('Cancel 2 tasks');
     host.runs.find(({ items }) => items[0]?.task_id === 'ends')?.end(SUCCEEDED);
-    await settled(1);
-    await send('newcomer', 'runs', { tenant: 'acme' });
-    await sees(list, 'newcomer');
+    await settled(2);
+    // Two other tasks now match the filters, one of them under a confirmed key.
+    await send('ends', 'runs again', { tenant: 'acme' });
+    await submit('retry', { queue: 'work', key: 'retried' });
+    await sees(list, '1–4 of 4');
     const result = await read(
       await submit('cancel-tasks', hiddenFieldsOf(confirmation, 'cancel-tasks')),
     );
     expect(result).toContain('Canceled 1 task. Skipped 1');
-    expect(await statesOf('ends', 'stays', 'other', 'newcomer')).toEqual([
-      'done',
+    expect(await statesOf('ends', 'stays', 'other', 'retried')).toEqual([
+      'running',
       'canceled',
       'running',
       'running',
@@ -325,6 +332,15 @@ describe('actions', () => {
     expect(log).not.toContain('typo');
   });
 
+  test('a task that a pause has returned to its queue is shown as queued', async () => {
+    await world.consume({ prefetch: 20, batchSize: 10, batchWaitMs: 60_000 });
+    await send('a', 'x');
+    const { sees, send: post } = await open();
+    await sees('task?key=a', 'a Running');
+    await post('pause', { queue: 'work' });
+    await sees('task?key=a', /a Queued .*Queue "work" is paused/);
+  });
+
   test.each([
     ['a viewer', { asViewer: true }, 403],
     ['--read-only', { readOnly: true }, 404],
@@ -338,7 +354,7 @@ describe('actions', () => {
         'method="post" action="logout"',
       ]);
     }
-    const form = { queue: 'work', key: 'a', count: '1', until: '9999999999999' };
+    const form = { queue: 'work', key: 'a' };
     for (const path of [
       'retry',
       'retry-queue',

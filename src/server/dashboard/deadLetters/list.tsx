@@ -57,10 +57,11 @@ const NONE = (
   </Empty>
 );
 
-export const DeadLetterQueues: FC<{ status: Status; queues: readonly QueueSnapshot[] }> = ({
-  status,
-  queues,
-}) => (
+export const DeadLetterQueues: FC<{
+  status: Status;
+  queues: readonly QueueSnapshot[];
+  selection: Selection;
+}> = ({ selection, status, queues }) => (
   <div class="card">
     {queues.length === 0 ? (
       NONE
@@ -72,7 +73,7 @@ export const DeadLetterQueues: FC<{ status: Status; queues: readonly QueueSnapsh
             title: 'Queue',
             kind: 'name',
             cell: ({ queue }) => (
-              <a class="link" href={link('dead-letters', { queue })}>
+              <a class="link" href={link('dead-letters', { ...selection, queue })}>
                 {queue}
               </a>
             ),

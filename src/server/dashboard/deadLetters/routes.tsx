@@ -56,7 +56,7 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
         );
       return await dashboard.render(context, {
         ...screen,
-        content: <DeadLetterQueues status={status} queues={queues} />,
+        content: <DeadLetterQueues status={status} queues={queues} selection={selection} />,
         refreshMs: REFRESH_MS.normal,
       });
     }

@@ -86,9 +86,8 @@ export function listScreen(
     title: 'Swarms',
     section: 'swarms',
     summary:
-      running === 0
-        ? 'No swarm is running.'
-        : `${running >= MAX_LISTED_SWARMS ? 'At least ' : ''}${counted(running, 'swarm is', 'swarms are')} running.`,
+      running > 0 &&
+      `${running >= MAX_LISTED_SWARMS ? 'At least ' : ''}${counted(running, 'swarm is', 'swarms are')} running.`,
     refreshMs: REFRESH_MS.normal,
     content: (
       <>

@@ -1,22 +1,26 @@
+import { randomUUID } from 'node:crypto';
+
 import type { FC } from 'hono/jsx';
 
 import { chunksOf } from '../../../core/chunks';
+import { RejectedError } from '../../../core/errors';
 import { currentTime } from '../../../core/time';
 import type { RedisClient } from '../../../redis/client';
 import { readTask } from '../../../redis/taskRecord';
 import { cancelSwarm } from '../../../tasks/cancelSwarm';
 import { cancelQueried } from '../../../tasks/reportOutcome';
 import type { App, Dashboard } from '../dashboard';
-import { backOf, NOTHING_SELECTED, positiveInteger, readForm, readFormValues } from '../forms';
+import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import { Hidden, LinkButton } from '../ui/controls';
 import { counted, figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { link, type Params } from '../ui/links';
 import { scopeOf, taskParams } from './address';
-import { auditedKeys, MORE_MAY_MATCH, selectedTasks } from './selection';
+import { auditedKeys, MORE_MAY_MATCH, type SelectedTasks, selectedTasks } from './selection';
 
 /** Tasks that are canceled concurrently. */
 const CHUNK = 100;
+const MAX_OPEN_CONFIRMATIONS = 20;
 
 const Consequences: FC = () => (
   <>
@@ -50,6 +54,8 @@ export const CancelButton: FC<{ fields: Params; label: string }> = ({ fields, la
 
 export function cancelRoutes(app: App, dashboard: Dashboard): void {
   const { onlyIfAllowed, withRedis } = dashboard;
+  /** What each open confirmation has counted. Its filters may match other tasks by the time it is submitted. */
+  const confirmations = new Map<string, SelectedTasks & { readonly until: number }>();
 
   app.post('/cancel', onlyIfAllowed, async (context) => {
     const form = await readForm(context);
@@ -71,11 +77,16 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
   app.post('/confirm-cancel', onlyIfAllowed, async (context) => {
     const values = await readFormValues(context);
     const form = Object.fromEntries(values);
-    const { queues, count } = await selectedTasks(dashboard, values);
+    const selection = await selectedTasks(dashboard, values);
+    const { queues, count } = selection;
     if (count === 0) return dashboard.redirect(context, backOf(form), NOTHING_SELECTED);
+    const id = randomUUID();
+    confirmations.set(id, { ...selection, until: currentTime() });
+    for (const old of [...confirmations.keys()].slice(0, -MAX_OPEN_CONFIRMATIONS))
+      confirmations.delete(old);
     const content = (
       <form class="card body narrow" method="post" action="cancel-tasks">
-        <Hidden fields={{ ...form, task: values.getAll('task'), count, until: currentTime() }} />
+        <Hidden fields={{ id, back: form.back }} />
         <p>
           <b>
             {queues
@@ -96,18 +107,19 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
   });
 
   app.post('/cancel-tasks', onlyIfAllowed, async (context) => {
-    const values = await readFormValues(context);
-    const form = Object.fromEntries(values);
-    const [confirmed, until] = [
-      positiveInteger('count', form.count),
-      positiveInteger('until', form.until),
-    ];
+    const form = await readForm(context);
+    const confirmation = confirmations.get(form.id ?? '');
+    if (!confirmation)
+      throw new RejectedError(
+        'not_found',
+        'This server does not know the selection, so nothing was canceled.',
+        'Select the tasks again.',
+      );
+    const { queues, count: confirmed, isCapped, until } = confirmation;
     const stop = form.stop !== undefined;
-    const { queues, isCapped } = await selectedTasks(dashboard, values);
     let canceled = 0;
     for (const { queue, queueId, keys: selected } of queues) {
-      const known = await withRedis((redis) => unfinishedSince(redis, queueId, selected, until));
-      const keys = known.slice(0, confirmed - canceled);
+      const keys = await withRedis((redis) => unfinishedSince(redis, queueId, selected, until));
       if (keys.length === 0) continue;
       await dashboard.audit({
         act: 'cancel',
@@ -124,7 +136,7 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
       }
     }
     const caveats = [
-      canceled < confirmed && `Skipped ${figure(confirmed - canceled)} whose state had changed.`,
+      canceled < confirmed && `Skipped ${figure(confirmed - canceled)} that had already ended.`,
       isCapped && MORE_MAY_MATCH,
     ].filter(Boolean);
     return dashboard.redirect(context, backOf(form), {
@@ -134,7 +146,7 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
   });
 }
 
-/** Leaves out the tasks that began after the confirmation was shown, which the user has never seen, even under a reused key. */
+/** Also leaves out a key that another task has reused since the confirmation was shown. */
 async function unfinishedSince(
   redis: RedisClient,
   queueId: string,

@@ -9,7 +9,12 @@ import { workflowsOf } from '../../../queues/queueWorkflows';
 import type { RedisClient } from '../../../redis/client';
 import { decodeTask, readWholeTask, type TaskRecord } from '../../../redis/taskRecord';
 import { childName } from '../../../swarms/names';
-import { attemptsOfDeadLetter, attemptsOfRecord, type TaskAttempts } from '../../../tasks/attempts';
+import {
+  attemptsOfDeadLetter,
+  attemptsOfRecord,
+  isRequeued,
+  type TaskAttempts,
+} from '../../../tasks/attempts';
 import { queryTask, type TaskReport } from '../../../tasks/getTask';
 import { describeRecord, type TaskDescription } from '../../../tasks/lists/describeTasks';
 import { readTaskInput } from '../../../tasks/lists/inputs';
@@ -90,7 +95,8 @@ async function readStored(
     workflowId: record.workflowId ?? queue.workflowId,
   };
   return {
-    ...{ queue, pause, query, report, record, about, input },
+    ...{ queue, pause, query, record, about, input },
+    report: isRequeued(record) ? { ...report, state: 'queued' } : report,
     ...attemptsOfRecord(record),
     workflowName: workflows.find(({ id }) => id === about.workflowId)?.name,
     keptUntil: ttl > 0 && record.endedAt !== undefined ? currentTime() + ttl : undefined,

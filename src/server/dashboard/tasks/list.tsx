@@ -62,7 +62,7 @@ export async function defaultState(
 ): Promise<ListedState> {
   const params = listParamsOf(query);
   const ids = idsOf(await queuesFor(dashboard, params));
-  for (const state of ['running', 'retrying', 'waiting'] as const) {
+  for (const state of ['running', 'retrying', 'waiting', 'done', 'canceled'] as const) {
     const { count } = await dashboard.withRedis((redis) =>
       listTasks(redis, ids, { ...params, state, mayReadInput, limit: 1 }),
     );

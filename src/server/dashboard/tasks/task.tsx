@@ -112,7 +112,7 @@ function summaryOf({
     case 'unknown':
       return 'Redis has no record of this task. It may still be in RabbitMQ, or its record may have expired.';
     case 'queued':
-      return 'It has not started yet.';
+      return number === 1 ? 'It has not started yet.' : `Attempt ${attempt} has not started yet.`;
     case 'running':
       return `Attempt ${attempt} is running.`;
     case 'retrying':
