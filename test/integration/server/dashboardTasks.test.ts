@@ -170,6 +170,18 @@ describe('search', () => {
     );
   });
 
+  test('a dead letter whose record has expired is found beside a task with the same ref', async () => {
+    const { settled } = await consume();
+    await send('old', 'dies', { ref: 'order 7' });
+    await settled(1);
+    await world.keys.client.del(...(await world.keys.tasks()));
+    await send('new', 'succeeds', { ref: 'order 7' });
+    await settled(2);
+    const visitor = await open();
+    expect(await namesIn(visitor, 'task?key=order+7')).toEqual(['new', 'old']);
+    expect(await visitor.read('task?queue=work&key=old')).toContain('old Dead letter');
+  });
+
   test('an old dead letter is not mixed with a later task that has its key', async () => {
     const { settled } = await consume();
     await send('a', 'dies', { data: { title: 'Old' } });

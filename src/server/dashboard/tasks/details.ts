@@ -60,7 +60,8 @@ export async function readTaskDetails(
     await readTaskSwarm(dashboard, stored.about.key, stored.record),
     mayReadInput,
   );
-  if (!id && stored.report.state !== 'dead_lettered') return details;
+  const mayBeDead = key !== '' && ['dead_lettered', 'unknown'].includes(details.report.state);
+  if (!id && !mayBeDead) return details;
 
   // A key that failed repeatedly has several dead letters.
   const wanted = id || stored.record.deadLetterId;

@@ -41,7 +41,7 @@ const MATCHED = { key: 'Key', task_id: 'Task ID', ref: 'Ref' } as const;
 /** Per dead-letter queue. */
 const MAX_DEAD_LETTERS = 20;
 
-/** Tasks and swarms with exactly this ID. Dead letters outlive the records of their tasks, so they are the fallback. */
+/** Tasks and swarms with exactly this ID. Dead letters outlive the records of their tasks, so they are searched too. */
 export async function search(
   dashboard: Dashboard,
   id: string,
@@ -51,11 +51,14 @@ export async function search(
   const known = await dashboard.withRedis((redis) =>
     searchRedis(redis, dashboard.broker.vhost, id, mayReadInput),
   );
-  if (known.hits.length > 0) return known;
+  if (known.hits.some(({ by }) => by !== MATCHED.task_id && by !== MATCHED.ref)) return known;
   const dead = await sourceResultOf(searchDeadLetters(dashboard, id));
-  return dead.ok
-    ? { hits: dead.value }
-    : { hits: [], caveat: `Dead letters were not searched. ${dead.error}` };
+  if (!dead.ok) return { ...known, caveat: `Dead letters were not searched. ${dead.error}` };
+  const isNew = ({ queue, key }: Hit) =>
+    !known.hits.some((hit) => hit.queue === queue && hit.key === key);
+  const caveat =
+    dead.value.length >= MAX_DEAD_LETTERS ? 'More dead letters may have this ID.' : undefined;
+  return { hits: [...known.hits, ...dead.value.filter(isNew)], caveat: known.caveat ?? caveat };
 }
 
 async function searchRedis(
