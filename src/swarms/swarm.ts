@@ -1,6 +1,7 @@
 import { DOLLAR, type UsageReport } from '../domain/usage';
 import { MAX_LISTED_GROUPS } from '../groups/swarmIndex';
 import { readTask } from '../redis/taskRecord';
+import { isRequeued } from '../tasks/attempts';
 import { findTasks, isJoin, readSwarmTask, type Scope, type SwarmTask } from './children';
 import { isInVhost, readGroupHead, type SwarmGroup } from './group';
 import { rootOf } from './names';
@@ -142,7 +143,7 @@ async function readJoins({ redis }: Scope, tree: SwarmTree): Promise<Swarm['join
 
 /** The state of the join of a closed group. */
 export function stateOfJoin(group: SwarmGroup, { record }: SwarmTask): SwarmTaskState {
-  if (record.state) return record.state;
+  if (record.state && !isRequeued(record)) return record.state;
   if (group.isAbandoned) return 'canceled';
   if (group.continuedAt !== undefined) return 'done';
   return group.hasDeadJoin ? 'dead_lettered' : 'queued';
