@@ -133,6 +133,7 @@ test.each([
     await page.getByText(`1–${count} of ${count}`).waitFor();
     expect(answered()).toHaveLength(count);
 
+    await page.waitForLoadState();
     await page.keyboard.type(`/${queue}-0\n`);
     await page.getByRole('heading', { name: 'Mail 0' }).waitFor();
     expect(await page.innerText('main')).toMatch(

@@ -11,7 +11,7 @@ export interface Status extends Observation {
 /** A status is reused for this long, or for `REUSE_FACTOR` times as long as it took to read, up to the maximum. */
 const REUSE_MS = 2000;
 const REUSE_FACTOR = 10;
-const MAX_REUSE_MS = 30_000;
+const MAX_REUSE_MS = 15_000;
 /** Beyond this age the sidebar briefly waits for a new status, and beyond the maximum it shows none. */
 const STALE_MS = 5000;
 const MAX_AGE_MS = 60_000;

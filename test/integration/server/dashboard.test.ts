@@ -1,5 +1,4 @@
 import { type IncomingMessage, request } from 'node:http';
-import { isDeepStrictEqual } from 'node:util';
 
 import { redisSchema } from '../../../src/domain/settings';
 import type { RunEnd } from '../../../src/domain/outcome';
@@ -79,7 +78,8 @@ test('the columns of a queue add up to the tasks that were sent, wherever they a
   const ends: Record<string, RunEnd> = {
     good: { kind: 'succeeded' },
     bad: { kind: 'failed', error: { name: 'E', message: 'no', httpStatus: 404 } },
-    late: failure('later'),
+    // The backoff alone has full jitter, so it may end during the test.
+    late: { kind: 'failed', error: { name: 'E', message: 'later', retryAfterMs: 600_000 } },
     ended: { kind: 'stopped', error: { name: 'E', message: 'a person stopped it' } },
     waits: { kind: 'waiting' },
   };
@@ -97,18 +97,9 @@ test('the columns of a queue add up to the tasks that were sent, wherever they a
   // Two of these run, and the others wait for a place.
   await Promise.all(['runs 1', 'runs 2', 'runs 3', 'runs 4', 'runs 5'].map(send));
   await host.started(11);
-  const { row } = await start();
-  const expected = {
-    Queued: '3',
-    Running: '2',
-    Waiting: '1',
-    Retrying: '2',
-    'Done (last hour)': '4',
-  };
-  await until('all are in their columns', async () => {
-    const found = await row();
-    return isDeepStrictEqual({ ...found, ...expected, 'Dead letters': '2 1 stopped' }, found);
-  });
+  const { sees } = await start();
+  // Queued, running, retrying, waiting, dead letters, done.
+  await sees('', /work – [A-Za-z ]+ 3 2 2 1 2 1 stopped 4 /);
 });
 
 test('a queue whose attempts all fail is shown as failing, with the error, before its first dead letter, until one succeeds', async () => {

@@ -34,8 +34,6 @@ export interface Visitor {
   html(path: string): Promise<string>;
   get(path: string): Promise<Response>;
   post(path: string, form: Form): Promise<Response>;
-  /** The first queue on the overview. */
-  row(): Promise<Record<string, string>>;
   /** Sends a form, and returns the address that it leads to. */
   send(path: string, form: Form): Promise<string>;
   /** Sends a form, and returns the status and text of the answer. */
@@ -60,21 +58,12 @@ export async function login(url: string, secret = ENV.AGENT_SWARM_PASSWORD): Pro
       await untilWithBackoff(path, matches, 45_000).catch(() => expect(text).toMatch(wanted));
       return text;
     },
-    row: async () => rowOf(await visit(url)),
     send: async (path, form) => (await visit(`${url}/${path}`, form)).headers.get('location') ?? '',
     refused: async (path, form) => {
       const answer = await visit(`${url}/${path}`, form);
       return [answer.status, await textOf(answer)];
     },
   };
-}
-
-/** The cells of the first row, by their titles. */
-async function rowOf(answer: Response): Promise<Record<string, string>> {
-  const [row = ''] = /<tr data-key.*?<\/tr>/s.exec(await answer.text()) ?? [];
-  const cells = [...row.matchAll(/<td [^>]*data-title="([^"]+)"[^>]*>(.*?)<\/td>/gs)];
-  const textIn = (cell = '') => cell.replace(/<svg.*<\/svg>|<[^>]+>/gs, '').trim();
-  return Object.fromEntries(cells.map(([, title = '', cell]) => [title, textIn(cell)] as const));
 }
 
 export const textOf = async (answer: Response) =>
