@@ -102,13 +102,14 @@ export class ListWriter {
   private flush(): Promise<void> {
     clearTimeout(this.timer);
     this.timer = undefined;
-    return (this.flushing ??= this.write().then(() => {
+    return (this.flushing ??= this.write().then((isWritten) => {
       this.flushing = undefined;
-      if (this.changedKeys.size > 0 || this.inputs.length > 0) this.schedule();
+      if (isWritten && this.changedKeys.size >= TASKS_PER_CALL) void this.flush();
+      else if (this.changedKeys.size > 0 || this.inputs.length > 0) this.schedule();
     }));
   }
 
-  private async write(): Promise<void> {
+  private async write(): Promise<boolean> {
     const { redis, queueId } = this.options;
     const { changedKeys, inputs } = this;
     this.changedKeys = new Set();
@@ -117,10 +118,12 @@ export class ListWriter {
       // First, so that the inputs of tasks that have ended make room for the new ones.
       await relist(redis, queueId, [...changedKeys]);
       await storeInputs(redis, queueId, inputs);
+      return true;
     } catch (error) {
-      if (error instanceof ClosedError) return;
+      if (error instanceof ClosedError) return false;
       this.changedKeys = new Set([...changedKeys, ...this.changedKeys].slice(-MAX_LISTED));
       this.inputs = [...inputs, ...this.inputs].slice(-MAX_PENDING_INPUTS);
+      return false;
     }
   }
 }
