@@ -344,3 +344,48 @@ describe('in a queue with conversations', () => {
     });
   });
 });
+
+test('an agent reaches its own task by task ID, and learns nothing about the tasks of others with that ID or ref', async () => {
+  const agent = await given({ task_id: 'by-id' });
+  for (const key of ['theirs-1', 'theirs-2'])
+    await given({ task_id: 'memo', idempotency_key: key, ref: 'their-ref' }, 'notes');
+  for (const name of ['memo', 'their-ref', 'not-sent-yet']) {
+    for (const operation of ['get', 'cancel']) {
+      const { refused, error } = await tool(agent, ['task', operation], byKey('notes', name));
+      expect(refused).toBe(true);
+      expect(JSON.stringify(error)).not.toContain('theirs');
+    }
+  }
+  await next('notes', () =>
+    tool(agent, ['task', 'dispatch'], {
+      queue: 'notes',
+      data: '{"own":1}',
+      options: { taskId: 'memo' },
+    }),
+  );
+  await tool(agent, ['task', 'cancel'], byKey('notes', 'memo'));
+  expect((await tool(agent, ['task', 'get'], byKey('notes', 'memo'))).json).toMatchObject({
+    state: 'canceled',
+  });
+  expect((await node(agent, ['task', 'get'], byKey('notes', 'theirs-1'))).json).toMatchObject({
+    state: 'running',
+  });
+  // The refused Cancel has left nothing behind.
+  await given({ task_id: 'not-sent-yet', idempotency_key: 'theirs-3' }, 'notes');
+});
+
+test('before node version 3, Key is a task ID only with Key Type, which never falls back to a key', async () => {
+  const item = await given({ task_id: 'order-7', idempotency_key: 'hash-7' }, 'payments');
+  const run = async (operation: string, key: string, typeVersion: number, options = {}) =>
+    (await node(item, ['task', operation], { ...byKey('payments', key), options }, { typeVersion }))
+      .json;
+  const byId = { keyType: 'task_id' };
+  expect(await run('get', 'order-7', 2.1)).toMatchObject({ state: 'unknown' });
+  expect(await run('get', 'hash-7', 3, byId)).toMatchObject({ state: 'unknown' });
+  await run('cancel', 'order-7', 2.1);
+  await run('cancel', 'hash-7', 3, byId);
+  expect(await run('get', 'order-7', 2.1, byId)).toMatchObject({ key: 'hash-7', state: 'running' });
+  expect(await run('cancel', 'order-7', 3, { includeResult: true })).toMatchObject({
+    canceled: { recorded: true, key: 'hash-7' },
+  });
+});

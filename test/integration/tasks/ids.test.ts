@@ -1,4 +1,7 @@
+import { UnavailableError } from '../../../src/core/errors';
+import { type AcceptedTask, Intake, intakeSchema } from '../../../src/server/intake';
 import { searchTasks } from '../../../src/tasks/ids/findTasks';
+import { IdWriter } from '../../../src/tasks/ids/idWriter';
 import { redisOf, runCli } from '../../support/cli';
 import { itemsOf, runOf } from '../../support/engineClient';
 import { startRedisCluster } from '../../support/redisCluster';
@@ -59,6 +62,47 @@ describe('a task is found', () => {
     ]);
     const { matches } = await withRedis((redis) => searchTasks(redis, [queueId], 'x'));
     expect(matches.map(({ by }) => by)).toEqual(['key', 'task_id', 'ref']);
+  });
+
+  test('by the ID that Run in Parallel gave it', async () => {
+    const { client, running, get } = await indexedQueue(world, {}, new TestHost());
+    const run = () =>
+      client.runInParallel('work', ['Poland', 'Spain'], { execution: '1', node: 'n' });
+    const early = await run();
+    await running.settled(2);
+    const children = early || (await until('The group is closed', run));
+    expect(children).toHaveLength(2);
+    for (const { task_id, key } of children)
+      expect(await get(task_id)).toMatchObject({ key, state: 'done' });
+  });
+
+  test('by the ID that an API client sent, but a status URL never follows an ID', async () => {
+    const { running, get } = await indexedQueue(world, {}, new TestHost());
+    const { queues } = intakeSchema.parse({ queues: { work: { strict: true } }, clients: {} });
+    const intake = await Intake.open(queues, world.broker, world.redis);
+    try {
+      const [own] = await intake.accept('work', [{ task_id: '7', intent: 'x', delay: 600 }], {
+        client: 'shop',
+      });
+      await intake.accept('work', [{ task_id: 'shop/7', intent: 'x' }], { client: 'crm' });
+      await running.settled(1);
+      expect(await get('shop/7')).toMatchObject({ key: 'crm/shop/7', state: 'done' });
+      expect(await intake.status((own as AcceptedTask).statusToken)).toMatchObject({
+        state: 'queued',
+      });
+    } finally {
+      await intake.close();
+    }
+  });
+
+  test('from the start of its execution, which waits for the index', async () => {
+    jest
+      .spyOn(IdWriter.prototype, 'add')
+      .mockRejectedValueOnce(new UnavailableError('disconnected', 'Lost.', 'Wait.'));
+    const { send, get, host } = await indexedQueue(world);
+    const { task_id } = await send({ ref: 'a' });
+    await host.started(1);
+    expect(await get(task_id)).toMatchObject({ state: 'running', crashes: 0 });
   });
 
   test('while it waits for its tenant', async () => {

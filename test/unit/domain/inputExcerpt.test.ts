@@ -1,0 +1,53 @@
+import fc from 'fast-check';
+
+import type { Json } from '../../../src/core/json';
+import { excerptOf, MAX_INPUT_BYTES } from '../../../src/domain/inputExcerpt';
+
+const KEY = 'sk-abcDEF1234567890abcDEF';
+const sizeOf = (value: Json) => Buffer.byteLength(JSON.stringify(value));
+
+test('a small input stays whole, except for its secrets', () => {
+  const plain = { max_tokens: 5, tags: ['a', null, true], text: 'Grüße\n"quoted"' };
+  const input = {
+    ...plain,
+    pin: 1234,
+    headers: { 'X-Api-Key': 'abc' },
+    note: `use ${KEY}`,
+    [KEY]: 1,
+  };
+  expect(excerptOf(input)).toEqual({
+    value: { ...plain, pin: '***', headers: { 'X-Api-Key': '***' }, note: 'use ***', '***': 1 },
+    isTruncated: false,
+    bytes: sizeOf(input),
+  });
+});
+
+test('a long text is shortened, and leaves room for the fields after it', () => {
+  expect(excerptOf({ text: '漢字'.repeat(50_000), language: 'Japanese' })).toMatchObject({
+    value: { text: expect.stringMatching(/^[漢字]{500,}…$/) as string, language: 'Japanese' },
+    isTruncated: true,
+  });
+});
+
+test('the start of a secret is not shown, wherever the cut falls', () => {
+  for (let length = 1900; length < 3100; length += 7) {
+    for (const before of ['x '.repeat(length / 2), 'a1'.repeat(length / 2)]) {
+      const { value } = excerptOf(
+        `${before} postgres://ada:hunter2hunter2@db ${'y '.repeat(2000)}`,
+      );
+      expect(value).not.toContain('hunt');
+    }
+  }
+});
+
+test('no excerpt is much larger than the limit', () => {
+  fc.assert(
+    fc.property(
+      fc.array(fc.jsonValue({ stringUnit: 'binary' }), { minLength: 100, maxLength: 300 }),
+      (input) => {
+        expect(sizeOf(excerptOf(input as Json).value)).toBeLessThan(1.1 * MAX_INPUT_BYTES);
+      },
+    ),
+    { numRuns: 30 },
+  );
+});
