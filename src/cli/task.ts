@@ -66,7 +66,7 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
     .option('--json', 'print JSON')
     .option('--cancel', 'cancel it first; an execution that works on it continues')
     .option('--stop', 'cancel it first, and stop its execution at the calls of models')
-    .option('--by <name>', 'your name for the log on the page, instead of your login name');
+    .option('--by <name>', 'your name for the audit log, instead of your login name');
   withRedisFlags(command).action(async (key: string, flags: Flags) => {
     const tasks = await findTasks(key, flags, terminal);
     if (flags.json) terminal.out(formatJson(tasks, 2));

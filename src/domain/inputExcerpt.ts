@@ -1,7 +1,7 @@
 import type { Json } from '../core/json';
 import { mask } from '../core/mask';
 import { shorten } from '../core/text';
-import { isSecretField } from './taskTitle';
+import { isSecretField, isSecretPair } from './taskTitle';
 
 /** About how much of an input is stored, in bytes of JSON. */
 export const MAX_INPUT_BYTES = 2048;
@@ -54,7 +54,8 @@ export function excerptOf(input: Json): InputExcerpt {
       if (!fits) left -= isList ? 1 : sizeOf(name) + 2;
       if (!fits && left <= 0) break;
       const reserve = Math.min(left / 2, (entries.length - copies.length - 1) * BYTES_PER_FIELD);
-      const copy = isSecretField(name) ? '***' : copyOf(part, Math.floor(left - reserve));
+      const isSecret = isSecretField(name) || (name === 'value' && !isList && isSecretPair(value));
+      const copy = isSecret ? '***' : copyOf(part, Math.floor(left - reserve));
       if (!fits) left -= sizeOf(copy);
       copies.push([name.length < 20 ? name : mask(name), copy]);
     }

@@ -25,6 +25,10 @@ const plainName = (field: string): string => field.toLowerCase().replace(/[-_ ]/
 /** Whether the name of a field says that its value is a secret, such as `password` or `x-api-key`. */
 export const isSecretField = (field: string): boolean => SECRET_FIELD.test(plainName(field));
 
+/** Whether an object is a pair such as `{ name: 'X-Api-Key', value }`, in which n8n keeps headers and parameters. */
+export const isSecretPair = ({ name, key }: { name?: unknown; key?: unknown }): boolean =>
+  [name, key].some((field) => typeof field === 'string' && isSecretField(field));
+
 /** Whether an ID contains a UUID or a hash, as the generated task IDs and keys do. */
 export const isGeneratedId = (id: string): boolean =>
   /[0-9a-f]{24}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/i.test(id);
@@ -47,6 +51,7 @@ export function titleOf(data: unknown): string | undefined {
     for (const [field, value] of level) {
       if (SECRET_FIELD.test(field) || TRANSPORT_FIELD.test(field)) continue;
       if (typeof value === 'object' && value !== null) {
+        if ('value' in value && isSecretPair(value as object)) continue;
         const entries = Object.entries(Array.isArray(value) ? value.slice(0, 10) : value);
         for (const [name, part] of entries.slice(0, left)) next.push([plainName(name), part]);
         left = Math.max(0, left - entries.length);

@@ -35,7 +35,10 @@ export async function cancelByName(
   await writeIds(
     redis,
     queueId,
-    idKinds.map((kind) => ({ kind, id, entry })),
+    // Any number of queued tasks may share a ref, so they are dropped only if the caller asked for a ref.
+    idKinds
+      .filter((kind) => kind !== 'ref' || kinds.length === 1)
+      .map((kind) => ({ kind, id, entry })),
     REMEMBER_CANCELED_MS,
   );
   // A task that was leased since the first lookup has not seen the entry.
@@ -49,7 +52,8 @@ export async function cancelByName(
   const mayBeKey =
     kinds.includes('key') ||
     (kinds.includes('task_id') && !(await resolveTask(redis, task, ['key'])));
-  const early = mayBeKey ? await cancelQueried(redis, task, stop) : undefined;
+  // If the name meant another task, an early Cancel would drop an unrelated task that gets it as its key later.
+  const early = mayBeKey && !result ? await cancelQueried(redis, task, stop) : undefined;
   // A task that the caller sends next must have a later time than the Cancel.
   if (currentTime() <= entry.at) await sleep(2);
   return result ?? { canceled: true, state: 'canceled', ...early, isPending: true };

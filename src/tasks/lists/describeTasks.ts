@@ -1,7 +1,7 @@
 import { maskProse } from '../../core/mask';
-import { parseMembership } from '../../domain/groups';
+import { parseMembership, readJoinKey } from '../../domain/groups';
 import type { TaskName, TaskState } from '../../domain/task';
-import { readableName } from '../../domain/taskTitle';
+import { readableName, shortId } from '../../domain/taskTitle';
 import type { RedisClient } from '../../redis/client';
 import { readTask, type TaskRecord } from '../../redis/taskRecord';
 
@@ -45,7 +45,11 @@ export function describeRecord(
   const { state, taskId, tenant, workflowId } = record;
   const ref = mayReadInput && record.ref ? maskProse(record.ref) : undefined;
   const title = mayReadInput ? record.title : undefined;
-  const { name, isFromInput: isNameFromInput } = readableName({ key, taskId, ref, title });
+  // The data of a join consists of the results and errors of its children.
+  const join = taskId === undefined && readJoinKey(key);
+  const { name, isFromInput: isNameFromInput } = join
+    ? { name: `Join of ${shortId(join.group)}`, isFromInput: false }
+    : readableName({ key, taskId, ref, title });
   const group = parseMembership(record.membership)?.group;
   return { queueId, key, state, taskId, ref, name, isNameFromInput, tenant, group, workflowId };
 }

@@ -382,7 +382,9 @@ test('before node version 3, Key is a task ID only with Key Type, which never fa
   const byId = { keyType: 'task_id' };
   expect(await run('get', 'order-7', 2.1)).toMatchObject({ state: 'unknown' });
   expect(await run('get', 'hash-7', 3, byId)).toMatchObject({ state: 'unknown' });
-  await run('cancel', 'order-7', 2.1);
+  const parameters = { resource: 'task', operation: 'cancel', ...byKey('payments', 'order-7') };
+  const { hints } = await n8n.run({ parameters, items: [{ json: item }], typeVersion: 2.1 });
+  expect(hints.join()).toContain('is a task ID, not a key');
   await run('cancel', 'hash-7', 3, byId);
   expect(await run('get', 'order-7', 2.1, byId)).toMatchObject({ key: 'hash-7', state: 'running' });
   expect(await run('cancel', 'order-7', 3, { includeResult: true })).toMatchObject({

@@ -186,8 +186,9 @@ describe('Cancel by ID', () => {
       await send({ taskId: 'by-ref', ref: 'pg:7' });
       await publish('foreign', { idempotency_key: 'k' });
       await publish('own-key');
-      for (const id of ['delayed', 'pg:7', 'foreign', 'later'])
+      for (const id of ['delayed', 'foreign', 'later'])
         expect(await cancel(id)).toMatchObject({ canceled: true, isPending: true });
+      await cancel('pg:7', ['ref']);
       await cancel('own-key', ['task_id']);
       await send({ taskId: 'later', ref: 'b' });
       const again = await consume();
@@ -228,6 +229,22 @@ describe('Cancel by ID', () => {
     first.end();
     await running.settled(2);
     expect(ran(host)).toEqual(['first']);
+  });
+
+  test('drops neither a later task with that name as its key, nor queued tasks by their ref unless asked to', async () => {
+    const { send, publish, cancel, host, running, consume } = await indexedQueue(
+      world,
+      {},
+      new TestHost(),
+    );
+    await publish('first', { ref: '42' });
+    await running.settled(1);
+    await running.close();
+    await send({ taskId: 'queued', ref: 'shared' });
+    for (const name of ['42', 'shared']) await cancel(name);
+    await publish('42');
+    await (await consume()).settled(2);
+    expect(ran(host).sort()).toEqual(['42', 'first', 'queued']);
   });
 
   test('misses no task that arrives at the same moment', async () => {

@@ -190,6 +190,13 @@ test('lists, inputs and a shared ref stay bounded, an unfinished task keeps its 
   });
 });
 
+test('a join is named after its group, not after the errors of its children', async () => {
+  const { publish, list } = await indexedQueue(world);
+  await publish('join-report-0123abcd', { data: { failed: [{ message: 'no such page' }] } });
+  const row = await until('It is listed', async () => (await list('running')).rows[0]);
+  expect(row.name).toBe('Join of report');
+});
+
 describe('the input of a task', () => {
   test('is stored with a title when it is a payload, masked and with its original size', async () => {
     const { send, withRedis, storedInput, list } = await indexedQueue(world);

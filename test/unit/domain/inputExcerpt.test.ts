@@ -22,6 +22,14 @@ test('a small input stays whole, except for its secrets', () => {
   });
 });
 
+test('the value of a name-value pair is masked if its name is that of a secret', () => {
+  const accept = { name: 'Accept', value: 'text/plain' };
+  expect(excerptOf([{ name: 'X-Api-Key', value: 'hunter22' }, accept]).value).toEqual([
+    { name: 'X-Api-Key', value: '***' },
+    accept,
+  ]);
+});
+
 test('a long text is shortened, and leaves room for the fields after it', () => {
   expect(excerptOf({ text: '漢字'.repeat(50_000), language: 'Japanese' })).toMatchObject({
     value: { text: expect.stringMatching(/^[漢字]{500,}…$/) as string, language: 'Japanese' },

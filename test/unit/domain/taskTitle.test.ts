@@ -12,6 +12,7 @@ describe('the title of a task', () => {
     [{ text: 'use sk-abcDEF1234567890abcDEF now' }, 'use *** now'],
     [{ text: 'word '.repeat(9999) }, `${'word '.repeat(15)}word…`],
     [{ isUrgent: true, list: [] }, undefined],
+    [{ fields: [{ key: 'password', value: 'hunter2' }] }, undefined],
     [undefined, undefined],
   ])('is its most descriptive field or its first values, without secrets (%#)', (data, title) => {
     expect(titleOf(data)).toBe(title);

@@ -1,8 +1,15 @@
-import { cancelByName, type CanceledByName, cancelQueried } from '../../../../src';
+import {
+  cancelByName,
+  type CanceledByName,
+  cancelQueried,
+  resolveTask,
+  ValidationError,
+  type WithRedis,
+} from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, shownIf } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
-import { readTarget, targetFields, targetOptions } from './fields';
+import { readTarget, targetFields, targetOptions, type TargetTask } from './fields';
 
 /** Version 1 of the node has no such field, so it reads as off. */
 const stopExecution = shownIf(
@@ -31,16 +38,19 @@ export const cancelOperation = passThroughOperation({
       if (task === 'test') return { recorded: false, state: null, test: true };
       const { stopExecution: stop } = run.values(index);
       const { entered } = task;
+      const warning = await warningForTaskId(withRedis, task);
       const result: CanceledByName = await withRedis((redis) =>
         entered
           ? cancelByName(redis, entered, entered.kinds, stop)
           : cancelQueried(redis, task, stop),
       );
-      const { canceled, state, canceledGroups: groups, key, isPending } = result;
-      if (isPending) {
+      const { canceled, state, canceledGroups: groups, key } = result;
+      const message = entered ? hintOf(entered, result) : warning;
+      if (message) {
         run.context.addExecutionHints?.({
-          message: `The queue has no task "${task.key}" yet. If it is still in RabbitMQ, it will not run.`,
+          message,
           location: 'outputPane',
+          type: warning ? 'warning' : 'info',
         });
       }
       return {
@@ -53,3 +63,37 @@ export const cancelOperation = passThroughOperation({
     };
   },
 });
+
+/** Says what a Cancel does to messages that are still in RabbitMQ. */
+function hintOf(
+  { key: name, kinds }: NonNullable<TargetTask['entered']>,
+  { key, isPending }: CanceledByName,
+): string | undefined {
+  const isAutomatic = kinds.length > 1;
+  if (!isPending) {
+    const reach = isAutomatic ? 'If that is its task ID, every' : 'Every';
+    return (
+      key &&
+      `"${name}" names the task with the key "${key}". ${reach} queued task that shares it is canceled too.`
+    );
+  }
+  const unknown = `The queue has no task "${name}" yet.`;
+  return isAutomatic
+    ? `${unknown} Every queued task with this key or task ID is canceled. If it is a ref, nothing is canceled: set Key Type to Ref.`
+    : `${unknown} Every queued task with this ${kinds[0] === 'ref' ? 'ref' : 'task ID'} is canceled.`;
+}
+
+/** Before version 3 a task ID is taken for the key of a task that has yet to arrive. */
+async function warningForTaskId(
+  withRedis: WithRedis,
+  task: TargetTask,
+): Promise<string | undefined> {
+  if (task.entered || task.scope?.match) return undefined;
+  const isTaskId = await withRedis((redis) => resolveTask(redis, task, ['key', 'task_id'])).then(
+    (match) => match?.by === 'task_id',
+    // Several tasks have it.
+    (error: unknown) => error instanceof ValidationError,
+  );
+  if (!isTaskId) return undefined;
+  return `"${task.key}" is a task ID, not a key, so that task was not canceled. Set the option Key Type to Task ID.`;
+}
