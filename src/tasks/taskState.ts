@@ -206,7 +206,9 @@ export class TaskStateStore {
     for (const { lease, task, by } of entries)
       args.push(String(lease.fence), task.fingerprint, by, task.messageId);
     const replies = (await redis.run(finishTasksScript, keys, args)) as string[];
-    for (const { task } of entries) lists.changed(task.key);
+    entries.forEach(({ task }, at) =>
+      replies[at] === 'done' ? lists.succeeded(task) : lists.changed(task.key),
+    );
     return replies;
   }
 

@@ -1,3 +1,4 @@
+import { chunksOf } from '../../core/chunks';
 import { ClosedError, closeWithTimeout } from '../../core/retryWhileUnavailable';
 import { Sweeper } from '../../core/sweeper';
 import type { ConsumerSettings } from '../../domain/settings';
@@ -17,18 +18,28 @@ export interface ListWriterOptions {
   readonly storesInput?: boolean | undefined;
 }
 
-/** How long changes are collected, ms. */
+/** Changes are collected for this long, or until there are this many. */
 const FLUSH_MS = 250;
+const FLUSH_SIZE = 2000;
+/** Collected changes from which new leases are collected too: 400 tasks a second. */
+const BURST_SIZE = 100;
 const RECONCILE_EVERY_MS = 60_000;
 /** Inputs that wait in memory while Redis is unavailable. */
-const MAX_PENDING_INPUTS = 2000;
+const MAX_PENDING_INPUTS = 2 * FLUSH_SIZE;
 
 /** Keeps the task lists and stored inputs of a consumer's queue up to date: see `relist.ts`. No task waits for it. */
 export class ListWriter {
   private changedKeys = new Set<string>();
+  /** Of a burst: leased tasks that are in no list yet, and those of them that have succeeded since. */
+  private unlistedKeys = new Set<string>();
+  private doneKeys: string[] = [];
+  /** Tenants that the next flush lists. */
+  private readonly tenants = new Set<string>();
   private inputs: InputEntry[] = [];
   private timer: NodeJS.Timeout | undefined;
   private flushing: Promise<void> | undefined;
+  /** After a failed write, only the timer starts the next one. */
+  private hasFailed = false;
   private readonly sweeper: Sweeper;
 
   constructor(private readonly options: ListWriterOptions) {
@@ -49,16 +60,31 @@ export class ListWriter {
     return fields;
   }
 
-  /** Written at once, so that the tasks are not lost from the lists if this process is killed. */
+  /**
+   * Written at once, so that the tasks are not lost from the lists if this process is killed. In a burst they wait for the
+   * next flush instead, by which most of them have ended.
+   */
   leased(tasks: readonly Task[]): void {
     if (tasks.length === 0) return;
-    const { redis, queueId, settings } = this.options;
-    const keys = tasks.map(({ key }) => key);
-    const args = [MAX_LISTED, 2 * settings.deduplicationMs + settings.taskTimeoutMs, ...keys];
-    redis
-      .run(listRunningScript, [listKey(redis, queueId, 'running')], args)
-      .catch(() => keys.forEach((key) => this.changed(key)));
     for (const task of tasks) this.addInput(task, task);
+    const keys = tasks.map(({ key }) => key);
+    if (this.pending < BURST_SIZE || this.pending >= MAX_LISTED) {
+      this.add('running', keys).catch(() => keys.forEach((key) => this.changed(key)));
+    } else {
+      for (const key of keys) this.unlistedKeys.add(key);
+      this.schedule();
+    }
+  }
+
+  /** A task that was never listed as running need not be moved, so its record is not read again. */
+  succeeded({ key, reference: { tenant } }: Task): void {
+    const isUnlisted = this.unlistedKeys.delete(key);
+    if (isUnlisted && (!tenant || this.tenants.has(tenant))) {
+      this.doneKeys.push(key);
+      return this.schedule();
+    }
+    if (tenant) this.tenants.add(tenant);
+    this.changed(key);
   }
 
   /** The message of a task that may have been canceled before its first delivery has arrived. */
@@ -75,7 +101,6 @@ export class ListWriter {
   /** The state of a task may have changed. */
   changed(key: string): void {
     if (this.changedKeys.size < MAX_LISTED) this.changedKeys.add(key);
-    if (this.changedKeys.size === TASKS_PER_CALL) void this.flush();
     this.schedule();
   }
 
@@ -94,7 +119,24 @@ export class ListWriter {
     this.schedule();
   }
 
+  private get pending(): number {
+    return this.changedKeys.size + this.unlistedKeys.size + this.doneKeys.length;
+  }
+
+  private async add(state: 'running' | 'done', keys: readonly string[]): Promise<void> {
+    const { redis, queueId, settings } = this.options;
+    const ttlMs = 2 * settings.deduplicationMs + settings.taskTimeoutMs;
+    for (const part of chunksOf(keys, TASKS_PER_CALL)) {
+      await redis.run(
+        addToListScript,
+        [listKey(redis, queueId, state)],
+        [MAX_LISTED, ttlMs, ...part],
+      );
+    }
+  }
+
   private schedule(): void {
+    if (this.pending >= FLUSH_SIZE && !this.hasFailed && !this.flushing) return void this.flush();
     this.timer ??= setTimeout(() => void this.flush(), FLUSH_MS).unref();
   }
 
@@ -104,28 +146,36 @@ export class ListWriter {
     this.timer = undefined;
     return (this.flushing ??= this.write().then((isWritten) => {
       this.flushing = undefined;
-      if (isWritten && this.changedKeys.size >= TASKS_PER_CALL) void this.flush();
-      else if (this.changedKeys.size > 0 || this.inputs.length > 0) this.schedule();
+      this.hasFailed = !isWritten;
+      if (this.pending > 0 || this.inputs.length > 0) this.schedule();
     }));
   }
 
   private async write(): Promise<boolean> {
     const { redis, queueId } = this.options;
-    const { changedKeys, inputs } = this;
+    const { doneKeys, inputs } = this;
+    const changedKeys = new Set([...this.changedKeys, ...this.unlistedKeys]);
+    this.unlistedKeys = new Set();
+    this.doneKeys = [];
+    this.tenants.clear();
     this.changedKeys = new Set();
     this.inputs = [];
     try {
-      // First, so that the inputs of tasks that have ended make room for the new ones.
+      // Before `relist`, which corrects the entry of a key that was reused since.
+      await this.add('done', doneKeys);
+      // Before the inputs, so that those of tasks that have ended make room for the new ones.
       await relist(redis, queueId, [...changedKeys]);
       await storeInputs(redis, queueId, inputs);
       return true;
     } catch (error) {
       if (error instanceof ClosedError) return false;
-      this.changedKeys = new Set([...changedKeys, ...this.changedKeys].slice(-MAX_LISTED));
+      this.changedKeys = new Set(
+        [...doneKeys, ...changedKeys, ...this.changedKeys].slice(-MAX_LISTED),
+      );
       this.inputs = [...inputs, ...this.inputs].slice(-MAX_PENDING_INPUTS);
       return false;
     }
   }
 }
 
-const listRunningScript = luaScript(__dirname, 'listRunning');
+const addToListScript = luaScript(__dirname, 'addToList');

@@ -5,7 +5,7 @@ import { luaScript } from '../../redis/script';
 /*
  * Each queue has a sorted set of task keys for each state. The task record is the truth, and the lists follow it:
  *
- * 1. A consumer adds a task to `running` as soon as it has the lease.
+ * 1. A consumer adds a task to `running` as soon as it has the lease, except in a burst: see `ListWriter.leased`.
  * 2. Whoever changes the state calls `relist` afterwards, which moves the task according to its record.
  * 3. If that process dies first, the task stays in its old list, where `reconcile` or the next reader finds and moves it.
  *

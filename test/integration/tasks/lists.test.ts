@@ -148,6 +148,31 @@ test('lists of several queues are merged, paged and filtered, and a viewer neith
   });
 });
 
+test('after a burst every task is in its list, also under a reused key, and every tenant is known', async () => {
+  const host = new TestHost(([item]) =>
+    item?.intent === 'slow' ? undefined : { kind: 'succeeded' },
+  );
+  const { publish, withRedis, queueId } = await indexedQueue(world, { prefetch: 100 }, host);
+  const burst = Array.from({ length: 1500 }, (_, n) => [
+    publish(`t${n}`, { tenant: `tenant ${Math.floor(n / 50)}` }),
+    ...(n % 100 === 99 ? [publish(`t${n}`, { intent: 'slow' })] : []),
+  ]);
+  await Promise.all(burst.flat());
+  await host.started(1515);
+  // Read directly, because the reader of a list would repair it.
+  const sizes = () =>
+    withRedis(({ client, keys }) =>
+      Promise.all(
+        [
+          keys.taskList(queueId, 'done'),
+          keys.taskList(queueId, 'running'),
+          keys.listedTenants(queueId),
+        ].map((key) => client.zcard(key)),
+      ),
+    );
+  await until('The lists are complete', async () => String(await sizes()) === '1485,15,30');
+});
+
 test('lists, inputs and a shared ref stay bounded, an unfinished task keeps its input, and an unlisted task is found by ID', async () => {
   const host = new TestHost(([item]) =>
     item?.task_id === 'slow' ? undefined : { kind: 'succeeded' },
@@ -165,7 +190,10 @@ test('lists, inputs and a shared ref stay bounded, an unfinished task keeps its 
     ),
   );
   await host.started(count + 1);
-  await until('All are done', async () => (await list('running')).count === 1);
+  await until(
+    'All are done',
+    async () => (await list('done')).isCapped && (await list('running')).count === 1,
+  );
   await publish('last', { data: { n: count } });
   await storedInput('last');
   expect(await list('done')).toMatchObject({ count: MAX_LISTED, isCapped: true });

@@ -243,7 +243,7 @@ export class SimulatedProcess {
         // The index of dead letters, the signing keys and the counters do not decide about a task.
         if (['indexDeadLetter', 'signingKeys', 'addCounts'].includes(script.name)) return [];
         // Nor do the task lists, or the ID index without a Cancel by ID.
-        if (['listRunning', 'relistTasks', 'indexIds'].includes(script.name)) return [];
+        if (['addToList', 'relistTasks', 'indexIds'].includes(script.name)) return [];
         return await this.call(script.name, async () => {
           const reply = await redis.run(script, keys, args);
           if (script.name === 'controlQueue') {
