@@ -85,6 +85,10 @@ interface Results {
     Record<'small_tenants' | 'many_backlogs', ManyBacklogs> & {
       settings: { prefetch: number; rabbitmq: string };
     };
+  page: Record<
+    `${'tasks_first_50' | 'tasks_filtered' | 'search' | 'swarm_1000' | 'dead_letters_first_50'}_ms`,
+    number
+  > & { settings: Record<'tasks' | 'letters' | 'rounds', number> };
   stop: Record<
     'cancel' | 'stop_button',
     Record<'last_request_ms' | 'requests_after' | 'aborted' | 'drained_ms', number>
@@ -205,6 +209,20 @@ function tenantsText({ settings, ...tenants }: Results['tenants']): string {
   ].join('\n');
 }
 
+function dashboardText({ settings: { tasks, letters, rounds }, ...ms }: Results['page']): string {
+  return [
+    `Medians of ${rounds} HTTP requests, after ${tasks.toLocaleString('en')} tasks and with ${letters.toLocaleString('en')} dead letters.`,
+    '',
+    '| screen | ms |',
+    '|---|---|',
+    `| the first 50 tasks | ${ms.tasks_first_50_ms} |`,
+    `| the same with a text filter | ${ms.tasks_filtered_ms} |`,
+    `| search by task ID | ${ms.search_ms} |`,
+    `| a swarm of 1,000 subtasks | ${ms.swarm_1000_ms} |`,
+    `| the first 50 dead letters, and the causes of all | ${ms.dead_letters_first_50_ms} |`,
+  ].join('\n');
+}
+
 function stopText({ settings, cancel, stop_button: button }: Results['stop']): string {
   const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
   const row = (how: string, of: typeof cancel) =>
@@ -279,6 +297,7 @@ function sections(all: AllMeasured): Section[] {
     {
       title: 'Without n8n',
       bench: 'engine',
+      text: 'These tasks have a ref and no data. With `--data 500` the engine reaches about half the rate, because Store Input masks and stores the text.',
       chart: {
         title: 'Messages per second, one process, without n8n',
         bars: [
@@ -305,6 +324,7 @@ function sections(all: AllMeasured): Section[] {
     },
     { title: 'Tenant backlogs', bench: 'tenants', text: tenantsText(all.tenants.result) },
     { title: 'Stopping a swarm', bench: 'stop', text: stopText(all.stop.result) },
+    { title: 'Dashboard', bench: 'page', text: dashboardText(all.page.result) },
   ];
 }
 

@@ -12,7 +12,8 @@
  * before its clock starts; the clock runs from the first consume to the last ack or completion. The store is emptied
  * before each turn. Each side has a turn before the first round that does not count.
  *
- * Arguments: --messages 50000 --rounds 3 --in-hand 100 --beside <folder of a built pack> --json (the last line alone)
+ * Arguments: --messages 50000 --rounds 3 --in-hand 100 --data 0 (bytes of text in each task)
+ * --beside <folder of a built pack> --json (the last line alone)
  */
 import { join } from 'node:path';
 
@@ -32,6 +33,7 @@ const { messages, rounds, beside, say, ...options } = readOptions({
   messages: 50_000,
   rounds: 3,
   'in-hand': 100,
+  data: 0,
   beside: undefined as string | undefined,
 });
 const inFlight = options['in-hand'];
@@ -54,7 +56,7 @@ async function main(): Promise<void> {
   const redisServer = await startRedis();
   try {
     const urls = { brokerUrl: rabbit.url, storeUrl: redisServer.url };
-    const filling = await startFilling(urls);
+    const filling = await startFilling(urls, options.data);
     const sides: { name: SideName; side: Side; taken: Taken[] }[] = [];
     for (const name of ['amqplib', 'engine', 'bullmq', 'beside'] as const) {
       if (name === 'beside' && !beside) continue;
@@ -100,6 +102,7 @@ function report(taken: Record<SideName, Taken[]>, versions: object): void {
     prefetch: inFlight,
     concurrency: inFlight,
     batch: 1,
+    data_bytes: options.data,
     queue: 'quorum',
     dedupe: true,
     processes: 'one a side',

@@ -18,17 +18,18 @@ export interface Filling {
   close(): Promise<void>;
 }
 
-const referenceOf = (queue: string, index: number) => ({
+const referenceOf = (queue: string, index: number, dataBytes: number) => ({
   task_id: `${queue}-${index}`,
   intent: 'extract',
   ref: `pg:documents/${index}`,
+  ...(dataBytes > 0 && { data: { text: ''.padEnd(dataBytes, 'The parcel arrived late. ') } }),
 });
 
 /**
  * A reference as any producer writes it: without the pack's own headers, so that the engine has to take its
  * fingerprint.
  */
-export async function startFilling({ brokerUrl, storeUrl }: Urls): Promise<Filling> {
+export async function startFilling({ brokerUrl, storeUrl }: Urls, dataBytes = 0): Promise<Filling> {
   const connection = await connect(brokerUrl);
   const channel = await connection.createConfirmChannel();
   const redis = new Redis(storeUrl);
@@ -37,7 +38,7 @@ export async function startFilling({ brokerUrl, storeUrl }: Urls): Promise<Filli
     async messages(queue, count) {
       const before = await waiting(queue);
       for (let index = 0; index < count; index += 1) {
-        const reference = referenceOf(queue, index);
+        const reference = referenceOf(queue, index, dataBytes);
         channel.publish('', queue, Buffer.from(JSON.stringify(reference)), {
           persistent: true,
           contentType: 'application/json',
@@ -58,7 +59,7 @@ export async function startFilling({ brokerUrl, storeUrl }: Urls): Promise<Filli
         const size = Math.min(PART, count - start);
         await jobs.addBulk(
           Array.from({ length: size }, (_, index) => {
-            const data = referenceOf(queue, start + index);
+            const data = referenceOf(queue, start + index, dataBytes);
             return { name: data.intent, data, opts: { deduplication: { id: data.task_id } } };
           }),
         );
