@@ -62,6 +62,12 @@ async function open(path = './', options: BrowserContextOptions = {}): Promise<P
   return page;
 }
 
+/** A card clips its content, so the width of the document is not enough. */
+const overflowing = (page: Page) =>
+  page.evaluate<string[]>(
+    `[...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth + 1).map((one) => one.innerText.slice(0, 40))`,
+  );
+
 async function consume(queue: string, host: TestHost): Promise<RunningConsumer> {
   const consumer = await startConsumer(
     { broker, redis: world.redis },
@@ -141,6 +147,8 @@ test.each([
     );
     await page.goto('./');
     await page.getByText('Everything works').waitFor();
+    // A cost such as $0.000060 is the widest figure.
+    expect(await overflowing(page)).toEqual([]);
   },
 );
 
@@ -227,11 +235,7 @@ describe('every screen, with markup in names and errors', () => {
       const script = `document.getElementById('live')?.click(); ${axe.source}; axe.run({ resultTypes: ['violations'] })`;
       const { violations } = await page.evaluate<axe.AxeResults>(script);
       found.push(...violations.map(({ id, nodes }) => [path, id, nodes[0]?.html]));
-      // A card clips its content, so the width of the document is not enough.
-      const tooWide = await page.evaluate<string[]>(
-        `[...document.querySelectorAll('html, .card')].filter((one) => one.scrollWidth > one.clientWidth + 1).map((one) => one.innerText.slice(0, 40))`,
-      );
-      found.push(...tooWide.map((text) => [path, 'overflow', text]));
+      found.push(...(await overflowing(page)).map((text) => [path, 'overflow', text]));
     }
     expect(found).toEqual([]);
   });
