@@ -1,4 +1,5 @@
 import { findTarget, legacyRunOf, readConversation } from '../conversations/lookup';
+import { chunksOf } from '../core/chunks';
 import { currentTime } from '../core/time';
 import type { TaskQuery } from '../domain/task';
 import type { ReleaseCause } from '../messages/release';
@@ -158,8 +159,7 @@ async function release(
   const { keys } = redis;
   const sets = [...keys.retrySets(queueId), keys.releasedRetries(queueId)];
   const verdicts = new Map<string, RetryVerdict>();
-  for (let from = 0; from < taskKeys.length; from += PAGE) {
-    const page = taskKeys.slice(from, from + PAGE);
+  for (const page of chunksOf(taskKeys, PAGE)) {
     const replies = (await redis.run(
       retryNowScript,
       [...sets, ...page.map((key) => keys.task(queueId, key))],

@@ -11,13 +11,12 @@ import type { SwarmTaskState } from '../../../swarms/states';
 import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
 import { attemptsOfRecord, isRequeued } from '../../../tasks/attempts';
 import { RETRY_VERDICTS, retryObstacle } from '../../../tasks/retryNow';
+import { checkboxValue } from '../tasks/filter';
 import { Callout } from '../ui/cards';
-import { ActionButton, Hidden, LinkButton } from '../ui/controls';
+import { ActionButton, LinkButton } from '../ui/controls';
 import { counted, figure, sentence } from '../ui/format';
-import { Icon } from '../ui/icons';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { fromNow, Time } from '../ui/time';
-import { useView } from '../ui/view';
 import { childLink, swarmLink, taskFields, taskLink } from './parts';
 import type { RowContext } from './rows';
 
@@ -229,20 +228,13 @@ const Retrying: FC<PropsWithChildren<RetryingProps>> = ({
 const MAX_RETRIED = 100;
 
 const RetryButton: FC<{ tasks: readonly SwarmTask[] }> = ({ tasks }) => {
-  const { mayAct, here } = useView();
   const delayed = tasks.filter(({ record }) => !retryObstacle(record)).slice(0, MAX_RETRIED);
-  if (!mayAct || delayed.length === 0) return null;
+  if (delayed.length === 0) return null;
+  const selected = delayed.map(taskFields).map(({ queue, key }) => checkboxValue(queue, key));
   return (
-    <form method="post" action="retry">
-      <Hidden fields={{ back: here }} />
-      {delayed.map((task) => (
-        <Hidden fields={{ task: new URLSearchParams(taskFields(task)).toString() }} />
-      ))}
-      <button class="button primary">
-        <Icon name="retrying" />
-        {tasks.length > 1 ? `Retry ${delayed.length} now` : 'Retry now'}
-      </button>
-    </form>
+    <ActionButton action="retry" fields={{ task: selected }} icon="retrying" look="primary">
+      {tasks.length > 1 ? `Retry ${delayed.length} now` : 'Retry now'}
+    </ActionButton>
   );
 };
 
