@@ -44,7 +44,7 @@ export interface RegisteredChild {
   readonly ref?: string | null | undefined;
   /** Undefined when an exchange routes the child. */
   readonly queue?: string | undefined;
-  /** Quotes its input. */
+  /** Taken from the child's input, so viewers must not see it. */
   readonly title?: string | undefined;
 }
 

@@ -30,13 +30,13 @@ export interface SwarmTask extends TaskName {
 export interface SwarmChild extends Partial<RegisteredChild> {
   readonly group: SwarmGroup;
   readonly index: number;
-  /** Its own task, then its hand-offs and joins. Empty while it is queued. */
+  /** The child's own task, followed by its hand-offs and joins. Empty while the child is queued. */
   readonly tasks: readonly SwarmTask[];
   /** The task that determines its state. */
   readonly current: SwarmTask | undefined;
-  /** How it ended for its group. A replay does not change that. */
+  /** The outcome that the group recorded for this child. Replaying the child does not change it. */
   readonly completion: ChildCompletion | undefined;
-  /** It ended after its group had closed. */
+  /** The child ended after its group had closed. */
   readonly isLate: boolean;
   /** Including its descendants. */
   readonly usage: UsageReport | undefined;

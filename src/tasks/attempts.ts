@@ -80,7 +80,7 @@ type Totals = readonly [calls: number, cost: number, unpriced: number];
 
 interface Run extends Omit<TaskAttempt, 'usage'> {
   readonly totals?: Totals | undefined;
-  /** Runs before it are missing, so its totals include theirs. */
+  /** Earlier runs were cut from the history, so this run's usage cannot be separated from theirs. */
   readonly followsCut?: boolean | undefined;
 }
 

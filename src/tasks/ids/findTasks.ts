@@ -10,7 +10,7 @@ import { type IdEntry, type IdKind, readIdEntries } from './idIndex';
 /** `key` includes the keys of a conversation's messages, and chat IDs. */
 export type NameKind = 'key' | IdKind;
 
-/** In order of precedence, so that a key never changes its meaning because another task has it as its ID. */
+/** The lookup order. Keys come first, so a lookup by key finds its task even if another task has the same text as its ID. */
 export const ANY_NAME: readonly NameKind[] = ['key', 'task_id', 'ref'];
 
 /** Can be passed to `queryTask` and `cancelQueried`. */

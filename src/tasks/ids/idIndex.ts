@@ -23,9 +23,9 @@ export type IdEntry =
 
 /** A Cancel by ID, for messages that are still in RabbitMQ. */
 export interface PendingCancel {
-  /** It covers the messages that were sent until then, ms since 1970. */
+  /** The Cancel applies to messages that were sent up to this time, ms since 1970. */
   readonly at: number;
-  /** It has met no task yet, so it also covers the first message that does not say when it was sent. */
+  /** The Cancel has matched no task yet, so it also applies to the first message without a timestamp. */
   readonly isUnused: boolean;
 }
 

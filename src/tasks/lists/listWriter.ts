@@ -21,7 +21,7 @@ export interface ListWriterOptions {
 /** Changes are collected for this long, or until there are this many. */
 const FLUSH_MS = 250;
 const FLUSH_SIZE = 2000;
-/** Collected changes from which new leases are collected too: 400 tasks a second. */
+/** This many pending changes (400 tasks a second) make a burst, in which new leases also wait for the next flush. */
 const BURST_SIZE = 100;
 const RECONCILE_EVERY_MS = 60_000;
 /** Inputs that wait in memory while Redis is unavailable. */
@@ -30,7 +30,7 @@ const MAX_PENDING_INPUTS = 2 * FLUSH_SIZE;
 /** Keeps the task lists and stored inputs of a consumer's queue up to date: see `relist.ts`. No task waits for it. */
 export class ListWriter {
   private changedKeys = new Set<string>();
-  /** Of a burst: leased tasks that are in no list yet, and those of them that have succeeded since. */
+  /** Tasks that were leased during a burst and are in no list yet. They move to `doneKeys` when they succeed. */
   private unlistedKeys = new Set<string>();
   private doneKeys: string[] = [];
   /** Tenants that the next flush lists. */
