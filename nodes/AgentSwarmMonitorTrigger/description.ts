@@ -14,8 +14,8 @@ const watchFor = field.choices(
   'Problems that start the workflow, once when they begin and once when they end',
   {
     choices: {
-      budget_almost_used: ['Budget Almost Used', '80 % of a budget is spent'],
-      budget_used_up: ['Budget Used Up', 'Calls of models are refused until the day ends'],
+      budget_almost_used: ['Budget Almost Exhausted', '80 % of a budget is spent'],
+      budget_used_up: ['Budget Exhausted', 'Calls of models are refused until the day ends'],
       callbacks_failed: ['Callbacks Failed', 'A callback was given up or dropped'],
       dead_letters: ['Dead Letters', 'There are new dead letters'],
       lanes_exhausted: [
@@ -36,7 +36,7 @@ const watchFor = field.choices(
         'The provider asks to wait for minutes, a person paused the rate limit, or a rate limit named in Rate Limits does not exist',
       ],
       rate_limit_used_up: [
-        'Rate Limit Used Up',
+        'Rate Limit Exhausted',
         '90 % of a daily limit is used, or calls wait for a long time while half of a minute limit is used',
       ],
       redis_unavailable: ['Redis Unavailable', 'The server does not respond or rejects the login'],
@@ -58,7 +58,7 @@ const watchFor = field.choices(
 );
 
 const pageUrl = field.text(
-  'Page Address',
+  'Dashboard URL',
   'Address of the page of agent-swarm serve, for a link to the problem in each item',
   { placeholder: 'e.g. https://swarm.example.com' },
 );
@@ -103,7 +103,7 @@ const options = field.options({
       { max: 24 * 60, default: DEFAULTS.quietMs / MINUTE_MS },
     ),
     rateLimitUsedUpAfterMinutes: field.number(
-      'Rate Limit Used Up After (Minutes)',
+      'Rate Limit Exhausted After (Minutes)',
       'How long calls must wait for a minute limit before it counts as used up. Short bursts are normal.',
       { max: 24 * 60, default: DEFAULTS.fullMs / MINUTE_MS },
     ),

@@ -9,16 +9,16 @@ export function describeLongSilence({
   maxWaitMs,
 }: ConversationSettings): string | undefined {
   if (quietMs <= maxWaitMs) return undefined;
-  return `Silence (${quietMs / 1000} s) exceeds Longest Wait (${maxWaitMs / 1000} s), so the two add up: a chat that keeps writing is answered ${(quietMs + maxWaitMs) / 1000} s after its first message. To choose that time yourself, set Longest Wait (tab Settings, Conversations) to at least Silence.`;
+  return `Debounce (${quietMs / 1000} s) exceeds Max Wait (${maxWaitMs / 1000} s), so the two add up: a chat that keeps writing is answered ${(quietMs + maxWaitMs) / 1000} s after its first message. To choose that time yourself, set Max Wait (tab Settings, Conversations) to at least Debounce.`;
 }
 
 export function describeUnmatched({ setting, path, task }: UnmatchedPath): string {
   const found = `found no text or number at ${path.replace(/^=/, '')} in task ${JSON.stringify(task)}`;
   switch (setting) {
     case 'from':
-      return `Conversation From ${found}, so the message runs as a task of its own, without debouncing. Correct the path, or filter out events that belong to no chat, such as delivery statuses, before Dispatch.`;
+      return `Conversation ID Path ${found}, so the message runs as a task of its own, without debouncing. Correct the path, or filter out events that belong to no chat, such as delivery statuses, before Dispatch.`;
     case 'textFrom':
-      return `Text From ${found}, so data.text is empty. That is expected for voice notes and photos, which are in data.messages. Otherwise correct the path (tab Settings, Conversations), or add an alternative with ||.`;
+      return `Text Path ${found}, so data.text is empty. That is expected for voice notes and photos, which are in data.messages. Otherwise correct the path (tab Settings, Conversations), or add an alternative with ||.`;
   }
 }
 

@@ -23,12 +23,12 @@ export const triggerForm = {
     default: DEFAULTS.message.format,
   }),
   taskIdFrom: field.text(
-    'Task ID From',
+    'Task ID Path',
     'Where the name of a task is: data.order.id, headers.id or message_id. Messages with equal names run one after the other, and those with equal content only once.',
     { default: DEFAULTS.message.taskIdFrom, placeholder: 'e.g. data.order.id', show: ANY },
   ),
   intentFrom: field.text(
-    'Intent From',
+    'Intent Path',
     'Field, header or property that says what to do. Leave empty to use Intent for all messages.',
     { placeholder: 'e.g. data.type', show: ANY },
   ),
@@ -50,7 +50,7 @@ export const triggerForm = {
           'Retry, Then Dead-Letter',
           `Retries with growing delays. ${DEFAULTS.retry.attempts} attempts in all, unless Max Attempts is set.`,
         ],
-        dead_letter: ['Dead-Letter at Once', 'Never retries'],
+        dead_letter: ['Dead-Letter Immediately', 'Never retries'],
       },
       default: DEFAULTS.retry.ifRunFails,
     },
@@ -62,7 +62,7 @@ export const triggerForm = {
     {
       choices: {
         message: ['Next Queue Message', 'Shows the next message of the queue and puts it back'],
-        json: ['This JSON', 'Needs neither RabbitMQ nor Redis'],
+        json: ['Custom JSON', 'Needs neither RabbitMQ nor Redis'],
       },
       default: 'message',
     },
@@ -104,7 +104,7 @@ export const triggerDescription: INodeTypeDescription = {
     header: '',
     executionsHelp: {
       inactive:
-        'A test shows the next message of the queue and puts it back, or shows your own JSON if Test Data is This JSON. Publish the workflow to process the queue.',
+        'A test shows the next message of the queue and puts it back, or shows your own JSON if Test Data is Custom JSON. Publish the workflow to process the queue.',
       active:
         'A test shows the next message of the queue and puts it back. The published workflow processes the queue. See Executions.',
     },

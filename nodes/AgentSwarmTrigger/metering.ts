@@ -47,7 +47,7 @@ export const meteringForm = {
         inRange('maxWaitMinutes'),
       ),
       reuseAnswers: field.flag(
-        'Reuse Answers',
+        'Reuse Responses',
         'Whether a retried task gets the text responses and embeddings that its earlier attempts have paid for. They are kept in Redis until the task ends.',
         { default: true },
       ),
@@ -94,7 +94,7 @@ export function readMeteringPlan(
     timeZone: budgetTimeZone(context),
     maxMs,
     maxOutputTokens: unboundedOutput,
-    reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Answers'),
+    reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
     prices: readModelPrices(rowsOf(read('prices', {}))),
   };
 }

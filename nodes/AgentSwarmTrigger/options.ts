@@ -120,32 +120,32 @@ const CONVERSATION = conversationSchema.parse({ from: 'data.any' });
 
 const conversations = field.collection('Conversations', {
   conversationFrom: field.text(
-    'Conversation From',
+    'Conversation ID Path',
     'Path of the chat or ticket ID, such as data.message.chat.id, data.messages[0].from or headers.chat. The messages of a chat are debounced into one task, with their texts in data.text. A message without this ID runs as a task of its own.',
     { placeholder: 'e.g. data.chat_id' },
   ),
   silenceSeconds: field.number(
-    'Silence (Seconds)',
-    'Debounce interval: the execution starts when the chat has sent no message for this long. If it exceeds Longest Wait, the first message waits at most for the sum of both.',
+    'Debounce (Seconds)',
+    'Debounce interval: the execution starts when the chat has sent no message for this long. If it exceeds Max Wait, the first message waits at most for the sum of both.',
     { max: 600, default: CONVERSATION.quietMs / 1000 },
   ),
   longestWaitSeconds: field.number(
-    'Longest Wait (Seconds)',
-    'Maximum time from the first message to the execution, even if messages keep arriving. If Silence is longer, this time is added to Silence.',
+    'Max Wait (Seconds)',
+    'Maximum time from the first message to the execution, even if messages keep arriving. If Debounce is longer, this time is added to Debounce.',
     { max: 600, default: CONVERSATION.maxWaitMs / 1000 },
   ),
   mostMessages: field.number(
-    'Most Messages',
+    'Max Messages',
     'Maximum number of messages in one execution. Reaching it starts the execution at once, and later messages go into the next execution.',
     { min: 1, max: 200, default: CONVERSATION.maxMessages },
   ),
   textFrom: field.text(
-    'Text From',
+    'Text Path',
     'Path of the message text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, adds nothing to data.text and is still listed in data.messages.',
     { default: CONVERSATION.textFrom, placeholder: 'e.g. data.message.text' },
   ),
   ifMessageComes: field.choice(
-    'If Another Message Comes',
+    'When Another Message Arrives',
     'What to do when a message arrives while an execution is answering the same chat',
     {
       choices: {
@@ -154,8 +154,8 @@ const conversations = field.collection('Conversations', {
           'The next execution answers all messages that arrived in the meantime',
         ],
         start_again: [
-          'Start Again With All',
-          'A metered LLM request is aborted, and a new execution answers all messages. After Longest Wait, new messages go into the next execution instead.',
+          'Restart With All Messages',
+          'A metered LLM request is aborted, and a new execution answers all messages. After Max Wait, new messages go into the next execution instead.',
         ],
       },
       default: CONVERSATION.ifRunning,
@@ -197,7 +197,7 @@ const prioritiesAndTenants = field.collection('Priorities and Tenants', {
     { max: 2000 },
   ),
   tenantPerMinute: field.number(
-    'Tasks per Minute and Tenant',
+    'Tasks per Minute per Tenant',
     'How many tasks of one tenant may start within 60 seconds, in all n8n processes. 0 is no limit.',
     { max: 10000 },
   ),

@@ -223,7 +223,7 @@ export async function readTestItem(context: IExecuteFunctions): Promise<INodeExe
     return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
-    const step = `Publish once to create the queue "${settings.topology.queue}", or set Test Data to This JSON.`;
+    const step = `Publish once to create the queue "${settings.topology.queue}", or set Test Data to Custom JSON.`;
     throw new RejectedError(error.code, step, error.hint, { cause: error });
   }
 }

@@ -21,20 +21,24 @@ export const rateLimitedChatModelForm = {
     'Limits',
     'Only for lower limits than those of the provider, or if the provider does not report its limits. They apply to everything that uses this rate limit.',
   ),
-  ifFull: field.choice('If Full', 'What a call does while the rate limit has no room for it', {
-    choices: {
-      fail: ['Fail at Once', 'For agents with a fallback model, which then takes the call'],
-      wait: ['Wait', 'Calls go in the order in which they came'],
+  ifFull: field.choice(
+    'When Rate Limit Is Reached',
+    'What a call does while the rate limit has no room for it',
+    {
+      choices: {
+        fail: ['Fail Immediately', 'For agents with a fallback model, which then takes the call'],
+        wait: ['Wait', 'Calls go in the order in which they came'],
+      },
+      default: DEFAULTS.ifFull,
     },
-    default: DEFAULTS.ifFull,
-  }),
+  ),
   maxWaitMinutes: field.number(
     'Max Wait (Minutes)',
     'How long a request may wait for the rate limit and the budget, including the waits after a 429. Then the node fails, and Agent Swarm Trigger retries the task later without counting an attempt. Keep it below the Task Timeout of the trigger.',
     { ...inRange('maxWaitMinutes'), show: { ifFull: ['wait'] } },
   ),
   reuseAnswers: field.flag(
-    'Reuse Answers',
+    'Reuse Responses',
     'Whether a task that is tried again gets the answers of its earlier attempts, which are paid already. They are kept in Redis until the task ends.',
     { defaultOfVersion2: true },
   ),

@@ -73,7 +73,7 @@ async function openMeter(
     ...{ context, itemIndex, redis, settings, tasks },
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
     queueId: ofTrigger?.queueId ?? queueIdOf(context),
-    reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Answers'),
+    reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Responses'),
     traceparent: traceOfRun(context, itemIndex),
     view: executionView(context),
     timeZone: ofTrigger?.plan.timeZone ?? budgetTimeZone(context),

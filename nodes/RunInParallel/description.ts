@@ -40,7 +40,7 @@ export const form = {
       typeOptions: { minValue: 1, maxValue: 8640 },
     },
     failUnlessAllDone: field.flag(
-      'Fail Unless All Are Done',
+      'Require All Tasks to Succeed',
       'Whether the execution fails if any task is not done. Otherwise it continues, and the item of that task says why.',
     ),
     ...shared,

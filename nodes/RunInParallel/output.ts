@@ -21,7 +21,7 @@ export async function resultsOf(
   if (options.failUnlessAllDone && failed[0]) {
     throw nodeError(context.getNode(), {
       message: `${failed.length} of ${results.length} tasks are not done. The first, ${failed[0].index}, is ${describeEnd(failed[0])}`,
-      description: `To continue with the others, switch off the option Fail Unless All Are Done. Group: Get returns their results for the group ID ${id}.`,
+      description: `To continue with the others, switch off the option Require All Tasks to Succeed. Group: Get returns their results for the group ID ${id}.`,
     });
   }
   const [omission, ...more] = results.flatMap(({ result_omitted }) => result_omitted ?? []);

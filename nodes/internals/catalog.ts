@@ -93,7 +93,7 @@ export const INTERNALS = {
   trigger_items: {
     problem: "a sub-node cannot read the trigger's items",
     effect:
-      'Rate-Limited Chat Model finds no task: Reuse Answers and Stop Execution are off, and requests with Max Cost per Task fail.',
+      'Rate-Limited Chat Model finds no task: Reuse Responses and Stop Execution are off, and requests with Max Cost per Task fail.',
   },
   node_types: {
     problem: 'workflow.nodeTypes is missing or cannot be replaced',
@@ -113,7 +113,7 @@ export const INTERNALS = {
     problem:
       'a chat model lacks or bypasses _generate, _streamResponseChunks or _convertInputToPromptValue',
     effect:
-      'Reuse Answers is off, Stop Execution cannot abort a request in flight, and a 429 is not waited out.',
+      'Reuse Responses is off, Stop Execution cannot abort a request in flight, and a 429 is not waited out.',
   },
   model_identity: {
     problem: 'a chat model lacks _llmType or clientConfig',

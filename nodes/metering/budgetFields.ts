@@ -53,16 +53,20 @@ const limits = {
     `Dollars for the requests of each tenant. Calendar months begin ${PERIODS}.`,
     20,
   ),
-  ifUsedUp: field.choice('If Used Up', 'What happens to a task whose request a budget refuses', {
-    choices: {
-      dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
-      next_day: [
-        'Wait Until the Next Day',
-        'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
-      ],
+  ifUsedUp: field.choice(
+    'When Budget Is Exhausted',
+    'What happens to a task whose request a budget refuses',
+    {
+      choices: {
+        dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
+        next_day: [
+          'Wait Until the Next Day',
+          'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
+        ],
+      },
+      default: 'dead_letter',
     },
-    default: 'dead_letter',
-  }),
+  ),
   name: field.text(
     'Budget Name',
     'Workflows with the same name share their daily and monthly budgets. Leave empty for a budget of this workflow.',

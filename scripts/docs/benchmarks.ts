@@ -277,7 +277,7 @@ function sections(all: AllMeasured): Section[] {
         bars: [
           other('Webhook alone', p50('empty')),
           own('and Dispatch, confirmed', p50('dispatch')),
-          own('and Reject When Queue Is Longer Than', p50('bounded')),
+          own('and Max Queue Length', p50('bounded')),
           other('and RabbitMQ, not confirmed', p50('builtin')),
         ],
       },

@@ -19,9 +19,9 @@ const SUGGESTED: ReadonlySet<string> = new Set([
   ...AMOUNTS.map(([label]) => label),
   ...['Max Concurrent Calls', 'Estimate', 'Virtual Host'],
   ...['Delay (Seconds)', 'Delay (Minutes)', 'Retry After (Seconds)'],
-  ...['Reject When Queue Is Longer Than', 'Older Than (Minutes)', 'Newer Than (Minutes)'],
-  ...['Dry Run', 'Max Dead Letters', 'Dead Letters per Second', 'Without Deadline'],
-  ...['Max Cost per Task', 'Max Cost per Day', 'Max Cost per Tenant and Day'],
+  ...['Max Queue Length', 'Older Than (Minutes)', 'Newer Than (Minutes)'],
+  ...['Dry Run', 'Max Dead Letters', 'Dead Letters per Second', 'Remove Deadline'],
+  ...['Max Cost per Task', 'Max Cost per Day', 'Max Cost per Tenant per Day'],
   ...['Input Price', 'Cached Input Price', 'Output Price'],
 ]);
 

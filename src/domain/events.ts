@@ -19,7 +19,7 @@ import type { SettleResult, WorkflowName } from './task';
  * | resumed | the pause has ended |
  * | settled | the outcome of a delivery is recorded and the delivery is acked |
  * | message_collected | a message is in the mailbox of its conversation |
- * | path_unmatched | a message has nothing at Conversation From, or a run has no text at Text From |
+ * | path_unmatched | a message has nothing at Conversation ID Path, or a run has no text at Text Path |
  * | lease_expired | a lease expired and its task runs again |
  * | lease_lost | another process took over the lease of a run, or its key is gone |
  * | end_unknown | an execution resumed after a Wait node and n8n does not report its end: its workflow needs a Complete node |

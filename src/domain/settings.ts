@@ -197,14 +197,14 @@ export const triggerSchema = readingSchema
   .refine(({ conversation, ifKeyReused }) => !conversation || ifKeyReused === 'run_after', {
     path: ['ifKeyReused'],
     message:
-      'must be Run It Next when Conversation From is set: the messages of a chat may share a key',
+      'must be Run It Next when Conversation ID Path is set: the messages of a chat may share a key',
   })
   .refine(
     ({ conversation, batchSize }) => conversation?.ifRunning !== 'start_again' || batchSize === 1,
     {
       path: ['batchSize'],
       message:
-        'must be 1 with Start Again With All: restarting one conversation would stop the others in its batch',
+        'must be 1 with Restart With All Messages: restarting one conversation would stop the others in its batch',
     },
   );
 

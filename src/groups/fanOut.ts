@@ -244,7 +244,7 @@ function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: Group
     throw new ValidationError(
       'Children',
       `has ${count} tasks, more than ${maxChildren}`,
-      'Split them into several groups, or raise Max Children.',
+      'Split them into several groups, or raise Max Tasks.',
     );
   }
   if (joinWhen === 'at_least' && atLeast > count) {

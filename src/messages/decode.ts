@@ -118,7 +118,7 @@ function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
     if (names.task_id !== undefined) return check({ ...names, data });
     return unreadable(
       'invalid_message',
-      `the message has no text or number at ${taskIdFrom}: correct Task ID From in Agent Swarm Trigger`,
+      `the message has no text or number at ${taskIdFrom}: correct Task ID Path in Agent Swarm Trigger`,
     );
   }
   if (text === undefined) return unreadable('not_utf8', `the body is not Unicode text; ${HINT}`);

@@ -14,9 +14,9 @@ export const BUDGET_LABELS = {
   perTask: 'Max Cost per Task',
   perSwarm: 'Max Cost per Swarm',
   perMonth: 'Max Cost per Month',
-  perTenantMonth: 'Max Cost per Tenant and Month',
+  perTenantMonth: 'Max Cost per Tenant per Month',
   perDay: 'Max Cost per Day',
-  perTenant: 'Max Cost per Tenant and Day',
+  perTenant: 'Max Cost per Tenant per Day',
 } as const;
 
 export type BudgetField = keyof typeof BUDGET_LABELS;

@@ -136,7 +136,7 @@ export function budgetChecks(use: BudgetUse): AlertCheck[] {
       ...common,
       condition: isUsedUp ? 'problem' : 'ok',
       limit: 100,
-      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as If Used Up of its Budget says. To go on now, raise its limit there, and replay them.`,
+      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as When Budget Is Exhausted of its Budget says. To go on now, raise its limit there, and replay them.`,
     },
   ];
 }

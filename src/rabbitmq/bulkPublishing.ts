@@ -94,7 +94,7 @@ export class QueueLengthLimit {
     if (max === undefined) return;
     if (queue === undefined) {
       throw new ValidationError(
-        'Reject When Queue Is Longer Than',
+        'Max Queue Length',
         'does not work with an exchange, which has no length',
         'Send to a queue, or remove this option.',
       );
@@ -109,7 +109,7 @@ export class QueueLengthLimit {
       throw new UnavailableError(
         'queue_full',
         `Queue "${queue}" has ${max} waiting tasks or more; this task was not sent.`,
-        'Send it again later, add consumers, or raise Reject When Queue Is Longer Than.',
+        'Send it again later, add consumers, or raise Max Queue Length.',
       );
     }
     capacity.left -= 1;

@@ -6,7 +6,7 @@ import { registeredQueues } from '../queues/queues';
 
 /** What a task waits for before its execution begins, and how people are told. */
 export const WAITS = {
-  tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute and Tenant',
+  tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
   worker: 'a worker of n8n',

@@ -12,7 +12,7 @@
  * - overlapping_without_maximum: the same without Maximum Number of Tokens on the model
  *
  * Arguments: --tasks 200 (agents that are retried) --limited 50 (single-request tasks) --agents 50 (overlapping agents)
- * --reuse 1 (0: without Reuse Answers) --json (only the last line)
+ * --reuse 1 (0: without Reuse Responses) --json (only the last line)
  */
 import { closeIdlePublishers } from '../../src/rabbitmq/publisher';
 import { n8nVersion } from '../support/programs';

@@ -3,7 +3,7 @@
  * SQLite).
  *
  * - dispatch: Webhook -> Agent Swarm Dispatch -> Respond to Webhook. Answered when RabbitMQ has confirmed the message.
- * - bounded: the same with Reject When Queue Is Longer Than, which asks RabbitMQ for the depth of the queue each time
+ * - bounded: the same with Max Queue Length, which asks RabbitMQ for the depth of the queue each time
  * - builtin: Webhook -> n8n's own RabbitMQ node -> Respond to Webhook. Not confirmed: the message may be lost after the
  *   answer.
  * - empty: Webhook -> Respond to Webhook, what n8n itself takes

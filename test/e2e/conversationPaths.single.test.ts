@@ -32,7 +32,7 @@ test('paths that were pasted as expressions collect a chat, and n8n logs an even
     },
   };
   await publish(n8n, chain('pasted paths', [trigger, answer]));
-  await logged('Silence (300 s) exceeds Longest Wait (30 s)');
+  await logged('Debounce (300 s) exceeds Max Wait (30 s)');
 
   for (const [id, text] of ['hi', 'there'].entries()) {
     const data = telegramUpdate(id, 'message', 42, { message_id: id, text });
@@ -42,5 +42,5 @@ test('paths that were pasted as expressions collect a chat, and n8n logs an even
 
   const data = telegramUpdate(2, 'edited_message', 42, { message_id: 1, text: 'here' });
   await plain.publish('pasted', { task_id: 'edit', intent: 'answer', data });
-  await logged('Conversation From found no text or number');
+  await logged('Conversation ID Path found no text or number');
 });

@@ -79,7 +79,7 @@ test('a trigger is added, tested with JSON and with a message of its queue, and 
   await addOption(page, 'Queue and Exchange', 'Topology');
   await choose(page, 'topology', 'Use Existing Queue');
   await openTab(page, 'params');
-  await choose(page, 'testData', 'This JSON');
+  await choose(page, 'testData', 'Custom JSON');
   await execute(page);
   await output(page).getByText('pg:documents/42').first().waitFor();
 

@@ -76,7 +76,7 @@ describe('chat.json', () => {
     expect(asked.sort()).toEqual(['Do you ship to Norway?', ada]);
   });
 
-  test('with Start Again With All aborts the running call of the model when a message arrives, and pays for one answer', async () => {
+  test('with Restart With All Messages aborts the running call of the model when a message arrives, and pays for one answer', async () => {
     const { provider, plain } = world;
     const queue = byName('interrupted');
     const conversations = { ifMessageComes: 'start_again', silenceSeconds: 1 };

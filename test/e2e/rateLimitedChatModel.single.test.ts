@@ -261,7 +261,7 @@ test('the fallback model takes a call whose provider is unavailable, and the fir
   expect((await world.rateLimits.state('second'))?.minute.requests).toBe(CALLS_OF_AN_AGENT);
 });
 
-test('with If Full: Fail the fallback model takes a call at once while the rate limit is blocked', async () => {
+test('with When Rate Limit Is Reached: Fail the fallback model takes a call at once while the rate limit is blocked', async () => {
   await world.rateLimits.block(await newRateLimit('full'), 50_000);
   const before = callsOf('second').length;
   const limited = world.node.limitedModel('full', { ifFull: 'fail' });

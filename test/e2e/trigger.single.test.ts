@@ -81,7 +81,7 @@ test('before a workflow is published, its trigger and Dispatch say that this is 
     return data?.resultData.error?.message;
   };
   expect(await errorOf(triggerNode(credentials, 'unborn'), noOp)).toBe(
-    'Publish once to create the queue "unborn", or set Test Data to This JSON.',
+    'Publish once to create the queue "unborn", or set Test Data to Custom JSON.',
   );
   expect(await errorOf(start, send)).toMatch(
     /^Publish the workflow that consumes queue "unborn", or correct its name/,

@@ -31,7 +31,7 @@ export async function createRateLimit({ engine }: Build, redis: RedisSettings): 
 
 /**
  * Makes an LLM request as an agent that works on `item` does: through Rate-Limited Chat Model of the given build, with
- * Reuse Answers.
+ * Reuse Responses.
  *
  * @returns the text that the agent gets
  */

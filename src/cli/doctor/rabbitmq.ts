@@ -230,7 +230,7 @@ export function checkLimits(
     const effect = isDead ? 'dead letters are lost' : 'its retries and replays wait';
     const hint = isDead
       ? 'Remove the limit.'
-      : 'Remove the limit, and use Reject When Queue Is Longer Than in Task: Dispatch.';
+      : 'Remove the limit, and use Max Queue Length in Task: Dispatch.';
     add(level, 'queue_length', `has a length limit. When it is full, ${effect}.`, hint);
   }
   if (valueOf('expires') !== undefined) {

@@ -25,7 +25,7 @@ export interface AdmissionOptions extends Omit<
   readonly ids: IdWriter;
   /** By default it follows from the prefetch. */
   readonly backlogCapacity?: number | undefined;
-  /** The window of Tasks per Minute and Tenant, ms; a minute by default. */
+  /** The window of Tasks per Minute per Tenant, ms; a minute by default. */
   readonly tenantWindowMs?: number | undefined;
   readonly onUnavailable: (error: unknown) => void;
   /** How many tasks may run at a time. */

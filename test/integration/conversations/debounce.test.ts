@@ -32,7 +32,7 @@ test('the messages of a chat become one task after the debounce interval, in ord
   ]);
 });
 
-test('a Longest Wait below the debounce interval counts on top of it', async () => {
+test('a Max Wait below the debounce interval counts on top of it', async () => {
   const { host } = await world.consume({
     conversation: { ...conversation, quietMs: 3000, maxWaitMs: 2900 },
   });

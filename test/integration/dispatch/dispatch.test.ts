@@ -132,7 +132,7 @@ describe('dispatch', () => {
     });
   });
 
-  describe('with "Reject When Queue Is Longer Than"', () => {
+  describe('with "Max Queue Length"', () => {
     const sendTo = async (to: DispatchRequest['to'], count = 1) => {
       const results = await send(Array<DispatchRequest>(count).fill(one({ to })), {
         maxQueueLength: 5,
@@ -158,7 +158,7 @@ describe('dispatch', () => {
         { code: 'not_found', message: expect.stringMatching(/consumes queue "nowhere"/) },
       ]);
       expect(await sendTo({ kind: 'exchange', exchange: 'amq.topic' })).toMatchObject([
-        { message: expect.stringContaining('Reject When Queue Is Longer Than') },
+        { message: expect.stringContaining('Max Queue Length') },
       ]);
     });
   });

@@ -32,14 +32,11 @@ test.each<[string, TriggerOptions, number, number]>([
   ['a trigger holds', { tenantAtOnce: 2 }, 12, 10],
   ['are behind a tenant limit', { tenantAtOnce: 2, prefetch: 5 }, 200, 198],
   ['are in a mailbox', { conversation: { from: 'data.chat', quietMs: 60_000 } }, 8, 8],
-])(
-  'Reject When Queue Is Longer Than counts each task once that %s',
-  async (_where, options, sent, expected) => {
-    await fill(options, sent, expected);
-    expect(await dispatchWithLimit(expected)).toMatchObject({ error: { code: 'queue_full' } });
-    expect(await dispatchWithLimit(expected + 1)).toMatchObject({ ok: true });
-  },
-);
+])('Max Queue Length counts each task once that %s', async (_where, options, sent, expected) => {
+  await fill(options, sent, expected);
+  expect(await dispatchWithLimit(expected)).toMatchObject({ error: { code: 'queue_full' } });
+  expect(await dispatchWithLimit(expected + 1)).toMatchObject({ ok: true });
+});
 
 test('the HTTP intake refuses tasks while max_length tasks wait for their tenant', async () => {
   await fill({ tenantAtOnce: 2 }, 22, 20);

@@ -305,7 +305,7 @@ describe('Message Format: Any', () => {
     await world.plain.publish('cities', { city: 'Bern' });
     await settled(1);
     const { deadLetters } = await browse(dead, {});
-    expect(deadLetters[0]?.message).toMatch(/data\.id: correct Task ID From/);
+    expect(deadLetters[0]?.message).toMatch(/data\.id: correct Task ID Path/);
     await replayed(world, { edit: { id: 7 } }, dead);
     await settled(2);
     expect((await browse(dead, {})).deadLetters).toMatchObject([

@@ -91,7 +91,7 @@ test("a request to a provider's host is priced once, also through OAuth, and the
   expect(await task.usage()).toMatchObject({ calls: 3, input_tokens: 3000, cost_usd: 0.00675 });
 });
 
-test('with Reuse Answers off, the next attempt sends its request again', async () => {
+test('with Reuse Responses off, the next attempt sends its request again', async () => {
   const task = await startTask();
   const attempt = () =>
     task.run(

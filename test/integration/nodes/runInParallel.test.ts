@@ -183,7 +183,7 @@ describe('with an error output', () => {
     expect(earlier.items.map(({ json }) => json.state)).toEqual(['done', 'dead_lettered']);
   });
 
-  test('Fail Unless All Are Done sends every input item there, and no result to the other output', async () => {
+  test('Require All Tasks to Succeed sends every input item there, and no result to the other output', async () => {
     const parameters = { queue: CHILDREN, options: { failUnlessAllDone: true } };
     const { items, errors } = await run('all or none', ['Ada', 'bad'], { onError, parameters });
     expect(items).toEqual([]);

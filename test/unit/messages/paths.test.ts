@@ -132,9 +132,9 @@ test.each([
   '{{ $json.chat',
   '$env.CHAT',
 ])('%j is refused as a path, with the field and a remedy', (path) => {
-  expect(() => checkPath('Text From', path)).toThrow(
+  expect(() => checkPath('Text Path', path)).toThrow(
     expect.objectContaining({
-      field: 'Text From',
+      field: 'Text Path',
       hint: expect.stringMatching(/^Write a path|^Did you mean data\.caption\?/),
     }),
   );
@@ -147,7 +147,7 @@ test.each([
   ['Data.chat', 'data.chat'],
   ['Message_ID', 'message_id'],
 ])('the refusal of %j suggests %j', (path, meant) => {
-  expect(() => checkPath('Conversation From', path)).toThrow(
+  expect(() => checkPath('Conversation ID Path', path)).toThrow(
     expect.objectContaining({ hint: expect.stringContaining(`Did you mean ${meant}?`) }),
   );
 });

@@ -36,7 +36,7 @@ export const replayOperation = deadQueueOperation({
       placeholder: 'e.g. documents.slow',
     }),
     withoutDeadline: field.flag(
-      'Without Deadline',
+      'Remove Deadline',
       'Whether to remove the deadlines of the tasks. A task whose deadline has passed fails at once.',
       { default: true },
     ),

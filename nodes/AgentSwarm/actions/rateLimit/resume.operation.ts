@@ -13,7 +13,7 @@ export const resumeOperation = rateLimitOperation({
   fields: {
     rateLimit: rateLimitField,
     clearBlock: field.flag(
-      "Ignore the Provider's Wait",
+      'Ignore Retry-After',
       'Whether to allow calls although the provider asked to wait. The provider may reject them.',
     ),
   },

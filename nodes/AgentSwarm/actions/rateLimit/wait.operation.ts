@@ -49,7 +49,7 @@ const fields = {
     ...rare({
       initialLimits: limitsIfNewField,
       maxCallSeconds: field.number(
-        'Max Call Duration (Seconds)',
+        'Max Request Duration (Seconds)',
         'How long the call may take. Without a usage report by then, the whole reservation is charged.',
         { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
       ),

@@ -47,7 +47,7 @@ const DEFAULTS = dispatchSchema.parse({});
 const nodeOptions = rare({
   ...dataSchemaFields('An item that does not fit fails, and nothing of it is sent'),
   maxQueueLength: field.number(
-    'Reject When Queue Is Longer Than',
+    'Max Queue Length',
     'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. With a Redis credential, tasks that triggers hold back count too. Checked once for each execution.',
     { min: 1, default: 10000 },
   ),
@@ -147,7 +147,7 @@ const form = {
     },
   ),
   runEqualItems: field.flag(
-    'Run Equal Items',
+    'Run Identical Items',
     'Whether each item is a task, such as two equal rows of a sheet. Otherwise only the first of the items with the same content runs.',
     { defaultOfVersion2: true, show: { deduplicateBy: ['content'] } },
   ),

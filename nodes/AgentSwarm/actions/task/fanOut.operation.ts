@@ -83,15 +83,11 @@ export const fanOutOptions = {
   },
   priority: taskField.priority,
   ...rare({
-    maxChildren: field.number(
-      'Max Children',
-      'With more children the item fails, nothing is sent',
-      {
-        min: 1,
-        max: 100_000,
-        default: DEFAULTS.maxChildren,
-      },
-    ),
+    maxChildren: field.number('Max Tasks', 'With more children the item fails, nothing is sent', {
+      min: 1,
+      max: 100_000,
+      default: DEFAULTS.maxChildren,
+    }),
     maxDepth: field.number(
       'Max Depth',
       'How many levels deep children may fan out again. It stops agents that call each other in a circle.',
@@ -110,7 +106,7 @@ export const fanOutOptions = {
 };
 
 export const fanOutForm = {
-  childrenFrom: field.choice('Children From', 'What becomes the tasks of the group', {
+  childrenFrom: field.choice('Tasks From', 'What becomes the tasks of the group', {
     choices: {
       items: ['Items', 'Each item becomes a task'],
       list: ['List', 'Each entry of a JSON list becomes a task'],

@@ -28,7 +28,7 @@ export const LLM_RESPONSE = '={{ $json.output ?? $json.text }}';
 const FROM_LIST = { '/childrenFrom': ['list'] };
 
 const childFields = field.choices(
-  'Children May Set',
+  'Allowed Task Fields',
   'What entries of the list may set beside their work. By default these come from this node.',
   {
     choices: {
@@ -40,7 +40,7 @@ const childFields = field.choices(
 );
 
 const childQueues = field.text(
-  'Queues Children May Name',
+  'Allowed Queues',
   'Queues that entries of the list may choose, separated by commas. None by default.',
   { placeholder: 'e.g. research, review', show: FROM_LIST },
 );

@@ -161,7 +161,7 @@ export const targetOptions = {
   keyType: field.choice('Key Type', 'How Key is interpreted', {
     choices: {
       auto: ['Automatic', 'A key or chat ID. From node version 3 also a task ID, and then a ref.'],
-      chat: ['Chat ID', 'The value at Conversation From'],
+      chat: ['Chat ID', 'The value at Conversation ID Path'],
       ref: ['Ref', 'The ref of a task'],
       task_id: ['Task ID', 'The ID that the sender chose or was given'],
       key: ['Task Key', 'A task, or a message of a conversation'],

@@ -84,7 +84,7 @@ export function entriesOfItem(json: JsonObject, notify: Notify): readonly unknow
   const fields = Object.keys(json).slice(0, 10).join(', ') || 'none';
   throw invalidPlan(
     `finds no plan: the item has neither "output" nor "text" (its fields: ${fields})`,
-    'Select the field with the plan, as in {{ $json.plan }}, or set Children From to Items.',
+    'Select the field with the plan, as in {{ $json.plan }}, or set Tasks From to Items.',
   );
 }
 

@@ -42,44 +42,44 @@ test.each([
   "={{ $('Telegram').item.json.chat }}",
   '={{ data.chat }}',
   '={{ $env.CHAT_PATH }}',
-])('Conversation From finds the chat with the expression %s', async (conversationFrom) => {
+])('Conversation ID Path finds the chat with the expression %s', async (conversationFrom) => {
   expect(await testWith({ options: { conversationFrom } })).toEqual({ id: 'ada', hints: [] });
 });
 
-test('Task ID From finds the ID with an expression', async () => {
+test('Task ID Path finds the ID with an expression', async () => {
   const { id } = await testWith({ messageFormat: 'any', taskIdFrom: '={{ $json.data.chat }}' });
   expect(id).toBe('ada');
 });
 
 test.each(['', ' ', '=', '={{ $env.UNSET }}'])(
-  'conversations are off when Conversation From is %j',
+  'conversations are off when Conversation ID Path is %j',
   async (conversationFrom) => {
     expect(await testWith({ options: { conversationFrom } })).toEqual({ id: 'm', hints: [] });
   },
 );
 
 test.each(['={{ $json.team + $json.chat }}', '={{ message.chat.id }}', 'chat'])(
-  'Conversation From refuses %s with a remedy',
+  'Conversation ID Path refuses %s with a remedy',
   async (conversationFrom) => {
     await expect(testWith({ options: { conversationFrom } })).rejects.toMatchObject({
-      field: 'Conversation From',
+      field: 'Conversation ID Path',
       hint: expect.stringContaining('Write a path such as data.chat.id') as string,
     });
   },
 );
 
 test.each([
-  [{ text: 'hi' }, /^Conversation From found no text or number at data\.chat in task "m"/],
-  [{ chat: 'ada' }, /^Text From found no text or number at data\.text in task "m"/],
+  [{ text: 'hi' }, /^Conversation ID Path found no text or number at data\.chat in task "m"/],
+  [{ chat: 'ada' }, /^Text Path found no text or number at data\.text in task "m"/],
 ])('a test with the data %j shows which path matches nothing', async (data, hint) => {
   const { hints } = await testWith({ options: { conversationFrom: 'data.chat' } }, data);
   expect(hints).toEqual([expect.stringMatching(hint)]);
 });
 
-test('a test with a Silence above Longest Wait shows that the two add up', async () => {
+test('a test with a Debounce above Max Wait shows that the two add up', async () => {
   const options = { conversationFrom: '={{ $json.chat }}', silenceSeconds: '={{ 30 * 2 }}' };
   expect((await testWith({ options })).hints).toEqual([
-    expect.stringMatching(/^Silence \(60 s\) exceeds Longest Wait \(30 s\).* 90 s after/),
+    expect.stringMatching(/^Debounce \(60 s\) exceeds Max Wait \(30 s\).* 90 s after/),
   ]);
 });
 
@@ -98,8 +98,8 @@ test('each unmatched path is logged at once, then every ten minutes with the num
   report({ setting: 'from', path: 'data.chat', task: '5' });
   now.mockRestore();
   expect(logged).toEqual([
-    expect.stringMatching(/^Conversation From .* task "1".* before Dispatch\.$/),
-    expect.stringMatching(/^Text From .* task "4"/),
-    expect.stringMatching(/^Conversation From .* task "5".* since the last warning: 2\.$/),
+    expect.stringMatching(/^Conversation ID Path .* task "1".* before Dispatch\.$/),
+    expect.stringMatching(/^Text Path .* task "4"/),
+    expect.stringMatching(/^Conversation ID Path .* task "5".* since the last warning: 2\.$/),
   ]);
 });

@@ -115,7 +115,7 @@ describe('a request that the model gives up on', () => {
     expect([await callback.waitOut('run', error), asked.length]).toEqual([false, 1]);
   });
 
-  test('is not sent again with If Full: Fail at Once', async () => {
+  test('is not sent again with When Rate Limit Is Reached: Fail Immediately', async () => {
     const settings = { rateLimit: 'b', limits: undefined, maxMs: 0, ...DEFAULTS };
     const { callback } = newCallback({ settings });
     await callback.enter('run', request);
