@@ -18,7 +18,7 @@ export const LEVELS = {
   ],
   nodes: [
     ['shared'],
-    ['internals'],
+    ['internals', 'legacy'],
     ['executions'],
     ['metering'],
     ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],

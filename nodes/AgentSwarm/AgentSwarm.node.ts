@@ -5,6 +5,7 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
+import { legacyAgentSwarm } from '../legacy/descriptions';
 import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
@@ -12,18 +13,19 @@ import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
+import { VersionedNode } from '../shared/versionedNode';
 import { redisIfChosen, redisSettingsIfChosen } from './credentials';
 import { agentSwarmDescription } from './description';
 import type { Operation } from './operation';
 import { OPERATIONS } from './operations';
 
-export class AgentSwarm implements INodeType {
-  description = agentSwarmDescription;
+const current: INodeType = {
+  description: agentSwarmDescription,
 
-  methods = {
+  methods: {
     credentialTest: { testBrokerCredential, testRedisCredential },
     listSearch: { searchRateLimits, searchConsumedQueues, searchQueues },
-  };
+  },
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     const resource = this.getNodeParameter('resource', 0);
@@ -42,5 +44,11 @@ export class AgentSwarm implements INodeType {
     await continueMetering(this, () => redisSettingsIfChosen(this));
     await watchPaidNodes(this);
     return [await chosen.execute(this)];
+  },
+};
+
+export class AgentSwarm extends VersionedNode {
+  constructor() {
+    super(current, legacyAgentSwarm);
   }
 }

@@ -2,8 +2,7 @@ import { type INodeProperties, type INodeTypeDescription, NodeConnectionTypes } 
 
 import { rabbitMqCredential, redisCredential } from '../shared/credentials';
 import { shownIf } from '../shared/fields';
-import { inTabs } from '../shared/tabs';
-import { VERSIONS } from '../shared/versions';
+import { CURRENT_VERSION } from '../shared/versions';
 import type { Operation } from './operation';
 import { OPERATIONS } from './operations';
 import { withToolFields } from './tools';
@@ -67,7 +66,8 @@ export const agentSwarmDescription: INodeTypeDescription = {
   name: 'agentSwarm',
   icon: { light: 'file:agentSwarm.svg', dark: 'file:agentSwarm.dark.svg' },
   group: ['transform'],
-  version: VERSIONS,
+  version: CURRENT_VERSION,
+  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["operation"] + ": " + $parameter["resource"] }}',
   description: 'Process tasks from a RabbitMQ queue, and send, complete and replay them',
   defaults: { name: 'Agent Swarm' },
@@ -84,7 +84,7 @@ export const agentSwarmDescription: INodeTypeDescription = {
     ...all.flatMap((operation) => {
       const { resource, value } = operation;
       const show = { resource: [resource], operation: [value] };
-      return inTabs(withToolFields(operation)).map((field) => shownIf(show, field));
+      return withToolFields(operation).map((field) => shownIf(show, field));
     }),
   ],
 };

@@ -23,7 +23,7 @@ export interface OperationTexts {
   /** Its name in the node panel, among the actions of all nodes. */
   readonly action: string;
   readonly description: string;
-  /** What the model of an AI agent reads about it, unless a person writes something else. */
+  /** What an AI agent reads about the tool. It is a parameter default in every node version, so it must not change. */
   readonly toolDescription: string;
   /** Whether n8n asks for the RabbitMQ credential. It offers that of Redis for every operation. */
   readonly needsRabbitMq?: boolean;

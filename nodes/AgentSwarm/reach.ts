@@ -22,7 +22,6 @@ export const reachOption = field.choice(
   'Agent Access',
   'For an AI agent that uses this node as a tool. A text that the agent reads could make it ask for data of others.',
   {
-    from21: 'settings',
     choices: {
       everything: ['Everything', 'Whatever the agent names'],
       own: [

@@ -3,29 +3,10 @@ import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 import { truncate } from '../../src';
 import { isTool } from '../internals/execution';
 import { field, type Property, propertiesOf, shownIf } from '../shared/fields';
+import { withToolDefaults } from '../shared/toolFields';
 import type { Operation } from './operation';
 
-/** n8n's own mark for a field that the model fills in. */
-const MARK = '/*n8n-auto-generated-fromAI-override*/';
-
-/**
- * Lets the model fill in a field.
- *
- * @param key name of the field for the model
- * @param more `fallback` makes the field optional for the model
- */
-export function fromAi(
-  key: string,
-  description: string,
-  more: { readonly type?: 'number' | 'json'; readonly fallback?: string | number } = {},
-): string {
-  const { type = 'string', fallback } = more;
-  const given = typeof fallback === 'string' ? `'${fallback}'` : fallback;
-  const last = given === undefined ? '' : `, ${given}`;
-  return `={{ ${MARK} $fromAI('${key}', \`${description}\`, '${type}'${last}) }}`;
-}
-
-/** n8n shows one description as a node and as a tool; in a tool some fields have other defaults. */
+/** The fields of an operation, both as a node and as a tool. */
 export function withToolFields({ toolDescription, fields }: Operation): Property[] {
   const description = field.text(
     'Tool Description',
@@ -33,13 +14,7 @@ export function withToolFields({ toolDescription, fields }: Operation): Property
     { typeOptions: { rows: 3 }, default: toolDescription },
   );
   const form = { toolDescription: shownIf({ '@tool': [true] }, description), ...fields };
-  return propertiesOf(form).flatMap(({ toolDefault, ...own }) => {
-    if (toolDefault === undefined) return [own];
-    return [
-      shownIf({ '@tool': [false] }, own),
-      shownIf({ '@tool': [true] }, { ...own, default: toolDefault }),
-    ];
-  });
+  return withToolDefaults(propertiesOf(form));
 }
 
 /** Characters of one result that a model gets to see: each of them costs tokens. */

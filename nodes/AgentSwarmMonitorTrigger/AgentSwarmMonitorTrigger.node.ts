@@ -1,14 +1,16 @@
 import type { INodeType, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
+import { legacyMonitorTrigger } from '../legacy/descriptions';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { triggerErrorOf } from '../shared/errors';
+import { VersionedNode } from '../shared/versionedNode';
 import { monitorTriggerDescription } from './description';
 import { startMonitor, testMonitor } from './trigger';
 
-export class AgentSwarmMonitorTrigger implements INodeType {
-  description = monitorTriggerDescription;
+const current: INodeType = {
+  description: monitorTriggerDescription,
 
-  methods = { credentialTest: { testBrokerCredential, testRedisCredential } };
+  methods: { credentialTest: { testBrokerCredential, testRedisCredential } },
 
   async trigger(this: ITriggerFunctions): Promise<ITriggerResponse> {
     try {
@@ -16,5 +18,11 @@ export class AgentSwarmMonitorTrigger implements INodeType {
     } catch (error) {
       throw triggerErrorOf(this, error);
     }
+  },
+};
+
+export class AgentSwarmMonitorTrigger extends VersionedNode {
+  constructor() {
+    super(current, legacyMonitorTrigger);
   }
 }

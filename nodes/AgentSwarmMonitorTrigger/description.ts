@@ -2,10 +2,9 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { monitorSchema } from '../../src';
 import { requiredCredentials } from '../shared/credentials';
-import { field, propertiesOf, rare } from '../shared/fields';
+import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
-import { inTabs } from '../shared/tabs';
-import { VERSIONS } from '../shared/versions';
+import { CURRENT_VERSION } from '../shared/versions';
 
 const DEFAULTS = monitorSchema.parse({});
 
@@ -52,8 +51,7 @@ const watchFor = field.choices(
         'A trigger needs a queue or exchange that is missing, and may not declare it',
       ],
     },
-    default: [...DEFAULTS.watch],
-    defaultOfVersion2: [...DEFAULTS.watch, 'budget_almost_used', 'budget_used_up'],
+    default: [...DEFAULTS.watch, 'budget_almost_used', 'budget_used_up'],
   },
 );
 
@@ -85,33 +83,30 @@ const options = field.options({
     'How long nothing may happen while tasks wait. Choose more than your longest execution takes.',
     { min: 1, max: 24 * 60, default: DEFAULTS.stalledMs / MINUTE_MS },
   ),
-  pageUrl: { ...pageUrl, from21: 'if set' },
-  ...rare({
-    resolveAfterSeconds: field.number(
-      'Resolve After (Seconds)',
-      'How long a problem must be gone before the alert is resolved',
-      { max: 86_400, default: DEFAULTS.endMs / 1000 },
-    ),
-    resolveBelowPercent: field.number(
-      'Resolve Below (Percent)',
-      'Too Many Tasks, Tasks Too Old and daily rate limits are resolved below this share of their limit. This avoids repeated alerts for a value near the limit.',
-      { min: 10, max: 100, default: DEFAULTS.endBelow * 100 },
-    ),
-    deadLettersResolvedAfterMinutes: field.number(
-      'Dead Letters Resolved After (Minutes)',
-      'The alert is resolved when no new dead letter has arrived for this time, or none is left',
-      { max: 24 * 60, default: DEFAULTS.quietMs / MINUTE_MS },
-    ),
-    rateLimitUsedUpAfterMinutes: field.number(
-      'Rate Limit Exhausted After (Minutes)',
-      'How long calls must wait for a minute limit before it counts as used up. Short bursts are normal.',
-      { max: 24 * 60, default: DEFAULTS.fullMs / MINUTE_MS },
-    ),
-    checkIntervalSeconds: field.number('Check Interval (Seconds)', 'Time between two checks', {
-      min: 1,
-      max: 3600,
-      default: DEFAULTS.everyMs / 1000,
-    }),
+  resolveAfterSeconds: field.number(
+    'Resolve After (Seconds)',
+    'How long a problem must be gone before the alert is resolved',
+    { max: 86_400, default: DEFAULTS.endMs / 1000 },
+  ),
+  resolveBelowPercent: field.number(
+    'Resolve Below (Percent)',
+    'Too Many Tasks, Tasks Too Old and daily rate limits are resolved below this share of their limit. This avoids repeated alerts for a value near the limit.',
+    { min: 10, max: 100, default: DEFAULTS.endBelow * 100 },
+  ),
+  deadLettersResolvedAfterMinutes: field.number(
+    'Dead Letters Resolved After (Minutes)',
+    'The alert is resolved when no new dead letter has arrived for this time, or none is left',
+    { max: 24 * 60, default: DEFAULTS.quietMs / MINUTE_MS },
+  ),
+  rateLimitUsedUpAfterMinutes: field.number(
+    'Rate Limit Exhausted After (Minutes)',
+    'How long calls must wait for a minute limit before it counts as used up. Short bursts are normal.',
+    { max: 24 * 60, default: DEFAULTS.fullMs / MINUTE_MS },
+  ),
+  checkIntervalSeconds: field.number('Check Interval (Seconds)', 'Time between two checks', {
+    min: 1,
+    max: 3600,
+    default: DEFAULTS.everyMs / 1000,
   }),
 });
 
@@ -127,7 +122,7 @@ export const monitorForm = {
     'Rate limits to watch, separated by commas. Leave empty to watch all.',
     { placeholder: 'e.g. gpt-5-mini' },
   ),
-  pageUrl: { ...pageUrl, from21: 'new' } as typeof pageUrl,
+  pageUrl,
   options,
 };
 
@@ -136,7 +131,8 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   name: 'agentSwarmMonitorTrigger',
   icon: { light: 'file:agentSwarmMonitor.svg', dark: 'file:agentSwarmMonitor.dark.svg' },
   group: ['trigger'],
-  version: VERSIONS,
+  version: CURRENT_VERSION,
+  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["queues"] || "all queues" }}',
   description:
     'Starts the workflow when a queue, a rate limit or a server has a problem, and when it is resolved',
@@ -157,5 +153,5 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   credentials: requiredCredentials,
-  properties: inTabs(propertiesOf(monitorForm)),
+  properties: propertiesOf(monitorForm),
 };

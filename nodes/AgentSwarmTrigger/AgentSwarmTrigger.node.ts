@@ -6,21 +6,23 @@ import type {
   ITriggerResponse,
 } from 'n8n-workflow';
 
+import { legacyTrigger } from '../legacy/descriptions';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
+import { VersionedNode } from '../shared/versionedNode';
 import { triggerDescription } from './description';
 import { beginExecution } from './executionStart';
 import { consumeQueue, readTestItem } from './trigger';
 
-export class AgentSwarmTrigger implements INodeType {
-  description = triggerDescription;
+const current: INodeType = {
+  description: triggerDescription,
 
-  methods = {
+  methods: {
     credentialTest: { testBrokerCredential, testRedisCredential },
     listSearch: { searchRateLimits, searchQueues },
-  };
+  },
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
@@ -28,7 +30,7 @@ export class AgentSwarmTrigger implements INodeType {
     } catch (error) {
       throw nodeErrorOf(this.getNode(), error);
     }
-  }
+  },
 
   async trigger(this: ITriggerFunctions): Promise<ITriggerResponse> {
     try {
@@ -36,5 +38,11 @@ export class AgentSwarmTrigger implements INodeType {
     } catch (error) {
       throw triggerErrorOf(this, error);
     }
+  },
+};
+
+export class AgentSwarmTrigger extends VersionedNode {
+  constructor() {
+    super(current, legacyTrigger);
   }
 }

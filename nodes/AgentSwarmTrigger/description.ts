@@ -3,10 +3,9 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 import { requiredCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
-import { inTabs } from '../shared/tabs';
-import { VERSIONS } from '../shared/versions';
+import { CURRENT_VERSION } from '../shared/versions';
 import { meteringForm } from './metering';
-import { commonOptions, DEFAULTS, groupsInSettings } from './options';
+import { commonOptions, DEFAULTS, optionGroups } from './options';
 
 const ANY = { messageFormat: ['any'] };
 
@@ -76,7 +75,7 @@ export const triggerForm = {
     ),
   }),
   options: commonOptions,
-  ...groupsInSettings,
+  ...optionGroups,
   storeInput: {
     ...field.flag(
       'Store Input',
@@ -92,7 +91,8 @@ export const triggerDescription: INodeTypeDescription = {
   name: 'agentSwarmTrigger',
   icon: { light: 'file:agentSwarm.svg', dark: 'file:agentSwarm.dark.svg' },
   group: ['trigger'],
-  version: VERSIONS,
+  version: CURRENT_VERSION,
+  defaultVersion: CURRENT_VERSION,
   // The editor passes the value of a resource locator, or the whole of one that was written by hand.
   subtitle: '={{ $parameter["queue"]?.value ?? $parameter["queue"] }}',
   // The node panel shows this node and the node Agent Swarm as one entry, with this description.
@@ -113,5 +113,5 @@ export const triggerDescription: INodeTypeDescription = {
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   credentials: requiredCredentials,
-  properties: inTabs(propertiesOf(triggerForm)),
+  properties: propertiesOf(triggerForm),
 };

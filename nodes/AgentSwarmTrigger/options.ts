@@ -361,24 +361,13 @@ const COMMON = [
   'silenceSeconds',
 ];
 
-const isCommon = ({ name }: Pick<Property, 'name'>) => COMMON.includes(name);
 const all = Object.values(optionGroups).flatMap(({ options = [] }) => options as Property[]);
 
 /** Version 2.1 of the node has a single list of common options, as n8n's own nodes do. */
 export const commonOptions: Field = {
   ...field.options({}),
   options: COMMON.flatMap((wanted) => all.filter(({ name }) => name === wanted)),
-  from21: 'new',
 };
-
-/** The groups as version 2.1 has them: common options are shown only where a workflow has them there. */
-export const groupsInSettings = Object.fromEntries(
-  Object.entries(optionGroups).map(([name, group]): [string, Field] => {
-    const options = (group.options ?? []) as Property[];
-    const marked = options.map((one) => (isCommon(one) ? { ...one, from21: 'if set' } : one));
-    return [name, { ...group, options: marked, from21: 'settings' }];
-  }),
-);
 
 /** The options that a workflow has, by their names, in whichever group: n8n stores only those that a person added. */
 export const readOptions = (read: (group: string) => unknown): Readonly<Record<string, unknown>> =>

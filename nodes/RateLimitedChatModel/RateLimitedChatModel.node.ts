@@ -1,19 +1,27 @@
 import type { INodeType, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
+import { legacyChatModel } from '../legacy/descriptions';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { testRedisCredential } from '../shared/credentials';
+import { VersionedNode } from '../shared/versionedNode';
 import { rateLimitedChatModelDescription } from './description';
 import { supplyModel } from './supplyModel';
 
-export class RateLimitedChatModel implements INodeType {
-  description = rateLimitedChatModelDescription;
+const current: INodeType = {
+  description: rateLimitedChatModelDescription,
 
-  methods = {
+  methods: {
     credentialTest: { testRedisCredential },
     listSearch: { searchRateLimits },
-  };
+  },
 
   async supplyData(this: ISupplyDataFunctions, itemIndex: number): Promise<SupplyData> {
     return await supplyModel(this, itemIndex);
+  },
+};
+
+export class RateLimitedChatModel extends VersionedNode {
+  constructor() {
+    super(current, legacyChatModel);
   }
 }

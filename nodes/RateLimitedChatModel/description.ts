@@ -1,10 +1,9 @@
 import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
 import { redisCredentials } from '../shared/credentials';
-import { field, propertiesOf, rare } from '../shared/fields';
+import { field, propertiesOf } from '../shared/fields';
 import { limitsField, rateLimitField } from '../shared/rateLimitFields';
-import { inTabs } from '../shared/tabs';
-import { VERSIONS } from '../shared/versions';
+import { CURRENT_VERSION } from '../shared/versions';
 import { budgetField } from '../metering/budgetFields';
 import { pricesField } from '../metering/priceFields';
 import { DEFAULTS, inRange } from '../metering/settings';
@@ -40,32 +39,30 @@ export const rateLimitedChatModelForm = {
   reuseAnswers: field.flag(
     'Reuse Responses',
     'Whether a task that is tried again gets the answers of its earlier attempts, which are paid already. They are kept in Redis until the task ends.',
-    { defaultOfVersion2: true },
+    { default: true },
   ),
   budget: budgetField(
     'Spending limits. A request that would exceed one is not sent. They also bind the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
   ),
   prices: pricesField,
-  ...rare({
-    options: field.options({
-      maxOutputTokens: field.number(
-        'Max Output Tokens',
-        'Longest response to expect when the model has no Maximum Number of Tokens. Without this option, the rate limit expects 4,096 tokens and a budget reserves 16,384.',
-        inRange('maxOutputTokens'),
-      ),
-      tenant: field.text(
-        'Tenant',
-        "Who pays for the requests: for costs, tenant budgets and Max Share per Tenant. By default the task's tenant, else the item's.",
-        {
-          default: `=${TENANT_OF_ITEM}`,
-        },
-      ),
-      charsPerToken: field.number(
-        'Characters per Token',
-        'For estimating prompts before they are sent. About 4 for English, 1 to 2 for many other scripts.',
-        inRange('charsPerToken'),
-      ),
-    }),
+  options: field.options({
+    maxOutputTokens: field.number(
+      'Max Output Tokens',
+      'Longest response to expect when the model has no Maximum Number of Tokens. Without this option, the rate limit expects 4,096 tokens and a budget reserves 16,384.',
+      inRange('maxOutputTokens'),
+    ),
+    tenant: field.text(
+      'Tenant',
+      "Who pays for the requests: for costs, tenant budgets and Max Share per Tenant. By default the task's tenant, else the item's.",
+      {
+        default: `=${TENANT_OF_ITEM}`,
+      },
+    ),
+    charsPerToken: field.number(
+      'Characters per Token',
+      'For estimating prompts before they are sent. About 4 for English, 1 to 2 for many other scripts.',
+      inRange('charsPerToken'),
+    ),
   }),
 };
 
@@ -74,7 +71,8 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   name: 'rateLimitedChatModel',
   icon: { light: 'file:rateLimitedChatModel.svg', dark: 'file:rateLimitedChatModel.dark.svg' },
   group: ['transform'],
-  version: VERSIONS,
+  version: CURRENT_VERSION,
+  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["rateLimit"].value || "Automatic" }}',
   description:
     'Connects a chat model to an agent or chain, and makes each of its calls wait for a rate limit',
@@ -90,5 +88,5 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   outputs: [NodeConnectionTypes.AiLanguageModel],
   outputNames: ['Model'],
   credentials: redisCredentials,
-  properties: inTabs(propertiesOf(rateLimitedChatModelForm)),
+  properties: propertiesOf(rateLimitedChatModelForm),
 };

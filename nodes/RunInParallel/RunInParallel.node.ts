@@ -7,22 +7,24 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
+import { legacyRunInParallel } from '../legacy/descriptions';
 import { runAgain } from '../internals/resume';
 import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
+import { VersionedNode } from '../shared/versionedNode';
 import { runInParallelDescription } from './description';
 import { failedItems } from './failures';
 import { runInParallel } from './run';
 
 /** Not an operation of Agent Swarm: n8n takes each node that can be called for a trigger. */
-export class RunInParallel implements INodeType {
-  description = runInParallelDescription;
+const current: INodeType = {
+  description: runInParallelDescription,
 
-  methods = {
+  methods: {
     credentialTest: { testBrokerCredential, testRedisCredential },
     listSearch: { searchQueues },
-  };
+  },
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
@@ -32,9 +34,15 @@ export class RunInParallel implements INodeType {
       if (this.continueOnFail()) return [failedItems(this, error, [...this.getInputData().keys()])];
       throw error instanceof NodeOperationError ? error : nodeErrorOf(this.getNode(), error);
     }
-  }
+  },
 
   async webhook(this: IWebhookFunctions): Promise<IWebhookResponseData> {
     return runAgain(this);
+  },
+};
+
+export class RunInParallel extends VersionedNode {
+  constructor() {
+    super(current, legacyRunInParallel);
   }
 }

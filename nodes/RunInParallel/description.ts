@@ -4,13 +4,11 @@ import { fanOutForm, fanOutOptions } from '../AgentSwarm/actions/task/fanOut.ope
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { requiredCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
-import { inTabs } from '../shared/tabs';
-import { VERSIONS } from '../shared/versions';
+import { CURRENT_VERSION } from '../shared/versions';
 
 const {
   joinIntent: _intent,
   joinData: _data,
-  joinQueue: _queue,
   groupId: _group,
   deadlineMinutes,
   ...shared
@@ -52,8 +50,8 @@ export const runInParallelDescription: INodeTypeDescription = {
   name: 'runInParallel',
   icon: { light: 'file:runInParallel.svg', dark: 'file:runInParallel.dark.svg' },
   group: ['transform'],
-  // The shared code of all nodes takes the first version for that of release 1.0, with the defaults of that time.
-  version: VERSIONS.slice(1),
+  version: CURRENT_VERSION,
+  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["queue"]?.value || $parameter["exchange"] }}',
   description:
     'Sends a task for each item to a queue, waits until all have ended, and continues with their results',
@@ -73,5 +71,5 @@ export const runInParallelDescription: INodeTypeDescription = {
       restartWebhook: true,
     },
   ],
-  properties: inTabs(propertiesOf(form).map(({ toolDefault: _ofTools, ...property }) => property)),
+  properties: propertiesOf(form).map(({ toolDefault: _ofTools, ...property }) => property),
 };

@@ -27,7 +27,6 @@ const PRICES = {
 };
 
 export const pricesField = field.collection('Prices', PRICES, {
-  from21: 'settings',
   placeholder: 'Add price',
   description:
     'Only for negotiated prices, and for models without a published price, such as self-hosted ones',

@@ -2,32 +2,20 @@ import type { INodeProperties } from 'n8n-workflow';
 import type { z } from 'zod/v4';
 
 import { readFlag, readSettings } from '../../src';
-import { type FieldLabels, firstOf, withLabel } from './errors';
+import { type FieldLabels, withLabel } from './errors';
 import { type Parameters, type Read, readNumberField, toMs } from './parameters';
 
 /** A field of a form. `holds` exists only as a type: what `readFields` finds in the field. */
 export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
   readonly holds: T;
-  /**
-   * The default from version 2 of the node on. n8n does not save values that equal the default, so the field keeps its
-   * own one in version 1.
-   */
-  readonly defaultOfVersion2?: INodeProperties['default'];
-  /** The same for version 3. A field has only one of the two. */
-  readonly defaultOfVersion3?: INodeProperties['default'];
   /** Its default in a tool of an AI agent, if it is another there: `fromAi` lets the model fill in the field. */
   readonly toolDefault?: string | number;
-  /**
-   * What version 2.1 of the node changes: the field moves to the tab Settings, because hardly anybody sets it; it is new;
-   * it is shown only where it is set, because another field replaces it; or it has another default. See `inTabs`.
-   */
-  readonly from21?: 'settings' | 'new' | 'if set' | Pick<INodeProperties, 'default'>;
   /** `readFields` skips the field, because its operation has a reader of its own for it. */
   readonly hasOwnReader?: true;
 };
 
 /** A field as n8n has it, with what the description of its node is made from. */
-export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'from21' | 'hasOwnReader'>;
+export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'hasOwnReader'>;
 
 /** Fields by their names, in the order of the form. */
 export type Form = Readonly<Record<string, Field>>;
@@ -37,22 +25,18 @@ export type FormValues<F extends Form> = { readonly [N in keyof F]: F[N]['holds'
 
 /** A form as n8n has it. */
 export function propertiesOf(form: Form): Property[] {
-  return Object.entries(form).flatMap(
-    ([name, { defaultOfVersion2, defaultOfVersion3, ...others }]) => {
-      const own = { ...others, name };
-      if (defaultOfVersion3 !== undefined) {
-        return [
-          shownIf({ '@version': [{ _cnd: { lt: 3 } }] }, own),
-          shownIf({ '@version': [{ _cnd: { gte: 3 } }] }, { ...own, default: defaultOfVersion3 }),
-        ];
-      }
-      if (defaultOfVersion2 === undefined) return [own];
-      return [
-        shownIf({ '@version': [1] }, own),
-        shownIf({ '@version': [{ _cnd: { gte: 2 } }] }, { ...own, default: defaultOfVersion2 }),
-      ];
-    },
-  );
+  return Object.entries(form).map(([name, field]) => ({ ...field, name }));
+}
+
+/** Each field, followed by the fields that are nested in it. */
+export function flattenFields(fields: readonly INodeProperties[]): INodeProperties[] {
+  return fields.flatMap((field) => {
+    const nested = (field.options ?? []).flatMap((option) => {
+      if ('values' in option) return option.values;
+      return 'type' in option ? [option] : [];
+    });
+    return [field, ...flattenFields(nested)];
+  });
 }
 
 interface More extends Partial<Omit<Field, 'holds' | 'displayOptions'>> {
@@ -138,14 +122,8 @@ export const field = {
 
   /** @param first options that new nodes have from the beginning, with their values */
   options: <F extends Form>(form: F, first?: Readonly<Record<string, string | boolean>>) =>
-    field.collection('Options', form, first && { from21: { default: first } }),
+    field.collection('Options', form, first && { default: first }),
 };
-
-/** Fields that hardly anybody sets. */
-export const rare = <F extends Form>(form: F): F =>
-  Object.fromEntries(
-    Object.entries(form).map(([name, one]) => [name, { ...one, from21: 'settings' }]),
-  ) as unknown as F;
 
 /** Conditions under which a field is shown. */
 export type Shown = NonNullable<NonNullable<INodeProperties['displayOptions']>['show']>;
@@ -228,9 +206,11 @@ export function toSettings<S extends z.ZodType, V extends object>(
   values: V,
   settings: (take: Take<keyof V & string>) => object,
 ): z.output<S> {
-  const labelOf = (name: string) => findField(fields, name)?.displayName ?? name;
+  // A group may have the name of one of its fields. The field comes later, and wins.
+  const byName = new Map(flattenFields(fields).map((field) => [field.name, field]));
+  const labelOf = (name: string) => byName.get(name)?.displayName ?? name;
   const take: Take<keyof V & string> = (name, convert) => {
-    const { type, displayName: label = name } = findField(fields, name) ?? {};
+    const { type, displayName: label = name } = byName.get(name) ?? {};
     const value = type === 'number' ? readNumberField(values[name], label) : values[name];
     if (typeof convert === 'function') return convert(value, label);
     if (type === 'boolean') return readFlag(value, label);
@@ -241,12 +221,4 @@ export function toSettings<S extends z.ZodType, V extends object>(
   } catch (error) {
     throw withLabel(settings(labelOf) as FieldLabels, error);
   }
-}
-
-function findField(fields: readonly INodeProperties[], name: string): INodeProperties | undefined {
-  return firstOf(fields, (field) => {
-    if (field.name === name) return field;
-    const { options, values = options } = field as INodeProperties & { values?: typeof options };
-    return findField((values ?? []) as INodeProperties[], name);
-  });
 }

@@ -15,7 +15,7 @@ import { type Field, field, type Shown } from './fields';
 /** A queue by its name, or from a list. The methods of the node must include the search. */
 export const queueField = (
   search: 'searchQueues' | 'searchConsumedQueues',
-  more: { readonly description: string; readonly show?: Shown } & Pick<Field, 'from21'>,
+  more: { readonly description: string; readonly show?: Shown } & Partial<Pick<Field, 'default'>>,
 ) =>
   field.locator('Queue', search, {
     placeholder: 'e.g. documents',
@@ -23,8 +23,8 @@ export const queueField = (
     ...more,
   });
 
-/** For a queue that exists before the node needs it: version 2.1 begins with the list. */
-export const FROM_LIST = { from21: { default: { mode: 'list', value: '' } } };
+/** For a queue that exists before the node needs it. */
+export const FROM_LIST = { default: { mode: 'list', value: '' } };
 
 /**
  * The trimmed name in a resource locator. Workflows that were written by hand may have plain text instead. Empty when

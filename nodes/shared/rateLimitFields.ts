@@ -9,7 +9,7 @@ import {
   ValidationError,
 } from '../../src';
 import { redisOf } from './credentials';
-import { field, propertiesOf, rare, toSettings } from './fields';
+import { field, propertiesOf, toSettings } from './fields';
 import { toFraction } from './parameters';
 import { matching, requiredName, withListErrors } from './queueFields';
 
@@ -50,8 +50,6 @@ const limitFields = {
       field.number(label, `${counted} in any ${span === 'day' ? '24 hours' : '60 seconds'}`, {
         min: 1,
         default: metric === 'requests' ? 60 : 60_000,
-        // Providers limit these in minutes alone.
-        ...(span === 'day' && ['input', 'output'].includes(metric) && { from21: 'settings' }),
       }),
     ]),
   ),
@@ -60,29 +58,25 @@ const limitFields = {
     'LLM calls that may run at the same time, for providers that limit concurrency',
     { min: 1, max: 100000, default: 10 },
   ),
-  ...rare({
-    strict: field.flag(
-      'Strict',
-      'Whether to never exceed these limits in any 60 seconds. That uses about half of a token limit. Otherwise the calls follow what the provider reports.',
-    ),
-  }),
+  strict: field.flag(
+    'Strict',
+    'Whether to never exceed these limits in any 60 seconds. That uses about half of a token limit. Otherwise the calls follow what the provider reports.',
+  ),
   maxTenantSharePercent: field.number(
     'Max Share per Tenant (Percent)',
     'How much of each minute limit, and of Max Concurrent Calls, one tenant may use. One call is always allowed.',
     { min: 0.1, max: 100, default: DEFAULTS.tenantShare * 100 },
   ),
-  ...rare({
-    adaptiveConcurrency: field.flag(
-      'Adaptive Concurrency',
-      'Whether to run fewer calls at the same time after the provider returns 429, and more when it does not. Max Concurrent Calls sets a fixed number instead.',
-      { default: true },
-    ),
-    safetyMarginSeconds: field.number(
-      'Safety Margin (Seconds)',
-      'Extra seconds for which a call counts',
-      { max: 30, default: DEFAULTS.guardMs / 1000 },
-    ),
-  }),
+  adaptiveConcurrency: field.flag(
+    'Adaptive Concurrency',
+    'Whether to run fewer calls at the same time after the provider returns 429, and more when it does not. Max Concurrent Calls sets a fixed number instead.',
+    { default: true },
+  ),
+  safetyMarginSeconds: field.number(
+    'Safety Margin (Seconds)',
+    'Extra seconds for which a call counts',
+    { max: 30, default: DEFAULTS.guardMs / 1000 },
+  ),
 };
 
 /** A collection of `limitFields`, which `readLimits` reads. */

@@ -1,10 +1,15 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 /**
- * Versions of each node. A workflow keeps the version with which a node was added to it, and new nodes get the last one.
- * What would change the behaviour of a workflow, a new default included, belongs into a new version.
+ * The version of new nodes. A workflow keeps the version with which a node was added to it, so a change of behaviour or of
+ * a default needs a new version.
  */
-export const VERSIONS = [1, 2, 2.1, 3];
+export const CURRENT_VERSION = 3;
+
+/** Their forms are in `nodes/legacy`. */
+export const LEGACY_VERSIONS = [1, 2, 2.1];
+
+export const VERSIONS = [...LEGACY_VERSIONS, CURRENT_VERSION];
 
 /** Whether the behaviour of version 2 holds for this node. */
 export const isVersion2 = (context: Pick<IExecuteFunctions, 'getNode'>): boolean =>

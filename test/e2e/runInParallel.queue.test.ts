@@ -1,4 +1,4 @@
-import { runInParallelDescription } from '../../nodes/RunInParallel/description';
+import { VERSIONS } from '../../nodes/shared/versions';
 import type { N8nHost } from '../support/n8n';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import { KEEP_COMPLETED_JOBS } from '../support/sharedN8n';
@@ -117,7 +117,7 @@ async function testByHand(queue: string, version?: number) {
   );
 }
 
-test.each([runInParallelDescription.version].flat())(
+test.each(VERSIONS.slice(1))(
   'a manual execution of node version %s runs the tasks and returns their results',
   async (version) => {
     expect((await testByHand('lines', version)).found).toEqual(

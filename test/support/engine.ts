@@ -17,6 +17,7 @@ import type {
 
 import { betweenNodes, passThrough, type Between } from './engineNodes';
 import { NEWEST_VERSION } from './nodeVersions';
+import { rejectUnknownParameters } from './unknownParameters';
 
 /** Plain data, because it may come from another process. */
 export interface Task {
@@ -98,11 +99,14 @@ export async function startEngine(): Promise<Engine> {
   );
   await loader.loadAll();
   const trigger = passThrough('trigger', 'trigger');
-  const typeOf = (type: string): INodeType =>
+  const typeOf = (type: string, version?: number): INodeType =>
     ['test.agentSwarmTrigger', 'test.webhook'].includes(type)
       ? trigger
       : (betweenNodes[type as Between] ??
-        (loader.getNode(type.slice(PACK.length + 1).replace(/Tool$/, '')).type as INodeType));
+        workflow.NodeHelpers.getVersionedNodeType(
+          loader.getNode(type.slice(PACK.length + 1).replace(/Tool$/, '')).type,
+          version,
+        ));
   const nodeTypes: INodeTypes = {
     getByName: typeOf,
     getByNameAndVersion: typeOf,
@@ -113,11 +117,13 @@ export async function startEngine(): Promise<Engine> {
   const suspended = new Map<string, IRun['data']>();
   return {
     async run(task) {
+      const nodes = nodesOf(task);
+      rejectUnknownParameters(nodes);
       const executionId = task.wakes ?? String((executions += 1));
       const flow = new workflow.Workflow({
         id: 'w1',
         name: 'a test',
-        nodes: nodesOf(task),
+        nodes,
         connections: {
           [TRIGGER]: { main: [[{ node: 'Between', type: 'main', index: 0 }]] },
           Between: { main: [[{ node: UNDER_TEST, type: 'main', index: 0 }]] },

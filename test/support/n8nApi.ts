@@ -8,6 +8,7 @@ import type {
   SavedWorkflow,
   WorkflowDraft,
 } from './n8nRecords';
+import { rejectUnknownParameters } from './unknownParameters';
 import { untilWithBackoff } from './until';
 
 export type * from './n8nRecords';
@@ -105,9 +106,12 @@ export function n8nApi(http: N8nHttp): N8nApi {
     createCredential: (draft) => rest('POST', '/credentials', draft),
     testCredential: (id, draft) =>
       rest('POST', '/credentials/test', { credentials: { id, ...draft } }),
-    createWorkflow: (draft) =>
-      rest('POST', '/workflows', { settings: {}, active: false, ...draft }),
+    async createWorkflow(draft) {
+      rejectUnknownParameters(draft.nodes);
+      return await rest('POST', '/workflows', { settings: {}, active: false, ...draft });
+    },
     async updateWorkflow(id, changes) {
+      rejectUnknownParameters(changes.nodes ?? []);
       const saved = await rest<SavedWorkflow>('PATCH', `/workflows/${id}`, changes);
       const settled = async () => (await publication(id))?.status !== 'in_progress';
       await untilWithBackoff(`Publication of workflow ${id}`, settled, PATIENCE_MS);

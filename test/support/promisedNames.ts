@@ -6,22 +6,14 @@ import * as names from '../../src/domain/names';
 
 import { AgentSwarmRabbitMqApi } from '../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../credentials/AgentSwarmRedisApi.credentials';
-import { agentSwarmDescription } from '../../nodes/AgentSwarm/description';
 import { OPERATIONS } from '../../nodes/AgentSwarm/operations';
-import {
-  monitorForm,
-  monitorTriggerDescription,
-} from '../../nodes/AgentSwarmMonitorTrigger/description';
-import { triggerDescription, triggerForm } from '../../nodes/AgentSwarmTrigger/description';
-import {
-  rateLimitedChatModelDescription,
-  rateLimitedChatModelForm,
-} from '../../nodes/RateLimitedChatModel/description';
-import {
-  form as runInParallelForm,
-  runInParallelDescription,
-} from '../../nodes/RunInParallel/description';
-import { propertiesOf } from '../../nodes/shared/fields';
+import { CHAT_MODEL } from '../../nodes/legacy/chatModel';
+import { RESOURCES } from '../../nodes/legacy/descriptions';
+import { withWording } from '../../nodes/legacy/frozenForm';
+import { MONITOR_TRIGGER } from '../../nodes/legacy/monitorTrigger';
+import { RUN_IN_PARALLEL } from '../../nodes/legacy/runInParallel';
+import { TRIGGER } from '../../nodes/legacy/trigger';
+import { type Form, propertiesOf } from '../../nodes/shared/fields';
 import { agentSwarm } from '../../src/cli/program';
 import { ALERT_TYPES, monitorSchema } from '../../src/monitoring/settings';
 import type { AgentSwarmError } from '../../src/core/errors';
@@ -40,6 +32,8 @@ import type { ChildReport } from '../../src/groups/get';
 import { Keys } from '../../src/redis/keys';
 import type { HistoryEvent, TaskReport } from '../../src/tasks/getTask';
 import { OWN } from '../../src/telemetry/attributes';
+import { descriptionOf, NODE_TYPES } from './nodeTypes';
+import { NEWEST_VERSION } from './nodeVersions';
 import { textOf } from './pages';
 
 /** Names that exist only as types. */
@@ -172,6 +166,33 @@ function fieldsOf(properties: readonly INodeProperties[], above = ''): string[] 
   });
 }
 
+/** The fields of each node and operation. */
+function formFields(): Record<string, string[]> {
+  const nodes = Object.entries({
+    agentSwarmTrigger: TRIGGER,
+    agentSwarmMonitorTrigger: MONITOR_TRIGGER,
+    rateLimitedChatModel: CHAT_MODEL,
+    runInParallel: RUN_IN_PARALLEL,
+  }).map(([type, frozen]) => ({
+    title: type,
+    frozen,
+    current: descriptionOf({ type, typeVersion: NEWEST_VERSION }).properties,
+  }));
+  const operations = RESOURCES.flatMap(([resource, all]) =>
+    Object.entries<{ fields: Form }>(OPERATIONS[resource]).map(([name, { fields }]) => ({
+      title: `agentSwarm ${resource} ${name}`,
+      frozen: all[name] ?? {},
+      current: propertiesOf(fields),
+    })),
+  );
+  const forms = [...nodes, ...operations];
+  return Object.fromEntries([
+    ...forms.map(
+      ({ title, frozen, current }) => [title, fieldsOf(withWording(frozen, current))] as const,
+    ),
+  ]);
+}
+
 const ownFields = ({ name, properties }: Pick<ICredentialType, 'name' | 'properties'>) =>
   [name, fieldsOf(properties)] as const;
 
@@ -215,18 +236,6 @@ export const metricNames = () => [
 
 /** All names that people, workflows, servers and dashboards keep, and that therefore must not change. */
 export async function promisedNames(): Promise<Record<string, readonly string[]>> {
-  const forms = [
-    [triggerDescription, triggerForm],
-    [monitorTriggerDescription, monitorForm],
-    [rateLimitedChatModelDescription, rateLimitedChatModelForm],
-    [runInParallelDescription, runInParallelForm],
-  ] as const;
-  const operations = Object.entries(OPERATIONS).flatMap(([resource, all]) =>
-    Object.entries(all).map(([name, { fields }]) => [
-      `agentSwarm ${resource} ${name}`,
-      fieldsOf(propertiesOf(fields)),
-    ]),
-  );
   const { HEADER, DEAD_EXCHANGE, DELIVERY_EXCHANGE, RETURN_EXCHANGE, UNDELIVERABLE } = names;
   const delays = (['former', 'ordinary', 'urgent'] as const).map((kind) =>
     names.delayQueueName(0, kind),
@@ -241,9 +250,8 @@ export async function promisedNames(): Promise<Record<string, readonly string[]>
   });
   const ofQueue = [names.deadQueueOf, names.returnQueueOf, (one: string) => names.laneOf(one, 0)];
   return {
-    nodes: [agentSwarmDescription, ...forms.map(([node]) => node)].map(({ name }) => name),
-    ...Object.fromEntries(forms.map(([{ name }, form]) => [name, fieldsOf(propertiesOf(form))])),
-    ...(Object.fromEntries(operations) as Record<string, string[]>),
+    nodes: NODE_TYPES.map(({ description }) => description.name),
+    ...formFields(),
     ...Object.fromEntries([new AgentSwarmRabbitMqApi(), new AgentSwarmRedisApi()].map(ownFields)),
     headers: Object.values(HEADER),
     'queues and exchanges': [

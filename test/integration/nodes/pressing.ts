@@ -1,7 +1,6 @@
 import type { ICredentialTestFunction, ICredentialsDecrypted } from 'n8n-workflow';
 
-import { AgentSwarm } from '../../../nodes/AgentSwarm/AgentSwarm.node';
-import { AgentSwarmTrigger } from '../../../nodes/AgentSwarmTrigger/AgentSwarmTrigger.node';
+import { testBrokerCredential, testRedisCredential } from '../../../nodes/shared/credentials';
 
 export type Form = NonNullable<ICredentialsDecrypted['data']>;
 
@@ -16,12 +15,10 @@ const presses =
     });
 
 /** The test button of "Agent Swarm RabbitMQ". */
-export const pressBroker = presses(
-  new AgentSwarmTrigger().methods.credentialTest.testBrokerCredential,
-);
+export const pressBroker = presses(testBrokerCredential);
 
 /** The test button of "Agent Swarm Redis". */
-export const pressStore = presses(new AgentSwarm().methods.credentialTest.testRedisCredential);
+export const pressStore = presses(testRedisCredential);
 
 export const at = (...ports: number[]): string =>
   ports.map((port) => `127.0.0.1:${port}`).join(', ');

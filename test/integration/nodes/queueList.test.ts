@@ -1,7 +1,6 @@
 import type { ILoadOptionsFunctions, INodeListSearchResult } from 'n8n-workflow';
 
-import { AgentSwarm } from '../../../nodes/AgentSwarm/AgentSwarm.node';
-import { AgentSwarmTrigger } from '../../../nodes/AgentSwarmTrigger/AgentSwarmTrigger.node';
+import { searchConsumedQueues, searchQueues } from '../../../nodes/shared/queueFields';
 import { closeIdleRedisClients } from '../../../src/redis/client';
 import { connectPlainBroker, type PlainBroker } from '../../support/plainRabbitmq';
 import { startRabbitMq, type RabbitMq } from '../../support/rabbitMq';
@@ -10,9 +9,6 @@ import { newWorld, type World } from '../../support/world';
 import { at, type Form } from './pressing';
 
 jest.setTimeout(60_000);
-
-const { searchQueues } = new AgentSwarmTrigger().methods.listSearch;
-const { searchConsumedQueues } = new AgentSwarm().methods.listSearch;
 
 /** As the editor asks for a list: with the credentials that the node has chosen. */
 const asking = (credential: Form) =>

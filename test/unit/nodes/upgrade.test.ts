@@ -10,14 +10,10 @@ import {
   NodeHelpers,
 } from 'n8n-workflow';
 
-import { agentSwarmDescription } from '../../../nodes/AgentSwarm/description';
-import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../nodes/AgentSwarmMonitorTrigger/trigger';
-import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { readConsumerSettings } from '../../../nodes/AgentSwarmTrigger/settings';
-import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
-import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
 import { formProblems } from '../../support/formProblems';
+import { descriptionOf } from '../../support/nodeTypes';
 import { RELEASES, unpackRelease } from '../../support/release';
 
 type Read = (context: ITriggerFunctions) => object;
@@ -31,13 +27,6 @@ const SETTINGS: Readonly<Record<string, readonly [file: string, name: string, re
     readMonitorSettings,
   ],
 };
-const TODAY: readonly INodeTypeDescription[] = [
-  agentSwarmDescription,
-  monitorTriggerDescription,
-  rateLimitedChatModelDescription,
-  runInParallelDescription,
-  triggerDescription,
-];
 
 /** All parameters, with the defaults of those that n8n did not save because they had their defaults. */
 const parametersOf = (node: INode, description: INodeTypeDescription) =>
@@ -64,9 +53,8 @@ test.each(RELEASES)(
       const [, name = ''] = /^n8n-nodes-agent-swarm\.(.+)$/.exec(node.type) ?? [];
       if (!name) continue;
       seen.add(name);
-      const [before, now] = [released, TODAY].map(
-        (all) => all.find((one) => one.name === name) as INodeTypeDescription,
-      ) as [INodeTypeDescription, INodeTypeDescription];
+      const before = released.find((one) => one.name === name) as INodeTypeDescription;
+      const now = descriptionOf(node);
       expect(formProblems(node, now)).toEqual([]);
       const [parametersBefore, parametersNow] = [before, now].map((one) => parametersOf(node, one));
       expect(parametersNow).toMatchObject(parametersBefore ?? {});
@@ -88,19 +76,19 @@ test.each(RELEASES)(
 );
 
 test.each(RELEASES)(
-  'Dry Run and Task ID of new nodes hold when the package goes back to release %s',
+  'Dry Run and Task ID of version 2.1 hold when the package goes back to release %s',
   async (version) => {
     const release = await unpackRelease(version);
     const released = readJson(release, 'dist/types/nodes.json') as readonly INodeTypeDescription[];
-    const before = released.find(({ name }) => name === agentSwarmDescription.name);
+    const before = released.find(({ name }) => name === 'agentSwarm');
     for (const [shown, name, value] of [
       [{ resource: 'deadLetter', operation: 'discard' }, 'dryRun', true],
       [{ resource: 'deadLetter', operation: 'replay' }, 'dryRun', true],
       [{ resource: 'task', operation: 'dispatch' }, 'taskId', 'order-7'],
     ] as const) {
       const parameters: INodeParameters = shown;
-      const added = { typeVersion: 2.1, parameters } as INode;
-      const { options } = parametersOf(added, agentSwarmDescription) ?? {};
+      const added = { type: 'agentSwarm', typeVersion: 2.1, parameters } as INode;
+      const { options } = parametersOf(added, descriptionOf(added)) ?? {};
       expect(options).toHaveProperty(name);
       const set = { ...shown, options: { ...(options as INodeParameters), [name]: value } };
       const saved = { ...added, parameters: set };

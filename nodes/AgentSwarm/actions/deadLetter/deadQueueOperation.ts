@@ -32,7 +32,7 @@ const commonOptions = {
   deadQueue: field.text(
     'Dead-Letter Queue',
     'The same as in the option of Agent Swarm Trigger. By default the name of the queue with .dead at its end.',
-    { from21: 'settings', placeholder: 'e.g. documents.dead' },
+    { placeholder: 'e.g. documents.dead' },
   ),
   reach: reachOption,
 };

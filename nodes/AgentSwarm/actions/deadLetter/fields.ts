@@ -1,7 +1,7 @@
 import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { MINUTE_MS, toMs } from '../../../shared/parameters';
-import { fromAi } from '../../tools';
+import { fromAi } from '../../../shared/toolFields';
 
 /** By their names in the form. RabbitMQ itself dead-letters for some of them. */
 const REASONS = {

@@ -28,7 +28,6 @@ export const replayOperation = deadQueueOperation({
       { placeholder: 'e.g. {"ref": "pg:documents/43"}' },
     ),
     perSecond: field.number('Dead Letters per Second', 'As fast as possible by default', {
-      from21: 'settings',
       min: 0.01,
       default: 10,
     }),

@@ -1,6 +1,6 @@
 import { ValidationError } from '../../../../src';
 import { field } from '../../../shared/fields';
-import { fromAi } from '../../tools';
+import { fromAi } from '../../../shared/toolFields';
 
 export const groupIdField = field.text(
   'Group ID',

@@ -1,9 +1,10 @@
 import { getGroup, ValidationError } from '../../../../src';
 import { field } from '../../../shared/fields';
+import { fromAi } from '../../../shared/toolFields';
 import { requireRedis } from '../../credentials';
 import { limitFields, oneByOne, type Operation, Run } from '../../operation';
 import { reachOption } from '../../reach';
-import { fromAi, trimForTool } from '../../tools';
+import { trimForTool } from '../../tools';
 import { readChildren } from './children';
 import { groupIdField, requireGroupId } from './fields';
 

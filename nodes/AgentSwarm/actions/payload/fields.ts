@@ -1,7 +1,7 @@
 import { payloadSchema } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { HOUR_MS } from '../../../shared/parameters';
-import { fromAi } from '../../tools';
+import { fromAi } from '../../../shared/toolFields';
 
 export const claimField = field.text(
   'Claim',

@@ -11,8 +11,8 @@ import {
 import { field } from '../../../shared/fields';
 import { withLabel } from '../../../shared/errors';
 import { HOUR_MS, toMs } from '../../../shared/parameters';
+import { fromAi } from '../../../shared/toolFields';
 import { itemOperation } from '../../operation';
-import { fromAi } from '../../tools';
 import { timeToLiveField } from './fields';
 
 const ttlOption = timeToLiveField('Time to Live (Hours)', 'How long the payload is stored');

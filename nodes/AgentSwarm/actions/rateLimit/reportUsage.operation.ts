@@ -100,7 +100,7 @@ export const reportUsageOperation = itemOperation({
   name: 'Report Usage',
   action: 'Report usage of rate limit',
   description: 'Report the tokens or the cost of a request',
-  toolDescription: 'Report how many tokens an LLM request has used, or what it has cost.',
+  toolDescription: 'Report how many tokens a call of a model has used.',
   done: 'reported',
   fields,
   async prepare({ context, values, finder }, withRedis) {

@@ -7,7 +7,7 @@ import {
   waitForReservation,
   writeReservation,
 } from '../../../../src';
-import { field, type FormValues, propertiesOf, rare, toSettings } from '../../../shared/fields';
+import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
 import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../shared/parameters';
 import { refusalError } from '../../../shared/rateLimitErrors';
 import {
@@ -46,14 +46,12 @@ const fields = {
       'Calls with the same name share an estimate of their answer length',
       { placeholder: 'e.g. summaries' },
     ),
-    ...rare({
-      initialLimits: limitsIfNewField,
-      maxCallSeconds: field.number(
-        'Max Request Duration (Seconds)',
-        'How long the call may take. Without a usage report by then, the whole reservation is charged.',
-        { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
-      ),
-    }),
+    initialLimits: limitsIfNewField,
+    maxCallSeconds: field.number(
+      'Max Request Duration (Seconds)',
+      'How long the call may take. Without a usage report by then, the whole reservation is charged.',
+      { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
+    ),
     tenant: taskField.tenant,
   }),
 };

@@ -7,18 +7,15 @@ import {
   type WithRedis,
 } from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
-import { field, shownIf } from '../../../shared/fields';
+import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
 import { readTarget, targetFields, targetOptions, type TargetTask } from './fields';
 
 /** Version 1 of the node has no such field, so it reads as off. */
-const stopExecution = shownIf(
-  { '@version': [{ _cnd: { gte: 2 } }] },
-  field.flag(
-    'Stop Execution',
-    'Whether the executions of the task and of its children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise they continue to the end.',
-    { default: true },
-  ),
+const stopExecution = field.flag(
+  'Stop Execution',
+  'Whether the executions of the task and of its children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise they continue to the end.',
+  { default: true },
 );
 
 export const cancelOperation = passThroughOperation({

@@ -7,8 +7,8 @@ import { withoutDelivery } from '../../../executions/taskOutputs';
 import { field } from '../../../shared/fields';
 import { readSchema } from '../../../shared/schemas';
 import { isVersion3 } from '../../../shared/versions';
+import { fromAi } from '../../../shared/toolFields';
 import { fileWatcher } from '../../files';
-import { fromAi } from '../../tools';
 import { unlessEmpty } from './fields';
 import { outcomeOperation } from './outcomeOperation';
 
@@ -32,7 +32,7 @@ export const completeOperation = outcomeOperation({
       'Result',
       'Optional JSON or text, up to 1 MiB. It replaces the output of the last node as the result of the task. If a task has several items here, the first one counts.',
       {
-        defaultOfVersion3: '={{ $json }}',
+        default: '={{ $json }}',
         toolDefault: fromAi('result', 'The complete result of the task: JSON or plain text'),
       },
     ),

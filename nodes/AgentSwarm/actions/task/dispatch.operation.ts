@@ -18,18 +18,18 @@ import {
   field,
   type FormValues,
   propertiesOf,
-  rare,
   readFields,
   toSettings,
 } from '../../../shared/fields';
 import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
+import { fromAi } from '../../../shared/toolFields';
 import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';
-import { fromAi, trimForTool } from '../../tools';
+import { trimForTool } from '../../tools';
 import { timeToLiveField } from '../payload/fields';
 import {
   destinationFields,
@@ -44,7 +44,7 @@ import {
 const DEFAULTS = dispatchSchema.parse({});
 
 /** Options of the whole node: of an expression the first item counts. */
-const nodeOptions = rare({
+const nodeOptions = {
   ...dataSchemaFields('An item that does not fit fails, and nothing of it is sent'),
   maxQueueLength: field.number(
     'Max Queue Length',
@@ -61,7 +61,7 @@ const nodeOptions = rare({
     'Payload Time to Live (Hours)',
     'How long offloaded data is kept until its task starts. A delay of the task is added.',
   ),
-});
+};
 
 const TIME_WITH_ZONE = 'ISO time with a zone.';
 
@@ -80,27 +80,25 @@ const optionFields = {
     { placeholder: 'e.g. https://hooks.example.com/tasks' },
   ),
   priority: taskField.priority,
-  ...rare({
-    notBefore: field.text(
-      'Not Before',
-      `${TIME_WITH_ZONE} The task enters the queue then, up to 9 days from now. Not for exchanges.`,
-      { placeholder: 'e.g. {{ $now.plus(1, "day").startOf("day").toISO() }}' },
-    ),
-    deadline: field.text(
-      'Deadline',
-      `${TIME_WITH_ZONE} A task that has not started by then becomes a dead letter.`,
-      { placeholder: 'e.g. {{ $now.plus(2, "hours").toISO() }}' },
-    ),
-    groupId: field.text('Group ID', 'Group the task belongs to, also its correlation ID'),
-    headers: field.json(
-      'Headers',
-      'Headers of the message: text, numbers and booleans. A headers exchange routes by them.',
-      { placeholder: 'e.g. {"kind": "invoice", "pages": 3}' },
-    ),
-    routingKey: field.text('Routing Key', 'Key for an exchange. The intent by default.'),
-    estimate: field.json('Estimate', 'Number of LLM calls and tokens that the task will need', {
-      default: '{\n  "requests": 1,\n  "input_tokens": 2000,\n  "output_tokens": 500\n}',
-    }),
+  notBefore: field.text(
+    'Not Before',
+    `${TIME_WITH_ZONE} The task enters the queue then, up to 9 days from now. Not for exchanges.`,
+    { placeholder: 'e.g. {{ $now.plus(1, "day").startOf("day").toISO() }}' },
+  ),
+  deadline: field.text(
+    'Deadline',
+    `${TIME_WITH_ZONE} A task that has not started by then becomes a dead letter.`,
+    { placeholder: 'e.g. {{ $now.plus(2, "hours").toISO() }}' },
+  ),
+  groupId: field.text('Group ID', 'Group the task belongs to, also its correlation ID'),
+  headers: field.json(
+    'Headers',
+    'Headers of the message: text, numbers and booleans. A headers exchange routes by them.',
+    { placeholder: 'e.g. {"kind": "invoice", "pages": 3}' },
+  ),
+  routingKey: field.text('Routing Key', 'Key for an exchange. The intent by default.'),
+  estimate: field.json('Estimate', 'Number of LLM calls and tokens that the task will need', {
+    default: '{\n  "requests": 1,\n  "input_tokens": 2000,\n  "output_tokens": 500\n}',
   }),
   ...nodeOptions,
   traceparent: taskField.traceparent,
@@ -149,7 +147,7 @@ const form = {
   runEqualItems: field.flag(
     'Run Identical Items',
     'Whether each item is a task, such as two equal rows of a sheet. Otherwise only the first of the items with the same content runs.',
-    { defaultOfVersion2: true, show: { deduplicateBy: ['content'] } },
+    { default: true, show: { deduplicateBy: ['content'] } },
   ),
   customKey: field.text(
     'Custom Key',

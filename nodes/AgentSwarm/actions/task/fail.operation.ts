@@ -4,7 +4,7 @@ import type { RunError } from '../../../../src';
 import { readRunError } from '../../../executions/runError';
 import { field } from '../../../shared/fields';
 import { toMs } from '../../../shared/parameters';
-import { fromAi } from '../../tools';
+import { fromAi } from '../../../shared/toolFields';
 import { outcomeOperation } from './outcomeOperation';
 
 const NO_ERROR = { name: 'Fail', message: 'Task: Fail was called for an item without an error' };

@@ -19,7 +19,6 @@ import {
   type Form,
   type FormValues,
   propertiesOf,
-  rare,
   toSettings,
   shownIf,
 } from '../../../shared/fields';
@@ -33,11 +32,11 @@ import { originOfExecution, readTrace } from '../../../executions/origin';
 import { groupSourceOf } from '../../../executions/groupSource';
 import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
 import { dollarsField } from '../../../shared/dollars';
+import { fromAi } from '../../../shared/toolFields';
 import { requireRedis } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';
 import { Reach } from '../../reach';
-import { fromAi } from '../../tools';
 import { childrenOfList, listOptions, planReader } from './fanOutList';
 import {
   destinationFields,
@@ -75,34 +74,31 @@ export const fanOutOptions = {
   joinData: field.json('Join Data', 'JSON object to add to the data of the join', {
     placeholder: 'e.g. {"report": "quarterly"}',
   }),
-  joinQueue: { ...joinQueue, from21: 'if set' } as typeof joinQueue,
   tenant: {
     ...taskField.tenant,
     description:
       'Customer or user the tasks are for. If empty, the tenant of the task that this execution works on.',
   },
   priority: taskField.priority,
-  ...rare({
-    maxChildren: field.number('Max Tasks', 'With more children the item fails, nothing is sent', {
-      min: 1,
-      max: 100_000,
-      default: DEFAULTS.maxChildren,
-    }),
-    maxDepth: field.number(
-      'Max Depth',
-      'How many levels deep children may fan out again. It stops agents that call each other in a circle.',
-      { min: 1, max: 32, default: DEFAULTS.maxDepth },
-    ),
-    maxRounds: maxRoundsOption,
-    groupId: field.text(
-      'Group ID',
-      'Name of the group. If an event, such as a webhook, arrives again, the same ID finds its group, and only missing children are sent. Also needed when a sub-workflow fans out several times for one task.',
-    ),
-    ...dataSchemaFields('If a child does not fit, the item fails and nothing is sent'),
-    ...listOptions,
-    traceparent: taskField.traceparent,
-    delivery: taskField.delivery,
+  maxChildren: field.number('Max Tasks', 'With more children the item fails, nothing is sent', {
+    min: 1,
+    max: 100_000,
+    default: DEFAULTS.maxChildren,
   }),
+  maxDepth: field.number(
+    'Max Depth',
+    'How many levels deep children may fan out again. It stops agents that call each other in a circle.',
+    { min: 1, max: 32, default: DEFAULTS.maxDepth },
+  ),
+  maxRounds: maxRoundsOption,
+  groupId: field.text(
+    'Group ID',
+    'Name of the group. If an event, such as a webhook, arrives again, the same ID finds its group, and only missing children are sent. Also needed when a sub-workflow fans out several times for one task.',
+  ),
+  ...dataSchemaFields('If a child does not fit, the item fails and nothing is sent'),
+  ...listOptions,
+  traceparent: taskField.traceparent,
+  delivery: taskField.delivery,
 };
 
 export const fanOutForm = {
@@ -155,7 +151,7 @@ export const fanOutForm = {
     default: 1,
     show: { joinWhen: ['at_least'] },
   }),
-  joinQueue: { ...joinQueue, from21: 'new' } as typeof joinQueue,
+  joinQueue,
   options: field.options(fanOutOptions),
 };
 
@@ -318,6 +314,8 @@ export function groupReader(run: GroupRun, form: Form) {
 function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject | undefined> {
   const { context, values } = run;
   const read = groupReader(run, fanOutForm);
+  // Node versions 1 and 2 have it under Options.
+  const legacyJoinQueue = run.parameters.text('options.joinQueue', 'Join Queue');
   // A node in a loop fans out once in each pass.
   const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
   return async (batch) => {
@@ -332,7 +330,7 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
       return undefined;
     }
     const item = values(batch.items[0] ?? 0);
-    const joinQueue = item.joinQueue ?? item.options.joinQueue;
+    const joinQueue = item.joinQueue ?? legacyJoinQueue(batch.items[0] ?? 0);
     const queueId =
       token || joinQueue === undefined
         ? undefined

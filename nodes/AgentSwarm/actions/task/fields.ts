@@ -17,9 +17,9 @@ import { deliveryOf, genuineToken, type tokenIn } from '../../../executions/deli
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { FROM_LIST, queueField } from '../../../shared/queueFields';
 import { isVersion2, isVersion3 } from '../../../shared/versions';
+import { fromAi } from '../../../shared/toolFields';
 import type { ForItem, Run, WithOptions } from '../../operation';
 import { reachOption } from '../../reach';
-import { fromAi } from '../../tools';
 
 /** Where a task goes: a queue or an exchange. */
 export const destinationFields = (description: string, queue: string, exchange: string) => ({
@@ -53,8 +53,6 @@ export function destinationOf(form: FormValues<ReturnType<typeof destinationFiel
 
 const DEFAULT_INTENT = 'process';
 
-const RARE = { from21: 'settings' } as const;
-
 /** Fields that several operations have. */
 export const taskField = {
   intent: field.text(
@@ -81,10 +79,8 @@ export const taskField = {
   traceparent: field.text(
     'Traceparent',
     'W3C trace context. By default that of the task this item came from.',
-    RARE,
   ),
   delivery: field.text('Delivery', 'Only if this node cannot find its task by itself', {
-    ...RARE,
     placeholder: "e.g. {{ $('Agent Swarm Trigger').item.json.swarm.delivery }}",
   }),
 };
@@ -175,7 +171,6 @@ export const targetOptions = {
     { show: { '/task': ['key'] } },
   ),
   vhost: field.text('Virtual Host', 'For queues of the same name in several virtual hosts', {
-    ...RARE,
     default: '/',
     show: { '/task': ['key'] },
   }),
@@ -276,7 +271,7 @@ function isEmpty(label: string): ValidationError {
 export const maxRoundsOption = field.number(
   'Max Rounds',
   'How many tasks in a row may each send the next one. It stops workflows that send tasks to themselves or to each other in a circle.',
-  { ...RARE, min: 1, default: MAX_ROUNDS },
+  { min: 1, default: MAX_ROUNDS },
 );
 
 /**

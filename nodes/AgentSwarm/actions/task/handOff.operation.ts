@@ -10,9 +10,9 @@ import {
 } from '../../../../src';
 import { brokerOf } from '../../../shared/credentials';
 import { field } from '../../../shared/fields';
+import { fromAi } from '../../../shared/toolFields';
 import { readTrace } from '../../../executions/origin';
 import { fileWatcher } from '../../files';
-import { fromAi } from '../../tools';
 import { destinationFields, destinationOf, taskField, unlessEmpty } from './fields';
 import { taskOperation } from './outcomeOperation';
 

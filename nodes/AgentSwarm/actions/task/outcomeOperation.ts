@@ -8,6 +8,7 @@ import {
 } from '../../../../src';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, type Form } from '../../../shared/fields';
+import { fromAi } from '../../../shared/toolFields';
 import {
   type Operation,
   type OperationTexts,
@@ -15,7 +16,6 @@ import {
   type Run,
   type WithOptions,
 } from '../../operation';
-import { fromAi } from '../../tools';
 import { taskField } from './fields';
 
 export const reasonField = field.text(

@@ -1,7 +1,7 @@
 import { readPercent, reportProgress, ValidationError } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { hintOnce } from '../../../shared/hints';
-import { fromAi } from '../../tools';
+import { fromAi } from '../../../shared/toolFields';
 import { taskOperation } from './outcomeOperation';
 
 /** A bare number between 0 and 1. It stays a percentage, because the first of 250 steps is 0.4 % too. */

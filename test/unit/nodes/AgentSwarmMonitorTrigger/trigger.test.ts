@@ -2,6 +2,7 @@ import type { IDataObject, INodeProperties, ITriggerFunctions } from 'n8n-workfl
 
 import { monitorTriggerDescription } from '../../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
+import { legacyMonitorTrigger } from '../../../../nodes/legacy/descriptions';
 import { monitorSchema } from '../../../../src';
 
 const read = (parameters: IDataObject = {}) =>
@@ -19,7 +20,10 @@ test('an unchanged form has the defaults of the engine, also when options were a
 });
 
 test('a new monitor watches budgets, and one of version 1 gets no other alerts than before', () => {
-  const [before, now] = monitorTriggerDescription.properties.filter(({ name }) => name === 'watch');
+  const [before, now] = [
+    legacyMonitorTrigger(monitorTriggerDescription),
+    monitorTriggerDescription,
+  ].map(({ properties }) => properties.find(({ name }) => name === 'watch'));
   const added = ['budget_almost_used', 'budget_used_up'];
   expect(before?.displayOptions?.show).toEqual({ '@version': [1] });
   expect(before?.default).toEqual(monitorSchema.parse({}).watch);

@@ -7,12 +7,10 @@ import {
   NodeHelpers,
 } from 'n8n-workflow';
 
-import { agentSwarmDescription } from '../../../nodes/AgentSwarm/description';
-import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigger/description';
-import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
-import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
-import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
-import { NEWEST_VERSION } from '../../support/nodeVersions';
+import { descriptionOf, NODE_TYPES } from '../../../support/nodeTypes';
+
+const NODES = NODE_TYPES.map((node) => node.getNodeType(2.1).description);
+const agentSwarmDescription = descriptionOf({ type: 'agentSwarm', typeVersion: 2.1 });
 
 const SAMPLES: Record<string, IDataObject[string]> = {
   string: '',
@@ -62,23 +60,17 @@ const OPERATIONS = agentSwarmDescription.properties
     }),
   );
 
-test.each([
-  [triggerDescription, [{}]],
-  [monitorTriggerDescription, [{}]],
-  [rateLimitedChatModelDescription, [{}]],
-  [runInParallelDescription, [{}]],
-  [agentSwarmDescription, OPERATIONS],
-] as const)(
-  'each option of $displayName keeps its value in the newest version, whichever tab offers it',
-  (description, forms) => {
-    const newest = Math.max(...[description.version].flat());
+test.each(NODES)(
+  'each option of $displayName keeps its value in version 2.1, whichever tab offers it',
+  (description) => {
+    const forms = description.name === 'agentSwarm' ? OPERATIONS : [{}];
     let seen = 0;
     for (const shown of forms) {
       for (const set of optionsOf(description, shown)) {
         const given = { ...shown, ...set } as INodeParameters;
         const before = parametersOf(description, 2, given);
         expect(before).toMatchObject(set);
-        expect(parametersOf(description, newest, given)).toEqual(before);
+        expect(parametersOf(description, 2.1, given)).toEqual(before);
         seen += 1;
       }
     }
@@ -100,13 +92,7 @@ const collectionsOf = ({ properties }: INodeTypeDescription) =>
       return { name, names: inner.map((option) => option.name), conditions };
     });
 
-test.each([
-  triggerDescription,
-  monitorTriggerDescription,
-  rateLimitedChatModelDescription,
-  runInParallelDescription,
-  agentSwarmDescription,
-])('n8n before 2.35 can put the options of $displayName in order', (description) => {
+test.each(NODES)('n8n before 2.35 can put the options of $displayName in order', (description) => {
   for (const { names, conditions } of collectionsOf(description)) {
     expect(names).toEqual(expect.arrayContaining(conditions.flat()));
     expect(conditions).toContainEqual([]);
@@ -117,8 +103,8 @@ test.each([
   ['deadLetter', 'discard', { dryRun: false }],
   ['deadLetter', 'replay', { dryRun: false }],
   ['task', 'dispatch', { taskId: '' }],
-])('a new node for %s: %s shows its main option', (resource, operation, options) => {
-  const node = { typeVersion: NEWEST_VERSION } as INode;
+])('version 2.1 of %s: %s shows its main option', (resource, operation, options) => {
+  const node = { typeVersion: 2.1 } as INode;
   const given = { resource, operation };
   const form = [agentSwarmDescription.properties, given, true, false] as const;
   expect(NodeHelpers.getNodeParameters(...form, node, agentSwarmDescription)).toMatchObject({

@@ -1,30 +1,34 @@
 import type { INodeProperties, INodePropertyCollection, INodePropertyOptions } from 'n8n-workflow';
 
-import { type Property, shownIf } from './fields';
+import { shownIf } from '../shared/fields';
+import type { FrozenProperty } from './frozenForm';
 
 const BEFORE = { '@version': [{ _cnd: { lt: 2.1 } }] };
 const SINCE = { '@version': [{ _cnd: { gte: 2.1 } }] };
 
 /**
- * The fields as n8n has them. From version 2.1 of the node on, what hardly anybody sets stands in the tab Settings, under
- * the same names as before. A collection of which only some options are rare is in both tabs. Each offers its part of them
- * and shows all that are set, because n8n removes the values of options that a form does not show.
+ * Applies `from21`. Version 2.1 shows rarely used fields on the Settings tab, under their earlier names. A collection with
+ * both common and rare options is on both tabs. Each tab offers its own options and shows all that are set, because n8n
+ * removes the values of options that a form does not show.
  */
-export function inTabs(properties: readonly Property[]): INodeProperties[] {
+export function inTabs(properties: readonly FrozenProperty[]): INodeProperties[] {
   return properties.flatMap((property): INodeProperties[] => {
     const { from21: change } = property;
     const field = plain(property);
     if (change === 'new') return [shownIf(SINCE, field)];
     const newest = typeof change === 'object' ? { ...field, ...change } : field;
-    const options = property.type === 'collection' ? (property.options as Property[]) : [];
-    const since = (isOffered: (option: Property) => boolean, tab: { isNodeSetting?: true }) => {
-      const inner = options.flatMap((one) => (isOffered(one) ? [plain(one)] : ifSet(one)));
+    const options = property.type === 'collection' ? (property.options as FrozenProperty[]) : [];
+    const since = (
+      isOffered: (option: FrozenProperty) => boolean,
+      tab: { isNodeSetting?: true },
+    ) => {
+      const inner = options.flatMap((one) => (isOffered(one) ? [plain(one)] : shownIfSet(one)));
       return shownIf(SINCE, { ...newest, ...(inner.length > 0 && { options: inner }), ...tab });
     };
-    const isCommon = ({ from21 }: Property) => from21 === undefined;
-    const isRare = ({ from21 }: Property) => from21 === 'settings';
+    const isCommon = ({ from21 }: FrozenProperty) => from21 === undefined;
+    const isRare = ({ from21 }: FrozenProperty) => from21 === 'settings';
     if (change === 'settings' || (options.length > 0 && options.every(isRare))) {
-      const isOffered = (one: Property) => isCommon(one) || isRare(one);
+      const isOffered = (one: FrozenProperty) => isCommon(one) || isRare(one);
       return [shownIf(BEFORE, field), since(isOffered, { isNodeSetting: true })];
     }
     if (options.every(isCommon)) {
@@ -38,8 +42,8 @@ export function inTabs(properties: readonly Property[]): INodeProperties[] {
   });
 }
 
-/** The field, and those in it, without what only this file needs. */
-function plain({ from21: _change, hasOwnReader: _reader, ...field }: Property): INodeProperties {
+/** Removes `from21` from a field and its nested fields. */
+function plain({ from21: _change, ...field }: FrozenProperty): INodeProperties {
   if (!field.options) return field;
   const inner = (option: INodePropertyOptions | INodeProperties | INodePropertyCollection) => {
     if ('type' in option) return plain(option);
@@ -54,7 +58,7 @@ function plain({ from21: _change, hasOwnReader: _reader, ...field }: Property): 
  * because n8n does not know their values when it looks at conditions. So they must be rare: n8n takes the values that it
  * finds in the last tab.
  */
-function ifSet(option: Property): INodeProperties[] {
+function shownIfSet(option: FrozenProperty): INodeProperties[] {
   if (['collection', 'fixedCollection', 'multiOptions'].includes(option.type)) return [];
   // A negative number is less than '', and must not be removed before the node can reject it.
   const isSet = [{ _cnd: { gte: '' } }, ...(option.type === 'number' ? [{ _cnd: { lt: 0 } }] : [])];
