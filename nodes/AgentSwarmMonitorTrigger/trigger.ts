@@ -17,8 +17,9 @@ import { refuseEngine2 } from '../internals/engine';
 import { isCancellation } from '../internals/execution';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
-import { toSettings } from '../shared/fields';
+import { propertiesOf, toSettings } from '../shared/fields';
 import { MINUTE_MS, toFraction } from '../shared/parameters';
+import { retiredFields } from '../shared/retiredFields';
 import { monitorTriggerDescription } from './description';
 
 /** All fields of an item, so that a workflow can be built while there are no problems. */
@@ -167,7 +168,8 @@ export function readMonitorSettings(context: ITriggerFunctions): MonitorSettings
     queues: read('queues'),
     rateLimits: read('rateLimits'),
   };
-  return toSettings(monitorSchema, monitorTriggerDescription.properties, values, (take) => ({
+  const fields = [...propertiesOf(retiredFields), ...monitorTriggerDescription.properties];
+  return toSettings(monitorSchema, fields, values, (take) => ({
     watch: take('watch'),
     queues: take('queues', toNames),
     rateLimits: take('rateLimits', toNames),

@@ -4,86 +4,75 @@ import { requiredCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
 import { CURRENT_VERSION } from '../shared/versions';
-import { meteringForm } from './metering';
-import { commonOptions, DEFAULTS, optionGroups } from './options';
+import { meteringForm, meteringOptions } from './metering';
+import { consumerOptions, DEFAULTS } from './options';
 
 const ANY = { messageFormat: ['any'] };
 
-/** What each trigger needs stands first. */
-export const triggerForm = {
-  queue: queueField('searchQueues', {
-    description: 'Queue that holds the tasks. Publishing the workflow creates it if it is missing.',
-  }),
-  messageFormat: field.choice('Message Format', 'What the messages in the queue are', {
+/** The fields that say which messages are consumed, and how they are read. */
+export const queueForm = {
+  queue: {
+    ...queueField('searchQueues', {
+      description: 'RabbitMQ queue to consume. Publishing the workflow creates it if necessary.',
+    }),
+    hint: 'Created when you publish the workflow',
+  },
+  prefetch: field.number(
+    'Parallel Tasks (Prefetch)',
+    'Maximum number of concurrent tasks. In queue mode, keep it within the total concurrency of your workers.',
+    { min: 1, max: 2000, default: DEFAULTS.prefetch },
+  ),
+  messageFormat: field.choice('Message Format', 'How to read the messages in the queue', {
     choices: {
-      any: ['Any', 'Any message of another program. Its content is in data.'],
-      task: ['Task', 'JSON with task_id and intent, as Task: Dispatch sends it'],
+      task: ['Task', 'JSON with task_id and intent, as sent by Dispatch and Run in Parallel'],
+      any: ['Any', 'Any message from another application. Its body is returned in data.'],
     },
     default: DEFAULTS.message.format,
   }),
   taskIdFrom: field.text(
     'Task ID Path',
-    'Where the name of a task is: data.order.id, headers.id or message_id. Messages with equal names run one after the other, and those with equal content only once.',
-    { default: DEFAULTS.message.taskIdFrom, placeholder: 'e.g. data.order.id', show: ANY },
+    'Path of the task ID, such as data.order.id, headers.id or message_id. Messages with the same ID run in sequence, and only once if their content is identical.',
+    {
+      default: DEFAULTS.message.taskIdFrom,
+      placeholder: 'e.g. data.order.id',
+      hint: 'Messages with the same ID and content run only once',
+      show: ANY,
+    },
   ),
   intentFrom: field.text(
     'Intent Path',
-    'Field, header or property that says what to do. Leave empty to use Intent for all messages.',
+    'Path of the field, header or property that holds the intent. Leave empty to use Intent for all messages.',
     { placeholder: 'e.g. data.type', show: ANY },
   ),
-  intent: field.text('Intent', 'What to do with messages that do not say it', {
+  intent: field.text('Intent', 'Intent of messages that have no value at Intent Path', {
     default: DEFAULTS.message.intent,
     show: ANY,
   }),
-  prefetch: field.number(
-    'Parallel Tasks (Prefetch)',
-    'How many tasks may run at the same time. In queue mode, not more than your workers can run.',
-    { min: 1, max: 2000, default: DEFAULTS.prefetch },
-  ),
-  ifRunFails: field.choice(
-    'If the Execution Fails',
-    'What to do with the task. Errors that a retry cannot fix are dead-lettered at once in both cases.',
-    {
-      choices: {
-        retry: [
-          'Retry, Then Dead-Letter',
-          `Retries with growing delays. ${DEFAULTS.retry.attempts} attempts in all, unless Max Attempts is set.`,
-        ],
-        dead_letter: ['Dead-Letter Immediately', 'Never retries'],
-      },
-      default: DEFAULTS.retry.ifRunFails,
-    },
-  ),
+};
+
+export const triggerForm = {
+  ...queueForm,
   ...meteringForm,
   testData: field.choice(
     'Test Data',
-    'The item that a test in the editor shows. A test never changes a task.',
+    'The item that a test in the editor returns. A test never changes a task.',
     {
       choices: {
-        message: ['Next Queue Message', 'Shows the next message of the queue and puts it back'],
-        json: ['Custom JSON', 'Needs neither RabbitMQ nor Redis'],
+        message: ['Next Queue Message', 'Reads the next message and requeues it'],
+        json: ['Custom JSON', 'Works without RabbitMQ and Redis'],
       },
       default: 'message',
     },
   ),
-  testJson: field.json('Test JSON', 'Message of the test task', {
+  testJson: field.json('Test JSON', 'Message body of the test task', {
     show: { testData: ['json'] },
     default: JSON.stringify(
-      { task_id: 'doc-42', intent: 'summarise', ref: 'pg:documents/42' },
+      { task_id: 'doc-42', intent: 'summarise', ref: 'pg:documents/42', data: { text: 'Hello' } },
       null,
       2,
     ),
   }),
-  options: commonOptions,
-  ...optionGroups,
-  storeInput: {
-    ...field.flag(
-      'Store Input',
-      'Whether the dashboard shows the input of tasks and names them after it. Redis then keeps the first 2 KiB, in which secrets are masked and personal data is not. Messages that wait for a retry are kept either way.',
-      { default: true, show: { '@version': [{ _cnd: { gte: 3 } }] } },
-    ),
-    isNodeSetting: true,
-  },
+  options: field.options({ ...consumerOptions, ...meteringOptions }),
 };
 
 export const triggerDescription: INodeTypeDescription = {
@@ -104,9 +93,9 @@ export const triggerDescription: INodeTypeDescription = {
     header: '',
     executionsHelp: {
       inactive:
-        'A test shows the next message of the queue and puts it back, or shows your own JSON if Test Data is Custom JSON. Publish the workflow to process the queue.',
+        '<b>While building</b>, a test reads the next message and requeues it. To test without a queue, set Test Data to Custom JSON.<br /><br /><b>Once published</b>, the workflow runs for each task. The output of its last node is the result, and failed tasks are retried.',
       active:
-        'A test shows the next message of the queue and puts it back. The published workflow processes the queue. See Executions.',
+        '<b>While building</b>, a test reads the next message and requeues it.<br /><br />The published workflow runs for each task. These runs appear in the <a data-key="executions">executions list</a>, not in the editor.',
     },
     activationHint: 'Publish the workflow to process the queue.',
   },

@@ -36,8 +36,9 @@ import { isVersion3 } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { ExecutionMeter } from '../metering/executionMeter';
 import { startMetering } from '../metering/meterExecution';
+import { readTimeouts } from './formValues';
 import { readMeteringPlan } from './metering';
-import { DEFAULTS, readOptions } from './options';
+import { DEFAULTS } from './options';
 
 /**
  * The start of each execution, in the process that runs it: n8n calls a trigger's `execute` before any other node. From
@@ -164,7 +165,7 @@ async function follow(
   redis: Promise<RedisSettings>,
 ): Promise<FollowedExecution> {
   const tokens = tokensOf(items);
-  const options = readOptions((name) => context.getNodeParameter(name, 0, {}));
+  const options = readTimeouts(context);
   const leaseSeconds = readNumberField(options.leaseDurationSeconds, 'Lease Duration (Seconds)');
   const timeoutMinutes = readNumberField(options.taskTimeoutMinutes, 'Task Timeout (Minutes)');
   const settings = await redis;

@@ -7,60 +7,73 @@ import { traceOfDelivery } from '../executions/origin';
 import { type Fields, fieldsOf } from '../internals/langchain';
 import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
 import { priceKeyOf } from '../metering/executionMeter';
+import { priceFields, pricesField } from '../metering/priceFields';
 import { inRange, readWaitAndOutput } from '../metering/settings';
-import { dollarsField } from '../shared/dollars';
 import { field, shownIf } from '../shared/fields';
 import { readFlagField, withoutExpressions } from '../shared/parameters';
 import { budgetTimeZone } from '../shared/timeZone';
 import { isVersion3 } from '../shared/versions';
 
-const SINCE_3 = { '@version': [{ _cnd: { gte: 3 } }] };
-const IF_ON = { ...SINCE_3, meterRequests: [true] };
-
-const priceFields = {
-  model: field.text('Model', 'As requests name it', { placeholder: 'e.g. llama-3.3-70b' }),
-  input: dollarsField('Input Price', 'Dollars per million input tokens'),
-  output: dollarsField('Output Price', 'Dollars per million output tokens, including reasoning'),
-};
-
 export const meteringForm = {
   meterRequests: field.flag(
     'Meter LLM Requests',
-    "Whether the LLM requests of this workflow keep their provider's rate limits, are priced, and count towards budgets. Covers chat models, embeddings, the OpenAI, Anthropic and Gemini nodes, and HTTP Request to a provider.",
-    { default: true, show: SINCE_3 },
+    "Whether to throttle this workflow's LLM requests to the provider's rate limits, record their cost and enforce budgets. Covers chat models, embeddings, the OpenAI, Anthropic and Gemini nodes, and HTTP requests to a provider.",
+    { default: true, hint: "Follows the provider's rate limits and records the cost of each task" },
   ),
   budget: shownIf(
-    IF_ON,
+    { meterRequests: [true] },
     budgetField('Spending limits. An LLM request that would exceed one is not sent.'),
   ),
-  llmRequests: field.collection(
+};
+
+const IF_METERING = { '/meterRequests': [true] };
+
+/** Read in each execution, where their expressions have an item. */
+export const meteringOptions = {
+  llmRequests: field.group(
     'LLM Requests',
     {
-      maxOutputTokens: field.number(
-        'Max Output Tokens',
-        'Longest response to expect when a request sets no maximum. Without this option, the rate limit expects 4,096 tokens and a budget reserves 16,384.',
-        inRange('maxOutputTokens'),
-      ),
       maxWaitMinutes: field.number(
         'Max Wait (Minutes)',
-        'How long a request may wait for the rate limit and the budget, including the waits after a 429. Then the task is retried later without counting an attempt. Keep it below Task Timeout.',
+        'How long a request may wait for the rate limit and the budget, including after a 429. The task is then retried later without using an attempt. Keep it below Task Timeout.',
         inRange('maxWaitMinutes'),
+      ),
+      maxOutputTokens: field.number(
+        'Max Output Tokens',
+        'Response length to reserve when a request sets no maximum. If empty, the rate limit reserves 4,096 tokens and a budget 16,384.',
+        {
+          ...inRange('maxOutputTokens'),
+          default: null,
+          placeholder: 'Automatic',
+          hint: 'Only an estimate. It does not truncate responses.',
+        },
       ),
       reuseAnswers: field.flag(
         'Reuse Responses',
-        'Whether a retried task gets the text responses and embeddings that its earlier attempts have paid for. They are kept in Redis until the task ends.',
+        'Whether a retried task reuses the text responses and embeddings that its earlier attempts paid for. They are cached in Redis until the task ends.',
         { default: true },
       ),
     },
-    { show: IF_ON, isNodeSetting: true },
+    { show: IF_METERING },
   ),
-  prices: field.list('Prices', 'models', priceFields, {
-    description:
-      'Only for negotiated prices, and for models without a published price, such as self-hosted ones',
-    placeholder: 'Add model',
-    show: IF_ON,
-    isNodeSetting: true,
-  }),
+  prices: field.list(
+    'Prices',
+    'models',
+    {
+      model: field.text('Model', 'Model name as it appears in requests', {
+        required: true,
+        placeholder: 'e.g. llama-3.3-70b',
+      }),
+      input: priceFields.input,
+      output: priceFields.output,
+    },
+    {
+      description: pricesField.description,
+      placeholder: 'Add model',
+      default: { models: [{}] },
+      show: IF_METERING,
+    },
+  ),
 };
 
 /**
@@ -77,7 +90,7 @@ export function readMeteringPlan(
   if (!isVersion3(context)) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   const { name: trigger } = context.getNode();
-  const options = fieldsOf(read('llmRequests', {}));
+  const options = fieldsOf(read('options.llmRequests.values', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);
   return {
     trigger,
@@ -95,16 +108,17 @@ export function readMeteringPlan(
     maxMs,
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
-    prices: readModelPrices(rowsOf(read('prices', {}))),
+    prices: readModelPrices(rowsOf(read('options.prices', {}))),
   };
 }
 
 /** Rejects a mistake when the workflow is published, instead of failing each task. @throws ValidationError */
 export function checkMeteringForm(context: Pick<ITriggerFunctions, 'getNode'>): void {
-  const { meterRequests, budget, llmRequests, prices } = context.getNode().parameters;
+  const { meterRequests, budget, options } = context.getNode().parameters;
+  const { llmRequests, prices } = fieldsOf(options);
   if (!isVersion3(context) || meterRequests === false) return;
   checkFixedBudget(budget);
-  readWaitAndOutput(withoutExpressions(llmRequests));
+  readWaitAndOutput(withoutExpressions(fieldsOf(llmRequests).values));
   const isFixed = (row: Fields) =>
     Object.keys(withoutExpressions(row)).length === Object.keys(row).length;
   readModelPrices(rowsOf(prices).filter(isFixed));

@@ -1,113 +1,16 @@
 import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src';
-import { type Field, field, propertiesOf, type Property } from '../shared/fields';
-import { dataSchemaFields } from '../shared/schemas';
+import { field } from '../shared/fields';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
 import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';
+import { dataSchemaFields } from '../shared/schemas';
 
-/** The engine's own defaults. The form shows them, and n8n stores only the options that a person added. */
+/** The engine's defaults, which the form shows. Adding a group therefore changes nothing until a field is edited. */
 export const DEFAULTS = triggerSchema.parse({ topology: { queue: 'any' } });
 
-const retries = field.collection('Retries', {
-  maxAttempts: field.number(
-    'Max Attempts',
-    'How often a task may fail before it becomes a dead letter',
-    { min: 1, max: 1000, default: DEFAULTS.retry.attempts },
-  ),
-  initialBackoffSeconds: field.number(
-    'Initial Backoff (Seconds)',
-    'Longest delay before the second attempt. Delays are random up to this limit, so that tasks that failed together are not retried together.',
-    { max: 86400, default: DEFAULTS.retry.baseMs / 1000 },
-  ),
-  backoffMultiplier: field.number(
-    'Backoff Multiplier',
-    'Factor by which the longest delay grows with each further attempt',
-    { min: 1, max: 10, default: DEFAULTS.retry.factor },
-  ),
-  maxBackoffMinutes: field.number('Max Backoff (Minutes)', 'Longest delay between two attempts', {
-    min: 0.002,
-    max: 1440,
-    default: DEFAULTS.retry.capMs / MINUTE_MS,
-  }),
-  nonRetryableStatuses: field.text(
-    'Non-Retryable HTTP Statuses',
-    'HTTP statuses, separated by commas, that another attempt cannot fix. The task becomes a dead letter at once.',
-    { default: DEFAULTS.retry.nonRetryableStatuses.join(', ') },
-  ),
-  maxSnoozes: field.number(
-    'Max Snoozes',
-    'How often a task may be delayed by HTTP status 429 or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
-    { max: 100000, default: DEFAULTS.retry.snoozes },
-  ),
-  maxSnoozeHours: field.number(
-    'Max Snooze Time (Hours)',
-    'How long a task may wait for a rate limit, for credits or for a server that is down without using attempts',
-    { min: 0.001, max: 720, default: DEFAULTS.retry.maxSnoozeMs / HOUR_MS },
-  ),
-  maxCrashes: field.number(
-    'Max Crashes',
-    'How often the n8n process that works on a task may crash before the task is dead-lettered',
-    { min: 1, max: 1000, default: DEFAULTS.maxCrashes },
-  ),
-});
-
-const RESERVING = { mode: ['reserve'] };
-
-/** Without it no task waits for a rate limit. */
-const rateLimit = {
-  displayName: 'Rate Limit',
-  type: 'fixedCollection',
-  placeholder: 'Choose rate limit',
-  default: {},
-  description: 'Tasks wait until an LLM rate limit has room for them. Waiting counts no attempt.',
-  options: [
-    {
-      displayName: 'Rate Limit',
-      name: 'chosen',
-      values: propertiesOf({
-        rateLimit: rateLimitField,
-        mode: field.choice('Rate Limit Mode', 'When tasks wait for the rate limit', {
-          choices: {
-            reserve: [
-              'Reserve per Task',
-              'Reserves the estimate of each task before it runs. For LLM requests that are not metered; metered ones on the same rate limit would count twice.',
-            ],
-            wait_while_blocked: [
-              'Wait While Blocked',
-              'Starts no task while the provider returns 429. Metered LLM requests count themselves.',
-            ],
-          },
-          default: 'wait_while_blocked',
-        }),
-        requests: field.number(
-          'Requests per Task',
-          'LLM calls of a task whose message has no estimate',
-          { max: 1000, default: 1, show: RESERVING },
-        ),
-        inputTokens: field.number(
-          'Input Tokens per Task',
-          'Tokens of all prompts of a task whose message has no estimate',
-          { show: RESERVING },
-        ),
-        outputTokens: field.number(
-          'Output Tokens per Task',
-          'Most tokens of all answers of a task whose message has no estimate',
-          { show: RESERVING },
-        ),
-        maxSharePercent: field.number(
-          'Max Share per Task (Percent)',
-          'Largest share of a limit for one task. Tasks that need more become dead letters.',
-          { min: 1, max: 100, default: 50, show: RESERVING },
-        ),
-        initialLimits: limitsIfNewField,
-      }),
-    },
-  ],
-} as Field;
-
-const batching = field.collection('Batching', {
+const batching = field.group('Batching', {
   batchSize: field.number(
     'Batch Size',
-    'How many tasks share one execution, at most Parallel Tasks. For many short tasks, such as 25. For an AI Agent see the example Agent batches.',
+    'Number of tasks per execution, at most Parallel Tasks. Larger batches reduce the overhead of many short tasks.',
     { min: 1, max: 1000, default: DEFAULTS.batchSize },
   ),
   batchWaitMs: field.number('Batch Wait (Ms)', 'How long to wait for a batch to fill', {
@@ -118,35 +21,39 @@ const batching = field.collection('Batching', {
 
 const CONVERSATION = conversationSchema.parse({ from: 'data.any' });
 
-const conversations = field.collection('Conversations', {
+const conversations = field.group('Conversations (Debounce)', {
   conversationFrom: field.text(
     'Conversation ID Path',
-    'Path of the chat or ticket ID, such as data.message.chat.id, data.messages[0].from or headers.chat. The messages of a chat are debounced into one task, with their texts in data.text. A message without this ID runs as a task of its own.',
-    { placeholder: 'e.g. data.chat_id' },
+    'Path of the chat or ticket ID, such as data.message.chat.id, data.messages[0].from or headers.chat. A message without this ID runs as a separate task.',
+    {
+      required: true,
+      placeholder: 'e.g. data.chat_id',
+      hint: 'Messages with the same ID are combined into one task',
+    },
+  ),
+  textFrom: field.text(
+    'Text Path',
+    'Path of the message text. The texts are joined in data.text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, is still listed in data.messages.',
+    { default: CONVERSATION.textFrom, placeholder: 'e.g. data.message.text' },
   ),
   silenceSeconds: field.number(
     'Debounce (Seconds)',
-    'Debounce interval: the execution starts when the chat has sent no message for this long. If it exceeds Max Wait, the first message waits at most for the sum of both.',
+    'The execution starts when the conversation has had no new message for this long',
     { max: 600, default: CONVERSATION.quietMs / 1000 },
   ),
   longestWaitSeconds: field.number(
     'Max Wait (Seconds)',
-    'Maximum time from the first message to the execution, even if messages keep arriving. If Debounce is longer, this time is added to Debounce.',
+    'Maximum time from the first message to the execution, even if messages keep arriving. If Debounce is longer, the two are added.',
     { max: 600, default: CONVERSATION.maxWaitMs / 1000 },
   ),
   mostMessages: field.number(
     'Max Messages',
-    'Maximum number of messages in one execution. Reaching it starts the execution at once, and later messages go into the next execution.',
+    'The execution starts immediately when this many messages have arrived. Later messages go into the next execution.',
     { min: 1, max: 200, default: CONVERSATION.maxMessages },
-  ),
-  textFrom: field.text(
-    'Text Path',
-    'Path of the message text. Separate alternatives with ||, as in data.message.text || data.message.caption. A message without text, such as a voice note, adds nothing to data.text and is still listed in data.messages.',
-    { default: CONVERSATION.textFrom, placeholder: 'e.g. data.message.text' },
   ),
   ifMessageComes: field.choice(
     'When Another Message Arrives',
-    'What to do when a message arrives while an execution is answering the same chat',
+    'What to do when a message arrives while an execution is answering the same conversation',
     {
       choices: {
         answer_next: [
@@ -155,7 +62,7 @@ const conversations = field.collection('Conversations', {
         ],
         start_again: [
           'Restart With All Messages',
-          'A metered LLM request is aborted, and a new execution answers all messages. After Max Wait, new messages go into the next execution instead.',
+          'Aborts the running metered LLM request, and starts a new execution with all messages. After Max Wait, new messages go into the next execution instead.',
         ],
       },
       default: CONVERSATION.ifRunning,
@@ -163,134 +70,275 @@ const conversations = field.collection('Conversations', {
   ),
 });
 
-const deduplication = field.collection('Deduplication', {
+const dataValidation = field.group(
+  'Data Validation',
+  dataSchemaFields('A task with invalid data is dead-lettered without an execution'),
+);
+
+const deadLetters = field.group('Dead Letters', {
+  deadQueue: field.text(
+    'Dead-Letter Queue',
+    'Queue for dead-lettered tasks. Leave empty to use the queue name with the suffix .dead.',
+    { default: DEFAULTS.topology.deadQueue, placeholder: 'e.g. documents.dead' },
+  ),
+  deadExchange: field.text(
+    'Dead-Letter Exchange',
+    'Direct exchange that receives dead-lettered tasks, with the queue name as routing key',
+    { default: DEFAULTS.topology.deadExchange },
+  ),
+  deadLetterPayloadDays: field.number(
+    'Dead Letter Payload Retention (Days)',
+    'Minimum time to keep the stored payload of a dead letter, so that it can be replayed. 0 leaves its TTL unchanged.',
+    { max: 365, default: DEFAULTS.deadLetterPayloadMs / DAY_MS },
+  ),
+});
+
+const deduplication = field.group('Deduplication', {
   deduplicationHours: field.number(
     'Deduplication Window (Hours)',
-    'How long after a task ended the same content under the same key is a duplicate, and does not run again',
-    { min: 1, max: 2160, default: DEFAULTS.deduplicationMs / HOUR_MS },
+    'How long a finished task is remembered',
+    {
+      min: 1,
+      max: 2160,
+      default: DEFAULTS.deduplicationMs / HOUR_MS,
+      hint: 'A message with the same key and content is skipped during this time, and runs again afterwards',
+    },
   ),
   ifKeyReused: field.choice(
     'If a Key Is Reused',
-    'What to do with a task that has a known key and new content, such as the next update of a customer',
+    'What to do with a message that has a known idempotency key but different content, such as the next update of a customer',
     {
       choices: {
-        dead_letter: ['Dead-Letter It', 'For senders that never use a key for other content'],
-        run_after: [
-          'Run It Next',
-          'It runs after the earlier tasks of this key, in the order of sending',
-        ],
+        run_after: ['Run It Next', 'Runs after the earlier tasks with this key, in the order sent'],
+        dead_letter: ['Dead-Letter It', 'For senders that never reuse a key for different content'],
       },
       default: DEFAULTS.ifKeyReused,
     },
   ),
 });
 
-const prioritiesAndTenants = field.collection('Priorities and Tenants', {
-  priorities: field.flag(
-    'Prioritize Urgent Tasks',
-    'Whether two urgent tasks, of priority 5 and above, start for every normal one while both kinds wait. Only needed before RabbitMQ 4, which has priorities of its own.',
-    { default: DEFAULTS.priorities },
+const binding = field.group('Exchange Binding', {
+  exchange: field.text('Bind to Exchange', 'Exchange whose messages the queue receives', {
+    required: true,
+    placeholder: 'e.g. tasks',
+  }),
+  exchangeType: field.choice('Exchange Type', 'Must match the type of an existing exchange', {
+    choices: { direct: 'Direct', fanout: 'Fanout', headers: 'Headers', topic: 'Topic' },
+    default: 'topic',
+  }),
+  routingKeys: field.text(
+    'Routing Keys',
+    'Comma-separated binding keys. On a topic exchange, # matches every message.',
+    {
+      default: '#',
+      placeholder: 'e.g. extract.#, summarise',
+      hint: 'The wildcards # and * work only on a topic exchange',
+      show: { exchangeType: ['direct', 'topic'] },
+    },
   ),
-  tenantAtOnce: field.number(
-    'Parallel Tasks per Tenant',
-    'How many tasks of one tenant may run at once, in all n8n processes. Further ones wait, and the tasks of others go on. 0 is no limit. Tasks without a tenant have none.',
-    { max: 2000 },
-  ),
-  tenantPerMinute: field.number(
-    'Tasks per Minute per Tenant',
-    'How many tasks of one tenant may start within 60 seconds, in all n8n processes. 0 is no limit.',
-    { max: 10000 },
-  ),
-  spillLanes: field.number(
-    'Spill Lanes',
-    'How many extra RabbitMQ queues may be created for large backlogs. The backlog of one tenant or key waits in each, in order, while other tasks go on.',
-    { max: 64, default: DEFAULTS.spillLanes },
-  ),
-  fairQueues: field.number(
-    'Fair Queues',
-    'Number of queues, from 2 on, over which tenants are distributed. Tasks are taken from them in turn, so that a tenant with many tasks does not delay the others. 0 is off.',
-    { max: 64, default: DEFAULTS.lanes },
-  ),
-  tenantWeights: field.json(
-    'Tenant Weights',
-    'Share of each tenant compared to the others, by estimated tokens. 1 for tenants that are not listed. Needs Fair Queues.',
-    { placeholder: 'e.g. {"team-a": 3}' },
-  ),
-  tenantFrom: field.choice(
-    'Tenant Source',
-    'Where the tenant of a task comes from, for its limits, fair queues and rate limits',
+  bindingHeaders: field.json('Binding Headers', 'Binding arguments for a headers exchange', {
+    placeholder: 'e.g. {"x-match": "all", "kind": "invoice"}',
+    show: { exchangeType: ['headers'] },
+  }),
+});
+
+const RESERVING = { mode: ['reserve'] };
+
+const rateLimit = field.group('Rate Limit', {
+  rateLimit: {
+    ...rateLimitField,
+    hint: "Holds tasks back for a named rate limit. Metered LLM requests follow the provider's limits without it.",
+  },
+  mode: field.choice(
+    'Rate Limit Mode',
+    'When tasks wait for the rate limit. Waiting does not count as an attempt.',
     {
       choices: {
-        message: ['Message', 'The field tenant, which the sender writes'],
-        routing_key: [
-          'Routing Key',
-          'The routing key of the message. Topic permissions of RabbitMQ can restrict the keys of each sender.',
+        wait_while_blocked: [
+          'Wait While Blocked',
+          'Starts no tasks while the provider returns 429',
+        ],
+        reserve: [
+          'Reserve per Task',
+          'Reserves the estimated usage of each task before it starts. Use it only for unmetered LLM requests: metered ones on the same rate limit would count twice.',
         ],
       },
-      default: DEFAULTS.tenantFrom,
+      default: 'wait_while_blocked',
     },
+  ),
+  requests: field.number(
+    'Requests per Task',
+    'LLM requests to reserve when a message has no estimate',
+    { max: 1000, default: 1, show: RESERVING },
+  ),
+  inputTokens: field.number(
+    'Input Tokens per Task',
+    'Prompt tokens to reserve when a message has no estimate',
+    { show: RESERVING },
+  ),
+  outputTokens: field.number(
+    'Output Tokens per Task',
+    'Response tokens to reserve when a message has no estimate',
+    { show: RESERVING },
+  ),
+  maxSharePercent: field.number(
+    'Max Share per Task (Percent)',
+    'Largest share of a limit that one task may reserve. Tasks that need more are dead-lettered.',
+    { min: 1, max: 100, default: 50, show: RESERVING },
+  ),
+  initialLimits: limitsIfNewField,
+});
+
+const RETRYING = { ifRunFails: ['retry'] };
+
+const retries = field.group('Retries', {
+  ifRunFails: field.choice(
+    'If the Execution Fails',
+    'What to do with the task. Non-retryable errors are always dead-lettered immediately.',
+    {
+      choices: {
+        retry: ['Retry, Then Dead-Letter', 'Retries with exponential backoff, up to Max Attempts'],
+        dead_letter: ['Dead-Letter Immediately', 'Never retries'],
+      },
+      default: DEFAULTS.retry.ifRunFails,
+    },
+  ),
+  maxAttempts: field.number(
+    'Max Attempts',
+    'Number of failed attempts, including the first, after which a task is dead-lettered',
+    { min: 1, max: 1000, default: DEFAULTS.retry.attempts, show: RETRYING },
+  ),
+  initialBackoffSeconds: field.number(
+    'Initial Backoff (Seconds)',
+    'Maximum delay before the second attempt. Delays use full jitter, so that tasks that failed together are not retried together.',
+    { max: 86400, default: DEFAULTS.retry.baseMs / 1000, show: RETRYING },
+  ),
+  backoffMultiplier: field.number(
+    'Backoff Multiplier',
+    'Factor by which the maximum delay grows with each attempt',
+    { min: 1, max: 10, default: DEFAULTS.retry.factor, show: RETRYING },
+  ),
+  maxBackoffMinutes: field.number('Max Backoff (Minutes)', 'Maximum delay between two attempts', {
+    min: 0.002,
+    max: 1440,
+    default: DEFAULTS.retry.capMs / MINUTE_MS,
+    show: RETRYING,
+  }),
+  nonRetryableStatuses: field.text(
+    'Non-Retryable HTTP Statuses',
+    'Comma-separated HTTP status codes for which a task is dead-lettered without a retry',
+    { default: DEFAULTS.retry.nonRetryableStatuses.join(', '), show: RETRYING },
+  ),
+  maxSnoozes: field.number(
+    'Max Snoozes',
+    'How many times a task may be postponed by HTTP 429 or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
+    { max: 100000, default: DEFAULTS.retry.snoozes },
+  ),
+  maxSnoozeHours: field.number(
+    'Max Snooze Time (Hours)',
+    'How long a task may wait for a rate limit, provider credits or an unavailable service without using attempts',
+    { min: 0.001, max: 720, default: DEFAULTS.retry.maxSnoozeMs / HOUR_MS },
+  ),
+  maxCrashes: field.number(
+    'Max Crashes',
+    'How many times n8n may crash while running a task before the task is dead-lettered',
+    { min: 1, max: 1000, default: DEFAULTS.maxCrashes },
   ),
 });
 
-const leasesAndTimeouts = field.collection('Leases and Timeouts', {
+const ZERO_IS_UNLIMITED = { hint: '0 means no limit' };
+
+const tenants = field.group('Tenants', {
+  tenantAtOnce: field.number(
+    'Parallel Tasks per Tenant',
+    'Maximum concurrent tasks of one tenant across all n8n processes, or 0 for no limit. Tasks without a tenant are not limited.',
+    { max: 2000, ...ZERO_IS_UNLIMITED },
+  ),
+  tenantPerMinute: field.number(
+    'Tasks per Minute per Tenant',
+    'Maximum tasks of one tenant that start within 60 seconds across all n8n processes, or 0 for no limit',
+    { max: 10000, ...ZERO_IS_UNLIMITED },
+  ),
+  fairQueues: field.number(
+    'Fair Queues',
+    'Number of queues that tenants are hashed to. They are consumed in turn, so that a tenant with a large backlog does not delay the others. 0 disables them.',
+    { max: 64, default: DEFAULTS.lanes, hint: 'With 2 or more, tenants take turns' },
+  ),
+  tenantWeights: field.json(
+    'Tenant Weights',
+    'Relative share of each tenant, measured in estimated tokens. Unlisted tenants have weight 1. Requires Fair Queues.',
+    { placeholder: 'e.g. {"team-a": 3}', show: { fairQueues: [{ _cnd: { not: 0 } }] } },
+  ),
+  spillLanes: field.number(
+    'Spill Lanes',
+    'Maximum number of extra RabbitMQ queues for large backlogs. Each holds the backlog of one tenant or key, in order, while other tasks continue.',
+    { max: 64, default: DEFAULTS.spillLanes },
+  ),
+  tenantFrom: field.choice('Tenant Source', 'Where the tenant of a task is read from', {
+    choices: {
+      message: ['Message', 'The tenant field, which the sender sets'],
+      routing_key: [
+        'Routing Key',
+        'RabbitMQ topic permissions can restrict the routing keys of each sender',
+      ],
+    },
+    default: DEFAULTS.tenantFrom,
+  }),
+});
+
+const timeouts = field.group('Timeouts', {
   taskTimeoutMinutes: field.number(
     'Task Timeout (Minutes)',
-    'How long an execution may take, counted from the delivery, before it counts as failed. Above 25 minutes also raise Broker Consumer Timeout.',
+    'Maximum time from delivery to the end of the execution, after which the attempt fails. Above 25 minutes, also raise Broker Consumer Timeout.',
     { min: 0.02, max: 1440, default: DEFAULTS.taskTimeoutMs / MINUTE_MS },
   ),
   maxWaitHours: field.number(
     'Max Wait at a Wait Node (Hours)',
-    'How long a task may wait at a Wait node before it counts as failed. Meanwhile it does not count as one of the Parallel Tasks.',
+    'How long a task may stay at a Wait node before the attempt fails. A waiting task does not count toward Parallel Tasks.',
     { min: 0.001, max: 216, default: DEFAULTS.waitLimitMs / HOUR_MS },
   ),
   leaseDurationSeconds: field.number(
     'Lease Duration (Seconds)',
-    'How long a task stays locked after its process stops responding',
+    'How long a task stays locked after its n8n process stops responding',
     { min: 1, max: 600, default: DEFAULTS.leaseMs / 1000 },
-  ),
-  maxHoldSeconds: field.number(
-    'Max Hold Time (Seconds)',
-    'How long a message may wait in n8n for a lease or a rate limit before it is requeued',
-    { max: 600, default: DEFAULTS.holdMs / 1000 },
   ),
   brokerTimeoutMinutes: field.number(
     'Broker Consumer Timeout (Minutes)',
-    'The consumer_timeout that is set in RabbitMQ. Task Timeout must stay five minutes below it. From RabbitMQ 4.3 on only needed with Fair Queues and Spill Lanes.',
+    'The consumer_timeout configured in RabbitMQ. Task Timeout must be at least five minutes shorter. With RabbitMQ 4.3 or later, it applies only to Fair Queues and Spill Lanes.',
     { min: 6, max: 43200, default: DEFAULTS.brokerTimeoutMs / MINUTE_MS },
   ),
 });
 
-const messages = field.collection('Messages', {
+/** The options that configure the consumer, one entry per subject. Field names are unique across all groups. */
+export const consumerOptions = {
+  batching,
+  binding,
+  conversations,
+  dataValidation,
+  deadLetters,
+  deduplication,
+  rateLimit,
+  retries,
+  tenants,
+  timeouts,
   maxMessageKib: field.number(
     'Max Message Size (KiB)',
-    'A larger message becomes a dead letter. As many of this size as there are Parallel Tasks are in memory at once, and n8n copies their data for each node.',
+    'Larger messages are dead-lettered. Each parallel task holds one message in memory, and n8n copies its data for each node.',
     { min: 1, max: MAX_BODY_BYTES / KIB, default: DEFAULTS.message.maxBytes / KIB },
   ),
-  ...dataSchemaFields('A task that does not fit becomes a dead letter without an execution'),
-});
-
-const queueAndExchange = field.collection('Queue and Exchange', {
-  exchange: field.text(
-    'Bind to Exchange',
-    'Exchange whose messages the queue receives. Leave empty to receive only what is sent to the queue itself.',
-    { placeholder: 'e.g. tasks' },
+  priorities: field.flag(
+    'Prioritize Urgent Tasks',
+    'Whether to start two urgent tasks (priority 5 or higher) for each normal task. Only needed before RabbitMQ 4, which supports priorities natively.',
+    { default: DEFAULTS.priorities },
   ),
-  routingKeys: field.text('Routing Keys', 'Keys of the bindings, separated by commas', {
-    default: '#',
-    placeholder: 'e.g. extract.#, summarise',
-  }),
-  exchangeType: field.choice('Exchange Type', 'Type of the exchange to bind to', {
-    choices: { direct: 'Direct', topic: 'Topic', fanout: 'Fanout', headers: 'Headers' },
-    default: 'topic',
-  }),
-  bindingHeaders: field.json(
-    'Binding Headers',
-    'Arguments of the binding, for an exchange of type Headers',
-    { placeholder: 'e.g. {"x-match": "all", "kind": "invoice"}' },
+  storeInput: field.flag(
+    'Store Input',
+    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores the first 2 KiB, with secrets masked but not personal data. Messages that await a retry are stored either way.',
+    { default: true },
   ),
   topology: field.choice(
     'Topology',
-    'Whether this node creates its queues, exchanges and bindings',
+    'Whether this node declares its queues, exchanges and bindings',
     {
       choices: {
         declare: [
@@ -299,79 +347,11 @@ const queueAndExchange = field.collection('Queue and Exchange', {
         ],
         use_existing: [
           'Use Existing Queue',
-          'Keeps the queue, its arguments and its bindings, and creates the rest. On RabbitMQ 4, raise the delivery limit of a quorum queue by a policy.',
+          'Keeps the queue, its arguments and its bindings, and creates the rest. On RabbitMQ 4, raise the delivery limit of a quorum queue with a policy.',
         ],
-        verify: ['Verify Only', 'Creates nothing, and fails when something is missing'],
+        verify: ['Verify Only', 'Creates nothing, and fails if anything is missing'],
       },
       default: DEFAULTS.topology.mode,
     },
   ),
-});
-
-const deadLetters = field.collection('Dead Letters', {
-  deadQueue: field.text(
-    'Dead-Letter Queue',
-    'Queue for dead-lettered tasks. Leave empty for the name of the queue and .dead.',
-    { default: DEFAULTS.topology.deadQueue, placeholder: 'e.g. documents.dead' },
-  ),
-  deadExchange: field.text(
-    'Dead-Letter Exchange',
-    'Direct exchange that receives dead-lettered tasks, with the name of the queue as routing key',
-    { default: DEFAULTS.topology.deadExchange },
-  ),
-  deadLetterPayloadDays: field.number(
-    'Dead Letter Payload Retention (Days)',
-    'How long the stored payload of a dead letter is kept at least, so that it can be replayed. 0 does not extend its time to live.',
-    { max: 365, default: DEFAULTS.deadLetterPayloadMs / DAY_MS },
-  ),
-});
-
-/** All options by subject. In each group the most used stand first. No name is in two groups. */
-export const optionGroups = {
-  rateLimit,
-  retries,
-  conversations,
-  batching,
-  leasesAndTimeouts,
-  messages,
-  deduplication,
-  prioritiesAndTenants,
-  queueAndExchange,
-  deadLetters,
 };
-
-/** What new users look for, the most used first. All other options are in the tab Settings. */
-const COMMON = [
-  'maxAttempts',
-  'initialBackoffSeconds',
-  'maxBackoffMinutes',
-  'nonRetryableStatuses',
-  'taskTimeoutMinutes',
-  'exchange',
-  'routingKeys',
-  'exchangeType',
-  'dataSchema',
-  'cleanData',
-  'tenantAtOnce',
-  'tenantPerMinute',
-  'fairQueues',
-  'batchSize',
-  'ifKeyReused',
-  'conversationFrom',
-  'silenceSeconds',
-];
-
-const all = Object.values(optionGroups).flatMap(({ options = [] }) => options as Property[]);
-
-/** Version 2.1 of the node has a single list of common options, as n8n's own nodes do. */
-export const commonOptions: Field = {
-  ...field.options({}),
-  options: COMMON.flatMap((wanted) => all.filter(({ name }) => name === wanted)),
-};
-
-/** The options that a workflow has, by their names, in whichever group: n8n stores only those that a person added. */
-export const readOptions = (read: (group: string) => unknown): Readonly<Record<string, unknown>> =>
-  Object.assign({}, ...[...Object.keys(optionGroups), 'options'].map(read)) as object as Record<
-    string,
-    unknown
-  >;

@@ -18,13 +18,14 @@ import { readDataSchema } from '../shared/schemas';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameters';
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
+import { retiredFields } from '../shared/retiredFields';
 import { isVersion3 } from '../shared/versions';
-import { triggerForm } from './description';
-import { meteringForm } from './metering';
-import { readOptions } from './options';
+import { queueForm } from './description';
+import { readFormValues } from './formValues';
+import { consumerOptions } from './options';
 import { readParameter, readPath } from './pathFields';
 
-type Options = Readonly<Record<string, unknown>>;
+const FIELDS = propertiesOf({ ...retiredFields, ...queueForm, ...consumerOptions });
 
 /**
  * Turns the form into settings of the engine. It reads every parameter when the trigger starts, because n8n restarts a
@@ -33,18 +34,12 @@ type Options = Readonly<Record<string, unknown>>;
  * @throws ValidationError naming the field as the form shows it
  */
 export function readConsumerSettings(context: ITriggerFunctions): TriggerSettings {
-  const read = Object.keys(triggerForm)
-    // These are read in each execution, where their expressions have an item.
-    .filter((name) => !name.startsWith('test') && !(name in meteringForm))
-    .map((name) => [name, readParameter(context, name)] as const);
-  const fields = Object.fromEntries(read) as Options;
-  const options = readOptions((name) => fields[name]);
-  const values = { ...fields, ...options, ...(options.chosen as Options | undefined) };
-  return toSettings(triggerSchema, propertiesOf(triggerForm), values, (take) => ({
+  const values = readFormValues(context);
+  return toSettings(triggerSchema, FIELDS, values, (take) => ({
     topology: {
-      queue: take('queue', requiredName('Enter the name of the queue with the tasks.')),
+      queue: take('queue', requiredName('Enter the name of the queue to consume.')),
       mode: take('topology'),
-      exchange: nameIn(options.exchange) === '' ? undefined : readExchange(take),
+      exchange: nameIn(values.exchange) === '' ? undefined : readExchange(take),
       deadExchange: take('deadExchange', (name) => nameIn(name) || undefined),
       deadQueue: take('deadQueue', nameIn),
     },
@@ -55,7 +50,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
       intent: take('intent', unlessBlank),
       maxBytes: take('maxMessageKib', KIB),
     },
-    conversation: nameIn(options.conversationFrom)
+    conversation: nameIn(values.conversationFrom)
       ? {
           from: take('conversationFrom', readPath),
           textFrom: take('textFrom', readPath),
@@ -91,17 +86,20 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     waitLimitMs: take('maxWaitHours', HOUR_MS),
     holdMs: take('maxHoldSeconds', 1000),
     ifKeyReused: take('ifKeyReused'),
-    rateLimit: options.chosen && {
-      name: take('rateLimit', readRateLimitName),
-      use: take('mode'),
-      maxPerTask: take('maxSharePercent', toFraction),
-      estimate: {
-        requests: take('requests'),
-        input: take('inputTokens'),
-        output: take('outputTokens'),
-      },
-      initialLimits: take('initialLimits', readLimits),
-    },
+    rateLimit:
+      'rateLimit' in values
+        ? {
+            name: take('rateLimit', readRateLimitName),
+            use: take('mode'),
+            maxPerTask: take('maxSharePercent', toFraction),
+            estimate: {
+              requests: take('requests'),
+              input: take('inputTokens'),
+              output: take('outputTokens'),
+            },
+            initialLimits: take('initialLimits', readLimits),
+          }
+        : undefined,
     lanes: take('fairQueues'),
     spillLanes: take('spillLanes'),
     priorities: take('priorities'),
@@ -115,7 +113,8 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
 /** Triggers before version 3 store no input. */
 export function readStoreInput(context: ITriggerFunctions): boolean {
   return (
-    isVersion3(context) && (readFlag(readParameter(context, 'storeInput'), 'Store Input') ?? true)
+    isVersion3(context) &&
+    (readFlag(readParameter(context, 'options.storeInput'), 'Store Input') ?? true)
   );
 }
 

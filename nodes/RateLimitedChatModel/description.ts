@@ -14,53 +14,56 @@ export const rateLimitedChatModelForm = {
     ...rateLimitField,
     // Without a name the rate limit belongs to the provider, the model and the key.
     required: false,
-    hint: 'Leave empty to use one rate limit for each model and key',
+    hint: 'Leave empty to use one rate limit per model and API key',
   },
   limits: limitsField(
     'Limits',
-    'Only for lower limits than those of the provider, or if the provider does not report its limits. They apply to everything that uses this rate limit.',
+    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit.',
   ),
   ifFull: field.choice(
     'When Rate Limit Is Reached',
-    'What a call does while the rate limit has no room for it',
+    'What to do with an LLM request while the rate limit has no capacity',
     {
       choices: {
-        fail: ['Fail Immediately', 'For agents with a fallback model, which then takes the call'],
-        wait: ['Wait', 'Calls go in the order in which they came'],
+        fail: [
+          'Fail Immediately',
+          'For agents with a fallback model, which then handles the request',
+        ],
+        wait: ['Wait', 'Requests are sent in order of arrival'],
       },
       default: DEFAULTS.ifFull,
     },
   ),
   maxWaitMinutes: field.number(
     'Max Wait (Minutes)',
-    'How long a request may wait for the rate limit and the budget, including the waits after a 429. Then the node fails, and Agent Swarm Trigger retries the task later without counting an attempt. Keep it below the Task Timeout of the trigger.',
+    'How long a request may wait for the rate limit and the budget, including after a 429. The node then fails, and Agent Swarm Trigger retries the task later without counting an attempt. Keep it below the Task Timeout of the trigger.',
     { ...inRange('maxWaitMinutes'), show: { ifFull: ['wait'] } },
   ),
   reuseAnswers: field.flag(
     'Reuse Responses',
-    'Whether a task that is tried again gets the answers of its earlier attempts, which are paid already. They are kept in Redis until the task ends.',
+    'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends.',
     { default: true },
   ),
   budget: budgetField(
-    'Spending limits. A request that would exceed one is not sent. They also bind the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
+    'Spending limits. A request that would exceed one is not sent. They also apply to the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
   ),
   prices: pricesField,
   options: field.options({
     maxOutputTokens: field.number(
       'Max Output Tokens',
-      'Longest response to expect when the model has no Maximum Number of Tokens. Without this option, the rate limit expects 4,096 tokens and a budget reserves 16,384.',
-      inRange('maxOutputTokens'),
+      'Response length to reserve when the model has no Maximum Number of Tokens. If not set, the rate limit reserves 4,096 tokens and a budget 16,384.',
+      { ...inRange('maxOutputTokens'), hint: 'Only an estimate. It does not truncate responses.' },
     ),
     tenant: field.text(
       'Tenant',
-      "Who pays for the requests: for costs, tenant budgets and Max Share per Tenant. By default the task's tenant, else the item's.",
+      "Tenant to charge in cost reports, tenant budgets and Max Share per Tenant. Defaults to the task's tenant, or else the item's.",
       {
         default: `=${TENANT_OF_ITEM}`,
       },
     ),
     charsPerToken: field.number(
       'Characters per Token',
-      'For estimating prompts before they are sent. About 4 for English, 1 to 2 for many other scripts.',
+      'Used to estimate the size of a prompt before it is sent. About 4 for English, 1 to 2 for many other scripts.',
       inRange('charsPerToken'),
     ),
   }),
@@ -74,8 +77,7 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   version: CURRENT_VERSION,
   defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["rateLimit"].value || "Automatic" }}',
-  description:
-    'Connects a chat model to an agent or chain, and makes each of its calls wait for a rate limit',
+  description: 'Adds shared rate limits, budgets and cost tracking to any chat model',
   defaults: { name: 'Rate-Limited Chat Model' },
   inputs: [
     {

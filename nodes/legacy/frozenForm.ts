@@ -63,8 +63,13 @@ export function withWording(
     const frozen = expand(entry);
     const { choices, fields, group, label, show, from2, ...fixed } = frozen;
     const type = typeOf(frozen);
-    const source = all.find((field) => field.name === name && field.type === type);
-    const ownWording = fields && { displayName: label ?? 'Options', placeholder: 'Add option' };
+    const source = label
+      ? undefined
+      : all.find((field) => field.name === name && field.type === type);
+    const ownWording = fields && {
+      displayName: label ?? 'Options',
+      placeholder: group ? `Add ${label ?? ''}` : 'Add option',
+    };
     const wording = source ? wordingOf(source) : ownWording;
     if (!wording) throw new Error(`The frozen field "${name}" needs an entry in retiredFields.ts`);
     const values = fields && withWording(fields, [...(source ? [source] : []), ...current]);

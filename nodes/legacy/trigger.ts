@@ -136,3 +136,17 @@ export const TRIGGER: FrozenForm = {
     fields: { deadQueue: '', deadExchange: 'swarm.dead', deadLetterPayloadDays: 30 },
   },
 };
+
+/** The collections that hold options. `options` of version 2.1 is last, because its values override the others. */
+export const TRIGGER_COLLECTIONS = [
+  'retries',
+  'conversations',
+  'batching',
+  'leasesAndTimeouts',
+  'messages',
+  'deduplication',
+  'prioritiesAndTenants',
+  'queueAndExchange',
+  'deadLetters',
+  'options',
+];

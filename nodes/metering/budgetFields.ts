@@ -20,48 +20,45 @@ import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
 import { withoutExpressions } from '../shared/parameters';
 
-const PERIODS = "in the workflow's time zone (before node version 3: in UTC)";
+const AT_MIDNIGHT = "at midnight in the workflow's time zone (UTC before node version 3)";
+const SHARED = 'Limit for this workflow, or for all workflows with the same Budget Name';
 
 const limits = {
+  maxCostPerDay: dollarsField(BUDGET_LABELS.perDay, `${SHARED}. Resets ${AT_MIDNIGHT}.`, 10),
+  maxCostPerMonth: dollarsField(
+    BUDGET_LABELS.perMonth,
+    `${SHARED}. Resets on the first of the month, ${AT_MIDNIGHT}.`,
+    200,
+  ),
   maxCostPerTask: dollarsField(
     BUDGET_LABELS.perTask,
-    'Dollars for all requests of a task, in all of its attempts. Does not apply to a request that serves several tasks.',
+    'Limit for all attempts of one task. Does not apply to a request that serves several tasks.',
     1,
   ),
   maxCostPerSwarm: dollarsField(
     BUDGET_LABELS.perSwarm,
-    'Dollars for all requests of a task or execution and of everything that it fans out, at any depth and in any workflow.',
+    'Limit for a task or execution and all tasks that it fans out, at any depth and in any workflow',
     5,
-  ),
-  maxCostPerDay: dollarsField(
-    BUDGET_LABELS.perDay,
-    `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Days begin ${PERIODS}.`,
-    10,
-  ),
-  maxCostPerMonth: dollarsField(
-    BUDGET_LABELS.perMonth,
-    `Dollars for all requests of this workflow, or of all workflows with the same Budget Name. Calendar months begin ${PERIODS}.`,
-    200,
   ),
   maxCostPerTenant: dollarsField(
     BUDGET_LABELS.perTenant,
-    `Dollars for the requests of each tenant. Days begin ${PERIODS}.`,
+    `Limit for each tenant. Resets ${AT_MIDNIGHT}.`,
     1,
   ),
   maxCostPerTenantMonth: dollarsField(
     BUDGET_LABELS.perTenantMonth,
-    `Dollars for the requests of each tenant. Calendar months begin ${PERIODS}.`,
+    `Limit for each tenant. Resets on the first of the month, ${AT_MIDNIGHT}.`,
     20,
   ),
   ifUsedUp: field.choice(
     'When Budget Is Exhausted',
-    'What happens to a task whose request a budget refuses',
+    'What to do with a task whose LLM request would exceed a budget',
     {
       choices: {
-        dead_letter: ['Dead-Letter the Task', 'Replay it when the limit is higher'],
+        dead_letter: ['Dead-Letter the Task', 'You can replay it after raising the limit'],
         next_day: [
           'Wait Until the Next Day',
-          'The task starts again after each midnight until its budget has room, without using an attempt. Max Cost per Task and per Swarm still dead-letter it.',
+          'Retries after each midnight until the budget allows it, without using an attempt. Exceeding Max Cost per Task or per Swarm still dead-letters the task.',
         ],
       },
       default: 'dead_letter',
@@ -69,12 +66,13 @@ const limits = {
   ),
   name: field.text(
     'Budget Name',
-    'Workflows with the same name share their daily and monthly budgets. Leave empty for a budget of this workflow.',
+    'Daily and monthly budgets apply per workflow. To share them across workflows, give them the same name.',
+    { placeholder: 'e.g. support-team' },
   ),
 };
 
 export const budgetField = (description: string) =>
-  field.collection('Budget', limits, { placeholder: 'Add limit', description });
+  field.collection('Budget', limits, { placeholder: 'Add budget', description });
 
 const PARAMETERS = {
   perTask: 'maxCostPerTask',
@@ -226,7 +224,7 @@ function checked(raw: unknown, value: unknown, label: string): unknown {
   if (value instanceof Error) {
     throw new ValidationError(
       label,
-      `also binds this node, but its expression fails here: ${value.message}`,
+      `also applies to this node, but its expression fails here: ${value.message}`,
       "Use an expression that works in both nodes, or set the same field in this node's Budget.",
     );
   }

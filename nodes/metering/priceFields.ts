@@ -5,28 +5,37 @@ import { fieldsOf } from '../internals/langchain';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
 
-const PRICES = {
-  input: dollarsField('Input Price', 'Dollars per million input tokens'),
-  cachedInput: dollarsField(
+const tokenPrice = (label: string, description: string) =>
+  dollarsField(label, description, 0, 'USD per 1M Tokens');
+
+export const priceFields = {
+  input: tokenPrice('Input Price', 'Price of prompt tokens'),
+  output: tokenPrice('Output Price', 'Price of response tokens, including reasoning'),
+  cachedInput: tokenPrice(
     'Cached Input Price',
-    'Dollars per million input tokens that the provider read from its cache. Without it they are estimated at Input Price.',
+    "Price of input tokens read from the provider's cache. If not set, they are estimated at Input Price.",
   ),
-  cacheWrite: dollarsField(
+  cacheWrite: tokenPrice(
     'Cache Write Price',
-    'Dollars per million input tokens that the provider wrote to its cache, for 5 minutes or its default time. Without it they are estimated from Input Price and the usual surcharge.',
+    "Price of input tokens written to the provider's cache with the default TTL. If not set, it is estimated from Input Price and the usual surcharge.",
   ),
-  cacheWriteHour: dollarsField(
-    'Cache Write Price (1 Hour)',
-    'Dollars per million input tokens that the provider wrote to its cache for one hour. Without it they are estimated from Input Price and the usual surcharge.',
+  cacheWriteHour: tokenPrice(
+    '1-Hour Cache Write Price',
+    "Price of input tokens written to the provider's cache for one hour. If not set, it is estimated from Input Price and the usual surcharge.",
   ),
-  output: dollarsField('Output Price', 'Dollars per million output tokens, including reasoning'),
   webSearch: dollarsField(
     'Web Search Price',
-    'Dollars per 1,000 web searches by the provider. Without it they are estimated at the published price.',
+    "Price of the provider's web searches. If not set, they are estimated at the published price.",
+    0,
+    'USD per 1,000 Searches',
   ),
 };
 
-export const pricesField = field.collection('Prices', PRICES, {
+/** Without the unit. */
+const labelOf = (name: keyof typeof priceFields): string =>
+  priceFields[name].displayName.split(' (', 1).join('');
+
+export const pricesField = field.collection('Prices', priceFields, {
   placeholder: 'Add price',
   description:
     'Only for negotiated prices, and for models without a published price, such as self-hosted ones',
@@ -47,8 +56,8 @@ export function readPrices(
   });
   const given: unknown = context.getNodeParameter('prices', itemIndex, null);
   const form = fieldsOf(requireValue(raw, given, pricesField.displayName));
-  const read = (name: keyof typeof PRICES) => {
-    const label = PRICES[name].displayName;
+  const read = (name: keyof typeof priceFields) => {
+    const label = labelOf(name);
     // If one expression yields all prices, it is also the expression of each price that it names.
     const source = typeof raw === 'string' && name in form ? raw : fieldsOf(raw)[name];
     return readDollars(requireValue(source, form[name], label), label);
@@ -65,7 +74,7 @@ export function readPrices(
   const { input, output } = prices;
   if (input !== undefined && output !== undefined) return { ...prices, input, output };
   throw new ValidationError(
-    PRICES[input === undefined ? 'input' : 'output'].displayName,
+    labelOf(input === undefined ? 'input' : 'output'),
     'is missing',
     'Enter both Input Price and Output Price, or remove all prices to use the published ones.',
   );

@@ -3,11 +3,10 @@ import { field } from './fields';
 
 /* Form fields with an amount of money. */
 
-export const dollarsField = (displayName: string, description: string, suggested = 0) =>
-  field.number(displayName, description, {
+export const dollarsField = (label: string, description: string, suggested = 0, unit = 'USD') =>
+  field.number(`${label} (${unit})`, description, {
     default: suggested,
     max: MAX_DOLLARS,
-    typeOptions: { minValue: 0, maxValue: MAX_DOLLARS, numberPrecision: 4 },
   });
 
 /**

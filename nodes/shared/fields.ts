@@ -110,6 +110,17 @@ export const field = {
       ...more,
     }),
 
+  /** An option that adds all fields of one subject, like Batching in n8n's HTTP Request node. n8n stores them under `values`. */
+  group: (displayName: string, form: Form, more?: More) =>
+    newField<unknown>(displayName, {
+      type: 'fixedCollection',
+      typeOptions: { multipleValues: false },
+      placeholder: `Add ${displayName}`,
+      default: { values: {} },
+      options: [{ displayName, name: 'values', values: propertiesOf(form) }],
+      ...more,
+    }),
+
   /** Any number of entries with these fields, stored under `name`. */
   list: (displayName: string, name: string, form: Form, more?: More) =>
     newField<unknown>(displayName, {
@@ -120,9 +131,16 @@ export const field = {
       ...more,
     }),
 
-  /** @param first options that new nodes have from the beginning, with their values */
+  /**
+   * Sorted by label, as in n8n's own nodes.
+   *
+   * @param first options that a new node already has, with their values
+   */
   options: <F extends Form>(form: F, first?: Readonly<Record<string, string | boolean>>) =>
-    field.collection('Options', form, first && { default: first }),
+    field.collection('Options', form, {
+      options: propertiesOf(form).sort((a, b) => a.displayName.localeCompare(b.displayName, 'en')),
+      default: first ?? {},
+    }),
 };
 
 /** Conditions under which a field is shown. */

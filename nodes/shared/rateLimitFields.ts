@@ -12,6 +12,7 @@ import { redisOf } from './credentials';
 import { field, propertiesOf, toSettings } from './fields';
 import { toFraction } from './parameters';
 import { matching, requiredName, withListErrors } from './queueFields';
+import { retiredLimits } from './retiredFields';
 
 const DEFAULTS = rateLimitSchema.parse({});
 
@@ -27,61 +28,63 @@ export const MAX_WAIT_MINUTES = 10;
  */
 export const rateLimitField = field.locator('Rate Limit', 'searchRateLimits', {
   placeholder: 'e.g. openai-gpt-5-mini',
-  description: 'The limits of one LLM key and model. All nodes with this name share them.',
+  description:
+    'Name of the rate limit, usually one per API key and model. All nodes that use this name share it.',
 });
 
 /** Limits on amounts: label, name in the form, setting in the engine, and what they count. The most used first. */
 export const AMOUNTS = [
-  ['Requests per Minute', 'requestsPerMinute', 'minute', 'requests', 'LLM calls'],
-  ['Tokens per Minute', 'tokensPerMinute', 'minute', 'total', 'Tokens of prompts and answers'],
-  ['Input Tokens per Minute', 'inputTokensPerMinute', 'minute', 'input', 'Tokens of prompts'],
-  ['Output Tokens per Minute', 'outputTokensPerMinute', 'minute', 'output', 'Tokens of answers'],
-  ['Requests per Day', 'requestsPerDay', 'day', 'requests', 'LLM calls'],
-  ['Tokens per Day', 'tokensPerDay', 'day', 'total', 'Tokens of prompts and answers'],
-  ['Input Tokens per Day', 'inputTokensPerDay', 'day', 'input', 'Tokens of prompts'],
-  ['Output Tokens per Day', 'outputTokensPerDay', 'day', 'output', 'Tokens of answers'],
+  ['Requests per Minute', 'requestsPerMinute', 'minute', 'requests', 'LLM requests'],
+  ['Tokens per Minute', 'tokensPerMinute', 'minute', 'total', 'input and output tokens'],
+  ['Input Tokens per Minute', 'inputTokensPerMinute', 'minute', 'input', 'prompt tokens'],
+  ['Output Tokens per Minute', 'outputTokensPerMinute', 'minute', 'output', 'response tokens'],
+  ['Requests per Day', 'requestsPerDay', 'day', 'requests', 'LLM requests'],
+  ['Tokens per Day', 'tokensPerDay', 'day', 'total', 'input and output tokens'],
+  ['Input Tokens per Day', 'inputTokensPerDay', 'day', 'input', 'prompt tokens'],
+  ['Output Tokens per Day', 'outputTokensPerDay', 'day', 'output', 'response tokens'],
 ] as const;
 
-/** All limits of a rate limit, the most used first. Only limits that a person adds apply. */
+/** The limits that the form offers, the most used first. Only limits that were added apply. */
 const limitFields = {
   ...Object.fromEntries(
-    AMOUNTS.map(([label, name, span, metric, counted]) => [
-      name,
-      field.number(label, `${counted} in any ${span === 'day' ? '24 hours' : '60 seconds'}`, {
-        min: 1,
-        default: metric === 'requests' ? 60 : 60_000,
-      }),
-    ]),
+    AMOUNTS.filter(([, name]) => !(name in retiredLimits)).map(
+      ([label, name, span, metric, counted]) => [
+        name,
+        field.number(
+          label,
+          `Maximum ${counted} in any ${span === 'day' ? '24 hours' : '60 seconds'}`,
+          {
+            min: 1,
+            default: (span === 'day' ? 10_000 : 60) * (metric === 'requests' ? 1 : 1000),
+          },
+        ),
+      ],
+    ),
   ),
   maxConcurrentCalls: field.number(
     'Max Concurrent Calls',
-    'LLM calls that may run at the same time, for providers that limit concurrency',
+    'Maximum LLM requests in flight, for providers that limit concurrency',
     { min: 1, max: 100000, default: 10 },
-  ),
-  strict: field.flag(
-    'Strict',
-    'Whether to never exceed these limits in any 60 seconds. That uses about half of a token limit. Otherwise the calls follow what the provider reports.',
-  ),
-  maxTenantSharePercent: field.number(
-    'Max Share per Tenant (Percent)',
-    'How much of each minute limit, and of Max Concurrent Calls, one tenant may use. One call is always allowed.',
-    { min: 0.1, max: 100, default: DEFAULTS.tenantShare * 100 },
   ),
   adaptiveConcurrency: field.flag(
     'Adaptive Concurrency',
-    'Whether to run fewer calls at the same time after the provider returns 429, and more when it does not. Max Concurrent Calls sets a fixed number instead.',
+    'Whether to lower concurrency after a 429 response and raise it again while requests succeed. Max Concurrent Calls sets a fixed limit instead.',
     { default: true },
   ),
-  safetyMarginSeconds: field.number(
-    'Safety Margin (Seconds)',
-    'Extra seconds for which a call counts',
-    { max: 30, default: DEFAULTS.guardMs / 1000 },
+  maxTenantSharePercent: field.number(
+    'Max Share per Tenant (Percent)',
+    'Share of each per-minute limit, and of Max Concurrent Calls, that one tenant may use. One request is always allowed.',
+    { min: 0.1, max: 100, default: DEFAULTS.tenantShare * 100 },
+  ),
+  strict: field.flag(
+    'Strict',
+    'Whether to guarantee that these limits are never exceeded in any 60 seconds, which uses only about half of a token limit. If off, requests follow the capacity that the provider reports.',
   ),
 };
 
 /** A collection of `limitFields`, which `readLimits` reads. */
 export const limitsField = (displayName: string, description: string) =>
-  field.collection(displayName, limitFields, { placeholder: 'Add limit', description });
+  field.collection(displayName, limitFields, { placeholder: 'Add rate limit', description });
 
 export const limitsIfNewField = limitsField(
   'Initial Limits',
@@ -98,7 +101,7 @@ export function readLimits(given: unknown): RateLimitLimits | undefined {
     Object.entries(given ?? {}).filter(([, value]) => value !== null),
   );
   if (Object.keys(form).length === 0) return undefined;
-  const fields = propertiesOf(limitFields);
+  const fields = propertiesOf({ ...limitFields, ...retiredLimits });
   // A field that was added is blank only if its expression found nothing.
   const unset = fields.find(
     ({ name, type }) => type === 'number' && name in form && isBlank(form[name]),

@@ -13,12 +13,12 @@ type Context = Pick<IExecuteFunctions, 'getNode' | 'logger'> &
 export const dataSchemaFields = (refused: string) => ({
   dataSchema: field.json(
     'Data Schema',
-    `JSON Schema for data. ${refused}, naming the field. References to other documents are not loaded.`,
+    `JSON Schema for the task data. ${refused}. External references are not loaded.`,
     { placeholder: 'e.g. {"type": "object", "required": ["city"]}' },
   ),
   cleanData: field.flag(
     'Clean Data',
-    'Whether to first fill in the defaults of Data Schema, convert types, such as "3" to 3, and remove fields that it does not name',
+    'Whether to apply the defaults of Data Schema, coerce types (such as "3" to 3) and remove unknown fields before validation',
   ),
 });
 

@@ -22,7 +22,7 @@ const NOTE = 'About';
 /** Documents that are processed at the same time, as in the example. The demo relies on this number. */
 export const PREFETCH = 10;
 /** Half the default, so that interrupted tasks run again sooner after n8n was killed. */
-const LEASE = { leasesAndTimeouts: { leaseDurationSeconds: 15 } };
+const LEASE = { leaseDurationSeconds: 15 };
 
 /** No retries in the model node: a failed call fails its task, whose retry is visible in the queue. */
 const ONE_ATTEMPT = { [MODEL]: { options: { maxRetries: 0 } } };
@@ -84,7 +84,7 @@ export async function summariseWithoutLimit(
   credentials: Credentials,
 ): Promise<WorkflowDraft> {
   const example = personalise(await readExample(SUMMARISE_DOCUMENTS), credentials, {
-    [TRIGGER]: { queue: byName(unlimited), retries: { maxSnoozes: 0 } },
+    [TRIGGER]: { queue: byName(unlimited), maxSnoozes: 0 },
     ...ONE_ATTEMPT,
   });
   const kept = [TRIGGER, 'Load Document', SUMMARISE, MODEL];

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { CredentialReference, N8nApi, WorkflowDraft } from '../../test/support/n8nApi';
+import { retrySoon, triggerParameters } from '../../test/support/triggerParameters';
 
 type Node = WorkflowDraft['nodes'][number];
 
@@ -77,8 +78,9 @@ export function personalise(
 }
 
 function soon(type: string, parameters: Record<string, unknown>): Node['parameters'] {
-  const retries = { initialBackoffSeconds: 1, ...(parameters.retries as object | undefined) };
-  return { ...parameters, ...(type === TRIGGER && { retries }) };
+  return type === TRIGGER
+    ? triggerParameters(retrySoon(parameters))
+    : (parameters as Node['parameters']);
 }
 
 function credentialsOf(node: Node, known: Credentials): Pick<Node, 'credentials'> {

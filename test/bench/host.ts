@@ -30,7 +30,7 @@ async function measure(world: SwarmWorld, variant: Variant, round: number): Prom
   const flow = { queue, next: NO_OP, messages: batchSize > 1 ? batched : messages };
   if (batchSize > 0) {
     await declareThroughTrigger(world, queue);
-    const parameters = { prefetch: PREFETCH, batching: { batchSize } };
+    const parameters = { prefetch: PREFETCH, batchSize };
     const trigger = triggerNode(world.credentials, queue, parameters);
     return (await throughput(world, { ...flow, trigger, prefetch: PREFETCH })).rate;
   }

@@ -60,15 +60,13 @@ function changed({ prefetch, options, ...more }: NodeDraft['parameters']): typeo
 }
 
 const PARAMETERS: Partial<Record<WorkflowName, object>> = {
-  batch: { prefetch: BATCHES * BATCH, batching: { batchSize: BATCH } },
+  batch: { prefetch: BATCHES * BATCH, batchSize: BATCH },
   tenants: {
     prefetch: TENANT_PREFETCH,
-    prioritiesAndTenants: {
-      tenantAtOnce: TENANT_LIMITS.atOnce,
-      tenantPerMinute: TENANT_LIMITS.perMinute,
-    },
+    tenantAtOnce: TENANT_LIMITS.atOnce,
+    tenantPerMinute: TENANT_LIMITS.perMinute,
   },
-  chats: { conversations: { conversationFrom: 'data.chat_id', silenceSeconds: 1 } },
+  chats: { conversationFrom: 'data.chat_id', silenceSeconds: 1 },
 };
 
 function triggerOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName): NodeDraft {
@@ -83,8 +81,9 @@ function triggerOf(world: ChaosWorld, trigger: TriggerKind, name: WorkflowName):
   const leaseDurationSeconds = LEASE_SECONDS;
   return nodesOf(world.credentials, '').trigger(name, {
     prefetch: PREFETCH,
-    leasesAndTimeouts: { leaseDurationSeconds, taskTimeoutMinutes: RUN_LIMIT_SECONDS / 60 },
-    retries: { maxBackoffMinutes: 0.2 },
+    leaseDurationSeconds,
+    taskTimeoutMinutes: RUN_LIMIT_SECONDS / 60,
+    maxBackoffMinutes: 0.2,
     ...PARAMETERS[name],
   });
 }

@@ -129,7 +129,8 @@ describe("a tenant's budget", () => {
     const batched = trigger(name, {
       prefetch: 4,
       options: { initialBackoffSeconds: 0.05 },
-      batching: { batchSize: 4, batchWaitMs: 2000 },
+      batchSize: 4,
+      batchWaitMs: 2000,
     });
     const nodes = [continuing(chainRoot()), limited(name, { maxCostPerTenant: 0.25 }), model(name)];
     await publishAs(name, [batched, world.node.forget(), ...nodes], AFTER_FORGET);

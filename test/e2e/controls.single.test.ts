@@ -29,7 +29,7 @@ test('after an API key has failed, workflows pause the queue, release its retrie
     await plain.publish(operation, { task_id: operation, intent: 'operate' });
     await witness.waitFor(({ counts }) => counts().has(operation), 60_000);
   };
-  const trigger = node.trigger(QUEUE, { retries: { initialBackoffSeconds: 900 } });
+  const trigger = node.trigger(QUEUE, { initialBackoffSeconds: 900 });
   await publish(n8n, chain(QUEUE, [trigger, node.effect('{{ $json.task_id }}')]));
   const ids = Array.from({ length: TASKS }, (_, at) => `task-${at}`);
   for (const id of ids)

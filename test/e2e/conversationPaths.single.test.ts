@@ -20,7 +20,8 @@ test('paths that were pasted as expressions collect a chat, and n8n logs an even
       conversationFrom: "={{ $('Telegram Trigger').item.json.message.chat.id }}",
       silenceSeconds: '={{ 60 * 5 }}',
     },
-    conversations: { textFrom: '={{ $json.message.text }}', mostMessages: 2 },
+    textFrom: '={{ $json.message.text }}',
+    mostMessages: 2,
   });
   const answer = {
     name: 'Answer',

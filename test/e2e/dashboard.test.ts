@@ -105,7 +105,7 @@ test.each([
     const credential = await n8n.api.createCredential(withKey('wrong'));
     // Without Retry now, the tasks would wait for up to 15 minutes.
     const nodes = [
-      node.trigger(queue, { retries: { initialBackoffSeconds: 900 } }),
+      node.trigger(queue, { initialBackoffSeconds: 900 }),
       node.chain(),
       node.model(credential),
     ];

@@ -24,7 +24,6 @@ import {
   openNode,
   openPanel,
   openRan,
-  openTab,
   output,
   publish,
   rename,
@@ -75,10 +74,8 @@ test('a trigger is added, tested with JSON and with a message of its queue, and 
   await add(page, ON_EVENT);
   await chooseCredentials(page, world.credentials);
   await typeName(page, 'queue', 'documents');
-  await openTab(page, 'settings');
-  await addOption(page, 'Queue and Exchange', 'Topology');
+  await addOption(page, 'Options', 'Topology');
   await choose(page, 'topology', 'Use Existing Queue');
-  await openTab(page, 'params');
   await choose(page, 'testData', 'Custom JSON');
   await execute(page);
   await output(page).getByText('pg:documents/42').first().waitFor();

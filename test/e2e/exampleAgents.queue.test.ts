@@ -332,7 +332,7 @@ describe('agent-batches.json', () => {
 
   test('completes no task when the agent could not call its model', async () => {
     await world.publish(FILE, {
-      Messages: { queue: byName('unasked'), retries: { maxAttempts: 1 } },
+      Messages: { queue: byName('unasked'), maxAttempts: 1 },
       // AI Agent 2.2 rejects OpenAI's newer API, and then sends its input to the output for successes.
       'OpenAI Chat Model': { responsesApiEnabled: true },
     });

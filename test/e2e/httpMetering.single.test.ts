@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { reportUsageIn } from '../../src/domain/usage';
 import { listenOnLoopback, type Loopback, readBody, sendJson } from '../support/loopback';
 import type { ExecutionRecord } from '../support/n8nRecords';
+import { atVersion } from '../support/triggerParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
 
@@ -224,7 +225,7 @@ test.concurrent(
 
     const [current, older] = await Promise.all([
       runTask('media', nodes, links, world.node.trigger('media', { budget })),
-      runTask('older', nodes, links, { ...world.node.trigger('older'), typeVersion: 2.1 }),
+      runTask('older', nodes, links, atVersion(world.node.trigger('older'), 2.1)),
     ]).finally(() => proxy.stop());
 
     expect(current.usage).toMatchObject({ calls: 2, unpriced_calls: 2, cost_usd: null });

@@ -22,7 +22,7 @@ afterAll(() => world?.stop());
 async function effectOf(queue: string, nodes: NodeDraft[], links: Link[]): Promise<unknown> {
   const { n8n, node, plain, witness } = world;
   const retries = { initialBackoffSeconds: 0.1, maxAttempts: 2 };
-  await publish(n8n, draft(queue, [node.trigger(queue, { retries }), ...nodes], links));
+  await publish(n8n, draft(queue, [node.trigger(queue, retries), ...nodes], links));
   await plain.publish(queue, { task_id: queue, intent: 'extract' });
   await witness.waitFor(({ counts }) => counts().has(queue), 60_000);
   await plain.waitForUnacked(queue, 0, 60_000);

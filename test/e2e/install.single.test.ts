@@ -126,7 +126,7 @@ test('its credentials can be tested, and a task that a webhook dispatches is don
   }
   // Soon and often, because it fails without the pack.
   const retries = { backoffMultiplier: 1, maxAttempts: 1000 };
-  const trigger = triggerNode(credentials, QUEUE, { retries });
+  const trigger = triggerNode(credentials, QUEUE, retries);
   const nodes = [trigger, effectNode(witness), completeNode(credentials)];
   consuming = (await publish(n8n, chain('consume', nodes))).id;
   const webhook = {

@@ -66,7 +66,7 @@ async function reported(text: string): Promise<Finding> {
 async function sendToChain(name: string, form: object, after: readonly NodeDraft[] = []) {
   const queue = name.replaceAll(' ', '-');
   const retries = { maxAttempts: after.length > 0 ? 3 : 1, initialBackoffSeconds: 0.1 };
-  const main = [node().trigger(queue, { retries }), node().chain(), ...after];
+  const main = [node().trigger(queue, retries), node().chain(), ...after];
   const model = node().model(openAi);
   const nodes = [...main, node().limitedModel(queue, form), model];
   const links = [
@@ -204,7 +204,7 @@ test("an n8n that does not call the trigger's execute method is reported", async
 test('Run in Parallel fails rather than passing on its input when n8n resumes it differently', async () => {
   const children = [node().trigger('children'), node().effect('child')];
   await publish(world.n8n, draft('children', children, inTurn(...namesOf(children))));
-  const trigger = node().trigger('parent', { retries: { maxAttempts: 1 } });
+  const trigger = node().trigger('parent', { maxAttempts: 1 });
   const parallel = {
     ...trigger,
     name: 'Run in Parallel',
@@ -263,7 +263,7 @@ describe("n8n's Engine 2.0", () => {
 
   test('a published workflow that is switched to it stops, and its tasks wait without using an attempt', async () => {
     const { api } = world.n8n;
-    const trigger = node().trigger('switched', { prefetch: 1, retries: { maxAttempts: 1 } });
+    const trigger = node().trigger('switched', { prefetch: 1, maxAttempts: 1 });
     const nodes = [trigger, node().effect()];
     const { id } = await publish(world.n8n, draft('switched', nodes, inTurn(...namesOf(nodes))));
     await api.updateWorkflow(id, { settings: withEngine('v2') });

@@ -1,4 +1,5 @@
 import { VERSIONS } from '../../nodes/shared/versions';
+import { atVersion } from '../support/triggerParameters';
 import { draft, inTurn, publish, type NodeDraft } from '../support/workflowNodes';
 import {
   chainRoot,
@@ -47,7 +48,7 @@ afterAll(() => world?.stop());
 const callsOf = (model: string) => world.provider.calls.filter((call) => call.model === model);
 
 const withVersion = (typeVersion: number, nodes: readonly NodeDraft[]): NodeDraft[] =>
-  nodes.map((node) => (node.type.startsWith(`${PACKAGE}.`) ? { ...node, typeVersion } : node));
+  nodes.map((node) => (node.type.startsWith(`${PACKAGE}.`) ? atVersion(node, typeVersion) : node));
 
 const dispatch = (queue: string, parameters: object = {}): NodeDraft => ({
   ...world.node.task('Dispatch', 'dispatch', { queue, intent: 'book', ...parameters }),
@@ -153,7 +154,7 @@ describe.each(BEHAVIOUR)('node version $version', ({ version, ...expected }) => 
     const data = '={{ { round: ($json.data?.round ?? 0) + 1 } }}';
     const last = world.node.when('Last?', '={{ $json.data?.round ?? 0 }}', 21);
     const nodes = [
-      world.node.trigger(queue, { retries: { maxAttempts: 1 } }),
+      world.node.trigger(queue, { maxAttempts: 1 }),
       last,
       world.node.effect(queue),
       dispatch(queue, { data }),

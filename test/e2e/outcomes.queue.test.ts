@@ -12,8 +12,8 @@ testOutcomesInBothModes(() => world);
 
 test('the Task Timeout ends a task whose execution timed out before its first node', async () => {
   const parameters = {
-    retries: { maxAttempts: 1 },
-    leasesAndTimeouts: { taskTimeoutMinutes: 0.1 },
+    maxAttempts: 1,
+    taskTimeoutMinutes: 0.1,
   };
   const given = { parameters, settings: { executionTimeout: 0.001 } };
   const nodes = [world.node.effect('too late')];

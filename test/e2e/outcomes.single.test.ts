@@ -3,7 +3,7 @@ import { inTurn, type NodeDraft } from '../support/workflowNodes';
 import { testOutcomesInBothModes } from './outcomesInBothModes';
 import { startOutcomesWorld, THROTTLED, type Given, type OutcomesWorld } from './outcomesWorld';
 
-const ONCE = { retries: { maxAttempts: 1 } };
+const ONCE = { maxAttempts: 1 };
 
 let world: OutcomesWorld;
 let node: OutcomesWorld['node'];
@@ -119,7 +119,7 @@ describe('after a Wait node', () => {
     const queue = 'slow';
     const end = node.task('End', 'deadLetter', reason);
     const after = [node.http('Read', `${world.service.url}/hang`), end];
-    const parameters = { leasesAndTimeouts: { leaseDurationSeconds: 1 } };
+    const parameters = { leaseDurationSeconds: 1 };
     await (
       await waiting(queue, after, { parameters })
     )();

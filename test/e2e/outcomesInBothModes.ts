@@ -2,7 +2,7 @@ import { until } from '../support/until';
 import { draft, inTurn, publish } from '../support/workflowNodes';
 import { DETACHED, type OutcomesWorld } from './outcomesWorld';
 
-const ONCE = { retries: { maxAttempts: 1 } };
+const ONCE = { maxAttempts: 1 };
 
 /** Tests whose outcomes a worker reports in queue mode, and the main process otherwise. */
 export function testOutcomesInBothModes(started: () => OutcomesWorld): void {

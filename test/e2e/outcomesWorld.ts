@@ -108,7 +108,7 @@ export function startOutcomesWorld(mode: SharedMode): Promise<OutcomesWorld> {
       stop,
       async runTask(queue, nodes, links, { parameters, settings } = {}) {
         const retries = { initialBackoffSeconds: 0.1, maxAttempts: 2 };
-        const all = [node.trigger(queue, parameters ?? { retries }), ...nodes];
+        const all = [node.trigger(queue, parameters ?? retries), ...nodes];
         // Many installations do not save successful executions.
         const saved = { saveDataSuccessExecution: 'none', ...settings } as const;
         const { id } = await publish(n8n, draft(queue, all, links, saved));

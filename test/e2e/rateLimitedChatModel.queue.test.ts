@@ -79,7 +79,7 @@ test('agents of two workflows share the limit of their provider, although no lim
 async function publishChain(queue: string, parameters: object = {}) {
   const { node, n8n } = world;
   const nodes = [
-    node.trigger(queue, { retries: { maxAttempts: 1 } }),
+    node.trigger(queue, { maxAttempts: 1 }),
     ...[chainRoot(), node.limitedModel(queue, parameters), openAiModel(world, queue)],
   ];
   await publish(n8n, draft(queue, nodes, [...inTurn('Trigger', 'Root'), ...MODEL_LINKS]));

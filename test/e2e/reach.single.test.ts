@@ -100,7 +100,7 @@ async function publishAgents(): Promise<void> {
     toolOf(world, name, resource, operation, more);
   for (const queue of ['parts', 'archive']) await plain.declare(queue);
   // Its tasks fail without an execution.
-  const refusing = node.trigger('refused', { messages: { dataSchema: '{"required":["never"]}' } });
+  const refusing = node.trigger('refused', { dataSchema: '{"required":["never"]}' });
   await publish(n8n, draft('refused', [refusing, node.forget()], inTurn('Trigger', 'Forget')));
   const failed = { queue: 'refused' };
   const tools = [

@@ -35,7 +35,7 @@ afterAll(async () => {
 });
 
 async function consume(queue: string, nodes: NodeDraft[], links: Parameters<typeof draft>[2]) {
-  const trigger = node.trigger(queue, { prefetch: 20, retries: { initialBackoffSeconds: 600 } });
+  const trigger = node.trigger(queue, { prefetch: 20, initialBackoffSeconds: 600 });
   await publish(world.n8n, draft(queue, [trigger, ...nodes], links));
 }
 

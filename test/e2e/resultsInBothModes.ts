@@ -5,6 +5,7 @@ import type { TaskReport } from '../../src/tasks/getTask';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { SharedMode } from '../support/sharedN8n';
 import { until } from '../support/until';
+import { atVersion } from '../support/triggerParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import {
   agentRoot,
@@ -54,7 +55,7 @@ export function testResults(mode: SharedMode): void {
   /** Publishes the trigger of a queue, followed by these nodes. */
   async function worker(queue: string, nodes: NodeDraft[], given: Given = {}): Promise<string> {
     const { version: typeVersion = NEWEST_VERSION, settings = UNSAVED } = given;
-    const all = [{ ...world.node.trigger(queue, given.trigger), typeVersion }, ...nodes];
+    const all = [atVersion(world.node.trigger(queue, given.trigger), typeVersion), ...nodes];
     const links = given.links ?? inTurn(...all.map(({ name }) => name));
     return (await publish(world.n8n, draft(queue, all, links, settings))).id;
   }
@@ -138,7 +139,7 @@ export function testResults(mode: SharedMode): void {
         { from: 'List?', to: 'Merge?', output: 1 },
         ...inTurn('Merge?', 'Merge'),
       ];
-      const trigger = { batching: { batchSize: 5, batchWaitMs: 60_000 } };
+      const trigger = { batchSize: 5, batchWaitMs: 60_000 };
       await worker('batch', nodes, { trigger, links });
       const tasks = {
         one: { to: 'list', list: [{ n: 1 }] },
@@ -180,7 +181,7 @@ export function testResults(mode: SharedMode): void {
         ...inTurn('Name', 'Loop'),
       ];
       await worker('loop', nodes, {
-        trigger: { batching: { batchSize: 3, batchWaitMs: 60_000 } },
+        trigger: { batchSize: 3, batchWaitMs: 60_000 },
         links,
       });
       const ids = ['a', 'b', 'c'];
@@ -224,7 +225,7 @@ export function testResults(mode: SharedMode): void {
         onError: 'continueRegularOutput',
       } as const;
       const paid = node.effect('paid-{{ $json.task_id }}');
-      const trigger = { retries: { initialBackoffSeconds: 0.1 } };
+      const trigger = { initialBackoffSeconds: 0.1 };
       await worker('explicit', [paid, grow, complete, node.forget()], { trigger });
       await send('explicit', 'large', { size: 20_000 });
       await send('explicit', 'huge', { size: 1_100_000 });
@@ -252,7 +253,7 @@ export function testResults(mode: SharedMode): void {
       const links = [...inTurn('Trigger', 'Root'), ...MODEL_LINKS, TOOL_LINK];
       const trigger = {
         options: { conversationFrom: 'data.chat', silenceSeconds: 60 },
-        conversations: { mostMessages: 2 },
+        mostMessages: 2,
       };
       await worker('chat', nodes, { links, trigger });
       for (const id of ['first', 'second']) await send('chat', id, { chat: 'ann', text: id });

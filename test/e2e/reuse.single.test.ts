@@ -49,7 +49,7 @@ interface Workflow {
 /** Runs one task until it is done. @returns its record */
 async function runTask(queue: string, { path, others = [], links = [], model }: Workflow) {
   const { node, n8n } = world;
-  const trigger = node.trigger(queue, { retries: { initialBackoffSeconds: 0.05, maxSnoozes: 3 } });
+  const trigger = node.trigger(queue, { initialBackoffSeconds: 0.05, maxSnoozes: 3 });
   const models = [node.limitedModel(queue), openAiModel(world, queue, 1.3, model)];
   const all = [...inTurn('Trigger', ...path.map(({ name }) => name)), ...MODEL_LINKS, ...links];
   await publish(n8n, draft(queue, [trigger, ...path, ...others, ...models], all));

@@ -63,7 +63,7 @@ const countsOf = (...keys: string[]) => keys.map((key) => world.witness.counts()
 test('n8n is killed while an execution waits for its tasks, and a later node fails once: each task runs once, and each result arrives once', async () => {
   const { n8n, plain, witness } = world;
   const all = [
-    node().trigger('master', { retries: { initialBackoffSeconds: 0.2 } }),
+    node().trigger('master', { initialBackoffSeconds: 0.2 }),
     parallel('pages'),
     node().when('First?', "={{ $('Trigger').item.json.swarm.attempt }}", 1),
     node().stop(),

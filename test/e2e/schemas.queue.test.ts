@@ -1,4 +1,5 @@
 import { NEWEST_VERSION } from '../support/nodeVersions';
+import { atVersion } from '../support/triggerParameters';
 import { draft, inTurn, type NodeDraft, publish } from '../support/workflowNodes';
 import { type AgentWorld, startAgentWorld } from './agentWorld';
 
@@ -9,9 +10,9 @@ beforeAll(async () => {
 afterAll(() => world?.stop());
 
 function publishWorker(queue: string, typeVersion: number, messages: object, next: NodeDraft) {
-  const trigger = world.node.trigger(queue, { messages, retries: { maxAttempts: 1 } });
+  const trigger = world.node.trigger(queue, { ...messages, maxAttempts: 1 });
   const nodes = [trigger, next].map((node) =>
-    node.type.includes('agentSwarm') ? { ...node, typeVersion } : node,
+    node.type.includes('agentSwarm') ? atVersion(node, typeVersion) : node,
   );
   return publish(world.n8n, draft(queue, nodes, inTurn('Trigger', next.name)));
 }

@@ -118,7 +118,7 @@ test('nested Run in Parallel is a live tree with costs, which folds and can be c
   await publishAgent('Registers', trigger('registers'), later);
   await publishAgent(
     'Patents',
-    trigger('patents', { retries: { maxAttempts: 2 } }),
+    trigger('patents', { maxAttempts: 2 }),
     fails('The patent office is unavailable'),
   );
   await publishAgent(

@@ -171,7 +171,7 @@ export function testSwarmUnit(mode: SharedMode): void {
 
   test.concurrent("n8n's Stop button on a suspended parent stops a batch of children", async () => {
     const name = 'stopped';
-    await publishWorkers(name, HANGS, { batching: { batchSize: 2, batchWaitMs: 60_000 } });
+    await publishWorkers(name, HANGS, { batchSize: 2, batchWaitMs: 60_000 });
     const { id } = await publishLine(name, [world.node.trigger(name), parallel(name, 20)]);
     await world.plain.publish(name, { task_id: 'parent', intent: 'plan' });
     const execution = await suspended(id);

@@ -28,7 +28,7 @@ beforeAll(async () => {
   const nodes = [
     node.trigger(QUEUE, {
       options: { tenantAtOnce: 1 },
-      leasesAndTimeouts: { leaseDurationSeconds: 6 },
+      leaseDurationSeconds: 6,
     }),
     node.effect('{{ $json.task_id }}'),
   ];

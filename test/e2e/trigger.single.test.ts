@@ -53,8 +53,8 @@ test('a workflow that cannot be published names the cause, and no password', asy
     errorOf({ vhost: 'nowhere' }),
     errorOf({ password: PASSWORD }),
     errorOf({}, { port }),
-    errorOf({}, {}, { prefetch: 5, batching: { batchSize: 10 } }),
-    errorOf({}, {}, { rateLimit: { chosen: { rateLimit: { mode: 'list', value: 'missing' } } } }),
+    errorOf({}, {}, { prefetch: 5, batchSize: 10 }),
+    errorOf({}, {}, { rateLimit: { mode: 'list', value: 'missing' } }),
   ]);
   expect(errors).toEqual([
     expect.stringMatching(/No RabbitMQ answers/),

@@ -170,7 +170,8 @@ test.concurrent(
   async () => {
     const trigger = world.node.trigger('batch', {
       prices: PRICES,
-      batching: { batchSize: 2, batchWaitMs: 60_000 },
+      batchSize: 2,
+      batchWaitMs: 60_000,
     });
     const loop = {
       name: 'Loop',

@@ -1,6 +1,7 @@
 import { getTask, queueIdOfQueue, withRedis } from '../../src';
 import type { ExecutionRecord } from '../support/n8nRecords';
 import { until } from '../support/until';
+import { atVersion } from '../support/triggerParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
 
@@ -84,9 +85,9 @@ async function sendTo(
   path: NodeDraft[],
   more: More & { version?: number } = {},
 ) {
-  const trigger = world.node.trigger(queue, { retries: { maxAttempts: 1 }, ...form });
+  const trigger = world.node.trigger(queue, { maxAttempts: 1, ...form });
   const typeVersion = more.version ?? trigger.typeVersion;
-  const workflowId = await published(queue, [{ ...trigger, typeVersion }, ...path], more);
+  const workflowId = await published(queue, [atVersion(trigger, typeVersion), ...path], more);
   await world.plain.publish(queue, { task_id: 'a', intent: 'work' });
   return {
     /** As soon as the task is in this state: the names must not come later. */
@@ -317,7 +318,7 @@ test.concurrent(
 
 test.concurrent('in a batch, only the tasks whose items reached a paid node name it', async () => {
   const path = [world.node.when('Paid?', '={{ $json.task_id }}', 'b'), chain('Chain')];
-  const form = { meterRequests: false, batching: { batchSize: 2, batchWaitMs: 60_000 } };
+  const form = { meterRequests: false, batchSize: 2, batchWaitMs: 60_000 };
   const task = await sendTo('batch', form, path, {
     nodes: [model('Model')],
     links: [feeds('Model', 'Chain')],

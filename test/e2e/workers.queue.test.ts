@@ -81,7 +81,7 @@ async function start(queue: string, tasks: number): Promise<string[]> {
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   held.set(queue, { released, release });
-  const trigger = triggerNode(credentials, queue, { prefetch: 50, leasesAndTimeouts: LEASE });
+  const trigger = triggerNode(credentials, queue, { prefetch: 50, ...LEASE });
   await publish(n8n, chain(queue, [trigger, effectNode(witness)]));
   const ids = Array.from({ length: tasks }, (_, index) => `${queue}-${index}`);
   await Promise.all(ids.map((task_id) => plain.publish(queue, { task_id, intent: 'x' })));

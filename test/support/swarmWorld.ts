@@ -11,6 +11,7 @@ import { connectPlainRedis, type PlainRedis } from './plainRedis';
 import { startRabbitMq, type RabbitMq } from './rabbitMq';
 import { startRedis, type RedisServer } from './redis';
 import { testFailed } from './testFailed';
+import { retrySoon, triggerParameters } from './triggerParameters';
 import { startWitness, type Witness, type WitnessOptions } from './witness';
 
 /** The pack in a real n8n with real servers, a witness that counts side effects, and plain clients. */
@@ -186,12 +187,7 @@ export function triggerNode(
     name: 'Trigger',
     type: TRIGGER,
     typeVersion: NEWEST_VERSION,
-    parameters: {
-      queue,
-      prefetch: 20,
-      ...parameters,
-      retries: { initialBackoffSeconds: 1, ...(parameters.retries as object | undefined) },
-    },
+    parameters: triggerParameters({ queue, prefetch: 20, ...retrySoon(parameters) }),
     credentials,
   };
 }

@@ -20,7 +20,9 @@ export function rejectUnknownParameters(
     built ??= JSON.parse(
       readFileSync(join(__dirname, '../../dist/types/nodes.json'), 'utf8'),
     ) as INodeTypeDescription[];
-    const description = built.find((one) => one.name === own && one.version === typeVersion);
+    const description = built.find(
+      (one) => one.name === own && [one.version].flat().includes(typeVersion),
+    );
     if (!description) continue;
     const fields = description.properties.filter(({ displayOptions }) =>
       ['resource', 'operation'].every((selector) => {

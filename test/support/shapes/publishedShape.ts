@@ -90,7 +90,8 @@ export async function publishShape(
   const workflowId = await flow.publish(
     flow.node.trigger(queue, {
       // The last attempt reuses no responses, so the retry must not be the last.
-      retries: { initialBackoffSeconds: 0.2, maxAttempts: 3 },
+      initialBackoffSeconds: 0.2,
+      maxAttempts: 3,
       budget: { maxCostPerTask: '={{ $json.data.budget }}' },
       prices: { models: models.prices },
       ...parameters,

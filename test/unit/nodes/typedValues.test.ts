@@ -16,6 +16,7 @@ import { swarmLimitOf } from '../../../nodes/executions/swarm';
 import { readBrokerCredential, readRedisCredential } from '../../../nodes/shared/credentials';
 import { type Form, propertiesOf, readFields } from '../../../nodes/shared/fields';
 import { atPath, Parameters } from '../../../nodes/shared/parameters';
+import { triggerParameters } from '../../support/triggerParameters';
 
 type Values = Record<string, unknown>;
 type Path = readonly string[];
@@ -78,11 +79,11 @@ const READERS: Reader[] = [
     'trigger',
     propertiesOf(triggerForm),
     (values) => [readTrigger(values), readMeteringPlan(contextOf(values), [{ json: {} }])],
-    {
+    triggerParameters({
       prices: { models: { model: 'own', input: 1, output: 1 } },
-      conversations: { conversationFrom: 'data.chat' },
-      rateLimit: { chosen: { rateLimit: 'llm' } },
-    },
+      conversationFrom: 'data.chat',
+      rateLimit: 'llm',
+    }),
   ],
   [
     'monitor',
@@ -126,15 +127,17 @@ test.each(READERS.filter(([, fields]) => numberFields(fields).length > 0))(
       const unit = UNITS[/\((\w+)\)$/.exec(displayName)?.[1] ?? ''] ?? '';
       const digits = number.toLocaleString('de-DE', { minimumFractionDigits: 2 });
       expect([path, readWith(`\u200b${digits}\u00a0${unit}`)]).toEqual([path, readWith(number)]);
-      expect(() => readWith('many')).toThrow(`${displayName} is not a`);
+      // Errors about money may leave out the unit.
+      const label = displayName.replace(/[()]/g, '\\$&').replace(/ \\\(USD.*/, '($&)?');
+      expect(() => readWith('many')).toThrow(new RegExp(`${label} is not a`));
       expect(() => readWith('many')).toThrow('"many"');
-      expect(() => readWith(true)).toThrow(`${displayName} is not a`);
+      expect(() => readWith(true)).toThrow(new RegExp(`${label} is not a`));
     }
   },
 );
 
 test('the trigger reads switches, statuses and tenant weights in other spellings', () => {
-  const read = (options: Values) => readTrigger({ options });
+  const read = (options: Values) => readTrigger(triggerParameters(options));
   const statuses = (nonRetryableStatuses: unknown) =>
     read({ nonRetryableStatuses }).retry.nonRetryableStatuses;
   for (const list of ['400; 404', '400 404', '400,404', [400, '404']])

@@ -3,7 +3,7 @@ import type { IDataObject, INodeProperties, ITriggerFunctions } from 'n8n-workfl
 import { monitorTriggerDescription } from '../../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
 import { legacyMonitorTrigger } from '../../../../nodes/legacy/descriptions';
-import { monitorSchema } from '../../../../src';
+import { ALERT_TYPES, monitorSchema } from '../../../../src';
 
 const read = (parameters: IDataObject = {}) =>
   readMonitorSettings({
@@ -19,19 +19,22 @@ test('an unchanged form has the defaults of the engine, also when options were a
   expect(read({ options: added as IDataObject })).toEqual(read());
 });
 
-test('a new monitor watches budgets, and one of version 1 gets no other alerts than before', () => {
+test('a new monitor watches every alert, and one of version 1 gets no other alerts than before', () => {
   const [before, now] = [
     legacyMonitorTrigger(monitorTriggerDescription),
     monitorTriggerDescription,
   ].map(({ properties }) => properties.find(({ name }) => name === 'watch'));
-  const added = ['budget_almost_used', 'budget_used_up'];
   expect(before?.displayOptions?.show).toEqual({ '@version': [1] });
   expect(before?.default).toEqual(monitorSchema.parse({}).watch);
-  expect(now?.default).toEqual([...(before?.default as string[]), ...added]);
+  expect(now?.default).toEqual([...ALERT_TYPES].sort());
   expect(read({ watch: now?.default }).watch).toEqual(now?.default);
 });
 
-const numbers = options.filter(({ type }) => type === 'number');
+// Version 3 has a subset of these options.
+const legacyOptions = legacyMonitorTrigger(monitorTriggerDescription).properties.find(
+  ({ name }) => name === 'options',
+)?.options as INodeProperties[];
+const numbers = legacyOptions.filter(({ type }) => type === 'number');
 test.each(numbers.map((option) => [option.displayName, option] as const))(
   'the option %s changes the settings, and an error names it',
   (field, { name, typeOptions }) => {

@@ -2,6 +2,8 @@ import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
 
 import { throttledUnmatched } from '../../../../nodes/AgentSwarmTrigger/conversationWarnings';
 import { readTestItem } from '../../../../nodes/AgentSwarmTrigger/trigger';
+import { atPath } from '../../../../nodes/shared/parameters';
+import { triggerParameters } from '../../../support/triggerParameters';
 
 /** What n8n makes of these expressions in a trigger. It evaluates all others to undefined. */
 const EVALUATED: Record<string, () => unknown> = {
@@ -22,12 +24,17 @@ function evaluated(value: unknown): unknown {
 /** Tests the trigger in the editor with this data in its Test JSON. */
 async function testWith(more: object, data: object = { chat: 'ada', text: 'hi' }) {
   const task = 'messageFormat' in more ? data : { task_id: 'm', intent: 'answer', data };
-  const parameters = { queue: 'chats', testData: 'json', testJson: JSON.stringify(task), ...more };
+  const parameters = triggerParameters({
+    queue: 'chats',
+    testData: 'json',
+    testJson: JSON.stringify(task),
+    ...more,
+  });
   const hints: string[] = [];
   const context = {
+    getNode: () => ({ typeVersion: 3 }),
     getNodeParameter(path: string, _item: 0, otherwise: unknown, how?: IGetNodeParameterOptions) {
-      const step = (at: unknown, name: string) => (at as Record<string, unknown>)[name];
-      const raw = path.split('.').reduce(step, parameters) ?? otherwise;
+      const raw = atPath(parameters, path.split('.')) ?? otherwise;
       return how?.rawExpressions ? raw : evaluated(raw);
     },
     addExecutionHints: ({ message }: { message: string }) => hints.push(message),

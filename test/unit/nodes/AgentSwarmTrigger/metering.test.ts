@@ -1,7 +1,9 @@
 import { checkMeteringForm, readMeteringPlan } from '../../../../nodes/AgentSwarmTrigger/metering';
 import { storePlan } from '../../../../nodes/executions/meteringPlan';
 import { swarmLimitOf } from '../../../../nodes/executions/swarm';
+import { atPath } from '../../../../nodes/shared/parameters';
 import { DOLLAR } from '../../../../src';
+import { triggerParameters } from '../../../support/triggerParameters';
 
 type Values = Record<string, unknown>;
 
@@ -11,7 +13,8 @@ const ITEMS = [
 ];
 
 /** A trigger in which `={{ name }}` is the field of that name in the item. */
-function trigger(parameters: Values, typeVersion = 3) {
+function trigger(fields: Values, typeVersion = 3) {
+  const parameters = triggerParameters(fields);
   const evaluate = (value: unknown, json: Values): unknown => {
     if (typeof value === 'string' && value.startsWith('=')) return json[value.slice(4, -3)];
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
@@ -25,7 +28,9 @@ function trigger(parameters: Values, typeVersion = 3) {
     getTimezone: () => 'Asia/Tokyo',
     getWorkflow: () => ({ id: 'workflow' }),
     getNodeParameter: (name: string, index: number, otherwise: unknown, raw?: object) =>
-      (raw ? parameters[name] : evaluate(parameters[name], ITEMS[index]?.json ?? {})) ?? otherwise,
+      (raw
+        ? atPath(parameters, name.split('.'))
+        : evaluate(atPath(parameters, name.split('.')), ITEMS[index]?.json ?? {})) ?? otherwise,
   } as never;
 }
 
@@ -37,6 +42,14 @@ test('version 3 meters by default, and neither an earlier version nor a trigger 
   expect(planWith({}, 2.1)).toBeUndefined();
   expect(planWith({ meterRequests: false })).toBeUndefined();
   expect(planWith({ meterRequests: 'false' })).toBeUndefined();
+});
+
+test('an empty Max Output Tokens, as a newly added LLM Requests group has it, changes nothing', () => {
+  expect(planWith({ maxOutputTokens: null })).toEqual(planWith({}));
+  expect(planWith({ maxOutputTokens: 100, reuseAnswers: false })).toMatchObject({
+    maxOutputTokens: 100,
+    reusesResponses: false,
+  });
 });
 
 test('each task of a batch gets the budget of its own item, under the name of the workflow', () => {
@@ -69,7 +82,7 @@ test('prices are found by the name of the model in any spelling', () => {
 
 test.each([
   [{ budget: { maxCostPerTask: 'a lot' } }, 'Max Cost per Task is not a'],
-  [{ llmRequests: { maxWaitMinutes: -1 } }, 'Max Wait (Minutes) is out of range'],
+  [{ maxWaitMinutes: -1 }, 'Max Wait (Minutes) is out of range'],
   [{ prices: { models: [price(' ')] } }, 'Model is empty in Prices'],
   [{ prices: { models: [price('own', '')] } }, 'Input Price is missing for "own"'],
   [{ prices: { models: [price('own'), price('OWN')] } }, 'Prices lists "own" twice'],
@@ -81,7 +94,7 @@ test.each([
 test('publishing accepts expressions, which have no item yet', () => {
   const parameters = {
     budget: { maxCostPerTask: '={{ limit }}' },
-    llmRequests: '={{ options }}',
+    maxWaitMinutes: '={{ limit }}',
     prices: { models: [price('own', '={{ limit }}')] },
   };
   expect(() => checkMeteringForm(trigger(parameters))).not.toThrow();

@@ -4,29 +4,55 @@ import {
   type INodeProperties,
   type INodeTypes,
   type ITriggerFunctions,
+  NodeHelpers,
   Workflow,
 } from 'n8n-workflow';
 
 import { triggerDescription } from '../../../../nodes/AgentSwarmTrigger/description';
-import { commonOptions, DEFAULTS, optionGroups } from '../../../../nodes/AgentSwarmTrigger/options';
+import { consumerOptions, DEFAULTS } from '../../../../nodes/AgentSwarmTrigger/options';
 import {
   readConsumerSettings,
   readStoreInput,
   readTestJson,
 } from '../../../../nodes/AgentSwarmTrigger/settings';
-import { propertiesOf } from '../../../../nodes/shared/fields';
+import { flattenFields, propertiesOf } from '../../../../nodes/shared/fields';
+import { atPath } from '../../../../nodes/shared/parameters';
+import { descriptionOf } from '../../../support/nodeTypes';
+import { triggerParameters } from '../../../support/triggerParameters';
 
-const form = (parameters: IDataObject): ITriggerFunctions =>
+const form = (parameters: object, typeVersion = 2.1): ITriggerFunctions =>
   ({
-    getNode: () => ({ typeVersion: 2.1 }),
-    getNodeParameter: (name: string, otherwise: unknown) => parameters[name] ?? otherwise,
+    getNode: () => ({ typeVersion }),
+    getNodeParameter: (path: string, otherwise: unknown) =>
+      atPath(parameters, path.split('.')) ?? otherwise,
   }) as never;
 const read = (parameters: IDataObject = {}) =>
   readConsumerSettings(form({ queue: 'work', ...parameters }));
 
-/** All options with the names of their groups, without those of a rate limit. */
-const options = propertiesOf(optionGroups)
-  .filter(({ type }) => type === 'collection')
+/** Saves and loads the parameters as n8n does, which removes hidden fields and fills in defaults. */
+function readSaved(typeVersion: number, parameters: INodeParameters) {
+  const description = descriptionOf({ type: 'agentSwarmTrigger', typeVersion });
+  const pass = (values: INodeParameters, withDefaults: boolean) =>
+    NodeHelpers.getNodeParameters(
+      description.properties,
+      values,
+      withDefaults,
+      false,
+      { typeVersion },
+      description,
+    ) ?? {};
+  return readConsumerSettings(
+    form(pass(pass({ queue: 'work', ...parameters }, false), true), typeVersion),
+  );
+}
+
+const collections = descriptionOf({ type: 'agentSwarmTrigger', typeVersion: 2 }).properties.filter(
+  ({ type, isNodeSetting }) => type === 'collection' && !isNodeSetting,
+);
+
+/** The options of version 2 with the names of their groups, without those of a rate limit. */
+const options = collections
+  .filter(({ name }) => name !== 'options')
   .flatMap((group) =>
     (group.options as INodeProperties[]).map((option) => ({ ...option, group: group.name })),
   );
@@ -36,7 +62,17 @@ test('an unchanged form has the defaults of the engine, also when options were a
   for (const { group, name, default: given } of options) {
     expect(read({ [group]: { [name]: given } as IDataObject })).toEqual(read());
   }
-  expect(new Set(options.map(({ name }) => name)).size).toBe(options.length);
+  const { rateLimit: _needsName, ...others } = consumerOptions;
+  for (const { name, default: given } of propertiesOf(others)) {
+    expect(readSaved(3, { options: { [name]: given } })).toEqual(read());
+  }
+});
+
+test('no two options have the same name, because they are read by name alone', () => {
+  const names = flattenFields(propertiesOf(consumerOptions))
+    .filter(({ type }) => type !== 'fixedCollection')
+    .map(({ name }) => name);
+  expect(new Set(names).size).toBe(names.length);
 });
 
 test.each([
@@ -47,8 +83,7 @@ test.each([
 ])(
   'a trigger of version %d with Store Input %s stores input: %s',
   (typeVersion, storeInput, stores) => {
-    const context = { ...form({ storeInput }), getNode: () => ({ typeVersion }) as never };
-    expect(readStoreInput(context)).toBe(stores);
+    expect(readStoreInput(form({ options: { storeInput } }, typeVersion))).toBe(stores);
   },
 );
 
@@ -91,7 +126,7 @@ test.each(options.map((option) => [option.displayName, option] as const))(
 );
 
 test('options in the list of version 2.1 give the settings that they give in their groups', () => {
-  const common = commonOptions.options as INodeProperties[];
+  const common = collections.find(({ name }) => name === 'options')?.options as INodeProperties[];
   expect(common.length).toBeGreaterThan(5);
   for (const { name } of common) {
     const { group = '', typeOptions } = options.find((option) => option.name === name) ?? {};
@@ -101,6 +136,31 @@ test('options in the list of version 2.1 give the settings that they give in the
     const others = group === 'conversations' ? NEEDED : { ...NEEDED, conversations: {} };
     expect(read({ ...others, options: changed })).toEqual(read({ ...others, [group]: changed }));
   }
+});
+
+/** Values without which version 3 hides an option. */
+const SHOWN_BY: Record<string, object> = {
+  bindingHeaders: { exchangeType: 'headers' },
+  tenantWeights: { fairQueues: 2 },
+};
+
+test.each([
+  ...options
+    .filter(({ name }) => name !== 'maxHoldSeconds')
+    .map(({ group, name, typeOptions }) => ({
+      ...(NEEDED[group] as object),
+      ...SHOWN_BY[name],
+      [name]: OTHER_VALUES[name] ?? typeOptions?.maxValue,
+    })),
+  { ifRunFails: 'dead_letter' },
+  { rateLimit: 'llm', mode: 'reserve', requests: 2, initialLimits: { requestsPerMinute: 5 } },
+])('a saved trigger with %j has the same settings in every version', (fields) => {
+  const [newest, ...earlier] = [3, 2.1, 2, 1].map((version) =>
+    readSaved(version, triggerParameters(fields, version)),
+  );
+  expect(newest).not.toEqual(read());
+  // Version 3 adds a keyword to Data Schema.
+  for (const settings of earlier) expect(newest).toMatchObject(settings);
 });
 
 const withRateLimit = (more: IDataObject) => ({

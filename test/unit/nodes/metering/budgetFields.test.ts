@@ -128,7 +128,7 @@ describe('a node inherits', () => {
     [undefined, 'has an expression without a value'],
     [
       new Error('no such node'),
-      'also binds this node, but its expression fails here: no such node',
+      'also applies to this node, but its expression fails here: no such node',
     ],
   ])('an error that names the other node if its expression yields %s', (limit, problem) => {
     const run = execution({ Own: {}, Planner: { maxCostPerDay: '={{ limit }}' } });

@@ -1,0 +1,39 @@
+import type { IExecuteFunctions, ITriggerFunctions } from 'n8n-workflow';
+
+import { TRIGGER_COLLECTIONS } from '../legacy/trigger';
+import { isVersion3 } from '../shared/versions';
+import { queueForm } from './description';
+import { consumerOptions } from './options';
+import { readParameter } from './pathFields';
+
+/* Node versions store the same fields in different collections. These functions return them by field name alone. */
+
+export type Values = Readonly<Record<string, unknown>>;
+
+const merged = (parts: readonly unknown[]): Values => Object.assign({}, ...parts) as Values;
+
+/** The fields that configure the consumer. Options that were not added are undefined. */
+export function readFormValues(context: ITriggerFunctions): Values {
+  const read = (path: string): unknown => readParameter(context, path);
+  const fields = Object.keys(queueForm).map((name) => ({ [name]: read(name) }));
+  const options = isVersion3(context)
+    ? Object.entries(consumerOptions).map(([name, { type }]) =>
+        type === 'fixedCollection'
+          ? read(`options.${name}.values`)
+          : { [name]: read(`options.${name}`) },
+      )
+    : [
+        { ifRunFails: read('ifRunFails') },
+        ...TRIGGER_COLLECTIONS.map(read),
+        (read('rateLimit') as Values | undefined)?.chosen,
+      ];
+  return merged([...fields, ...options]);
+}
+
+/** The timeouts, which each execution needs. */
+export function readTimeouts(context: IExecuteFunctions): Values {
+  const paths = isVersion3(context)
+    ? ['options.timeouts.values']
+    : ['leasesAndTimeouts', 'options'];
+  return merged(paths.map((path) => context.getNodeParameter(path, 0, {})));
+}

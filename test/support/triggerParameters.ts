@@ -1,0 +1,66 @@
+import type { INode, INodeParameters } from 'n8n-workflow';
+
+import { triggerForm } from '../../nodes/AgentSwarmTrigger/description';
+import type { FrozenField } from '../../nodes/legacy/frozenForm';
+import { TRIGGER, TRIGGER_COLLECTIONS } from '../../nodes/legacy/trigger';
+import { flattenFields, type Property } from '../../nodes/shared/fields';
+import { NEWEST_VERSION } from './nodeVersions';
+
+type Values = Record<string, unknown>;
+
+const OPTIONS = triggerForm.options.options as Property[];
+
+const isGroup = ({ options }: Property) => options?.[0]?.name === 'values';
+
+/** The collections around a field. */
+function pathOf(name: string, typeVersion: number): string[] {
+  if (typeVersion < 3) {
+    const has = (collection: string) => name in ((TRIGGER[collection] as FrozenField).fields ?? {});
+    return has('rateLimit') ? ['rateLimit', 'chosen'] : TRIGGER_COLLECTIONS.filter(has).slice(0, 1);
+  }
+  const group = OPTIONS.filter(isGroup).find((one) =>
+    flattenFields([one])
+      .slice(1)
+      .some((field) => field.name === name),
+  );
+  if (group) return ['options', group.name, 'values'];
+  return OPTIONS.some((option) => option.name === name && !isGroup(option)) ? ['options'] : [];
+}
+
+/**
+ * Stores each field of the trigger where its node version has it, so that tests can write `{ maxAttempts: 1 }`.
+ *
+ * @param fields by name. They override those in `options`, which may be laid out for the newest version already
+ */
+export function triggerParameters(fields: object, typeVersion = NEWEST_VERSION): INodeParameters {
+  const { options = {}, ...others } = fields as { options?: Record<string, Values | undefined> };
+  const ofOptions = Object.entries(options).flatMap(([name, value]) =>
+    Object.entries(
+      typeof value?.values === 'object' ? (value.values as Values) : { [name]: value },
+    ),
+  );
+  const parameters: Values = {};
+  for (const [name, value] of [...ofOptions, ...Object.entries(others)]) {
+    const path = pathOf(name, typeVersion);
+    path.reduce((at, step) => (at[step] ??= {}) as Values, parameters)[name] = value;
+  }
+  return parameters as INodeParameters;
+}
+
+/** Shortens the backoff to one second, unless the fields set it. */
+export const retrySoon = (fields: Values): Values => ({
+  ...fields,
+  options: { initialBackoffSeconds: 1, ...(fields.options as object | undefined) },
+});
+
+/** A node of the newest version as a node of another version. */
+export const atVersion = <N extends Pick<INode, 'type' | 'parameters'>>(
+  node: N,
+  typeVersion: number,
+): N => ({
+  ...node,
+  typeVersion,
+  ...(node.type.endsWith('.agentSwarmTrigger') && {
+    parameters: triggerParameters(node.parameters, typeVersion),
+  }),
+});
