@@ -85,7 +85,8 @@ export const triggerDescription: INodeTypeDescription = {
   // The editor passes the value of a resource locator, or the whole of one that was written by hand.
   subtitle: '={{ $parameter["queue"]?.value ?? $parameter["queue"] }}',
   // The node panel shows this node and the node Agent Swarm as one entry, with this description.
-  description: 'Process tasks from a RabbitMQ queue, and send, complete and replay them',
+  description:
+    'Run tasks from a RabbitMQ queue with retries, debouncing, LLM rate limits and cost budgets',
   eventTriggerDescription: 'Waiting for a task in the queue',
   activationMessage: 'Tasks in the queue will now start this workflow.',
   defaults: { name: 'Agent Swarm Trigger' },
@@ -102,5 +103,15 @@ export const triggerDescription: INodeTypeDescription = {
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   credentials: requiredCredentials,
-  properties: propertiesOf(triggerForm),
+  properties: [
+    // The node picker takes the title of a trigger from this field. Otherwise it is "On new Agent Swarm event".
+    {
+      displayName: 'Trigger On',
+      name: 'event',
+      type: 'hidden',
+      default: 'task',
+      options: [{ name: 'Task', value: 'task', action: 'On new task' }],
+    },
+    ...propertiesOf(triggerForm),
+  ],
 };

@@ -6,7 +6,7 @@ import { until } from '../support/until';
 
 /** Steps of a person in n8n's editor. They use the attributes that n8n has for its own tests. */
 export const ENTRY = 'Agent Swarm';
-export const ON_EVENT = 'On new Agent Swarm event';
+export const ON_EVENT = 'On new task';
 
 export const ndvOf = (page: Page): Locator => page.getByTestId('ndv');
 
