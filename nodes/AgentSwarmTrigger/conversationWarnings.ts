@@ -9,16 +9,16 @@ export function describeLongSilence({
   maxWaitMs,
 }: ConversationSettings): string | undefined {
   if (quietMs <= maxWaitMs) return undefined;
-  return `Debounce (${quietMs / 1000} s) exceeds Max Wait (${maxWaitMs / 1000} s), so the two add up: a chat that keeps writing is answered ${(quietMs + maxWaitMs) / 1000} s after its first message. To choose that time yourself, set Max Wait (tab Settings, Conversations) to at least Debounce.`;
+  return `Debounce (${quietMs / 1000} s) exceeds Max Wait (${maxWaitMs / 1000} s), so the two add up: a chat that keeps writing is answered ${(quietMs + maxWaitMs) / 1000} s after its first message. To choose that time yourself, set Max Wait under Conversations to at least Debounce.`;
 }
 
 export function describeUnmatched({ setting, path, task }: UnmatchedPath): string {
-  const found = `found no text or number at ${path.replace(/^=/, '')} in task ${JSON.stringify(task)}`;
+  const found = `found no string or number at ${path.replace(/^=/, '')} in task ${JSON.stringify(task)}`;
   switch (setting) {
     case 'from':
-      return `Conversation ID Path ${found}, so the message runs as a task of its own, without debouncing. Correct the path, or filter out events that belong to no chat, such as delivery statuses, before Dispatch.`;
+      return `Conversation ID Path ${found}, so the message runs as a separate task, without debouncing. Correct the path, or filter out events that belong to no chat, such as delivery statuses, before Dispatch.`;
     case 'textFrom':
-      return `Text Path ${found}, so data.text is empty. That is expected for voice notes and photos, which are in data.messages. Otherwise correct the path (tab Settings, Conversations), or add an alternative with ||.`;
+      return `Text Path ${found}, so data.text is empty. That is expected for voice notes and photos, which are in data.messages. Otherwise correct the path under Conversations, or add an alternative with ||.`;
   }
 }
 
@@ -35,7 +35,7 @@ export function throttledUnmatched(warn: (text: string) => void): (event: Unmatc
       return;
     }
     warned.set(event.setting, { at: performance.now(), skipped: 0 });
-    const more = last?.skipped ? ` Further cases since the last warning: ${last.skipped}.` : '';
+    const more = last?.skipped ? ` Occurrences since the last warning: ${last.skipped}.` : '';
     warn(`${describeUnmatched(event)}${more}`);
   };
 }

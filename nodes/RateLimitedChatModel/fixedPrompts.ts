@@ -91,6 +91,6 @@ function findFixedPrompts(context: ISupplyDataFunctions, itemIndex: number): Fix
 function refusalOf(node: INode, { node: caller, expression }: FixedPrompt) {
   return nodeError(node, {
     message: `Switch the prompt of "${caller}" from Fixed to Expression: the model would get the text ${expression} instead of its value (HTTP 400)`,
-    description: 'The model was not called. Point at the field, and choose Expression above it.',
+    description: 'The model was not called. Hover over the prompt field and select Expression.',
   });
 }

@@ -88,7 +88,7 @@ async function openMeter(
     },
     explainMissingTenant() {
       requireTenantOption(context, itemIndex);
-      return 'Send the task with a tenant, or set the option Tenant.';
+      return 'Send the task with a tenant, or set the Tenant option.';
     },
   });
 }

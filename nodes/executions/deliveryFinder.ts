@@ -59,14 +59,11 @@ export class DeliveryFinder {
     const callers = [...(await this.ofCallers()).keys()];
     const [only] = callers;
     if (only !== undefined && callers.length === 1) return only;
-    const several =
-      callers.length > 1
-        ? `: the run that called this workflow works on ${callers.length} of them`
-        : '';
+    const several = callers.length > 1 ? `: the calling execution has ${callers.length} tasks` : '';
     throw nodeError(this.context.getNode(), {
-      message: `Delivery is missing, and it is not clear which delivery this item belongs to${several}`,
+      message: `Delivery is missing, and this item cannot be traced back to a task${several}`,
       description:
-        'Add the option Delivery (in Options or the tab Settings) and enter swarm.delivery of the item from Agent Swarm Trigger. Nodes that merge items lose the connection to it, and a delivery in an item counts only if the execution began with it. A tool of an agent with several items cannot know it: put this node at an output of the agent.',
+        "Add the Delivery option and set it to swarm.delivery from the Agent Swarm Trigger item. Nodes that merge items break item linking, and an item's own swarm.delivery is used only if the execution started with it. If this node is a tool of an agent that receives several items, connect it after the agent instead.",
       itemIndex: index,
     });
   }
@@ -220,7 +217,7 @@ export async function tokenIn(
   const token = readToken(delivery);
   if (token.test) return token;
   context.addExecutionHints?.({
-    message: 'This is a test: the task of this delivery was not changed.',
+    message: 'This is a test execution, so the task was not changed.',
     location: 'outputPane',
   });
   return { test: true };

@@ -144,7 +144,7 @@ export function onExecutionEnd(
 }
 
 export function timedOut(execution: string): RunEnd {
-  const message = 'the execution ran into a timeout of n8n';
+  const message = "the execution exceeded n8n's workflow timeout";
   return { kind: 'failed', error: { name: 'RunTimeout', message, execution } };
 }
 

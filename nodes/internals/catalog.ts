@@ -65,7 +65,7 @@ export const INTERNALS = {
   workflow_nodes: {
     problem: 'workflow.nodes or executeData.node is missing',
     effect:
-      'A stopped task keeps running in nodes with On Error: Continue or Retry On Fail, and a budget binds only the node that declares it.',
+      'A stopped task keeps running in nodes with On Error: Continue or Retry On Fail, and a budget applies only to the node that declares it.',
   },
   caller_workflow: {
     problem: 'the workflow of a calling execution cannot be read',
@@ -98,12 +98,12 @@ export const INTERNALS = {
   node_types: {
     problem: 'workflow.nodeTypes is missing or cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter LLM requests: they keep neither its budget nor a rate limit, and usage names their nodes as unmetered.',
+      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered.',
   },
   request_helpers: {
     problem: 'the request helpers of a node cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage names them as unmetered.',
+      'Agent Swarm Trigger does not meter vendor nodes and HTTP Request, and usage lists them as unmetered.',
   },
   model_callbacks: {
     problem: 'a chat model ignores its list of callbacks',

@@ -32,14 +32,14 @@ function callbackLists(model: unknown): Set<unknown[]> {
   const notLimited = (problem: string) =>
     new ValidationError(
       'Model',
-      `${problem}, so its calls cannot be limited`,
-      'Connect a chat model of n8n to this node.',
+      `${problem}, so its requests cannot be rate-limited`,
+      "Connect one of n8n's chat model nodes to this node.",
     );
   if (typeof model !== 'object' || model === null) throw notLimited('is missing');
   const holder = model as { callbacks?: unknown };
   holder.callbacks ??= [];
   const { callbacks } = holder;
-  if (!Array.isArray(callbacks)) throw notLimited('keeps its callbacks in an unknown form');
+  if (!Array.isArray(callbacks)) throw notLimited('stores its callbacks in an unsupported format');
   const lists = new Set<unknown[]>([callbacks as unknown[]]);
   for (const fields of [fieldsOf(model).fields, fieldsOf(model).lc_kwargs]) {
     if (typeof fields !== 'object' || fields === null) continue;

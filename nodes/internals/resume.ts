@@ -87,7 +87,7 @@ export async function resumeExecution(
   });
   // 409: the execution has been resumed or has ended in the meantime.
   if (status < 300 || status === 409) return;
-  throw new RejectedError('not_found', `n8n answered ${status} at ${where}`, hint);
+  throw new RejectedError('not_found', `n8n returned ${status} at ${where}`, hint);
 }
 
 async function post(url: URL, isOwn: boolean): Promise<number> {

@@ -42,9 +42,9 @@ export function stopExecution(context: MeteredContext, { key }: LiveToken): Node
   endWithError(context, parentContext(context).getNode().name);
   return new NodeOperationError(
     context.getNode(),
-    'This task was stopped, so the model is no longer called',
+    'This task was stopped, so its LLM requests are rejected',
     {
-      description: `A user stopped "${key}" or its swarm, or a new message of its conversation came.`,
+      description: `A user stopped "${key}" or its swarm, or a new message arrived in its conversation.`,
     },
   );
 }

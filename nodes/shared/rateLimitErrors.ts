@@ -15,7 +15,7 @@ export function noRateLimit(name: string): ValidationError {
   return new ValidationError(
     'Rate Limit',
     `"${name}" does not exist`,
-    'Add Initial Limits if the form has them, create the rate limit with Rate Limit: Create or Update of the node Agent Swarm, or choose one from the list.',
+    'Choose a rate limit from the list, or create it with the Agent Swarm operation Rate Limit: Create or Update. If this node has Initial Limits, you can set those instead.',
   );
 }
 
@@ -40,20 +40,20 @@ export function refusalError(
       const ms = Math.max(1000, last.kind === 'paused' ? PAUSED_MS : last.ms);
       const message = `Rate limit "${rateLimit}" ${describeWait(last, waitedMs, limits)} (HTTP 429, try again in ${Math.ceil(ms / 1000)} s)`;
       const description =
-        'The model was not called. Run fewer tasks at the same time (Prefetch of Agent Swarm Trigger), raise Max Wait, or raise the limit if the provider allows it.';
+        'The model was not called. Lower Parallel Tasks in Agent Swarm Trigger, raise Max Wait, or raise the limit if the provider allows it.';
       return Object.assign(nodeError(node, { message, description }), { httpCode: '429' });
     }
     case 'oversized': {
       const { constraint, limit, asked } = refusal;
-      const message = `This call is larger than rate limit "${rateLimit}" can ever grant: ${labelOf(constraint)} is ${limit}, and it needs ${asked} (HTTP 413)`;
+      const message = `This request exceeds the total capacity of rate limit "${rateLimit}": ${labelOf(constraint)} is ${limit}, and it needs ${asked} (HTTP 413)`;
       const description =
-        'The model was not called. Shorten the prompt, lower Maximum Number of Tokens of the model or Max Output Tokens here, or raise the limit.';
+        "The model was not called. Shorten the prompt, lower the model's Maximum Number of Tokens or the Max Output Tokens option, or raise the limit.";
       return Object.assign(nodeError(node, { message, description }), { httpCode: '413' });
     }
     case 'unknown': {
-      const message = `Add Initial Limits to this node, or choose another rate limit: there is no "${rateLimit}"`;
+      const message = `Add Initial Limits to this node, or choose another rate limit: "${rateLimit}" does not exist`;
       const description =
-        'With Initial Limits the first call creates it. Rate Limit: Create or Update of the node Agent Swarm does so, too.';
+        'With Initial Limits, the first request creates the rate limit. You can also create it with the Agent Swarm operation Rate Limit: Create or Update.';
       return nodeError(node, { message, description });
     }
   }
@@ -61,7 +61,7 @@ export function refusalError(
 
 /** The error of a call that still waited when its run ended. */
 export function endedBefore(node: INode, rateLimit: string): NodeOperationError {
-  const message = `The run ended while this call waited for rate limit "${rateLimit}"`;
+  const message = `The execution ended while this request was waiting for rate limit "${rateLimit}"`;
   return nodeError(node, { message });
 }
 
@@ -70,14 +70,14 @@ function describeWait(last: Waits, waitedMs: number, limits: RateLimitLimits | u
     case 'wait': {
       const figure = limits && figureOf(last.constraint, limits);
       const reason = labelOf(last.constraint) + (figure === undefined ? '' : ` is ${figure}`);
-      return `had no room for this call within ${Math.round(waitedMs / 1000)} s: ${reason}`;
+      return `could not admit this request within ${Math.round(waitedMs / 1000)} s: ${reason}`;
     }
     case 'blocked':
       return last.reason === undefined
         ? 'is blocked, because the provider returned 429'
         : `is closed until a call succeeds: ${last.reason}`;
     case 'warming_up':
-      return 'is warming up, because Redis may have lost earlier calls';
+      return 'is warming up, because Redis may have lost earlier requests';
     case 'paused':
       return 'is paused by a person';
   }
@@ -96,7 +96,7 @@ function labelOf(constraint: Constraint): string {
     case 'tenant_share':
       return 'Max Share per Tenant (Percent)';
     case 'line':
-      return 'others came earlier';
+      return 'earlier requests are still waiting';
     default:
       return amountOf(constraint)?.[0] ?? constraint;
   }

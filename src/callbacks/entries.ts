@@ -43,7 +43,7 @@ export function checkEntry(entry: string, field: string): void {
   throw new ValidationError(field, `contains ${JSON.stringify(shown)}, which ${cause}`, hint);
 }
 
-const EXAMPLE = 'Write URLs such as https://hooks.example.com/, separated by commas.';
+const EXAMPLE = 'Enter URLs such as https://hooks.example.com/, separated by commas.';
 const WILDCARD: [string, string] = [
   'has an unsupported wildcard',
   'Use * only for subdomains, as in https://*.example.com/. An entry covers everything below its path.',
@@ -53,7 +53,7 @@ const HOST = /^(?:\*\.)?[\w-]+(?:\.[\w-]+)*\.?$|^\[/;
 function faultOf(entry: string): [cause: string, hint: string] | undefined {
   const url = parseUrl(entry);
   if (entry === '*' || /:\*/.test(entry)) return WILDCARD;
-  if (!url && !entry.includes('://')) return ['does not begin with https:// or http://', EXAMPLE];
+  if (!url && !entry.includes('://')) return ['does not start with https:// or http://', EXAMPLE];
   if (!url) return ['is not an HTTP URL without credentials', EXAMPLE];
   const { hostname, search, hash } = url;
   const host = hostname.replace(/^\*\.(?=[^.]+\.[^.])/, '');
@@ -67,5 +67,8 @@ function faultOf(entry: string): [cause: string, hint: string] | undefined {
     return [`has a placeholder or an unknown separator at ${stray}`, hint];
   }
   if (hash === '') return undefined;
-  return ['has a fragment', 'Remove the part from # on: HTTP does not send it.'];
+  return [
+    'has a fragment',
+    'Remove the # and everything after it: fragments are not sent over HTTP.',
+  ];
 }

@@ -45,7 +45,7 @@ export function callbackRequest(
   const own = clients?.find(({ name }) => name === client);
   if (own?.problem !== undefined) return { kind: 'forbidden', problem: own.problem };
   if (!isAllowed(url, addresses, clients, client)) {
-    return { kind: 'forbidden', problem: 'the trigger may no longer call this address' };
+    return { kind: 'forbidden', problem: 'the URL is no longer in the callback allowlist' };
   }
   const id = `msg_${sha256(JSON.stringify([to, task, dead])).slice(0, 32)}`;
   const timestamp = Math.floor(Date.now() / 1000);

@@ -37,7 +37,11 @@ export function readVariable(env: Environment, name: string): string {
     throw new ValidationError(field, `is set together with ${name}`, 'Remove one of them.');
   const text = decodeFile(readFile(file, field), field).trim();
   if (text !== '') return text;
-  throw new ValidationError(field, 'names an empty file', 'Fill the file, or remove the variable.');
+  throw new ValidationError(
+    field,
+    'points to an empty file',
+    'Add the value to the file, or remove the variable.',
+  );
 }
 
 function readFile(file: string, field: string): Buffer {
@@ -45,8 +49,8 @@ function readFile(file: string, field: string): Buffer {
     return readFileSync(file);
   } catch (error) {
     // Without the path, which may be the secret itself by mistake.
-    const problem = `names a file that cannot be read (${(error as NodeJS.ErrnoException).code})`;
-    throw new ValidationError(field, problem, 'Give the path of a file that n8n may read.');
+    const problem = `points to a file that cannot be read (${(error as NodeJS.ErrnoException).code})`;
+    throw new ValidationError(field, problem, 'Set it to the path of a file that n8n can read.');
   }
 }
 
@@ -69,11 +73,15 @@ export function readSecrets(given: string | readonly string[], field: string): B
   if (secrets.length > 0 && secrets.every(({ length }) => length >= MIN_SECRET_BYTES))
     return secrets;
   const hint = 'Create a secret with: openssl rand -base64 32';
-  throw new ValidationError(field, `is not ${MIN_SECRET_BYTES} bytes or more in Base64`, hint);
+  throw new ValidationError(
+    field,
+    `must be at least ${MIN_SECRET_BYTES} bytes, Base64-encoded`,
+    hint,
+  );
 }
 
 const CLIENTS_HINT =
-  'Write {"<client>": {"urls": ["https://hooks.example.com/"], "secret": "<Base64>"}}.';
+  'Use the format {"<client>": {"urls": ["https://hooks.example.com/"], "secret": "<Base64>"}}.';
 
 /**
  * An invalid client gets a `problem`, so that one mistake does not stop the callbacks of all clients.
@@ -89,7 +97,7 @@ export function readClients(text: string): ClientCallbacks[] {
 
 const listSchema = z.union([z.string(), z.array(z.string())], {
   error: ({ input }) =>
-    input === undefined ? 'is missing' : 'is neither text nor a list of texts',
+    input === undefined ? 'is missing' : 'must be a string or a list of strings',
 });
 const clientSchema = z.strictObject({ urls: listSchema, secret: listSchema.optional() });
 

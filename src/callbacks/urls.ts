@@ -80,7 +80,7 @@ export function readCallbackUrl(
     ? `the "urls" of ${JSON.stringify(client)} in ${CLIENTS_VARIABLE}`
     : URLS_VARIABLE;
   const add = (entry: string) =>
-    `The operator of n8n can add ${entry} to ${setting} where the trigger runs, and restart n8n.`;
+    `An n8n administrator can add ${entry} to ${setting} on the instance that runs the trigger, and restart n8n.`;
   const { origin, pathname } = url;
   switch (judge(url, { addresses, clients }, client)) {
     case 'allowed':
@@ -89,12 +89,12 @@ export function readCallbackUrl(
       throw refuse(`is at ${origin}, whose host is not in the allowlist`, add(`${origin}/`));
     case 'other_scheme':
       throw refuse(
-        `is at ${origin}, but the allowlist has another scheme for this host`,
+        `is at ${origin}, but the allowlist has a different scheme for this host`,
         `Use ${url.protocol === 'http:' ? 'https' : 'http'}://. ${add(origin + pathname)}`,
       );
     case 'other_port':
       throw refuse(
-        `is at ${origin}, but the allowlist has another port for this host`,
+        `is at ${origin}, but the allowlist has a different port for this host`,
         `Correct the port. ${add(origin + pathname)}`,
       );
     case 'other_path':

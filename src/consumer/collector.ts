@@ -160,7 +160,7 @@ export class ConversationCollector {
       case 'task':
         return 'task';
       case 'too_large': {
-        const message = `the message has ${reading.bytes} bytes, and one of a conversation may have ${MAX_MESSAGE_BYTES}: store the data and send a reference to it`;
+        const message = `the message is ${reading.bytes} bytes, and the limit for conversation messages is ${MAX_MESSAGE_BYTES}: store the data and send a reference to it`;
         const cause = { reason: 'too_large', message } as const;
         return await settlement.deadLetterUnrecorded(delivery, cause, channel.ack);
       }
@@ -241,4 +241,4 @@ export class ConversationCollector {
 }
 
 const REDIS_IS_FULL =
-  'Redis uses more than 80 % of its memory, so new messages of conversations wait in RabbitMQ. Raise maxmemory.';
+  'Redis uses more than 80 % of its memory, so new conversation messages wait in RabbitMQ. Raise maxmemory.';

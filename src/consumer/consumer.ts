@@ -180,7 +180,7 @@ export class Consumer {
     const timeout = () =>
       new UnavailableError(
         'timeout',
-        `RabbitMQ did not answer for queue "${queue}" within ${BEGIN_LIMIT_MS / 1000} s`,
+        `RabbitMQ did not respond for queue "${queue}" within ${BEGIN_LIMIT_MS / 1000} s`,
         'Check that the queue has a leader: rabbitmq-queues quorum_status <queue>.',
       );
     const { cluster } = this;

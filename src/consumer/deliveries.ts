@@ -133,7 +133,7 @@ export class Deliveries {
       const cause = { reason: 'internal_error', message } as const;
       return await settlement.deadLetterUnrecorded(delivery, cause, ack);
     } catch (failure) {
-      const why = `no dead letter can be written, so the message returns to its queue: ${messageOf(failure)}`;
+      const why = `the message could not be dead-lettered, so it is requeued: ${messageOf(failure)}`;
       emit('internal_error', { messageId, error: why });
       await sleep(RETURN_AFTER_MS, signal);
       if (!signal.aborted) restart();

@@ -70,7 +70,7 @@ export class Run {
   /** The consumer closed or is paused, and no execution will be started: the delivery returns to its queue. */
   abandon(): void {
     this.unsettled = false;
-    this.fail(new ClosedError('the consumer closed before the run began'));
+    this.fail(new ClosedError('the consumer closed before the execution started'));
     this.release();
   }
 

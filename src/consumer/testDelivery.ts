@@ -73,7 +73,7 @@ export async function previewMessage(
       throw new ValidationError(
         'Message',
         `cannot be run: ${decoded.message} (${decoded.reason})`,
-        'A published workflow dead-letters this message. It was put back into the queue.',
+        'A published workflow would dead-letter this message. It was requeued.',
       );
     }
     const { task } = decoded;
@@ -83,7 +83,7 @@ export async function previewMessage(
       throw new ValidationError(
         'Message',
         `cannot be run: ${result.message}`,
-        'It was put back into the queue.',
+        'The message was requeued.',
       );
     };
     const loaded = await load(task);
@@ -169,11 +169,7 @@ function runOf(
 }
 
 function badJson(problem: string): ValidationError {
-  return new ValidationError(
-    'Test JSON',
-    `cannot be run: ${problem}`,
-    'Correct the JSON of the test.',
-  );
+  return new ValidationError('Test JSON', `cannot be run: ${problem}`, 'Correct Test JSON.');
 }
 
 function testing(queue: string) {
@@ -217,5 +213,5 @@ async function firstDelivery(
 }
 
 function closed(why: string): UnavailableError {
-  return new UnavailableError('closed', `No message was taken: ${why}.`, 'Test again.');
+  return new UnavailableError('closed', `No message was received: ${why}.`, 'Run the test again.');
 }

@@ -198,8 +198,8 @@ function severalChats(key: string, chats: readonly Chat[]): ValidationError {
     : ['Tenant', '--tenant', 'tenants'];
   return new ValidationError(
     label,
-    `is needed: several ${owners} have a conversation with the chat ID "${key}"`,
-    `Add the option ${label} (CLI: ${flag}), or use the key of a message. An empty value selects the conversation that has none.`,
+    `is required: several ${owners} have a conversation with the chat ID "${key}"`,
+    `Add the ${label} option (CLI: ${flag}), or use the key of a message. An empty value selects the conversation that has none.`,
   );
 }
 
@@ -207,7 +207,7 @@ function keyOrChat(key: string): ValidationError {
   return new ValidationError(
     'Key',
     `"${key}" is both a chat ID and the key of another task`,
-    'Add the option Key Type (CLI: --key-type), and choose Task Key or Chat ID.',
+    'Add the Key Type option (CLI: --key-type), and choose Task Key or Chat ID.',
   );
 }
 

@@ -81,13 +81,13 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
   tlsError(
     /PACKET_LENGTH_TOO_LONG|WRONG_VERSION_NUMBER|packet length too long|wrong version number/,
     'the server does not use TLS on this port.',
-    (server) => `Give the port that uses TLS, or ${switchTls(server, 'off')}.`,
+    (server) => `Enter the TLS port, or ${switchTls(server, 'off')}.`,
   ),
   tlsError(
     /(?:ERR_TLS_CERT_ALTNAME_INVALID|does not match certificate's altnames)(?:.*in the cert's altnames: (.+)$)?/s,
-    (names) => `its certificate is for another host name${names && ` (${names})`}.`,
+    (names) => `its certificate is for a different host name${names && ` (${names})`}.`,
     (server) =>
-      `Connect by a name in the certificate${isUrl(server) ? '' : ', or enter one of its names in Server Name'}.`,
+      `Use a host name listed in the certificate${isUrl(server) ? '' : ', or enter one of its names in Server Name'}.`,
   ),
   tlsError(
     /CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|certificate has expired|certificate is not yet valid/,
@@ -96,8 +96,8 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
   ),
   tlsError(
     /SELF_SIGNED|UNABLE_TO_|CERT_UNTRUSTED|self.signed certificate|unable to (get|verify)/,
-    'its certificate comes from an authority that n8n does not trust.',
-    'Put the certificate of that authority into CA Certificate.',
+    'its certificate is signed by a CA that n8n does not trust.',
+    "Paste that CA's certificate into CA Certificate.",
   ),
   tlsError(
     /BAD_DECRYPT|bad decrypt|bad password read|INTERRUPTED_OR_CANCELLED/,
@@ -107,22 +107,22 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
   tlsError(
     /ERR_OSSL|PEM routines|DECODER routines|key values mismatch/,
     'a certificate or key of the credential cannot be used.',
-    'Check CA Certificate, Client Certificate and Client Key: whole PEM texts that belong together.',
+    'Check that CA Certificate, Client Certificate and Client Key are complete PEM blocks, and that the key matches the certificate.',
   ),
   tlsError(
     /ALERT_CERTIFICATE_EXPIRED|alert certificate expired/i,
     'the client certificate has expired.',
-    'Renew it, and put it into Client Certificate and Client Key.',
+    'Renew it, then update Client Certificate and Client Key.',
   ),
   tlsError(
     /ALERT_UNKNOWN_CA|alert unknown ca/i,
-    'the server does not trust the authority that signed the client certificate.',
-    'Use a Client Certificate from an authority that the server trusts, or add this authority on the server.',
+    'the server does not trust the CA that signed the client certificate.',
+    "Use a Client Certificate from a CA that the server trusts, or add this CA to the server's trust store.",
   ),
   tlsError(
     /ALERT_(CERTIFICATE_REQUIRED|BAD_CERTIFICATE|HANDSHAKE_FAILURE)|alert (certificate required|bad certificate|handshake failure)/i,
     'the server rejected the connection.',
-    'It may require a client certificate, or another one: fill in Client Certificate and Client Key.',
+    'The client certificate may be missing or wrong: check Client Certificate and Client Key.',
   ),
   tlsError(
     /^.*(?:\b(?:ERR_TLS|ERR_SSL|CERT)_|SSL routines).*$/s,
@@ -134,7 +134,8 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
     code: 'unreachable',
     problem: ({ name, where }, code) =>
       `The host name of ${name} cannot be resolved: ${where} (${code}).`,
-    hint: ({ hostField }) => `Check ${hostField}: the name must be known where n8n runs.`,
+    hint: ({ hostField }) =>
+      `Check ${hostField}: the name must resolve on the machine that runs n8n.`,
   },
   {
     // Later than `connect` it ends a connection that was established: see below.
@@ -142,7 +143,7 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
     code: 'unreachable',
     problem: noResponse,
     hint: ({ hostField, tls, ports = '' }) =>
-      `${checkHost(hostField)} ${tls ? 'A port without TLS' : 'A firewall, or another kind of server at this port,'} does not answer either. ${ports}`.trim(),
+      `${checkHost(hostField)} ${tls ? 'The port may not use TLS.' : 'A firewall may block the port, or another service may be using it.'} ${ports}`.trim(),
   },
   {
     seen: /\b(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)\b/,
@@ -150,7 +151,7 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
     problem: noResponse,
     hint: ({ hostField, where }) =>
       /\b(localhost|127\.0\.0\.1|::1)\b/.test(where)
-        ? `${checkHost(hostField)} Inside a container, localhost is the container itself: use the name of the server there.`
+        ? `${checkHost(hostField)} Inside a container, localhost is the container itself: use the server's service or container name instead.`
         : checkHost(hostField),
   },
   {
@@ -159,7 +160,7 @@ const SOCKET_ERRORS: readonly KnownError<Server>[] = [
     problem: ({ name, where }, code) => `${name} at ${where} dropped the connection (${code}).`,
     // The reason is lost when the server closes the connection before the client has read it.
     hint: (server) =>
-      `It may be starting or stopping. ${server.tls ? 'A server that requires a Client Certificate, or another one, drops it, too.' : `If this port uses TLS, ${switchTls(server, 'on')}.`}`,
+      `It may be starting or stopping. ${server.tls ? 'A missing or wrong Client Certificate can also cause this.' : `If this port uses TLS, ${switchTls(server, 'on')}.`}`,
   },
 ];
 
@@ -174,16 +175,16 @@ function tlsError(
 }
 
 function noResponse({ name, where }: Server, code: string): string {
-  return `No ${name} answers at ${where} (${code}).`;
+  return `Cannot connect to ${name} at ${where} (${code}).`;
 }
 
 function checkHost(field: string): string {
-  return `Check ${field}, and that the server runs and can be reached from n8n.`;
+  return `Check ${field}, and that the server is running and reachable from n8n.`;
 }
 
 function switchTls(server: Server, to: 'on' | 'off'): string {
   if (!isUrl(server)) return `switch TLS ${to}`;
-  return to === 'on' ? 'write https://' : 'write http://';
+  return to === 'on' ? 'use https://' : 'use http://';
 }
 
 function isUrl({ where }: Server): boolean {

@@ -7,7 +7,7 @@ export const integer = (min: number, max: number) => z.int().min(min).max(max);
 
 /** @throws ValidationError naming the first invalid field */
 export function readSettings<S extends z.ZodType>(schema: S, given: unknown): z.output<S> {
-  return readFields(schema, given, (field) => `Give ${field} a value inside its range.`);
+  return readFields(schema, given, (field) => `Set ${field} to a valid value.`);
 }
 
 /**
@@ -37,7 +37,7 @@ export function spellingsOf(known: readonly string[]): (written: string) => stri
 }
 
 const TYPES: Readonly<Record<string, string>> = {
-  string: 'a text',
+  string: 'a string',
   number: 'a number',
   int: 'a whole number',
   boolean: 'true or false',

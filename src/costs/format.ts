@@ -33,10 +33,10 @@ export function formatUsage(usage: UsageReport): string {
   const figure = (count: number) => count.toLocaleString('en');
   return [
     `cost ${formatCost(usage)}`,
-    `${figure(calls)} ${calls === 1 ? 'call' : 'calls'}${unpriced ? ` (${figure(unpriced)} without a known price)` : ''}`,
+    `${figure(calls)} ${calls === 1 ? 'request' : 'requests'}${unpriced ? ` (${figure(unpriced)} without a known price)` : ''}`,
     `${figure(input)} input tokens${cached > 0 ? ` (${figure(cached)} cached)` : ''}`,
     `${figure(output)} output tokens`,
-    ...(usage.price_list_date ? [`price list of ${usage.price_list_date}`] : []),
+    ...(usage.price_list_date ? [`price list dated ${usage.price_list_date}`] : []),
     ...(usage.unmetered_nodes ? [`not metered: ${formatNames(usage.unmetered_nodes)}`] : []),
   ].join(', ');
 }

@@ -10,5 +10,5 @@ export function isPriceListOld(date: string, now = currentTime()): boolean {
 
 /** What to show beside costs when `isPriceListOld`. */
 export function oldPriceListWarning(date: string): string {
-  return `The price list of ${date} is more than ${MAX_AGE_DAYS} days old, so costs may differ from the bill: update the package, or load a newer list with "agent-swarm prices load FILE".`;
+  return `The price list dated ${date} is more than ${MAX_AGE_DAYS} days old, so costs may differ from the bill: update the package, or load a newer list with "agent-swarm prices load FILE".`;
 }

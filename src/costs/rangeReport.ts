@@ -61,7 +61,7 @@ export async function readCostRange(
       `Choose whole months from ${firstMonth} on, or days from ${firstDay} to ${latest}.`,
     );
   const notKept = (field: string, day: string) =>
-    outOfRange(field, `single days are kept for ${DAYS_KEPT} days, and ${day} is older`);
+    outOfRange(field, `daily costs are kept for ${DAYS_KEPT} days, and ${day} is older`);
 
   if (from > latest) throw outOfRange(fromField, `${from} is in the future`);
   if (monthOf(to) > monthOf(latest)) throw outOfRange(toField, `${to} is in the future`);

@@ -222,8 +222,8 @@ export async function hasDeadLetter(
     if (signal?.aborted) throw new ClosedError('closed');
     const index = await currentIndex(queue);
     if (!index) {
-      const missing = 'The dead-letter queue cannot be read now.';
-      throw new UnavailableError('unreachable', missing, 'It is tried again.');
+      const missing = 'The dead-letter queue is temporarily unavailable.';
+      throw new UnavailableError('unreachable', missing, 'The lookup is retried automatically.');
     }
     const { isRead, has } = await index.find(id);
     // Others may be about to correct the index.

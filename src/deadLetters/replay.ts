@@ -165,7 +165,7 @@ class Replay {
     } catch (error) {
       const { replayed } = this.progress;
       if (isAgentSwarmError(error) && replayed > 0) {
-        error.message = `${error.message.replace(/\.?$/, '.')} ${replayed} dead letters were replayed before; the others are still in the queue.`;
+        error.message = `${error.message.replace(/\.?$/, '.')} ${replayed} dead letters were already replayed; the rest are still in the queue.`;
       }
       throw error;
     }
@@ -262,8 +262,8 @@ function noDestination(sources: readonly string[]): ValidationError {
     'Destination Queue',
     sources.length === 0
       ? 'is empty, and no Agent Swarm Trigger that uses this Redis has this dead-letter queue'
-      : `is empty, and the dead letter does not say which queue it came from: ${sources.join(', ')} share this dead-letter queue`,
-    'Name the queue to send it to.',
+      : `is empty, and the dead letter does not record its source queue: ${sources.join(', ')} share this dead-letter queue`,
+    'Enter the queue to replay it to.',
   );
 }
 

@@ -127,7 +127,7 @@ class Dispatch {
   /** The first delayed task declares what returns it to its queue, and the publisher remembers that for the others. */
   private readonly declaring = new Semaphore(1);
   /** Or the reason why there is none. Tasks that name no stored payload are then sent unsigned. */
-  private signer: Signer | Error = noRedis('Ref', 'names a stored payload');
+  private signer: Signer | Error = noRedis('Ref', 'references a stored payload');
   /** The earliest time of sending that the next task may get, ms since 1970. */
   private earliestSentAt = 0;
   private readonly ownOrigin: Origin = { name: randomUUID() };
@@ -198,7 +198,7 @@ class Dispatch {
     const callbackUrl = this.work.callbackUrl?.(index);
     if (callbackUrl === undefined) return [];
     const { withRedis } = this.context;
-    if (!withRedis) throw noRedis('Callback URL', 'is given');
+    if (!withRedis) throw noRedis('Callback URL', 'is set');
     const { addresses } = await withRedis((redis) => allowlistsOf(redis, request));
     return [recipientOf(readCallbackUrl(callbackUrl, addresses), request.reference.task_id)];
   }

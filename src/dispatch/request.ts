@@ -19,7 +19,10 @@ const DEDUPLICATE_BY = ['content', 'task_id', 'custom'] as const;
 const text = (longest: number) =>
   z.string().min(1, 'is empty').max(longest, `is longer than ${longest} characters`);
 
-const time = z.iso.datetime({ offset: true, error: 'is not an ISO time with a zone' });
+const time = z.iso.datetime({
+  offset: true,
+  error: 'is not an ISO 8601 timestamp with a time zone',
+});
 
 const wholeNumber = z.int('is not a whole number').min(0);
 
@@ -55,14 +58,14 @@ const requestSchema = z.object({
     })
     .optional(),
   data: plainObject.optional(),
-  deduplicateBy: z.enum(DEDUPLICATE_BY, 'is none of the choices').default('content'),
+  deduplicateBy: z.enum(DEDUPLICATE_BY, 'is not a valid choice').default('content'),
   customKey: text(512).optional(),
   /** For an exchange; the intent when absent. May be empty, as is usual for a fanout exchange. */
   routingKey: shortString.optional(),
   /** 0 to 255. Quorum queues of RabbitMQ 4.0 have two levels, below 5 and from 5 on; older ones have none. */
   priority: wholeNumber.max(255).optional(),
   /** Delay before the task reaches its queue, ms, up to 9 days. Not for exchanges. */
-  delayMs: z.number().min(0, 'is below 0').max(MAX_DELAY_MS, 'is above 9 days').optional(),
+  delayMs: z.number().min(0, 'is below 0').max(MAX_DELAY_MS, 'exceeds 9 days').optional(),
   /**
    * Earliest time at which the task reaches its queue, up to 9 days from now. With `delayMs`, the later of both
    * applies.
@@ -143,7 +146,7 @@ export function readDelay({
     throw new ValidationError(
       'Not Before',
       'is more than 9 days from now',
-      'Give an earlier time.',
+      'Enter an earlier time.',
     );
   }
   const ms = Math.max(delayMs, left);
@@ -151,35 +154,41 @@ export function readDelay({
   throw new ValidationError(
     'Delay',
     'cannot be used with an exchange',
-    'Dispatch to a queue, or leave Delay and Not Before out.',
+    'Dispatch to a queue, or remove Delay and Not Before.',
   );
 }
 
 /** The labels that forms show, and a hint for each. */
 const FIELDS: Record<string, readonly [label: string, hint: string]> = {
-  to: ['Destination', 'Choose Queue or Exchange and give its name.'],
-  'to.kind': ['Destination', 'Choose Queue or Exchange and give its name.'],
-  'to.queue': ['Queue', 'Give the name of the queue, at most 255 bytes.'],
-  'to.exchange': ['Exchange', 'Give the name of the exchange, at most 255 bytes.'],
-  intent: ['Intent', 'Give a text of 1 to 255 bytes that names the kind of work.'],
-  taskId: ['Task ID', 'Give a text of 1 to 512 characters, or leave the option out.'],
-  ref: ['Ref', 'Give a text of 1 to 2,048 characters that says where the input is.'],
-  tenant: ['Tenant', 'Give a text of 1 to 255 characters.'],
-  groupId: ['Group ID', 'Give a text of 1 to 255 bytes.'],
-  deadline: ['Deadline', 'Write it as 2030-01-31T12:00:00Z, or with an offset such as +02:00.'],
+  to: ['Destination', 'Choose Queue or Exchange and enter its name.'],
+  'to.kind': ['Destination', 'Choose Queue or Exchange and enter its name.'],
+  'to.queue': ['Queue', 'Enter a queue name of at most 255 bytes.'],
+  'to.exchange': ['Exchange', 'Enter an exchange name of at most 255 bytes.'],
+  intent: ['Intent', 'Enter the type of work as a string of 1 to 255 bytes.'],
+  taskId: ['Task ID', 'Enter a string of 1 to 512 characters, or remove the option.'],
+  ref: ['Ref', 'Enter the location of the input as a string of 1 to 2,048 characters.'],
+  tenant: ['Tenant', 'Enter a string of 1 to 255 characters.'],
+  groupId: ['Group ID', 'Enter a string of 1 to 255 bytes.'],
+  deadline: [
+    'Deadline',
+    'Use the format 2030-01-31T12:00:00Z, or an offset such as +02:00 instead of Z.',
+  ],
   estimate: [
     'Estimate',
-    'Use whole numbers for requests, input_tokens and output_tokens, and no other names.',
+    'Use whole numbers for requests, input_tokens and output_tokens, and no other fields.',
   ],
-  data: ['Data', 'Give a JSON object. Put a list or a single value into one of its fields.'],
+  data: ['Data', 'Enter a JSON object. Wrap a list or a single value in an object.'],
   deduplicateBy: ['Deduplicate By', 'Choose Content, Task ID or Custom.'],
-  customKey: ['Custom Key', 'Give a text of 1 to 512 characters.'],
-  routingKey: ['Routing Key', 'Give a text of at most 255 bytes.'],
-  priority: ['Priority', 'Give a whole number from 0 to 255.'],
-  delayMs: ['Delay', 'Give a time from 0 to 9 days.'],
-  notBefore: ['Not Before', 'Write it as 2030-01-31T12:00:00Z, or with an offset such as +02:00.'],
-  headers: ['Headers', 'Give a JSON object of texts, numbers and true/false.'],
-  traceparent: ['Traceparent', 'Give 00-<32 hex digits>-<16 hex digits>-<2 hex digits>.'],
+  customKey: ['Custom Key', 'Enter a string of 1 to 512 characters.'],
+  routingKey: ['Routing Key', 'Enter a string of at most 255 bytes.'],
+  priority: ['Priority', 'Enter a whole number from 0 to 255.'],
+  delayMs: ['Delay', 'Enter a delay from 0 to 9 days.'],
+  notBefore: [
+    'Not Before',
+    'Use the format 2030-01-31T12:00:00Z, or an offset such as +02:00 instead of Z.',
+  ],
+  headers: ['Headers', 'Enter a JSON object whose values are strings, numbers or booleans.'],
+  traceparent: ['Traceparent', 'Use the format 00-<32 hex digits>-<16 hex digits>-<2 hex digits>.'],
 };
 
 /** The first problem that the schema found, with the label of its field. */
@@ -223,7 +232,7 @@ function readHeaders(given: JsonObject = {}): UserHeaders {
   if (bytes <= MAX_HEADER_BYTES) return given as UserHeaders;
   throw new ValidationError(
     'Headers',
-    `has ${bytes} bytes, more than ${MAX_HEADER_BYTES}`,
+    `is ${bytes} bytes, which exceeds the limit of ${MAX_HEADER_BYTES}`,
     'Move long values into Data.',
   );
 }
@@ -240,7 +249,7 @@ function nameProblem(name: string): Problem | undefined {
     return ['is set by Deduplicate By', 'Choose Deduplicate By: Custom and fill in Custom Key.'];
   }
   if (RESERVED_PREFIXES.some((prefix) => lower.startsWith(prefix))) {
-    return ['is reserved', 'Use a name that begins neither with x-swarm- nor with x-death.'];
+    return ['is reserved', 'Use a name that does not start with x-swarm- or x-death.'];
   }
   if (ROUTING_HEADERS.includes(name)) {
     return [
@@ -255,8 +264,8 @@ function valueProblem(value: unknown): Problem | undefined {
   if (typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (typeof value === 'number' && Number.isFinite(value)) return undefined;
   return [
-    `is ${kindOf(value)}; a header is a text, a number or true/false`,
-    'Leave the header out, write it as text, or put it into Data.',
+    `is ${kindOf(value)}; a header must be a string, number or boolean`,
+    'Remove the header, convert it to a string, or move it into Data.',
   ];
 }
 
@@ -279,7 +288,7 @@ export function fingerprintRequest(identity: Identity): string {
     throw new ValidationError(
       'Data',
       `is not JSON: ${messageOf(error)}`,
-      'Use texts, numbers, true/false, null, lists and objects.',
+      'Use only strings, numbers, booleans, null, arrays and objects.',
     );
   }
 }
@@ -335,7 +344,7 @@ export function idempotencyKey(
       throw new ValidationError(
         'Custom Key',
         'is empty',
-        'Fill in Custom Key, or choose another Deduplicate By.',
+        'Fill in Custom Key, or change Deduplicate By.',
       );
   }
 }
@@ -356,7 +365,7 @@ export function checkRound(round: number, max: number | undefined): void {
   if (max === undefined || round <= max) return;
   throw new ValidationError(
     'Max Rounds',
-    `is ${max}, and this would be round ${round} of tasks that send tasks`,
-    'Check whether workflows send tasks to themselves or to each other in a circle. If they should, raise Max Rounds.',
+    `is ${max}, and this would be round ${round} in a chain of tasks that dispatch tasks`,
+    'Check whether workflows dispatch tasks to themselves or to each other in a loop. If that is intended, raise Max Rounds.',
   );
 }

@@ -53,8 +53,8 @@ function withValidData(request: ReadRequest, dataSchema: DataSchema): ReadReques
   }
   throw new ValidationError(
     'Data',
-    `does not fit its schema: ${checked.problem}`,
-    'Correct the data, or the option Data Schema that it does not fit.',
+    `does not match its schema: ${checked.problem}`,
+    'Correct the data or the Data Schema option.',
   );
 }
 
@@ -77,7 +77,7 @@ export function encodeBody(
   if (!canOffload) {
     throw new ValidationError(
       'Data',
-      `makes a message of ${length} bytes; ${hasRedis ? 'without Data' : 'without Redis'} the limit is ${MAX_REFERENCE_BYTES}`,
+      `results in a message of ${length} bytes; ${hasRedis ? 'without Data' : 'without Redis'} the limit is ${MAX_REFERENCE_BYTES}`,
       hasRedis
         ? 'Shorten the other fields, or move long values into Data, which is stored in Redis.'
         : 'Give the node an Agent Swarm Redis credential, so that it stores Data there, or dispatch where the data is as Ref.',
@@ -86,7 +86,7 @@ export function encodeBody(
   if (length <= MAX_PAYLOAD_BYTES) return { body, offload: true };
   throw new ValidationError(
     'Data',
-    `makes a message of ${length} bytes; Redis stores at most ${MAX_PAYLOAD_BYTES}`,
+    `results in a message of ${length} bytes; Redis stores at most ${MAX_PAYLOAD_BYTES}`,
     `${STORE_ELSEWHERE}.`,
   );
 }

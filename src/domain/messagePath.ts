@@ -31,7 +31,7 @@ export type ParsedPath =
   /** `problem` follows the name of the field. */
   | { readonly kind: 'invalid'; readonly problem: string; readonly hint: string };
 
-const HINT = `Write a path such as data.chat.id, data.messages[0].from or headers.chat, or one of ${PROPERTIES.join(', ')}. Separate alternatives with ||. To compute a value, add it to the data before Dispatch.`;
+const HINT = `Enter a path such as data.chat.id, data.messages[0].from or headers.chat, or one of ${PROPERTIES.join(', ')}. Separate alternatives with ||. To compute a value, add it to the data before Dispatch.`;
 
 export function parsePath(written: string): ParsedPath {
   const text = written
@@ -51,7 +51,7 @@ export function parsePath(written: string): ParsedPath {
   const meant = spellingOf(wrong);
   return {
     kind: 'invalid',
-    problem: `does not name a field of data, a header or a property: ${text}`,
+    problem: `does not refer to a field of data, a header or a property: ${text}`,
     hint: meant === undefined ? HINT : `Did you mean ${meant}? ${HINT}`,
   };
 }

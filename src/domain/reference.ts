@@ -55,7 +55,7 @@ const fields = z.looseObject({
   group_id: z.string().min(1).max(255).nullish(),
   /** ISO 8601 time. A task that arrives later is dead-lettered without a run. */
   deadline: z.iso
-    .datetime({ offset: true, error: 'is not a time such as 2030-01-31T12:00:00Z' })
+    .datetime({ offset: true, error: 'is not a timestamp such as 2030-01-31T12:00:00Z' })
     .nullish(),
   estimate: z
     .looseObject({

@@ -20,11 +20,11 @@ export const MAX_INLINE_BYTES = 16 * 1024;
 
 const OMISSIONS = {
   too_large:
-    'The output of the last node exceeds 1 MiB. Return less, or store it elsewhere and return its location.',
+    'The output of the last node exceeds 1 MiB. Return less data, or store it elsewhere and return its location.',
   not_requested:
     'The output of the last node exceeds 4 KiB, and the task has no group, status URL or callback. Use Task: Complete to keep it.',
   memory_limit:
-    'Redis had too little free memory for the output of the last node. Raise maxmemory, or return less.',
+    'Redis had too little free memory for the output of the last node. Raise maxmemory, or return less data.',
   not_paired:
     'The execution had several tasks, and the paired items of its last node do not show which output belongs to this one. Keep the item pairing, or set Batch Size to 1.',
   not_json: 'The output of the last node cannot be converted to JSON.',

@@ -180,7 +180,7 @@ export const consumerSchema = z
   })
   .refine((settings) => settings.batchSize <= settings.prefetch, {
     path: ['batchSize'],
-    message: 'is larger than Prefetch, so a batch could never fill',
+    message: 'is larger than Parallel Tasks, so a batch could never fill',
   });
 
 export type ConsumerSettings = z.infer<typeof consumerSchema>;
@@ -228,7 +228,7 @@ export type TlsSettings = z.infer<typeof tlsSchema>;
 
 export const brokerSchema = z.object({
   /** Tried in turn until one answers. */
-  hosts: z.array(endpoint).min(1, 'names no host'),
+  hosts: z.array(endpoint).min(1, 'must list at least one host'),
   vhost: z.string().min(1).default('/'),
   username: z.string().default('guest'),
   password: z.string().default('guest'),
@@ -268,7 +268,7 @@ export const redisSchema = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('sentinel'),
     /** Asked in turn for the primary until one answers; Sentinels that they know are asked, too. */
-    sentinels: z.array(endpoint).min(1, 'names no Sentinel'),
+    sentinels: z.array(endpoint).min(1, 'must list at least one Sentinel'),
     /** Name of the primary in the Sentinels' configuration. */
     name: z.string().min(1).default('mymaster'),
     /** Login for the Sentinels; `username` and `password` are for the Redis servers. */
@@ -280,7 +280,7 @@ export const redisSchema = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('cluster'),
     /** Some of its nodes. They report the addresses of the others, which must be reachable from here. */
-    nodes: z.array(endpoint).min(1, 'names no node'),
+    nodes: z.array(endpoint).min(1, 'must list at least one node'),
     ...redisLogin,
   }),
 ]);

@@ -173,16 +173,16 @@ async function lostGroup(redis: RedisClient, group: string): Promise<undefined> 
 function groupIdInUse(group: string): ValidationError {
   return new ValidationError(
     'Group ID',
-    `"${group}" names an earlier group whose join has not ended: nothing was sent`,
-    'Remove the option Group ID: each fan-out then has a group of its own. Or add to it what differs, such as {{ $now.toISODate() }}.',
+    `"${group}" is in use by an earlier group whose join has not finished: nothing was sent`,
+    'Remove the Group ID option, so that each fan-out gets its own group, or make the ID unique, for example with {{ $now.toISODate() }}.',
   );
 }
 
 function registeredByAnother(group: string): RejectedError {
   return new RejectedError(
     'conflict',
-    `Another run fans out the group "${group}" at the same time, and continues with it.`,
-    'This run published nothing. Use different Group IDs for groups without a parent task.',
+    `Another execution is fanning out the group "${group}" concurrently and has taken it over.`,
+    'This execution sent no tasks. Use different Group IDs for groups without a parent task.',
   );
 }
 

@@ -250,7 +250,7 @@ function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: Group
   if (joinWhen === 'at_least' && atLeast > count) {
     throw new ValidationError(
       'Min Successes',
-      `is ${atLeast}, but there are only ${count} children`,
+      `is ${atLeast}, but there are only ${count} tasks`,
       `Enter a number up to ${count}.`,
     );
   }
@@ -273,7 +273,7 @@ function groupIdOf(
   throw new ValidationError(
     'Group ID',
     `is empty, or longer than ${MAX_ID_BYTES} bytes`,
-    'Enter another one, or remove the option.',
+    'Enter a different ID, or remove the option.',
   );
 }
 
@@ -283,7 +283,7 @@ function depthIn(outer: GroupMembership | undefined, { maxDepth }: GroupSettings
   throw new RejectedError(
     'invalid_option',
     `Groups are nested ${depth} levels deep, more than ${maxDepth}.`,
-    'Check whether tasks fan out in a circle, or raise Max Depth.',
+    'Check whether tasks fan out in a loop, or raise Max Depth.',
   );
 }
 
@@ -302,7 +302,7 @@ function checkJoin({ intent, data, tenant, priority }: JoinSpec, group: string):
   if (bytes <= MAX_JOIN_DATA_BYTES) return;
   throw new ValidationError(
     'Join Data',
-    `has ${bytes} bytes, more than ${MAX_JOIN_DATA_BYTES}`,
+    `is ${bytes} bytes, which exceeds the limit of ${MAX_JOIN_DATA_BYTES}`,
     'Store it with Payload: Store, and use its claim.',
   );
 }
@@ -310,8 +310,8 @@ function checkJoin({ intent, data, tenant, priority }: JoinSpec, group: string):
 function alreadyFannedOut(group: string): ValidationError {
   return new ValidationError(
     'Delivery',
-    `belongs to a child of a group that has already fanned out "${group}", whose join takes its place there`,
-    'Put all children of this task into one group.',
+    `belongs to a subtask that has already fanned out "${group}", and a subtask can fan out only once`,
+    'Send all of its subtasks in one group.',
   );
 }
 
@@ -319,6 +319,6 @@ function noQueue(): ValidationError {
   return new ValidationError(
     'Join Queue',
     'is empty, and no Agent Swarm Trigger started this execution',
-    'Add the option Join Queue, and enter a queue that an Agent Swarm Trigger consumes.',
+    'Add the Join Queue option, and enter a queue that an Agent Swarm Trigger consumes.',
   );
 }

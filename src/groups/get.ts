@@ -144,7 +144,7 @@ function swarmUsageOf(
 export function unknownGroup(id: string): ValidationError {
   return new ValidationError(
     'Group ID',
-    `"${id}" is unknown, or no longer kept`,
+    `"${id}" does not exist or has expired`,
     'Use the group_id from the output of Task: Fan Out. A group is kept for 24 hours after its join has ended.',
   );
 }

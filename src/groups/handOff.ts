@@ -108,14 +108,14 @@ function tooManyHops(count: number): RejectedError {
   return new RejectedError(
     'invalid_option',
     `The task was handed off ${count} times, more than ${MAX_HOPS}.`,
-    'Check in swarm.hops whether agents hand it off in a circle.',
+    'Check swarm.hops for agents that hand the task off in a loop.',
   );
 }
 
 function fannedOut(group: string): ValidationError {
   return new ValidationError(
     'Delivery',
-    `has fanned out the group "${group}", whose join replaces it in its own group`,
+    `belongs to a subtask that has already fanned out "${group}", so it cannot be handed off`,
     'Hand off before the fan-out, or in the join.',
   );
 }

@@ -101,9 +101,9 @@ function lostTask({ key }: Parent, state = ''): ValidationError {
   const now = state && ` (${state === 'canceled' ? 'stopped' : state})`;
   return new ValidationError(
     'Delivery',
-    `does not own task "${key}" any more${now}: nothing was sent`,
+    `no longer owns task "${key}"${now}: nothing was sent`,
     state === 'canceled'
-      ? 'The task was canceled together with its children, so this execution ends here.'
-      : 'Fan out before Complete, and within the Task Timeout of the trigger. If the task is retried, its next run fans out.',
+      ? 'The task was canceled together with its subtasks, so this execution ends here.'
+      : "Fan out before Complete, and within the trigger's Task Timeout. If the task is retried, the next attempt fans out.",
   );
 }

@@ -88,5 +88,5 @@ const noEffect = () =>
   new RejectedError(
     'not_found',
     'The resume request was accepted, but the execution is still suspended',
-    'Check that N8N_WEBHOOK_URL leads to the webhook processes of this n8n, and not to a login page.',
+    'Check that N8N_WEBHOOK_URL points to the webhook processes of this n8n, and not to a login page.',
   );

@@ -75,7 +75,7 @@ export function readText(message: Body, maxBytes: number): string | undefined {
 export async function readTextFile(file: string, field: string): Promise<string> {
   const bytes = await readFile(file).catch((error: unknown) => {
     const problem = `cannot be read: ${messageOf(error)}`;
-    throw new ValidationError(field, problem, 'Name a file that can be read.');
+    throw new ValidationError(field, problem, 'Specify a readable file.');
   });
   return decodeFile(bytes, field);
 }
@@ -98,7 +98,7 @@ export function decodeFile(bytes: Buffer, field: string): string {
   } catch {
     throw new ValidationError(
       field,
-      'has an old encoding, such as windows-1252 ("ANSI")',
+      'uses a legacy encoding, such as windows-1252 ("ANSI")',
       'Save the file as UTF-8.',
     );
   }

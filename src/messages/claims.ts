@@ -28,8 +28,8 @@ export function claimId(claim: string): string {
   if (id !== undefined) return id;
   throw new ValidationError(
     'Claim',
-    `${JSON.stringify(truncate(claim, 80))} is not the name of a stored payload`,
-    'Use the claim that Payload: Store returned, unchanged. It is claim: followed by a UUID in lower case.',
+    `${JSON.stringify(truncate(claim, 80))} is not a valid payload claim`,
+    'Use the claim that Payload: Store returned, unchanged. The format is "claim:" followed by a lowercase UUID.',
   );
 }
 

@@ -50,7 +50,7 @@ export function decode(
   const reference = withCleanNames(sent);
   if (typeof key !== 'string' && typeof key !== 'number') {
     const type = Array.isArray(key) ? 'a list' : typeof key;
-    return invalidKey(`must be text or a number, not ${type}`);
+    return invalidKey(`must be a string or a number, not ${type}`);
   }
   if (String(key).length > MAX_KEY) return invalidKey(`is longer than ${MAX_KEY} characters`);
   const replays = headers[HEADER.replays];
@@ -95,7 +95,7 @@ const invalidKey = (problem: string): Unreadable =>
 
 type ReadBody = { readonly kind: 'read'; readonly reference: Reference } | Unreadable;
 
-const HINT = 'for messages of other programs set Message Format in Agent Swarm Trigger to Any';
+const HINT = 'to accept other formats, set Message Format in Agent Swarm Trigger to Any';
 
 /** The task of a message: the body itself, or a task that has the body as its `data`. */
 function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
@@ -105,10 +105,10 @@ function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
   const maxBytes = HEADER.conversation in headers ? MAX_BODY_BYTES : settings.maxBytes;
   const bytes = unpackBody(delivery, maxBytes);
   if (!bytes) {
-    const size = `${body.length} bytes${body.length > maxBytes ? '' : ' and unpacks to more'}`;
+    const size = `${body.length} bytes${body.length > maxBytes ? '' : ' before decompression'}`;
     return unreadable(
       'too_large',
-      `the body has ${size}; Max Message Size in Agent Swarm Trigger allows ${maxBytes / 1024} KiB: raise it, or store the data and send a reference to it`,
+      `the body is ${size}; Max Message Size in Agent Swarm Trigger allows ${maxBytes / 1024} KiB: raise it, or store the data and send a reference to it`,
     );
   }
   const text = decodeText(bytes, properties);
@@ -118,7 +118,7 @@ function readBody(delivery: Delivery, settings: MessageSettings): ReadBody {
     if (names.task_id !== undefined) return check({ ...names, data });
     return unreadable(
       'invalid_message',
-      `the message has no text or number at ${taskIdFrom}: correct Task ID Path in Agent Swarm Trigger`,
+      `the message has no string or number at ${taskIdFrom}: correct Task ID Path in Agent Swarm Trigger`,
     );
   }
   if (text === undefined) return unreadable('not_utf8', `the body is not Unicode text; ${HINT}`);

@@ -26,8 +26,8 @@ export function patchBody(
     const { field, problem } = firstProblem(result.error);
     throw new ValidationError(
       'Edit',
-      `does not make a valid task: ${field} ${problem}`,
-      `Give ${field} as well.`,
+      `results in an invalid task: ${field} ${problem}`,
+      `Include a valid ${field} in the edit.`,
     );
   }
   const { maxBytes } = reading;
@@ -35,8 +35,8 @@ export function patchBody(
   if (encoded.length <= maxBytes) return encoded;
   throw new ValidationError(
     'Edit',
-    `makes a task of ${encoded.length} bytes, more than the Max Message Size of its trigger, ${maxBytes}`,
-    'Raise it, or store long data with Payload: Store and give its claim as ref.',
+    `results in a task of ${encoded.length} bytes, which exceeds the trigger's Max Message Size of ${maxBytes}`,
+    'Raise Max Message Size, or store large data with Payload: Store and pass its claim as ref.',
   );
 }
 

@@ -148,7 +148,7 @@ export function usedUp(
 ): BudgetRefusal {
   const dollars = (amount: number) => formatDollars(amount / DOLLAR);
   const next = cost === undefined ? '' : `, and the request may cost ${dollars(cost)}`;
-  const message = `The budget for this request is used up: ${label} is ${dollars(limit)}, ${dollars(spent)} are spent${next}`;
+  const message = `The budget for this request is exhausted: ${label} is ${dollars(limit)}, ${dollars(spent)} has been spent${next}`;
   // Waiting helps neither the budget of a task or swarm, nor a request that exceeds the limit of a whole period.
   const resets = !task && !swarm && (cost ?? 1) <= limit;
   const reset = `${isMonthly ? 'the next month begins' : '00:00'} (${timeZone})`;
@@ -170,8 +170,8 @@ export function usedUp(
 /** The status and the delay are in the message, because nothing else survives the way through an agent. */
 export function busy(): BudgetRefusal {
   return new BudgetRefusal(
-    'The requests in flight may use up the budget of this model (HTTP 429, try again in 10 s)',
-    'The model was not called. Set a lower Maximum Number of Tokens in the model, run fewer tasks at the same time, or raise the limit.',
+    'Requests in flight have reserved the remaining budget (HTTP 429, try again in 10 s)',
+    "The model was not called. Lower the model's Maximum Number of Tokens, run fewer tasks in parallel, or raise the limit.",
   );
 }
 

@@ -60,7 +60,7 @@ export class RateLimitRefusal extends Error {
   override readonly name = 'RateLimitRefusal';
 
   constructor(readonly result: Exclude<CallResult, { kind: 'begun' }>) {
-    super(`The rate limit refused the request: ${result.kind}`);
+    super(`The rate limit rejected the request: ${result.kind}`);
   }
 }
 
@@ -90,7 +90,7 @@ const UNPRICED: Booking = { used: {}, price: undefined };
 
 /** Waits until the next request can use what this one released, but not for an unavailable Redis. */
 async function recorded(...recordings: Promise<void>[]): Promise<void> {
-  const late = () => new Error('Redis did not answer in time');
+  const late = () => new Error('Redis did not respond in time');
   await withTimeout(RECORD_WAIT_MS, Promise.all(recordings), late).catch(() => undefined);
 }
 

@@ -110,7 +110,7 @@ export class RequestCosts {
   /** Call it after `report`, because no later request may come that a budget could refuse. @throws as `reserve` */
   async refuseIfExceeded(wait: ReservationWait): Promise<void> {
     await this.withBudgets(wait, (budgets) =>
-      this.requireLeft(0, budgets, wait, 'The reported cost was booked.'),
+      this.requireLeft(0, budgets, wait, 'The reported cost was recorded.'),
     );
   }
 
@@ -208,10 +208,10 @@ export class RequestCosts {
         return undefined;
       }
       const { pricesIn } = this.options;
-      const lacking = pricesIn === undefined ? 'is empty' : 'lacks this model';
+      const lacking = pricesIn === undefined ? 'is empty' : 'does not list this model';
       throw misconfigured(
         `${labelIn('Prices', pricesIn)} ${lacking}, and no price is published for "${request.model}", so its budget cannot be enforced`,
-        'Enter the price of its tokens in Prices, or 0 for a free model. For an alias of LiteLLM, you can instead send one request without a budget, after which its stated costs are used.',
+        "Enter the model's rates in Prices, or 0 for a free model. For a LiteLLM alias, you can instead send one request without a budget: the costs that LiteLLM reports are used from then on.",
       );
     }
     const assumed = request.input * ASSUMED_PRICE.input + output * ASSUMED_PRICE.output;

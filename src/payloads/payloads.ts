@@ -15,7 +15,7 @@ export const MAX_PAYLOAD_BYTES = 1024 * 1024;
 
 /** A hint for payloads that Redis does not store. */
 export const STORE_ELSEWHERE =
-  'Store it yourself, such as with the Postgres or S3 node of n8n, and dispatch where it is as Ref';
+  'Store the data elsewhere, for example with the Postgres or S3 node, and dispatch its location as Ref';
 
 const JSON_TYPE = 'application/json';
 
@@ -99,7 +99,7 @@ export function checkPayloadSize(bytes: number): void {
   if (bytes <= MAX_PAYLOAD_BYTES) return;
   throw new ValidationError(
     'Payload',
-    `has ${bytes} bytes; Redis stores at most ${MAX_PAYLOAD_BYTES}`,
+    `is ${bytes} bytes; Redis stores at most ${MAX_PAYLOAD_BYTES}`,
     `${STORE_ELSEWHERE}.`,
   );
 }
@@ -180,11 +180,7 @@ function stringify(value: Json): string {
   } catch (error) {
     problem = `is not JSON: ${messageOf(error)}`;
   }
-  throw new ValidationError(
-    'Payload',
-    problem,
-    'Give an object, a list, a text, a number or true/false.',
-  );
+  throw new ValidationError('Payload', problem, 'Use an object, array, string, number or boolean.');
 }
 
 /** Undefined for a file that says of itself that it is JSON, and is not. */
@@ -196,7 +192,7 @@ function parse(content: Buffer, claim: string, isFile: boolean): Payload | undef
     throw new RejectedError(
       'conflict',
       `The payload ${claim} is marked as JSON but cannot be parsed: ${messageOf(error)}`,
-      'Another program may write to the same keys: give this pack its own Key Prefix.',
+      'Another application may be writing to the same keys: use a unique Key Prefix.',
     );
   }
 }

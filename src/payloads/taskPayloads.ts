@@ -30,7 +30,7 @@ export async function loadClaims(
     const isMoved = HEADER.givenUp in task.delivery.headers;
     return notFound(
       isMoved
-        ? `it names ${forbidden}, and somebody moved its dead letter in RabbitMQ, which opens no stored payload. Replay it.`
+        ? `the task references ${forbidden}, but its dead letter was moved directly in RabbitMQ, which does not restore access to stored payloads. Replay it instead.`
         : `it names ${forbidden}, and only tasks that an Agent Swarm node dispatched with its Redis credential may name a stored payload. Dispatch it again.`,
     );
   }
@@ -40,7 +40,7 @@ export async function loadClaims(
   const missing = named.find((_claim, at) => !found[at]);
   if (missing !== undefined) {
     return notFound(
-      `nothing is stored under ${missing}: its time to live ran out, it was deleted, or Redis lost it`,
+      `nothing is stored under ${missing}: the payload expired, was deleted, or was lost by Redis`,
     );
   }
   return withPayloads(
@@ -97,7 +97,7 @@ export function checkLoaded(
   if (checked.kind === 'valid') {
     return { ...loaded, reference: { ...reference, data: checked.data } };
   }
-  const message = `the data does not fit the Data Schema of Agent Swarm Trigger: ${checked.problem}`;
+  const message = `the data does not match the Data Schema of Agent Swarm Trigger: ${checked.problem}`;
   return { kind: 'not_loaded', reason: 'invalid_data', message };
 }
 

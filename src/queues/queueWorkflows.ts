@@ -86,7 +86,7 @@ export async function otherWorkflows(
   let reading = readings.get(queueId);
   if (!reading || performance.now() - reading.at > READING_MS) {
     const request = withRedis((redis) => workflowsOf(redis, queueId));
-    const late = () => new Error('Redis did not answer in time');
+    const late = () => new Error('Redis did not respond in time');
     const all = withTimeout(READ_LIMIT_MS, request, late).catch(() => []);
     reading = { at: performance.now(), all };
     readings.set(queueId, reading);

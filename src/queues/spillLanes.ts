@@ -14,9 +14,9 @@ export interface SpillLaneState {
 export const SHORTAGE_REMEDIES: Readonly<Record<LaneShortage, string>> = {
   all_in_use: 'All lanes are in use: raise Spill Lanes in the trigger.',
   not_declared:
-    'The trigger cannot declare or use them: import the output of "agent-swarm topology export", and allow its user to read the lanes and to write to amq.default.',
+    'The trigger cannot declare or use the lanes: import the output of "agent-swarm topology export", and allow its user to read the lanes and to write to amq.default.',
   consumer_timeout:
-    'Task Timeout does not fit into Broker Consumer Timeout, which applies to lanes: raise consumer_timeout in RabbitMQ and enter it there.',
+    'Task Timeout is too long for Broker Consumer Timeout, which applies to lanes: raise consumer_timeout in RabbitMQ and set Broker Consumer Timeout to match.',
 };
 
 export interface Loan {

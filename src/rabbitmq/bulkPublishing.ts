@@ -56,8 +56,8 @@ export class KnownExchanges {
       check = this.publisher.checkExchange(name).catch((error: unknown) => {
         if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
         const hint =
-          'Create it (publishing the workflow that consumes from it can do so), or correct Exchange.';
-        throw new RejectedError(error.code, `There is no exchange "${name}".`, hint, {
+          'Correct Exchange, or create the exchange, for example by publishing a workflow whose trigger binds to it.';
+        throw new RejectedError(error.code, `The exchange "${name}" does not exist.`, hint, {
           cause: error,
         });
       });
@@ -95,7 +95,7 @@ export class QueueLengthLimit {
     if (queue === undefined) {
       throw new ValidationError(
         'Max Queue Length',
-        'does not work with an exchange, which has no length',
+        'cannot be used with an exchange',
         'Send to a queue, or remove this option.',
       );
     }
@@ -108,7 +108,7 @@ export class QueueLengthLimit {
     if (capacity.left <= 0) {
       throw new UnavailableError(
         'queue_full',
-        `Queue "${queue}" has ${max} waiting tasks or more; this task was not sent.`,
+        `Queue "${queue}" has ${max} or more waiting tasks; this task was not sent.`,
         'Send it again later, add consumers, or raise Max Queue Length.',
       );
     }

@@ -23,7 +23,9 @@ export async function checkBroker(settings: BrokerSettings): Promise<BrokerIdent
         cause = failure;
     }
   }
-  throw cause ?? new ValidationError('hosts', 'names no host', 'Give at least one host.');
+  throw (
+    cause ?? new ValidationError('hosts', 'must list at least one host', 'Enter at least one host.')
+  );
 }
 
 async function checkHost(settings: BrokerSettings): Promise<BrokerIdentity> {
@@ -54,8 +56,8 @@ export async function checkManagement(
     // Without a configured name each node of a cluster reports its own.
     throw new RejectedError(
       'conflict',
-      `The management API at ${settings.managementUrl} belongs to another cluster: "${cluster}", and the broker to "${broker.cluster}".`,
-      'Give the Management URL of the node in Hosts. If it is the same cluster, give it a name that all of its nodes report: rabbitmqctl set_cluster_name <name>.',
+      `The management API at ${settings.managementUrl} belongs to cluster "${cluster}", but the broker belongs to "${broker.cluster}".`,
+      'Enter the Management URL of a node listed in Hosts. If both are in the same cluster, set a cluster name that all nodes share: rabbitmqctl set_cluster_name <name>.',
     );
   }
   await api.queues();

@@ -124,8 +124,8 @@ export class BrokerConnection extends EventEmitter<ConnectionEvents> {
     return await withTimeout(UP_WAIT_MS, up, () => {
       const where = this.settings.hosts.map(({ host, port }) => `${host}:${port}`).join(', ');
       const why = this.loss ? ` Last error: ${this.loss.message}` : '';
-      const problem = `No RabbitMQ answered at ${where} for ${UP_WAIT_MS / 1000} s.${why}`;
-      const hint = 'Nothing was sent. Try again when the server is back.';
+      const problem = `RabbitMQ at ${where} has been unreachable for ${UP_WAIT_MS / 1000} s.${why}`;
+      const hint = 'Nothing was sent. Try again when RabbitMQ is available.';
       return this.refusal ?? new UnavailableError('unreachable', problem, hint);
     });
   }

@@ -278,7 +278,7 @@ export class ConsumerChannel {
     const { consumerTimeoutMs = Infinity } = this.options;
     return this.acks.longestMs < consumerTimeoutMs
       ? 'RabbitMQ canceled the consumer: its queue was deleted or moved'
-      : `consumer timeout: a task was not settled for ${Math.round(consumerTimeoutMs / 60_000)} minutes`;
+      : `consumer timeout: a task was not acknowledged for ${Math.round(consumerTimeoutMs / 60_000)} minutes`;
   }
 
   /** Takes the next message of any queue; undefined when it has none. */

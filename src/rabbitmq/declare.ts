@@ -119,8 +119,8 @@ function explainRefusal(error: unknown, declaration: Declaration, broker: Broker
   if (cause.code === 'not_found') {
     return new RejectedError(
       'not_found',
-      `There is no ${kind} "${name}".`,
-      'Create it, correct the name, or set Topology to declare what is missing.',
+      `The ${kind} "${name}" does not exist.`,
+      'Create it, correct the name, or set Topology to Declare What Is Missing.',
       { cause: error },
     );
   }
@@ -130,10 +130,10 @@ function explainRefusal(error: unknown, declaration: Declaration, broker: Broker
   const { argument, wanted, current } = differs;
   return new RejectedError(
     'conflict',
-    `The ${kind} "${name}" exists with another "${argument}": it has ${current}, this node needs ${wanted}.`,
+    `The ${kind} "${name}" already exists with a different "${argument}": it has ${current}, but this node needs ${wanted}.`,
     kind === 'queue'
-      ? 'Arguments of a queue cannot change. Set Topology to Use Existing Queue, use another queue name, or delete the queue when it is empty.'
-      : 'Choose the type it has, use another exchange name, or set Topology to Verify Only.',
+      ? 'Queue arguments cannot be changed. Set Topology to Use Existing Queue, use another queue name, or delete the queue when it is empty.'
+      : 'Set Exchange Type to the existing type, use another exchange name, or set Topology to Verify Only.',
     { cause: error },
   );
 }

@@ -75,7 +75,7 @@ export class ManagementApi {
       throw new ValidationError(
         'Management URL',
         'is empty in the credential Agent Swarm RabbitMQ',
-        'Fill it in, such as http://rabbit-1:15672.',
+        'Enter a URL such as http://rabbit-1:15672.',
       );
     }
     this.base = new URL(`${settings.managementUrl}/`);
@@ -202,15 +202,15 @@ export function readManagementUrl(label: string, text: string | undefined): stri
     throw new ValidationError(
       label,
       // Not quoted: the text may contain a password.
-      'is not an address that begins with http:// or https://',
-      'Write it as a browser shows it, such as http://rabbit-1:15672.',
+      'is not an http:// or https:// URL',
+      'Enter the URL of the management UI, such as http://rabbit-1:15672.',
     );
   }
   if (url.username !== '' || url.password !== '') {
     throw new ValidationError(
       label,
       'contains a user or password',
-      'Remove them: Username and Password are used here, too.',
+      'Remove them from the URL: the management API also uses Username and Password.',
     );
   }
   return `${url.origin}${url.pathname.replace(PAGE, '')}`;
@@ -218,7 +218,7 @@ export function readManagementUrl(label: string, text: string | undefined): stri
 
 const NAME = 'RabbitMQ management';
 const URL_HINT =
-  'Give the address at which a browser shows the management page, often http://<host>:15672. RabbitMQ has it when the plugin is on: rabbitmq-plugins enable rabbitmq_management.';
+  'Enter the URL of the management UI, usually http://<host>:15672. It requires the management plugin: rabbitmq-plugins enable rabbitmq_management.';
 
 /**
  * Explains why the management API did not give what it was asked for.
@@ -239,7 +239,7 @@ function managementCause(error: unknown, settings: BrokerSettings): AgentSwarmEr
     return new RejectedError(
       'tls',
       known.message,
-      'The fields of TLS belong to the broker and are used here, too, once TLS is switched on. Without them give an address whose certificate is trusted publicly, or one with http://.',
+      "The broker's TLS fields also apply to the management API, but only while TLS is switched on. Otherwise use a URL with a publicly trusted certificate, or an http:// URL.",
       { cause },
     );
   }
@@ -257,23 +257,23 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     seen: /^HTTP 40[13] .*not management user/is,
     code: 'permission_denied',
     problem: ({ managementUrl, username }) =>
-      `${NAME} at ${managementUrl} knows user "${username}", but the user has no tag that allows access.`,
+      `${NAME} at ${managementUrl} recognizes user "${username}", but the user has no tag that allows access.`,
     hint: ({ username }) => `Run ${tagCommand(username)} to add the tag.`,
   },
   {
     seen: /^HTTP 40[13] .*via localhost/is,
     code: 'authentication_failed',
     problem: ({ managementUrl, username }) =>
-      `${NAME} at ${managementUrl} accepts user "${username}" from the same machine only.`,
-    hint: 'Use another user than "guest".',
+      `${NAME} at ${managementUrl} accepts user "${username}" only from localhost.`,
+    hint: 'Use a user other than "guest".',
   },
   {
     seen: /^HTTP 40[13] /,
     code: 'authentication_failed',
     problem: ({ managementUrl, username }) =>
-      `${NAME} at ${managementUrl} refused user "${username}".`,
+      `${NAME} at ${managementUrl} rejected user "${username}".`,
     hint: ({ username, vhost }) =>
-      `Check Username and Password, which are used here, too; the user needs permissions in virtual host "${vhost}" and the tag management. Run ${tagCommand(username)} to add the tag.`,
+      `Check Username and Password, which the management API also uses. The user needs permissions in virtual host "${vhost}" and the management tag. Run ${tagCommand(username)} to add the tag.`,
   },
   {
     seen: /^HTTP 3\d\d (\S+)/,
@@ -283,21 +283,21 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
       const { origin, pathname } = new URL(location, managementUrl);
       return `${managementUrl} redirects to ${origin}${pathname === '/' ? '' : pathname}.`;
     },
-    hint: 'Give that address in Management URL.',
+    hint: 'Enter that URL in Management URL.',
   },
   {
     seen: /^HTTP 404 .*Object Not Found/is,
     code: 'vhost_not_found',
     problem: ({ managementUrl, vhost }) =>
       `${NAME} at ${managementUrl} has no virtual host "${vhost}".`,
-    hint: 'Correct Virtual Host, or give the Management URL of the broker that has it.',
+    hint: 'Correct Virtual Host, or enter the Management URL of the broker that has it.',
   },
   {
     seen: /^HTTP (5\d\d) /,
     code: 'disconnected',
     problem: ({ managementUrl }, status) =>
-      `${NAME} at ${managementUrl} cannot answer now (HTTP ${status}).`,
-    hint: 'It may be starting or stopping, or a proxy in front of it does not reach it.',
+      `${NAME} at ${managementUrl} is unavailable (HTTP ${status}).`,
+    hint: 'It may be starting or stopping, or a proxy in front of it cannot reach it.',
   },
   {
     // Any other answer, one that is not HTTP, or none: a port that uses TLS may also close the connection.
@@ -306,13 +306,15 @@ const MANAGEMENT_ERRORS: readonly KnownError<BrokerSettings>[] = [
     problem: ({ managementUrl }) =>
       `The server at ${managementUrl} is not RabbitMQ's management API.`,
     hint: ({ managementUrl }) =>
-      managementUrl.startsWith('https:') ? URL_HINT : `${URL_HINT} If it uses TLS, write https://.`,
+      managementUrl.startsWith('https:')
+        ? URL_HINT
+        : `${URL_HINT} If it uses TLS, start the URL with https://.`,
   },
   {
     seen: /aborted/,
     code: 'timeout',
-    problem: ({ managementUrl }) => `No answer from ${managementUrl} in time.`,
-    hint: 'Check Management URL. A firewall, or another kind of server at this port, does not answer.',
+    problem: ({ managementUrl }) => `${managementUrl} did not respond in time.`,
+    hint: 'Check Management URL. A firewall may block the port, or another service may be using it.',
   },
 ];
 

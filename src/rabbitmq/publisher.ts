@@ -131,7 +131,9 @@ export class ConfirmingPublisher implements Publisher {
     const { live, refusal, loss } = this.connection;
     if (live) return;
     const hint = 'Try again in a moment.';
-    throw refusal ?? loss ?? new UnavailableError('unreachable', 'Not connected yet.', hint);
+    throw (
+      refusal ?? loss ?? new UnavailableError('unreachable', 'Not connected to RabbitMQ yet.', hint)
+    );
   }
 
   /** Fails with `not_found` when the exchange does not exist. */
@@ -341,8 +343,8 @@ class ExchangeChannel {
     const reason = this.connection.blocked;
     const why =
       reason === undefined
-        ? `no confirm for ${this.waitMs / 1000} s`
-        : `it accepts no messages (${reason})`;
+        ? `no publisher confirm within ${this.waitMs / 1000} s`
+        : `publishing is blocked (${reason})`;
     for (const [id, { message, options, sentAt, reject }] of this.pending) {
       if (reason !== undefined && options.onBlocked) continue;
       if (Math.max(sentAt, since) + this.waitMs > performance.now()) continue;

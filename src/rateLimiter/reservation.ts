@@ -41,7 +41,7 @@ export function readReservation(text: string): Reservation {
   if (read.success) return read.data;
   throw new ValidationError(
     'Reservation',
-    'is not one that Rate Limit: Wait for Capacity returned',
-    'Use rate_limit.reservation of its item, unchanged.',
+    'was not returned by Rate Limit: Wait for Capacity',
+    "Use rate_limit.reservation from that node's output, unchanged.",
   );
 }

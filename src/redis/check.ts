@@ -71,8 +71,8 @@ async function refuseClusterNode(redis: RedisClient, settings: RedisSettings, in
   if ((info.get('redis_mode') ?? (await readMode(redis))) !== 'cluster') return;
   throw new RejectedError(
     'unsupported',
-    'This Redis is a node of a Cluster.',
-    'Choose Cluster as Connection.',
+    'This Redis server is a Cluster node.',
+    'Set Connection to Cluster.',
   );
 }
 
@@ -132,7 +132,7 @@ function infoWarnings({ kind }: RedisSettings, info: ServerInfo): string[] {
   // Without a memory limit nothing is ever evicted, whatever the policy is.
   if (policy !== 'noeviction' && info.get('maxmemory') !== '0') {
     warnings.push(
-      `Its maxmemory-policy is ${policy}: when memory runs out it deletes keys, and with them leases, so that tasks may run twice. Set it to noeviction.`,
+      `Its maxmemory-policy is ${policy}: when memory runs out it evicts keys, including leases, so tasks may run twice. Set it to noeviction.`,
     );
   }
   if (kind === 'sentinel' && info.get('connected_slaves') === '0') {

@@ -327,7 +327,7 @@ export async function withRedisIfFast<T>(
   withRedis: WithRedis,
   operation: (redis: RedisClient) => Promise<T>,
 ): Promise<T | undefined> {
-  const late = () => new Error('Redis did not answer in time');
+  const late = () => new Error('Redis did not respond in time');
   const answer = withRedis(operation);
   // After a stall of this process, timers run before the sockets are read, where the answer may be waiting.
   const ifArrived = () => Promise.race([answer, setImmediate(undefined)]);

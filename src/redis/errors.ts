@@ -102,7 +102,7 @@ function explainCluster(text: string, where: string, cause: unknown): Unavailabl
   return new SlotMigratingError(
     'disconnected',
     `Redis Cluster at ${where} cannot serve these keys now: ${text}`,
-    'This passes when their slot has moved, or its node is back: redis-cli --cluster check <host:port>.',
+    'This resolves when the slot migration ends or the node recovers. To check: redis-cli --cluster check <host:port>.',
     { cause },
   );
 }
@@ -123,10 +123,10 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
     code: 'authentication_failed',
     problem: (reply) => {
       const user = userOf(reply);
-      return `${reply.server} refused the password${user ? ` of user "${user}"` : ''}.`;
+      return `${reply.server} rejected the password${user ? ` of user "${user}"` : ''}.`;
     },
     hint: ({ by }) =>
-      `Check ${by === 'server' ? 'Username and Password' : 'Sentinel Username and Sentinel Password'}. Without ACL users leave Username empty.`,
+      `Check ${by === 'server' ? 'Username and Password' : 'Sentinel Username and Sentinel Password'}. If you do not use ACL users, leave Username empty.`,
   },
   {
     seen: /NOAUTH/,
@@ -137,7 +137,7 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
   {
     seen: /without any password configured/,
     code: 'authentication_failed',
-    problem: ({ server }) => `${server} has no password, but one is given.`,
+    problem: ({ server }) => `${server} has no password configured, but one was provided.`,
     hint: 'Leave user and password empty, or set a password on the server.',
   },
   {
@@ -154,7 +154,7 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
     code: 'not_found',
     problem: ({ server, settings }) =>
       `${server} has no database ${settings.kind === 'cluster' ? 0 : settings.database}.`,
-    hint: 'Choose a smaller Database; a Cluster has only 0.',
+    hint: 'Choose a lower Database number. A Cluster has only database 0.',
   },
   {
     // Temporary: after a failover the old primary answers so until the client has left it.
@@ -163,45 +163,45 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
     problem: ({ server }) => `${server} is a replica and does not accept writes.`,
     hint: ({ settings }) =>
       settings.kind === 'standalone'
-        ? 'Give the address of the primary.'
+        ? 'Enter the host and port of the primary.'
         : `A new primary is being elected. ${RETRIED}`,
   },
   {
     seen: /^(MOVED|ASK|CLUSTERDOWN|CROSSSLOT)\b/,
     code: 'unsupported',
-    problem: ({ server, text }) => `${server} is a node of a Cluster (${withoutLocation(text)}).`,
-    hint: 'Choose Cluster as Connection.',
+    problem: ({ server, text }) => `${server} is a Cluster node (${withoutLocation(text)}).`,
+    hint: 'Set Connection to Cluster.',
   },
   {
     seen: /cluster support disabled/,
     code: 'unsupported',
-    problem: ({ server }) => `${server} is not a node of a Cluster.`,
-    hint: 'Choose Standalone or Sentinel as Connection.',
+    problem: ({ server }) => `${server} is not a Cluster node.`,
+    hint: 'Set Connection to Standalone or Sentinel.',
   },
   {
     seen: /unknown command ['`]sentinel/i,
     code: 'unsupported',
     problem: ({ where }) => `The server at ${where} is not a Sentinel.`,
-    hint: 'Give the port of the Sentinels, often 26379, or choose another Connection.',
+    hint: 'Enter the Sentinel port, usually 26379, or change Connection.',
   },
   {
     seen: /unknown command ['`](select|cluster|eval)/i,
     code: 'unsupported',
     problem: ({ where }) => `The server at ${where} cannot store data; it may be a Sentinel.`,
-    hint: 'Choose Sentinel as Connection, or give the port of Redis itself.',
+    hint: 'Set Connection to Sentinel, or enter the port of the Redis server.',
   },
   {
     seen: /^(OOM|MISCONF|LOADING|BUSY|NOREPLICAS|MASTERDOWN)\b/,
     code: 'disconnected',
     problem: ({ server, text }) =>
       `${server} cannot run commands at the moment: ${withoutLocation(text)}`,
-    hint: 'Check its memory, disk, replicas and log. These settings are correct.',
+    hint: 'Check its memory, disk, replicas and log. The connection settings are correct.',
   },
   {
     seen: /^(ERR (Error running script|.*user_script)|WRONGTYPE|ERR wrong number)/,
     code: 'conflict',
     problem: ({ server, text }) => `${server}: ${text}`,
-    hint: 'Another program may use the same keys: choose a Key Prefix of its own.',
+    hint: 'Another application may be using the same keys: use a unique Key Prefix.',
   },
   {
     seen: /^connected to sentinel (\S+) successfully, but got an invalid reply: null/,
@@ -213,7 +213,7 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
   {
     seen: TIMED_OUT,
     code: 'timeout',
-    problem: ({ server }) => `${server} did not answer in time.`,
+    problem: ({ server }) => `${server} did not respond in time.`,
     hint: RETRIED,
   },
   {
@@ -228,7 +228,7 @@ const REDIS_ERRORS: readonly KnownError<ErrorReply>[] = [
     problem: ({ where, by }) =>
       `The server at ${where} is not ${by === 'server' ? 'Redis' : 'a Sentinel'}.`,
     hint: ({ settings }) =>
-      `Check ${HOST_FIELDS[settings.kind]} and its port: Redis has 6379 by default, a Sentinel 26379.`,
+      `Check ${HOST_FIELDS[settings.kind]} and the port: the default is 6379 for Redis and 26379 for Sentinel.`,
   },
 ];
 
@@ -241,13 +241,12 @@ function userOf({ by, settings }: ErrorReply): string {
 function grantHint(reply: ErrorReply): string {
   const { by, settings } = reply;
   const user = redisWord(userOf(reply) || 'default');
-  if (by === 'sentinel')
-    return `Grant it at the prompt of redis-cli: ACL SETUSER ${user} +sentinel.`;
+  if (by === 'sentinel') return `Grant it at the redis-cli prompt: ACL SETUSER ${user} +sentinel.`;
   const { kind, prefix } = settings;
   // Before 7.0 all of CLUSTER counts as dangerous.
   const cluster = kind === 'cluster' ? ' +cluster|slots +cluster|info' : '';
   // "resetkeys", because a pattern cannot be added to "all keys".
-  return `Grant what is harmless on its prefix, and nothing elsewhere, at the prompt of redis-cli: ACL SETUSER ${user} resetkeys ${redisWord(`~${prefix}:*`)} resetchannels ${redisWord(`&${prefix}:*`)} +@all -@admin -@dangerous +info${cluster}.`;
+  return `To allow safe commands on this key prefix only, run at the redis-cli prompt: ACL SETUSER ${user} resetkeys ${redisWord(`~${prefix}:*`)} resetchannels ${redisWord(`&${prefix}:*`)} +@all -@admin -@dangerous +info${cluster}.`;
 }
 
 /** Without the code of a missing permission and the place in the script, which do not help a person. */

@@ -131,7 +131,7 @@ export class ApiKeys {
   }
 }
 
-const OWN_KEY = 'Give each client a key of its own.';
+const OWN_KEY = 'Use a separate key for each client.';
 
 const lists = ({ fixed, file }: Account, hash: string): boolean =>
   fixed === hash || !!file?.content.hashes.has(hash);
@@ -149,7 +149,7 @@ function readAccounts({ clients, queues }: IntakeSettings, env: Environment): Ac
     const unknown = own.find((queue) => !all.includes(queue));
     if (unknown !== undefined) {
       const hint = 'Add it to queues, or correct the name.';
-      throw new ValidationError(`${field}.queues`, `names an unknown queue: "${unknown}"`, hint);
+      throw new ValidationError(`${field}.queues`, `contains an unknown queue: "${unknown}"`, hint);
     }
     const same = byPrefix.get(keyPrefix(name));
     if (same !== undefined) {
@@ -159,7 +159,7 @@ function readAccounts({ clients, queues }: IntakeSettings, env: Environment): Ac
     byPrefix.set(keyPrefix(name), name);
     const fixed = variable && sha256(readVariable(env, variable, `${field}.key_env`));
     if (variable && byKey.has(fixed)) {
-      throw new ValidationError(variable, `has the API key of "${byKey.get(fixed)}", too`, OWN_KEY);
+      throw new ValidationError(variable, `has the same API key as "${byKey.get(fixed)}"`, OWN_KEY);
     }
     byKey.set(fixed, name);
     const file = path === undefined ? undefined : new KeyFile(path, `${field}.key_file`);
@@ -173,8 +173,8 @@ function readVariable(env: Environment, variable: string, field: string): string
   if (key === undefined) {
     // It may be the key itself, which must not be shown.
     const shown = /^[A-Z][A-Z\d_]*$/.test(variable) ? ` (${variable})` : '';
-    const problem = `names no environment variable that is set${shown}`;
-    const hint = 'Write the name of a variable that contains the key.';
+    const problem = `refers to an environment variable that is not set${shown}`;
+    const hint = 'Enter the name of the variable that contains the key.';
     throw new ValidationError(field, problem, hint);
   }
   if (key.length >= MIN_KEY_LENGTH) return key;

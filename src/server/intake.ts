@@ -76,7 +76,7 @@ export type IntakeQueue = z.output<typeof queueSchema>;
 export const intakeSchema = only({
   /** Address under which clients reach the server, if a proxy changes it. */
   public_url: z
-    .url({ protocol: /^https?$/, error: 'does not begin with http:// or https://' })
+    .url({ protocol: /^https?$/, error: 'does not start with http:// or https://' })
     .optional(),
   queues: z.record(amqpName, queueSchema),
   clients: z.record(
@@ -298,7 +298,7 @@ export class Intake {
     if (length.known === undefined) await length.read;
     const { known = 0 } = length;
     if (known >= max) {
-      const problem = `Queue "${queue}" has ${max} waiting tasks or more.`;
+      const problem = `Queue "${queue}" has ${max} or more waiting tasks.`;
       throw new UnavailableError('queue_full', problem, 'Send the task again later.');
     }
     length.known = known + count;
@@ -335,7 +335,7 @@ const clientName = (client: string): string => client.replaceAll('/', '%2F');
 /** Begins the keys of a client's tasks. */
 export const keyPrefix = (client: string): string => `${clientName(client)}/`;
 
-const SEE_OPENAPI = 'The fields are in /openapi.json.';
+const SEE_OPENAPI = 'See /openapi.json for the valid fields.';
 
 interface TaskOptions {
   readonly queue: string;
@@ -373,17 +373,18 @@ function readTask(given: Json, options: TaskOptions): PreparedTask {
     throw new ValidationError(field, `is longer than ${MAX_TEXT} bytes`, 'Shorten it.');
   }
   if (reference.deadline != null && isTooEarly(reference.deadline)) {
-    const hint = 'Send a time such as 2030-01-31T12:00:00Z, or seconds since 1970.';
-    throw new ValidationError('deadline', `is ${reference.deadline}`, hint);
+    const hint = 'Send a timestamp such as 2030-01-31T12:00:00Z, or Unix time in seconds.';
+    throw new ValidationError('deadline', `is too far in the past: ${reference.deadline}`, hint);
   }
   const fullKey = `${keyPrefix(client)}${reference.idempotency_key ?? reference.task_id}`;
   if (fullKey.length > MAX_KEY) {
-    const hint = 'Shorten it to 400 characters. Without one, the task_id is the key.';
+    const hint =
+      'Shorten it to 400 characters. Without an idempotency key, the task_id is the key.';
     throw new ValidationError('idempotency_key', 'is too long', hint);
   }
   if (claimsNamed(reference).length > 0) {
     const hint = 'Send the data itself, up to 1 MiB, or a ref to your own storage.';
-    throw new ValidationError('ref', 'names a payload in Redis', hint);
+    throw new ValidationError('ref', 'references a payload in Redis', hint);
   }
   checkIntent(reference.intent, reference.data ?? {}, settings);
   const callback = callbackIn(given);
@@ -393,7 +394,9 @@ function readTask(given: Json, options: TaskOptions): PreparedTask {
     callbacks.push(recipientOf(url, reference.task_id, client));
   } else if (callback !== null) {
     // Such a field of clients of version 1.0 is one for the workflow.
-    warnings.push(`"${CALLBACK}" is not called: the trigger of this queue may call no address`);
+    warnings.push(
+      `"${CALLBACK}" will not be called: this queue's trigger has no callback allowlist`,
+    );
   }
   const request: ReadRequest = {
     exchange: '',
@@ -428,13 +431,18 @@ function readExtras(given: JsonObject, { queue, settings, tenant }: TaskOptions)
     const meant = meantBy(name);
     // Clients of version 1.0 may have a field of that name for the workflow.
     if (isStrict && meant !== undefined && meant !== CALLBACK) {
-      throw new ValidationError(meant, `is written ${JSON.stringify(name)}`, `Write "${meant}".`);
+      throw new ValidationError(
+        meant,
+        `is misspelled as ${JSON.stringify(name)}`,
+        `Rename it to "${meant}".`,
+      );
     }
     if (warnings.length === MAX_WARNINGS) continue;
     if (tenant !== undefined && (meant ?? name) === 'tenant') {
       const isSame = name === 'tenant' && isSameName(given[name] ?? tenant, tenant);
       if (!isSame) warnings.push(`${JSON.stringify(name)} is ${ignoredTenant(tenant)}`);
-    } else if (meant !== undefined) warnings.push(`${JSON.stringify(name)} is not "${meant}"`);
+    } else if (meant !== undefined)
+      warnings.push(`${JSON.stringify(name)} is not a task field: did you mean "${meant}"?`);
     else if (!isStrict && SCHEDULE.includes(name))
       warnings.push(`"${name}" has no effect on this queue`);
   }

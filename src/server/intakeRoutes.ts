@@ -17,7 +17,7 @@ import {
 
 /** Largest body of a request, in bytes. */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
-const TOO_MANY_BYTES = `has more than ${MAX_REQUEST_BYTES} bytes`;
+const TOO_MANY_BYTES = `exceeds ${MAX_REQUEST_BYTES} bytes`;
 /** All bodies that are being read and sent, in bytes. Further requests are refused until there is room. */
 const MAX_BYTES_IN_FLIGHT = 256 * 1024 * 1024;
 /**
@@ -80,14 +80,15 @@ export function intakeRoutes(
       const client = await keys.clientOf(context.req.header('authorization'));
       if (!client) return unauthorized(context);
       if (!Object.hasOwn(settings.queues, queue)) {
-        return context.json({ error: 'not_found', message: 'There is no such queue.' }, 404);
+        return context.json({ error: 'not_found', message: 'Queue not found.' }, 404);
       }
       if (!client.queues.includes(queue)) {
-        const message = `"${client.name}" may not send to this queue.`;
+        const message = `"${client.name}" is not allowed to send to this queue.`;
         return context.json({ error: 'permission_denied', message }, 403);
       }
       if (!/^(identity)?$/i.test(context.req.header('content-encoding') ?? '')) {
-        const message = 'Compressed bodies are not accepted. Send it without Content-Encoding.';
+        const message =
+          'Compressed bodies are not accepted. Send the request without Content-Encoding.';
         return context.json({ error: 'unsupported', message }, 415);
       }
       context.set('client', client);
@@ -133,7 +134,10 @@ export function intakeRoutes(
     const status = await intake.status(context.req.param('address'));
     context.header('cache-control', 'no-store');
     if (status) return context.json(status);
-    return context.json({ error: 'not_found', message: 'This is not the address of a task.' }, 404);
+    return context.json(
+      { error: 'not_found', message: 'This is not a valid task status URL.' },
+      404,
+    );
   });
 
   app.get('/openapi.json', async (context) => {
@@ -148,10 +152,10 @@ export function intakeRoutes(
       const page = new MetricsPage();
       for (const [label, count] of requests) {
         const [method = '', status = ''] = label.split(' ');
-        const help = 'Requests that were answered';
+        const help = 'HTTP requests handled';
         page.counter('http_requests_total', help, { method, status }, count);
       }
-      page.counter('http_tasks_accepted_total', 'Tasks that were answered with 202', {}, accepted);
+      page.counter('http_tasks_accepted_total', 'Tasks accepted with HTTP 202', {}, accepted);
       return page.text;
     },
   };

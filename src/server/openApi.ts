@@ -13,12 +13,18 @@ const text = (description: string, maxLength: number) => ({
 const MAX_KEY = 400;
 
 const TASK_FIELDS = {
-  idempotency_key: text('Names the task. Tasks with the same key and content run once.', MAX_KEY),
-  task_id: text('Shown in lists and logs. The key by default.', MAX_KEY),
-  ref: text('Where the input is, such as pg:documents/42', 2048),
+  idempotency_key: text(
+    'Identifies the task for deduplication. Tasks with the same key and content run once.',
+    MAX_KEY,
+  ),
+  task_id: text('Shown in lists and logs. Defaults to the idempotency key.', MAX_KEY),
+  ref: text('Location of the input, such as pg:documents/42', 2048),
   tenant: text('Customer or team', 255),
-  group_id: text('Names tasks that belong together', 255),
-  callback_url: text('Gets a POST when the task has ended, if n8n may call it', 2048),
+  group_id: text('Identifies a group of related tasks', 255),
+  callback_url: text(
+    'Receives a POST request when the task ends. Must be in the callback allowlist',
+    2048,
+  ),
   deadline: {
     type: 'string',
     format: 'date-time',
@@ -29,11 +35,14 @@ const TASK_FIELDS = {
 /** Fields that only queues with `strict` have. */
 const SCHEDULE = {
   not_before: { type: 'string', format: 'date-time', description: 'Earliest start' },
-  delay: { type: ['number', 'string'], description: 'The same as seconds, or such as 15m' },
+  delay: {
+    type: ['number', 'string'],
+    description: 'Delay before the start, in seconds or as a duration such as 15m',
+  },
   priority: { type: 'integer', minimum: 0, maximum: 255 },
 };
 
-const SHOWN = 'Has the queues of the API key that it is requested with.';
+const SHOWN = 'Lists the queues available to the API key that requests this document.';
 
 const STATES = [
   ...['queued', 'running', 'retrying', 'waiting'],
@@ -56,12 +65,12 @@ const list = (items: object) => ({ type: 'array', items });
 const USAGE = object({
   calls: { type: 'number' },
   input_tokens: { type: 'integer' },
-  cached_tokens: { type: 'integer', description: 'Part of the input tokens' },
+  cached_tokens: { type: 'integer', description: 'Included in the input tokens' },
   output_tokens: { type: 'integer' },
   cost_usd: { type: ['number', 'null'], description: 'Null when no price is known' },
   unpriced_calls: {
     type: 'number',
-    description: 'Requests without a known price, which the cost lacks',
+    description: 'Requests without a known price, which the cost excludes',
   },
   is_estimated: {
     const: true,
@@ -74,7 +83,7 @@ const USAGE = object({
   },
   unmetered_nodes: {
     ...list({ type: 'string' }),
-    description: 'Paid nodes that ran unmetered. The other fields lack their requests',
+    description: 'Paid nodes that ran unmetered. The other fields exclude their requests',
   },
 });
 
@@ -120,7 +129,10 @@ export function openApi(
           {
             task_id: { type: 'string' },
             status_url: { type: 'string' },
-            warnings: { ...list({ type: 'string' }), description: 'Fields with unusual names' },
+            warnings: {
+              ...list({ type: 'string' }),
+              description: 'Warnings about fields that have no effect or may be misspelled',
+            },
           },
           ['task_id', 'status_url'],
         ),
@@ -128,13 +140,13 @@ export function openApi(
         Error: object(
           {
             error: { type: 'string', description: 'Code, such as invalid_input' },
-            field: { type: 'string', description: 'The field that is wrong' },
+            field: { type: 'string', description: 'The invalid field' },
             message: { type: 'string' },
             hint: { type: 'string' },
             tasks: {
               ...list({ type: 'object' }),
               description:
-                'Only for a list that was sent in part: each task is accepted, or has an error',
+                'Only for a partially accepted list: the acceptance or error of each task',
             },
           },
           ['error', 'message'],
@@ -152,11 +164,11 @@ export function openApi(
             state: { type: 'string', enum: STATES },
             attempt: {
               type: 'integer',
-              description: 'Number of the current or last run; 0 before the first',
+              description: 'Number of the current or last attempt; 0 before the first',
             },
             first_seen: TIME,
             ended_at: TIME,
-            due_at: { ...TIME, description: 'When it is tried again, or its wait ends' },
+            due_at: { ...TIME, description: 'When the task is retried, or its wait ends' },
             result: { description: 'The output of the last node, or the result of Task: Complete' },
             result_omitted: {
               ...object({ reason: { type: 'string' }, message: { type: 'string' } }, [
@@ -165,22 +177,22 @@ export function openApi(
               ]),
               description: 'Why the result, or a part of it, is missing',
             },
-            reason: { type: 'string', description: 'Why it was dead-lettered' },
+            reason: { type: 'string', description: 'Why the task was dead-lettered' },
             message: { type: 'string', description: 'The last error' },
             progress: {
               ...object({ percent: { type: 'integer' }, message: { type: 'string' }, at: TIME }, [
                 'at',
               ]),
-              description: 'What the workflow reported last about this attempt',
+              description: 'The latest progress that the workflow reported for this attempt',
             },
             usage: {
               ...USAGE,
-              description: 'What its LLM requests used; absent when there was none',
+              description: "Usage and cost of the task's LLM requests; absent if it made none",
             },
             swarm_usage: {
               ...USAGE,
               description:
-                'The same together with all tasks that it fanned out, at any depth; absent when these made no LLM request',
+                'Usage and cost including all subtasks, at any depth; absent if the subtasks made no LLM request',
             },
           },
           ['state', 'attempt'],
@@ -222,7 +234,7 @@ const send = (queue: string, body: object) => ({
     {
       name: 'Idempotency-Key',
       in: 'header',
-      schema: text('Key of the task. A list gets <key>-0, <key>-1, ...', MAX_KEY - 4),
+      schema: text('Idempotency key. The tasks of a list get <key>-0, <key>-1, ...', MAX_KEY - 4),
     },
   ],
   requestBody: {
@@ -231,14 +243,14 @@ const send = (queue: string, body: object) => ({
   },
   responses: {
     // Not oneOf: one line of NDJSON is answered with both.
-    202: response('In the queue', { anyOf: [ref('Accepted'), ref('AcceptedList')] }),
-    400: response('A field is wrong; nothing was sent'),
-    401: response('The API key is missing or wrong'),
-    403: response('The client may not use this queue'),
-    404: response('There is no such queue'),
+    202: response('Accepted and queued', { anyOf: [ref('Accepted'), ref('AcceptedList')] }),
+    400: response('A field is invalid; nothing was sent'),
+    401: response('The API key is missing or invalid'),
+    403: response('The client is not allowed to use this queue'),
+    404: response('Queue not found'),
     413: response('The request is too large'),
     415: response('The body is compressed'),
-    503: response('The queue is too long or a server is unavailable: send it again later'),
+    503: response('The queue is full, or RabbitMQ or Redis is unavailable: retry later'),
   },
   callbacks: {
     ended: {
@@ -246,7 +258,10 @@ const send = (queue: string, body: object) => ({
         post: {
           requestBody: { content: json(ref('Ended')) },
           responses: {
-            '2XX': { description: 'Received. Otherwise it comes again for three days.' },
+            '2XX': {
+              description:
+                'Acknowledges the callback. Failed callbacks are retried for three days, except after HTTP 410.',
+            },
           },
         },
       },
@@ -255,11 +270,11 @@ const send = (queue: string, body: object) => ({
 });
 
 const STATUS = {
-  summary: 'Ask for the state of a task',
+  summary: 'Get the status of a task',
   parameters: [{ name: 'address', in: 'path', required: true, schema: { type: 'string' } }],
   responses: {
-    200: response('Its state', ref('Status')),
-    404: response('No address of a task'),
-    503: response('Redis is unavailable: ask again later'),
+    200: response('The task status', ref('Status')),
+    404: response('Invalid status URL'),
+    503: response('Redis is unavailable: retry later'),
   },
 };

@@ -68,7 +68,7 @@ export async function startServer(options: ServerOptions): Promise<Server> {
       const settings = readFields(
         intakeSchema,
         options.intake,
-        () => 'An example is in docs/http.md of the repository of this package.',
+        () => "See docs/http.md in the package's repository for an example.",
         '--intake',
       );
       warnOfSchemas(settings, log);
@@ -142,7 +142,9 @@ function warnOfOpenAccess(
     log('AGENT_SWARM_VIEWER_PASSWORD equals AGENT_SWARM_PASSWORD, so viewers have full access.');
   }
   if (signIn && trustsEverybody(signIn)) {
-    log('--proxy trusts every address: whoever reaches this server can sign in under any name.');
+    log(
+      '--proxy trusts every IP address: anyone who can reach this server can sign in under any name.',
+    );
   }
 }
 
@@ -189,7 +191,9 @@ export async function listen(app: Hono, { host, port }: ListenAddress): Promise<
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) => {
       const problem = `Cannot listen on ${host}:${port}: ${messageOf(error)}`;
-      reject(new RejectedError('conflict', problem, 'Use another address.'));
+      reject(
+        new RejectedError('conflict', problem, 'Choose a different host or port with --listen.'),
+      );
     });
     server.listen(port, host, resolve);
   });

@@ -76,7 +76,7 @@ export function errorResponse(error: unknown): IntakeResponse {
 }
 
 export function tooLarge(problem: string): IntakeResponse {
-  const message = `The request ${problem}. Send it in parts.`;
+  const message = `The request ${problem}. Split it into smaller requests.`;
   return { status: 413, json: { error: 'too_large', message } };
 }
 
@@ -111,7 +111,7 @@ function readTasks(text: string | undefined): {
   readonly isList: boolean;
 } {
   if (text === undefined) {
-    throw new ValidationError('body', 'is not UTF-8', 'Name its charset in Content-Type.');
+    throw new ValidationError('body', 'is not UTF-8', 'Specify its charset in Content-Type.');
   }
   const json = parseBody(text);
   if (json !== undefined) return { tasks: [json].flat(), isList: Array.isArray(json) };
@@ -121,14 +121,14 @@ function readTasks(text: string | undefined): {
   if (parseBody(first) === undefined) {
     const isJoined = /\}\s*\{/.test(first);
     const hint = isJoined
-      ? 'Send one task in each line. curl -d removes the line ends: use --data-binary.'
-      : 'Send a task as JSON, or one in each line.';
+      ? 'Send one task per line. curl -d strips line breaks: use --data-binary.'
+      : 'Send a task as JSON, or one task per line (NDJSON).';
     throw new ValidationError('body', notJson(text), hint);
   }
   const tasks = lines.slice(0, MAX_TASKS + 1).map((line, index) => {
     const task = parseBody(line);
     if (task !== undefined) return task;
-    throw new ValidationError(String(index), 'is not JSON', 'Send one task in each line.');
+    throw new ValidationError(String(index), 'is not JSON', 'Send one task per line.');
   });
   return { tasks, isList: true };
 }

@@ -219,7 +219,7 @@ export class TaskLeases extends Renewer<KeptLease> {
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData ?? ''));
       else if (result === 'idle') kept.idle('the execution failed');
       else if (kept.missedHeartbeats === MAX_MISSED_HEARTBEATS)
-        kept.idle('its n8n process vanished');
+        kept.idle('its n8n process stopped responding');
       else if (result === 'lost') {
         this.letGo(key, kept);
         kept.lost();

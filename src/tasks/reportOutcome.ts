@@ -58,7 +58,7 @@ export async function reportOutcome(
       throw new ValidationError(
         'Delivery',
         `belongs to an earlier task with the key "${key}"`,
-        'Nothing was recorded. A task with other content has the key now, and its own run decides about it.',
+        'Nothing was recorded. The key now belongs to a task with different content, which reports its own outcome.',
       );
     case 'stale':
       throw stale(outcome.kind, key, before);
@@ -214,12 +214,15 @@ function notStored({
     kind === 'too_large'
       ? [
           `more than ${MAX_PAYLOAD_BYTES}`,
-          'Return less, or store it elsewhere and return its location',
+          'Return less data, or store it elsewhere and return its location',
         ]
-      : [`and Redis is more than ${MAX_SHARE * 100} % full`, 'Raise maxmemory, or return less'];
+      : [
+          `and Redis is more than ${MAX_SHARE * 100} % full`,
+          'Raise maxmemory, or return less data',
+        ];
   return new ValidationError(
     'Result',
-    `has ${bytes} bytes, ${problem}`,
+    `is ${bytes} bytes, ${problem}`,
     `The task is not retried, because that would repeat its work. ${remedy}. Then replay its dead letter.`,
   );
 }
@@ -227,10 +230,10 @@ function notStored({
 function stale(outcome: string, key: string, state: string): ValidationError {
   return new ValidationError(
     'Delivery',
-    `does not own task "${key}" any more (${state || 'forgotten'}): "${outcome}" was not recorded`,
+    `no longer owns task "${key}" (${state || 'no record'}): "${outcome}" was not recorded`,
     state === 'done'
-      ? 'The task ended as done before. If this is a sub-workflow, switch on Wait For Sub-Workflow Completion in the node that calls it: the task then ends after it. Otherwise the run exceeded the Task Timeout, and another run has done the task.'
-      : 'The run exceeded the Task Timeout, or its process stopped responding for longer than the lease, so another run may work on the task. Only Complete is still accepted.',
+      ? 'The task is already done. If this is a sub-workflow, switch on Wait For Sub-Workflow Completion in the calling node, so that the task ends after the sub-workflow. Otherwise this execution exceeded Task Timeout, and another execution completed the task.'
+      : 'This execution exceeded Task Timeout, or its process was unresponsive for longer than the lease, so another execution may be running the task. Only Complete is still accepted.',
   );
 }
 

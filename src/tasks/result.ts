@@ -15,7 +15,7 @@ export function fittingResult(readings: readonly unknown[], schema: unknown): un
   const [first] = checks;
   throw new ValidationError(
     'Result',
-    `does not fit Result Schema: ${first?.kind === 'invalid' ? first.problem : 'it is missing'}`,
-    'Correct the result and report it again. If no result fits by the end of the execution, the task has failed.',
+    `does not match Result Schema: ${first?.kind === 'invalid' ? first.problem : 'it is missing'}`,
+    'Correct the result and report it again. The task fails if the execution ends without a valid result.',
   );
 }

@@ -19,7 +19,7 @@ export const RETRY_VERDICTS = {
   unknown: 'Redis has no record of the task. It may still be queued.',
   too_large: 'The message exceeds 64 KiB, so no copy was stored. The retry runs as scheduled.',
   no_memory:
-    'Redis or the queue had no room for a copy of the message. The retry runs as scheduled.',
+    'A memory limit of Redis or the queue was reached, so no copy of the message was stored. The retry runs as scheduled.',
   older_version: 'An older version of this package scheduled the retry. It runs as scheduled.',
 } as const;
 

@@ -40,7 +40,7 @@ export async function followExecution(
   },
 ): Promise<FollowedExecution> {
   const { execution, leaseMs, taskTimeoutMs } = options;
-  const late = () => new Error('Redis did not answer in time');
+  const late = () => new Error('Redis did not respond in time');
   const beginning = withRedis((redis) => beginExecution(redis, tokens, execution, leaseMs));
   const own = await withTimeout(REDIS_WAIT_MS, beginning, late).catch(() => tokens.map(() => true));
   const kept = tokens.filter((_token, at) => own[at]);
@@ -132,15 +132,15 @@ export async function extendLease(redis: RedisClient, token: LiveToken, ms: numb
     throw new ValidationError(
       'Duration',
       'is not between 1 ms and 24 hours',
-      'Enter a time in that range.',
+      'Enter a duration in that range.',
     );
   }
   const leaseUntil = await extend(redis, token, ms);
   if (leaseUntil > 0) return new Date(leaseUntil);
   throw new ValidationError(
     'Delivery',
-    `does not own task "${token.key}" any more`,
-    'The task has ended, or another run works on it. What this run still does may be done twice.',
+    `no longer owns task "${token.key}"`,
+    'The task has ended, or another execution is running it. Any further work in this execution may be duplicated.',
   );
 }
 

@@ -93,7 +93,7 @@ export function readToken(text: unknown): DeliveryToken {
   }
   throw new ValidationError(
     'Delivery',
-    'is not a delivery of Agent Swarm Trigger',
-    'Use swarm.delivery from the item of the trigger, unchanged.',
+    'is not a valid delivery token from Agent Swarm Trigger',
+    'Use swarm.delivery from the trigger output, unchanged.',
   );
 }

@@ -48,7 +48,10 @@ const WAIT_FIELDS = [
 
 const VANISHED: SavedEnd = {
   kind: 'failed',
-  error: { name: 'Error', message: 'its n8n process vanished while the execution waited in place' },
+  error: {
+    name: 'Error',
+    message: 'its n8n process stopped responding while the execution waited in place',
+  },
 };
 
 /**

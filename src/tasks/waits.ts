@@ -9,7 +9,7 @@ export const WAITS = {
   tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
-  worker: 'a worker of n8n',
+  worker: 'an n8n worker',
 } as const;
 
 export type TaskWait = keyof typeof WAITS;

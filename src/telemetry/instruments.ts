@@ -35,13 +35,38 @@ function createInstruments(meter: Meter) {
   const seconds = (name: string, bounds: number[], description: string) =>
     histogram(name, 's', bounds, description);
   return {
-    sent: counter('messaging.client.sent.messages', '{message}', 'Sent messages, failed ones too'),
-    sendDuration: seconds('messaging.client.operation.duration', MESSAGING, 'Time to the confirm'),
+    sent: counter(
+      'messaging.client.sent.messages',
+      '{message}',
+      'Messages sent, including failed sends',
+    ),
+    sendDuration: seconds(
+      'messaging.client.operation.duration',
+      MESSAGING,
+      'Time until the publisher confirm',
+    ),
     consumed: counter('messaging.client.consumed.messages', '{message}', 'Received deliveries'),
-    processDuration: seconds('messaging.process.duration', MESSAGING, 'Time to the ack'),
+    processDuration: seconds(
+      'messaging.process.duration',
+      MESSAGING,
+      'Time until the acknowledgement',
+    ),
     settled: counter('agent_swarm.deliveries.settled', '{delivery}', 'Deliveries by result'),
-    chatDuration: seconds('gen_ai.client.operation.duration', CHAT, 'Model calls without waits'),
-    tokens: histogram('gen_ai.client.token.usage', '{token}', TOKENS, 'Tokens of model calls'),
-    rateLimitWait: seconds('agent_swarm.rate_limit.wait.duration', CHAT, 'Waits for rate limits'),
+    chatDuration: seconds(
+      'gen_ai.client.operation.duration',
+      CHAT,
+      'LLM request duration, excluding waits',
+    ),
+    tokens: histogram(
+      'gen_ai.client.token.usage',
+      '{token}',
+      TOKENS,
+      'Tokens used by LLM requests',
+    ),
+    rateLimitWait: seconds(
+      'agent_swarm.rate_limit.wait.duration',
+      CHAT,
+      'Time spent waiting for rate limits',
+    ),
   };
 }

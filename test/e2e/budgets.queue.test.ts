@@ -226,7 +226,7 @@ test('a model without a price fails once with the remedy, also with On Error: Co
   const [task = {}] = await runTasks(name, [{}]);
   expect(task).toMatchObject({
     reason: 'execution_failed',
-    error: expect.stringContaining('Enter the price of its tokens in Prices'),
+    error: expect.stringContaining("Enter the model's rates in Prices"),
   });
   expect(earlierAttempts(task.history)).toEqual([]);
   expect(requestsTo(name)).toEqual([]);

@@ -184,7 +184,7 @@ test('agent-swarm serve: a client has its fixed tenant, its own allowlist, and s
     });
     await n8n.logged(
       'main',
-      /CALLBACK_CLIENTS is invalid for \\?"broken\\?": secret is not 24 bytes/,
+      /CALLBACK_CLIENTS is invalid for \\?"broken\\?": secret must be at least 24 bytes/,
     );
   } finally {
     await server.stop();

@@ -8,7 +8,7 @@ const host = modelHostForAllTests<string, Record<string, TaskReport>>(
   'chat-models',
 );
 
-const STOPPED = 'This task was stopped, so the model is no longer called';
+const STOPPED = 'This task was stopped, so its LLM requests are rejected';
 const once: TaskReport = {
   answers: ['Yes.', 'Yes.'],
   requests: 1,

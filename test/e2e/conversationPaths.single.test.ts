@@ -43,5 +43,5 @@ test('paths that were pasted as expressions collect a chat, and n8n logs an even
 
   const data = telegramUpdate(2, 'edited_message', 42, { message_id: 1, text: 'here' });
   await plain.publish('pasted', { task_id: 'edit', intent: 'answer', data });
-  await logged('Conversation ID Path found no text or number');
+  await logged('Conversation ID Path found no string or number');
 });

@@ -8,7 +8,7 @@ const host = modelHostForAllTests<readonly [string, string], EmbeddingsReport | 
   'embeddings',
 );
 
-const STOPPED = 'This task was stopped, so the model is no longer called';
+const STOPPED = 'This task was stopped, so its LLM requests are rejected';
 const TOKENS = 4 * TOKENS_PER_TEXT;
 const priced = (perMillion: number) => ({
   input_tokens: TOKENS,

@@ -234,7 +234,7 @@ export function testResults(mode: SharedMode): void {
       expect(result).not.toHaveProperty('swarm');
       expect(await taskIn('explicit', 'huge', 'dead_lettered')).toMatchObject({
         reason: 'result_not_stored',
-        message: expect.stringMatching(/^Result has \d+ bytes, more than 1048576/),
+        message: expect.stringMatching(/^Result is \d+ bytes, more than 1048576/),
         result: undefined,
       });
       expect(['large', 'huge'].map((id) => witness.counts().get(`paid-${id}`))).toEqual([1, 1]);

@@ -117,5 +117,5 @@ function explainMissingApi(error: unknown, model: unknown): void {
   const isCompatible = providerOf(model) === 'openai_compatible';
   if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
   if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
-  error.message = `Switch off Use Responses API in the OpenAI node, because this server may not have it: ${error.message}`;
+  error.message = `Switch off Use Responses API in the OpenAI node, because this server may not support it: ${error.message}`;
 }

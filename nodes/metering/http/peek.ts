@@ -36,7 +36,7 @@ export function peek(stream: Readable, maxBytes: number, idleMs: number): Promis
     const onEnd = () =>
       finish({ stream: Readable.from([], { objectMode: false }), content: Buffer.alloc(0) });
     const onError = (error: Error) => finish({ stream: failing(error), error });
-    const onClose = () => onError(new Error('The response was closed before its end'));
+    const onClose = () => onError(new Error('The response stream closed prematurely'));
     const idle = setTimeout(() => finish({ stream }), idleMs);
     // The error listener stays: an error before the node reads the stream would otherwise be uncaught.
     stream.on('readable', onReadable).on('end', onEnd).on('close', onClose).on('error', onError);

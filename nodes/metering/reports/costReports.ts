@@ -132,6 +132,6 @@ function explainUnpriced(
   const [cause, remedy] =
     input + output === 0
       ? ['the report has no tokens', 'Enter its Cost, or Input Tokens and Output Tokens']
-      : ['no price is published for it', `Enter its Cost, set the option Provider${prices}`];
-  return `"${model}" counts as unpriced, and towards no budget, because ${cause}. ${remedy}.`;
+      : ['no price is published for it', `Enter its Cost, set the Provider option${prices}`];
+  return `"${model}" is recorded without a price and is not charged to any budget, because ${cause}. ${remedy}.`;
 }

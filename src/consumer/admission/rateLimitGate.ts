@@ -126,7 +126,10 @@ export class RateLimitGate {
         return REQUEUE;
       case 'oversized': {
         const { constraint, limit, asked } = result;
-        const message = `needs ${asked} of ${constraint} of rate limit "${rateLimit.name}", which never grants a task more than ${limit}`;
+        const [amount, span] = constraint.split('_');
+        const unit =
+          amount === 'requests' ? amount : amount === 'total' ? 'tokens' : `${amount} tokens`;
+        const message = `the task needs ${asked} ${unit}, but rate limit "${rateLimit.name}" allows one task at most ${limit} per ${span}`;
         return { kind: 'dead_lettered', cause: { reason: 'exceeds_rate_limit', message } };
       }
     }

@@ -10,7 +10,7 @@ export function wantedGate(
   return ({ task: { key, child, deadline }, signal }) => {
     if (deadline !== undefined && deadline <= currentTime()) {
       const time = new Date(deadline).toISOString();
-      const message = `the deadline ${time} passed before an execution began`;
+      const message = `the deadline ${time} passed before an execution started`;
       return { kind: 'dead_lettered', cause: { reason: 'deadline_exceeded', message } };
     }
     if (!child) return PASS;

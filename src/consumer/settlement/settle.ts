@@ -158,11 +158,11 @@ export class Settlement {
       case 'wait_timed_out':
         return await this.settle({ task, ...found }, WAIT_TIMEOUT, ack);
       case 'crash_loop': {
-        const message = `the process that worked on the task vanished ${found.crashes} times`;
+        const message = `the process running the task crashed or stopped responding ${found.crashes} times`;
         return await this.settle({ task, ...found }, deadLetter('crash_loop', message), ack);
       }
       case 'idempotency_key_conflict': {
-        const message = `the key "${task.key}" belongs to another task, which is ${found.state}: give this task another task_id or idempotency key`;
+        const message = `the key "${task.key}" belongs to another task, which is ${found.state}: give this task a different task_id or idempotency key`;
         return await this.deadLetterUnrecorded(task.delivery, { reason: found.kind, message }, ack);
       }
       case 'duplicate': {

@@ -70,7 +70,7 @@ export function consumerTimeout(
   const minutes = (ms: number) => ms / 60_000;
   throw new ValidationError(
     'Task Timeout',
-    `is ${minutes(taskTimeoutMs)} minutes, but RabbitMQ ${version} takes a delivery back after ${minutes(brokerTimeoutMs)}`,
-    `Set it to ${minutes(brokerTimeoutMs - TIMEOUT_MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canSetTimeout ? ' Without fair queues the trigger asks RabbitMQ for the time that it needs.' : ''}`,
+    `is ${minutes(taskTimeoutMs)} minutes, but the consumer timeout of RabbitMQ ${version} is ${minutes(brokerTimeoutMs)} minutes`,
+    `Set it to ${minutes(brokerTimeoutMs - TIMEOUT_MARGIN_MS)} minutes or less. Or raise consumer_timeout in RabbitMQ's configuration and enter it in Broker Consumer Timeout.${canSetTimeout ? ' Without Fair Queues, the trigger sets its own consumer timeout.' : ''}`,
   );
 }

@@ -160,7 +160,7 @@ export class TopologyGuard {
     const withReason = (left: readonly Resource[], reason: string) =>
       left.length > 0 ? { names: left.map(labelOf), reason } : undefined;
     if (settings.topology.mode === 'verify')
-      return withReason(missing, 'Its Topology is Verify Only.');
+      return withReason(missing, 'Topology is set to Verify Only.');
     const declaring = repairs.run(() => this.aside((model) => this.declare(model)));
     const restored = () => (this.restoring = undefined);
     if (missing.length > 0) this.restoring = declaring.then(restored, restored);

@@ -117,13 +117,13 @@ export function utcTimeIn(value: unknown): string | undefined {
   return `${date.day}T${date.clock}${date.offset ?? 'Z'}`;
 }
 
-const TIME_HINT = 'Write it as 2030-01-31T12:00:00Z, or with an offset such as +02:00.';
+const TIME_HINT = 'Use the format 2030-01-31T12:00:00Z, or an offset such as +02:00 instead of Z.';
 
 /** A point in time as ISO 8601. It needs a zone, because that of the writer is unknown. */
 export function readTime(value: unknown, field: string): string | undefined {
   if (isBlank(value)) return undefined;
   const { day, clock, offset } = readDate(value, field, TIME_HINT);
   if (offset !== undefined) return `${day}T${clock}${offset}`;
-  const cause = clock === undefined ? 'is not a time with a zone' : 'has no time zone';
+  const cause = clock === undefined ? 'is not a timestamp with a time zone' : 'has no time zone';
   throw invalidValue(field, cause, value, TIME_HINT);
 }

@@ -63,11 +63,11 @@ function problemOf(error: ErrorObject, value: Json | undefined): string {
     case 'type': {
       const types = [params.type].flat() as string[];
       return isLongInteger(value) && types.some((type) => type === 'integer' || type === 'number')
-        ? 'has too many digits for a JavaScript number and is kept as text: give it the type ["integer", "string"]'
+        ? 'has too many digits for a JavaScript number and is kept as a string: give it the type ["integer", "string"]'
         : `must be ${types.join(' or ')}`;
     }
     default:
-      return error.message ?? 'does not fit';
+      return error.message ?? 'does not match the schema';
   }
 }
 

@@ -177,12 +177,15 @@ function lintKeyword(
   }
   if (!ASSERTIONS.has(keyword)) return undefined;
   if (isOldDraft && AFTER_DRAFT_7.includes(keyword)) {
-    return mistake(`${ignores}, which its draft does not have`, 'Remove "$schema".');
+    return mistake(`${ignores}, which its draft does not support`, 'Remove "$schema".');
   }
   if (!isInEffect(keyword, schema)) {
     const companion = { additionalItems: 'a list in "items"', nullable: '"type"' }[keyword];
     const finding = companion === undefined ? mistake : doubt;
-    return finding(`${ignores}, which needs ${companion ?? '"if"'} beside it`, 'Add that.');
+    return finding(
+      `${ignores}, which needs ${companion ?? '"if"'} beside it`,
+      'Add the missing keyword.',
+    );
   }
   if (keyword === 'format' && typeof value === 'string' && !isKnownFormat(value)) {
     const problem = `${ignores}: the format ${show(value)} is unknown`;

@@ -89,7 +89,7 @@ export class Validator {
         validate: (isSet: boolean, items: Json[]) =>
           !isSet || new Set(items.map((item) => canonicalize(item))).size === items.length,
         errors: false,
-        error: { message: 'must not have equal items' },
+        error: { message: 'must not have duplicate items' },
       })
       // Ajv divides binary floats, for which 19.99 is not a multiple of 0.01.
       .removeKeyword('multipleOf')

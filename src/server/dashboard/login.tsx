@@ -34,8 +34,8 @@ export function loginRoutes(app: App, dashboard: Dashboard, sessions: Sessions):
     }
     context.status(403);
     const hints = [
-      login === 'wait' && 'Too many passwords were wrong. Wait a minute.',
-      login === 'wrong' && !sessions.needsLink && 'The password is wrong.',
+      login === 'wait' && 'Too many failed login attempts. Try again in a minute.',
+      login === 'wrong' && !sessions.needsLink && 'Incorrect password.',
       login === 'wrong' && sessions.hasLink && LINK_EXPIRES,
     ];
     const content = (

@@ -29,7 +29,7 @@ export const familyOf = (address: string) => (isIP(address) === 6 ? 'ipv6' : 'ip
  */
 export function readProxies(signIn: SignIn): BlockList {
   if (!/^[\w!#$%&'*+.^`|~-]+$/.test(signIn.header)) {
-    const problem = `${JSON.stringify(signIn.header)} is not the name of a header`;
+    const problem = `${JSON.stringify(signIn.header)} is not a valid header name`;
     throw new ValidationError('--user-header', problem, 'Use a name such as X-Forwarded-User.');
   }
   const entries = entriesOf(signIn);

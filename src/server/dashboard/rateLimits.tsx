@@ -171,7 +171,7 @@ const RateLimitTable: FC<{ rateLimits: readonly RateLimitSnapshot[] }> = ({ rate
             ),
           },
           { title: 'Status', cell: (row) => <State {...lookOf(row)} pill /> },
-          { title: 'Fullest limit', kind: 'long', cell: (row) => <FullestLimit {...row} /> },
+          { title: 'Highest usage', kind: 'long', cell: (row) => <FullestLimit {...row} /> },
           { title: 'In flight', kind: 'number', cell: ({ state }) => figure(state?.calls) },
           { title: 'Waiting', kind: 'number', cell: ({ state }) => figure(state?.waiting) },
           { title: 'Mostly throttled by', cell: mainConstraint },

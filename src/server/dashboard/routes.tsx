@@ -96,7 +96,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     // Another site could give its own name to this machine, and read what only this machine may.
     const isLocal = LOOPBACK.includes(new URL(context.req.url).hostname);
     const isRefused = sessions.needsLink && !isLocal && !sessions.signedIn(context);
-    if (isRefused) return context.text('Use the address 127.0.0.1.\n', 403);
+    if (isRefused) return context.text('Open the dashboard at 127.0.0.1.\n', 403);
     context.header('cache-control', 'no-store');
     return await next();
   });
@@ -118,7 +118,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
 }
 
 const FOREIGN =
-  'The form did not come from this page, or a proxy changes the Host header. Nothing was changed. Let the proxy pass the header on: in nginx with "proxy_set_header Host $http_host;", in Apache with "ProxyPreserveHost On".';
+  'The form was not submitted from this dashboard, or a proxy rewrites the Host header. Nothing was changed. Configure the proxy to forward the header: in nginx with "proxy_set_header Host $http_host;", in Apache with "ProxyPreserveHost On".';
 
 const ERROR_TITLES = {
   400: 'Invalid request',

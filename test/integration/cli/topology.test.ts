@@ -195,6 +195,6 @@ it('the doctor does not compare with the management API of another cluster', asy
   const servers = ['--rabbitmq', url, '--management', other.url];
   const message = await program('doctor', ...servers, ...redisOf(world));
   await other.stop();
-  expect(message).toContain('belongs to another cluster');
+  expect(message).toContain('belongs to cluster "');
   expect(message).not.toContain('is missing');
 });

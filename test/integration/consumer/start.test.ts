@@ -140,7 +140,7 @@ describe('a queue that others have declared', () => {
 
 test('publishing a trigger fails at once when its Task Timeout is longer than this RabbitMQ allows', async () => {
   await expect(world.consume({ taskTimeoutMs: 3_600_000 })).rejects.toThrow(
-    /Task Timeout.*60 minutes.*RabbitMQ \d+\.\d+\.\d+ takes a delivery back after 30/,
+    /Task Timeout.*60 minutes.*RabbitMQ \d+\.\d+\.\d+ is 30 minutes/,
   );
 });
 

@@ -136,7 +136,7 @@ test.each(['perTask', 'perDay', 'perTenant', 'perMonth', 'perTenantMonth'] as co
     const { host, item, settled } = await runningTask();
     await callFor(item(0), { [limit]: 1.5 * DOLLAR });
     const second = callFor(item(0), { [limit]: 1.5 * DOLLAR });
-    await expect(second).rejects.toThrow(/ is \$1\.50, \$1\.00 are spent/);
+    await expect(second).rejects.toThrow(/ is \$1\.50, \$1\.00 has been spent/);
     host.runs[0]?.end(SUCCEEDED);
     const [end] = await settled(1);
     expect(end?.result).toEqual({ kind: 'dead_lettered', reason: 'budget_exceeded' });
@@ -188,7 +188,7 @@ test('with a budget, a request without a known price is not sent, and its task f
   const [end] = await settled(1);
   expect(end?.result).toEqual({ kind: 'dead_lettered', reason: 'execution_failed' });
   const [key = ''] = await world.keys.tasks();
-  expect((await world.keys.hash(key)).error).toContain('Enter the price of its tokens in Prices');
+  expect((await world.keys.hash(key)).error).toContain("Enter the model's rates in Prices");
 });
 
 test('reservations and limits that version 1.0 wrote count, and so does their end', async () => {

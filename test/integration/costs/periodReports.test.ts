@@ -88,7 +88,7 @@ test("today is that of the workflow's time zone in version 3, and that of UTC be
 
 test('Cost: Get warns about an old price list, and says when nothing was recorded', async () => {
   expect((await get({ day: 'today' })).hints).toEqual([
-    expect.stringContaining(`price list of ${listDate}`),
+    expect.stringContaining(`price list dated ${listDate}`),
   ]);
   const { hints } = await get({ period: 'month', month: addMonths(lastMonth, -2) });
   expect(hints).toEqual([expect.stringContaining('No LLM requests were recorded from')]);
@@ -97,14 +97,14 @@ test('Cost: Get warns about an old price list, and says when nothing was recorde
 test("top and the dashboard show today in the workflows' time zone, and the dashboard shows a month", async () => {
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
   expect(out).toContain(`Models today (${timeZone}): cost $0.90`);
-  expect(out).toContain(`The price list of ${listDate} is more than`);
+  expect(out).toContain(`The price list dated ${listDate} is more than`);
   const { read } = await openDashboard();
   const day = await read('costs?day=today');
   expect(day).toContain(`Costs ${today} (${timeZone})`);
   for (const period of ['day', 'month']) expect(day).toContain(`per ${period} (${timeZone})`);
   const month = await read(`costs?month=${lastMonth}`);
   expect(month).toContain('$8.00 LLM requests 3');
-  expect(month).toContain(`The price list of ${listDate} is more than`);
+  expect(month).toContain(`The price list dated ${listDate} is more than`);
 });
 
 test('the daily and the monthly budget of a tenant have alerts of their own', async () => {

@@ -63,8 +63,8 @@ test('a task, its dead letter, its group and the join say what calls of models u
   const [dead] = (await browse(queue, {})).deadLetters as [DeadLetterSummary];
   expect(dead.usage).toEqual(usageOf(3));
   const told =
-    'cost $0.0075, 3 calls, 2,700 input tokens, 300 output tokens, price list of 2025-01-15';
-  const warning = 'The price list of 2025-01-15 is more than';
+    'cost $0.0075, 3 requests, 2,700 input tokens, 300 output tokens, price list dated 2025-01-15';
+  const warning = 'The price list dated 2025-01-15 is more than';
   const servers = ['--rabbitmq', world.vhostUrl];
   const shown = await runCli(['dead-letters', 'show', CHILDREN, dead.id, ...servers]);
   expect(shown.out).toContain(`usage        ${told}\nwarning      ${warning}`);

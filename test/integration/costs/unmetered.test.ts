@@ -64,7 +64,7 @@ test('a task without a counted request names its nodes in its callback, its dead
   expect(deadLetters[0]?.usage).toEqual(only(...names));
   const { out } = await runCli(['task', deadLetters[0]?.key ?? '', ...redisOf(world)]);
   expect(out).toContain(
-    'cost unknown, 0 calls, 0 input tokens, 0 output tokens, not metered: "Message a Model", ',
+    'cost unknown, 0 requests, 0 input tokens, 0 output tokens, not metered: "Message a Model", ',
   );
 });
 

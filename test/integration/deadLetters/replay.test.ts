@@ -25,7 +25,7 @@ const TASKS: FailingTask[] = [
 ];
 
 const NOT_JSON =
-  'the body is not JSON; for messages of other programs set Message Format in Agent Swarm Trigger to Any';
+  'the body is not JSON; to accept other formats, set Message Format in Agent Swarm Trigger to Any';
 
 const many = (count: number): FailingTask[] =>
   Array.from({ length: count }, (_, at) => ({ task_id: `t${at}`, error: 'no such page' }));
@@ -183,7 +183,7 @@ describe('a replay', () => {
     });
     expect(done).toMatchObject({ matched: 4, replayed: 3, failed: 1 });
     expect(done.problem).toMatch(
-      /^Edit does not make a valid task: task_id is missing\. Give task_id as well\.$/,
+      /^Edit results in an invalid task: task_id is missing\. Include a valid task_id in the edit\.$/,
     );
     expect(done.groups.reason).toEqual({ execution_failed: 3 });
     await settled(3);
@@ -219,7 +219,7 @@ describe('a replay', () => {
     );
     while ((await sent()).ready < 5);
     proxy.cut();
-    expect((await error)?.message).toMatch(/\d+ dead letters were replayed before/);
+    expect((await error)?.message).toMatch(/\d+ dead letters were already replayed/);
     await proxy.stop();
     // RabbitMQ takes back what the lost connection held.
     await world.plain.waitForUnacked(DEAD, 0);

@@ -50,7 +50,7 @@ test.each<[string, DispatchRequest, RegExp]>([
     { ...task, to: { kind: 'exchange', exchange: 'amq.topic' }, delayMs: 300 },
     /Delay cannot be used with an exchange/,
   ],
-  ['ten days', { ...task, delayMs: 864_000_000 }, /Delay is above 9 days/],
+  ['ten days', { ...task, delayMs: 864_000_000 }, /Delay exceeds 9 days/],
 ])('a delay for %s is an error, and nothing is sent', async (_what, request, message) => {
   const [result] = await send([request]);
   expect(result).toMatchObject({ ok: false, error: { message: expect.stringMatching(message) } });

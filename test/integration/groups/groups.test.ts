@@ -285,9 +285,7 @@ test('an execution that lost its task cannot fan out', async () => {
     const [key = ''] = await world.keys.tasks();
     ({ state } = await world.keys.hash(key));
   }
-  await expect(fanOutFrom(world, item)).rejects.toThrow(
-    /does not own task "master" any more \(done\)/,
-  );
+  await expect(fanOutFrom(world, item)).rejects.toThrow(/no longer owns task "master" \(done\)/);
   await world.plain.waitForDepth(CHILDREN, 0);
 });
 
@@ -304,8 +302,8 @@ test('a Group ID can be used again in another execution when the join of its gro
   ];
   await night(monday);
   await joins.host.started(1);
-  await expect(night(tuesday)).rejects.toThrow(/^Group ID "nightly" names an earlier group/);
-  await expect(night(monday, 'next pass')).rejects.toThrow(/names an earlier group/);
+  await expect(night(tuesday)).rejects.toThrow(/^Group ID "nightly" is in use by an earlier group/);
+  await expect(night(monday, 'next pass')).rejects.toThrow(/is in use by an earlier group/);
   joins.host.runs[0]?.end(SUCCEEDED);
   await joins.settled(1);
   expect(await night(monday)).toMatchObject(repeated);
@@ -329,7 +327,7 @@ test.each([
   [
     'a join that nobody could read',
     { more: { join: { data: { text: 'x'.repeat(33_000) } } } },
-    /Join Data has 33011 bytes, more than 32768/,
+    /Join Data is 33011 bytes, which exceeds the limit of 32768/,
   ],
   [
     'a wish for more than there are',
@@ -341,5 +339,5 @@ test.each([
   await expect(fanOutFrom(world, undefined, { ...asked, more })).rejects.toThrow(told);
   await world.plain.waitForDepth(CHILDREN, 0);
   expect(await groupOf(world, 'mine')).toMatchObject({ state: 'unknown' });
-  await expect(childrenOf(world, 'mine')).rejects.toThrow(/Group ID "mine" is unknown/);
+  await expect(childrenOf(world, 'mine')).rejects.toThrow(/Group ID "mine" does not exist/);
 });

@@ -89,7 +89,7 @@ describe('a task that another program sends', () => {
     const small = task();
     expect(await itemOf(gzipSync(JSON.stringify(small)), properties)).toMatchObject(small);
     const bomb = gzipSync(JSON.stringify(task({ data: { text: 'x'.repeat(10_000_000) } })));
-    expect(await refusalOf(bomb, properties)).toMatch(/unpacks to more; Max Message Size/);
+    expect(await refusalOf(bomb, properties)).toMatch(/before decompression; Max Message Size/);
   });
 
   test('may be JSON that was encoded twice', async () => {
@@ -329,7 +329,7 @@ describe('Data Schema', () => {
 
   test('dead-letters data that does not fit, and names the field', async () => {
     expect(await refusalOf(task({ data: {} }), {}, { dataSchema: { schema } })).toBe(
-      'invalid_data: the data does not fit the Data Schema of Agent Swarm Trigger: "pages" is missing',
+      'invalid_data: the data does not match the Data Schema of Agent Swarm Trigger: "pages" is missing',
     );
   });
 

@@ -253,7 +253,7 @@ test('an image without a price passes a budget until reported costs have used it
     ...{ calls: 2, cost_usd: 0.1 },
     ...{ input_tokens: 0, cached_tokens: 0, output_tokens: 0 },
   });
-  await expect(generate()).rejects.toThrow('is $0.10, $0.10 are spent');
+  await expect(generate()).rejects.toThrow('is $0.10, $0.10 has been spent');
   // Prometheus would take a lower count for a restart.
   expect(await world.keys.client.hgetall(keys().costTotals())).toMatchObject({
     '\nopenai:m\ncalls': '2',
@@ -271,7 +271,7 @@ test('a reported cost above a budget is booked, and then refused', async () => {
     cached: 0,
     output: 0,
   });
-  await expect(reports.refuseIfExceeded(AT_ONCE)).rejects.toThrow('$0.11 are spent');
+  await expect(reports.refuseIfExceeded(AT_ONCE)).rejects.toThrow('$0.11 has been spent');
   expect(await total()).toMatchObject({ calls: 1, cost_usd: 0.11 });
 });
 
@@ -354,7 +354,7 @@ describe('without a maximum length', () => {
     await isBusy(send(budget, 1));
     await respond(first.charge, 999);
     await respond((await send(budget, undefined)).charge, 1);
-    await expect(send(budget, undefined)).rejects.toThrow(/is \$10\.00, \$10\.00 are spent$/);
+    await expect(send(budget, undefined)).rejects.toThrow(/is \$10\.00, \$10\.00 has been spent$/);
   });
 
   test('a prompt that alone exceeds the budget is refused', async () => {
@@ -388,7 +388,7 @@ describe('without a maximum length', () => {
 
 test('a free model is not refused by a budget that is used up', async () => {
   await respond((await send({}, 100)).charge, 100);
-  await expect(send({ perDay: CENT }, 1)).rejects.toThrow('used up');
+  await expect(send({ perDay: CENT }, 1)).rejects.toThrow('exhausted');
   await (await send({ perDay: CENT }, 1, { prices: { input: 0, output: 0 } })).charge.release();
 });
 
@@ -414,7 +414,7 @@ describe('a monthly budget', () => {
         [{ spent_usd: 9.5, limit_usd: 10, isUsedUp: false }],
       );
       await expect(send(budget, 51, { tenant: 'acme' })).rejects.toThrow(
-        /Month is \$10\.00, \$9\.50 are spent/,
+        /Month is \$10\.00, \$9\.50 has been spent/,
       );
     },
   );

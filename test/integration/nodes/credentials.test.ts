@@ -97,19 +97,19 @@ describe.each(KINDS)('the test of the credential for %s', (kind) => {
     [
       'the port of another kind of server',
       (all) => [all[otherThan(kind)].plain],
-      /another kind of server.*RabbitMQ takes AMQP on 5672/,
-      /is not Redis.*Check Host and its port: Redis has 6379/,
+      /another service.*RabbitMQ takes AMQP on 5672/,
+      /is not Redis.*Check Host and the port: the default is 6379/,
     ],
     [
       'TLS at a port without it',
       ({ mine, ...all }) => [all[kind].plain, mine],
       /does not use TLS.*switch TLS off/,
-      /A port without TLS does not answer/,
+      /The port may not use TLS/,
     ],
     [
       'TLS at another kind of server',
       ({ mine, ...all }) => [all[otherThan(kind)].plain, mine],
-      /A port without TLS does not answer.*5671 with TLS/,
+      /The port may not use TLS.*5671 with TLS/,
       /does not use TLS.*switch TLS off/,
     ],
     ['no TLS at a port with it', (all) => [all[kind].tls], /switch TLS on/],
@@ -117,27 +117,27 @@ describe.each(KINDS)('the test of the credential for %s', (kind) => {
       // Redis closes the connection at once, so that its reason may be lost.
       'a missing client certificate',
       ({ mine, ...all }) => [all[kind].tls, { ...mine, cert: '', key: '' }],
-      /fill in Client Certificate and Client Key|requires a Client Certificate/,
+      /check Client Certificate and Client Key|missing or wrong Client Certificate/,
     ],
     [
       'a client certificate of another authority',
       ({ mine, otherClient: { cert, key }, ...all }) => [all[kind].tls, { ...mine, cert, key }],
-      /does not trust the authority|requires a Client Certificate, or another one/,
+      /does not trust the CA|missing or wrong Client Certificate/,
     ],
     [
       'an expired client certificate',
       ({ mine, expired: { cert, key }, ...all }) => [all[kind].tls, { ...mine, cert, key }],
-      /the client certificate has expired|requires a Client Certificate, or another one/,
+      /the client certificate has expired|missing or wrong Client Certificate/,
     ],
     [
       'a key that belongs to another certificate',
       ({ mine, server: { key }, ...all }) => [all[kind].tls, { ...mine, key }],
-      /cannot be used.*that belong together/,
+      /cannot be used.*the key matches the certificate/,
     ],
     [
       'a server certificate of another authority',
       ({ mine, otherCa: ca, ...all }) => [all[kind].tls, { ...mine, ca }],
-      /authority that n8n does not trust.*CA Certificate/,
+      /CA that n8n does not trust.*CA Certificate/,
     ],
     [
       'an expired server certificate',
@@ -147,7 +147,7 @@ describe.each(KINDS)('the test of the credential for %s', (kind) => {
     [
       'a server certificate with another name',
       ({ mine, ...all }) => [all[kind].renamed, mine, 'localhost'],
-      /another host name \(DNS:server\.example\).*Server Name/,
+      /a different host name \(DNS:server\.example\).*Server Name/,
     ],
   ])('names cause and remedy of %s', async (_what, entered, message, ofRedis = message) => {
     const expected = kind === 'Redis' ? ofRedis : message;

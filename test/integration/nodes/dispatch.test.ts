@@ -79,7 +79,7 @@ describe('Dispatch', () => {
       { onError: 'continueRegularOutput' },
     );
     expect(items[1]?.json.error).toMatchObject({
-      message: expect.stringMatching(/^Data does not fit its schema: "page" is missing/),
+      message: expect.stringMatching(/^Data does not match its schema: "page" is missing/),
     });
     expect(await bodies('work', 1)).toMatchObject([{ data: { page: 3 } }]);
     expect(await world.plain.depth('work')).toMatchObject({ ready: 0 });
@@ -213,7 +213,7 @@ describe('Dispatch', () => {
       jsons,
     );
     expect(error?.message).toBe(
-      '5 of 20 items failed, 15 were dispatched. The first, item 3: There is no exchange "missing".',
+      '5 of 20 items failed, 15 were dispatched. The first, item 3: The exchange "missing" does not exist.',
     );
     expect(error?.description).toContain('Failed items: 3, 7, 11, 15, 19.');
     expect(await bodies('work', 15)).toHaveLength(15);
@@ -324,7 +324,7 @@ describe('Dispatch', () => {
       [{ text: 'x'.repeat(70_000) }],
       withoutRedis,
     );
-    expect(large.error?.message).toMatch(/^Data makes a message of \d+ bytes/);
+    expect(large.error?.message).toMatch(/^Data results in a message of \d+ bytes/);
     expect(large.error?.description).toContain('Agent Swarm Redis credential');
   });
 

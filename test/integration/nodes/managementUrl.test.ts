@@ -111,7 +111,7 @@ describe('the test button of "Agent Swarm RabbitMQ" with a Management URL', () =
     [
       'another cluster answers',
       ({ otherUrl }) => [`${otherUrl}/other`],
-      /another cluster: "somewhere", and the broker to .*Give the Management URL of the node in Hosts/,
+      /cluster "somewhere", but the broker belongs to .*Enter the Management URL of a node listed in Hosts/,
     ],
     [
       'it redirects',
@@ -121,24 +121,28 @@ describe('the test button of "Agent Swarm RabbitMQ" with a Management URL', () =
     [
       'a proxy wants another login',
       ({ otherUrl }) => [`${otherUrl}/proxy`],
-      /refused user "guest".*Check Username and Password/,
+      /rejected user "guest".*Check Username and Password/,
     ],
     [
       'guest logs in from another machine',
       ({ otherUrl }) => [`${otherUrl}/guest`],
-      /from the same machine only.*another user than "guest"/,
+      /only from localhost.*a user other than "guest"/,
     ],
     [
       'a proxy reaches no server',
       ({ otherUrl }) => [`${otherUrl}/down`],
-      /cannot answer now \(HTTP 503\)/,
+      /is unavailable \(HTTP 503\)/,
     ],
     [
       'it does not use TLS',
       ({ plainUrl }) => [plainUrl.replace('http:', 'https:')],
-      /does not use TLS.*write http:\/\//,
+      /does not use TLS.*use http:\/\//,
     ],
-    ['it uses TLS', ({ secure }) => [`http://localhost:${secure.port}`], /write https:\/\//],
+    [
+      'it uses TLS',
+      ({ secure }) => [`http://localhost:${secure.port}`],
+      /(use|start the URL with) https:\/\//,
+    ],
     [
       'its certificate has expired',
       ({ expired }) => [`https://localhost:${expired.port}`, overTls()],
@@ -147,7 +151,7 @@ describe('the test button of "Agent Swarm RabbitMQ" with a Management URL', () =
     [
       'its authority is unknown and the broker has no TLS',
       ({ secure }) => [`https://localhost:${secure.port}`],
-      /n8n does not trust\. The fields of TLS .* once TLS is switched on/,
+      /n8n does not trust\. The broker's TLS fields .* only while TLS is switched on/,
     ],
   ])('names the cause when %s, and says that tasks can run', async (_what, form, cause) => {
     const { status, message } = await press(...form(world));

@@ -81,8 +81,8 @@ describe('Complete', () => {
     const { settled, items } = await world.deliveries(2, NO_RETRY);
     const { error } = await complete(items, {}, 'test.aggregate');
     expect(error).toMatchObject({
-      message: 'Delivery is missing, and it is not clear which delivery this item belongs to',
-      description: expect.stringContaining('option Delivery'),
+      message: 'Delivery is missing, and this item cannot be traced back to a task',
+      description: expect.stringContaining('Delivery option'),
     });
     expect((await settled()).map(({ result }) => result.kind)).toEqual([
       'dead_lettered',
@@ -176,7 +176,7 @@ describe('Complete with a Result Schema', () => {
         retry: { attempts: 2, baseMs: 0 },
       });
       const { error, executionId } = await complete(items, [{ pages: 'two' }], SCHEMA, { asTool });
-      const message = 'Result does not fit Result Schema: "pages" must be integer';
+      const message = 'Result does not match Result Schema: "pages" must be integer';
       expect(error).toMatchObject({ message, description: expect.stringContaining('again') });
       expect((await applied())[0]?.result).toMatchObject({ kind: 'retried', counts: true });
       const report = await world.run('get', [{ json: {} }], { task: 'key', queue, key: 't0' });

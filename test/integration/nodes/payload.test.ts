@@ -97,8 +97,8 @@ describe('Payload', () => {
   });
 
   it.each<[string, string, IDataObject]>([
-    ['Claim "x" is not the name of a stored payload', 'load', { claim: '={{ "x" }}' }],
-    ['Claim "" is not the name of a stored payload', 'delete', { claim: '={{ null }}' }],
+    ['Claim "x" is not a valid payload claim', 'load', { claim: '={{ "x" }}' }],
+    ['Claim "" is not a valid payload claim', 'delete', { claim: '={{ null }}' }],
     ['Time to Live (Hours) is ', 'store', { options: { ttlHours: 0 } }],
     ['Payload is not JSON', 'store', { payload: '{x' }],
   ])('names the invalid field: %s', async (problem, operation, parameters) => {

@@ -135,7 +135,7 @@ describe('Rate Limit', () => {
     const wait = await rateLimit('waitForCapacity', { inputTokens: -1 });
     expect(wait.error?.message).toMatch(/^Input Tokens is/);
     const usage = await rateLimit('reportUsage', { reservation: 'nonsense' });
-    expect(usage.error?.message).toMatch(/^Reservation is not one/);
+    expect(usage.error?.message).toMatch(/^Reservation was not returned by/);
   });
 
   it('pauses and resumes, and ends a block only if asked to', async () => {
@@ -205,7 +205,7 @@ describe('Rate Limit', () => {
     await rateLimit('waitForCapacity');
     const late = await rateLimit('waitForCapacity', { maxWaitMinutes: 0.005 });
     expect(late.error?.message).toMatch(
-      /had no room .* Max Concurrent Calls is 1 \(HTTP 429, try again/,
+      /could not admit .* Max Concurrent Calls is 1 \(HTTP 429, try again/,
     );
     expect(await rateLimits.state(NAME)).toMatchObject({ calls: 1, waiting: 0 });
     await create({ inputTokensPerMinute: 10 });

@@ -32,7 +32,7 @@ test('n8n with a certificate for its public name is called at its own port, and 
     await resume();
     await resume();
     await expect(resume()).rejects.toThrow(
-      `n8n answered 404 at https://127.0.0.1:${port}/webhook-waiting/17/a1`,
+      `n8n returned 404 at https://127.0.0.1:${port}/webhook-waiting/17/a1`,
     );
     expect(asked).toEqual(Array(3).fill('POST /webhook-waiting/17/a1?signature=f00d'));
   } finally {

@@ -52,7 +52,7 @@ test('workflows that send tasks to each other in a circle are stopped after 20 r
   }
   expect(rounds).toBe(21);
   expect(stopped?.message).toBe(
-    'Max Rounds is 20, and this would be round 21 of tasks that send tasks',
+    'Max Rounds is 20, and this would be round 21 in a chain of tasks that dispatch tasks',
   );
   expect(stopped?.description).toContain('raise Max Rounds');
 });

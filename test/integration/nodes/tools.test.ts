@@ -310,7 +310,7 @@ describe('in a queue with conversations', () => {
     await say('42', 'of nobody');
     const ask = (operation: string, options: IDataObject) =>
       node({}, ['task', operation], { ...byKey('chats', 42), options });
-    expect((await ask('get', {})).error?.message).toContain('Tenant is needed');
+    expect((await ask('get', {})).error?.message).toContain('Tenant is required');
     expect((await ask('cancel', { tenant: 'clinic' })).error).toBeUndefined();
     expect((await ask('get', { tenant: 'clinic' })).json).toMatchObject({ state: 'canceled' });
     expect((await ask('get', { tenant: '' })).json).toMatchObject({ state: 'running' });

@@ -87,7 +87,7 @@ test('a payload above 1 MiB is refused', async () => {
   ).rejects.toMatchObject({
     field: 'Payload',
     message: expect.stringContaining('1048577 bytes; Redis stores at most 1048576'),
-    hint: expect.stringContaining('dispatch where it is as Ref'),
+    hint: expect.stringContaining('dispatch its location as Ref'),
   });
 });
 

@@ -43,7 +43,7 @@ test('payloads use at most 80 % of the memory of Redis, also when many come at o
   expect(await memoryUsed()).toBeLessThan(LIMIT * 0.85);
   const message =
     /^The payload was not stored: Redis uses 1[\d.]+ of 16\.0 MiB \(maxmemory\), and payloads are stored only up to 80 %\.$/;
-  const hint = /^Store it yourself, .* as Ref; or give Redis more memory\.$/;
+  const hint = /^Store the data elsewhere, .* as Ref; or give Redis more memory\.$/;
   expect(refused[0]).toMatchObject({
     reason: {
       ...{ name: 'UnavailableError', code: 'blocked' },

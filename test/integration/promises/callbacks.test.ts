@@ -312,7 +312,7 @@ test('over HTTP an address that n8n may not call is refused; while it may call n
       json: { warnings: [expect.stringContaining(text)] },
     });
     const task = { intent: 'extract', callback_url: own };
-    expect(await post(task)).toMatchObject(warned('"callback_url" is not called'));
+    expect(await post(task)).toMatchObject(warned('"callback_url" will not be called'));
     const misspelt = { intent: 'extract', callbackUrl: own };
     expect(await post(misspelt, 'strict')).toMatchObject(warned('is not "callback_url"'));
     await host.started(1);

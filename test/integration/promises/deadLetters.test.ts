@@ -146,7 +146,7 @@ const INVALID: [what: string, body: string | Buffer, reason: string, message: Re
     'a list as task_id',
     '{"task_id": [7], "intent": "x"}',
     'invalid_message',
-    /task_id is not a text/,
+    /task_id is not a string/,
   ],
   ['no intent', '{"task_id": "a"}', 'invalid_message', /intent is missing/],
   ['an empty intent', '{"task_id": "a", "intent": ""}', 'invalid_message', /intent is missing/],

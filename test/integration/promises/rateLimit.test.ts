@@ -70,7 +70,7 @@ test('a task that is larger than the rate limit allows is dead-lettered with the
   const [deadLetter] = await world.plain.take('work.dead', 1);
   expect(JSON.parse(String(deadLetter?.headers['x-swarm-failure']))).toMatchObject({
     message:
-      'needs 101 of input_minute of rate limit "openai", which never grants a task more than 50',
+      'the task needs 101 input tokens, but rate limit "openai" allows one task at most 50 per minute',
   });
   expect(host.runs).toHaveLength(0);
 });

@@ -70,7 +70,7 @@ test('who waits patiently is told, waits far beyond the limit, and sends each me
   const hasty = publisher.publish(to('work'));
   await expect(hasty).rejects.toMatchObject({
     code: 'unconfirmed',
-    message: expect.stringContaining('accepts no messages (low on memory)') as string,
+    message: expect.stringContaining('publishing is blocked (low on memory)') as string,
   });
   const later = [1, 2, 3].map(() => publisher.publish(to('work'), retryWhileUnavailable));
   await expect(publisher.publish(to('work'))).rejects.toMatchObject({

@@ -63,7 +63,7 @@ test.each<[string, Given, string, RegExp]>([
     'a host name that cannot be resolved',
     { hosts: [{ host: 'no-such-host.invalid', port: 5672 }] },
     'unreachable',
-    /no-such-host\.invalid:5672.*the name must be known where n8n runs/,
+    /no-such-host\.invalid:5672.*the name must resolve on the machine that runs n8n/,
   ],
 ])('%s is an error that says what to do', async (_what, given, code, text) => {
   await expectError({ ...shared(), ...given }, code, text);
@@ -73,7 +73,7 @@ test('one working host is enough, but its refusal is an error wherever it is in 
   const closed = await freePort();
   const { port } = integrationServers().broker;
   const refused =
-    /No RabbitMQ answers at 127\.0\.0\.1:\d+ \(ECONNREFUSED\).*Inside a container, localhost is the container itself/;
+    /Cannot connect to RabbitMQ at 127\.0\.0\.1:\d+ \(ECONNREFUSED\).*Inside a container, localhost is the container itself/;
   await expectError(at(closed), 'unreachable', refused);
   await expect(check(at(closed, port))).resolves.toMatchObject({});
   for (const hosts of [at(closed, port), at(port, closed)]) {

@@ -51,7 +51,7 @@ test('a user without permissions for fair queues can read the length of a queue'
 });
 
 test.each([
-  ['a task has taken too long', 0, /^consumer timeout: a task was not settled/],
+  ['a task has taken too long', 0, /^consumer timeout: a task was not acknowledged/],
   ['the queue was moved', 60_000, /deleted or moved/],
 ])(
   'when RabbitMQ 4.3 cancels a consumer because %s, the log says so',

@@ -99,14 +99,14 @@ test('the test of the credential in n8n says what it is connected to, or what to
   expect(await press(all)).toEqual(connected('a Cluster of 3 primaries'));
   expect(await press({ ...(cluster.nodes[0] ?? CLOSED) })).toEqual({
     status: 'Error',
-    message: 'This Redis is a node of a Cluster. Choose Cluster as Connection.',
+    message: 'This Redis server is a Cluster node. Set Connection to Cluster.',
   });
 });
 
 const at = ({ port }: { port: number }) => ({ host: HOST, port });
 
 test.each<[string, () => Given, RegExp]>([
-  ['a closed port', () => CLOSED, /No Redis answers at .*ECONNREFUSED.*Inside a container/],
+  ['a closed port', () => CLOSED, /Cannot connect to Redis at .*ECONNREFUSED.*Inside a container/],
   ['an unknown host', () => ({ host: 'a.invalid' }), /a\.invalid:6379.*Check Host/],
   ['silent Sentinels', () => watched({ sentinels: [CLOSED] }), /ECONNREFUSED.*Check Sentinels/],
   ['silent nodes of a Cluster', () => nodes({ nodes: [CLOSED] }), /ECONNREFUSED.*Check Nodes/],
@@ -136,12 +136,12 @@ test.each<[string, () => Given, RegExp]>([
   [
     'Standalone for a Cluster',
     () => ({ ...cluster.nodes[0] }),
-    /node of a Cluster.*Choose Cluster/,
+    /Cluster node.*Set Connection to Cluster/,
   ],
   [
     'Standalone for a Sentinel',
     () => ({ ...set.sentinels[0], password: 'hidden' }),
-    /may be a Sentinel.*Choose Sentinel/,
+    /may be a Sentinel.*Set Connection to Sentinel/,
   ],
   [
     'Sentinel for a Cluster',
@@ -156,12 +156,12 @@ test.each<[string, () => Given, RegExp]>([
   [
     'Cluster for a Sentinel',
     () => nodes({ nodes: set.sentinels, password: 'hidden' }),
-    /may be a Sentinel.*Choose Sentinel/,
+    /may be a Sentinel.*Set Connection to Sentinel/,
   ],
   [
     'Cluster for a single Redis',
     () => nodes({ nodes: set.servers.map(at), password: 'secret' }),
-    /is not a node of a Cluster.*Choose Standalone/,
+    /is not a Cluster node.*Set Connection to Standalone/,
   ],
 ])('%s is an error that says what to choose', async (_what, given, text) => {
   await expectError(given(), 'unsupported', text);
@@ -169,7 +169,7 @@ test.each<[string, () => Given, RegExp]>([
 
 test('servers that do not answer are a warning while others do', async () => {
   const refused = expect.stringMatching(
-    /No Redis answers at 127\.0\.0\.1:1 .*ECONNREFUSED/,
+    /Cannot connect to Redis at 127\.0\.0\.1:1 .*ECONNREFUSED/,
   ) as string;
   const sentinels = await check(watched({ sentinels: [CLOSED, ...set.sentinels] }));
   expect(sentinels.warnings).toEqual([refused]);
@@ -219,12 +219,14 @@ describe('a user of Redis', () => {
     const rules = ['on', '>pw', '~*', '&*', '+@all', '-info'];
     await cluster.plain[0]?.call('ACL', 'SETUSER', 'shy', ...rules);
     const shy = { ...cluster.nodes[0], username: 'shy', password: 'pw' };
-    await expectError(shy, 'unsupported', /Choose Cluster/);
+    await expectError(shy, 'unsupported', /Set Connection to Cluster/);
   });
 
   test('whose password is not needed is a warning', async () => {
     const { warnings } = await check({ ...own(), password: 'believed' });
-    expect(warnings).toEqual([expect.stringContaining('has no password, but one is given')]);
+    expect(warnings).toEqual([
+      expect.stringContaining('has no password configured, but one was provided'),
+    ]);
   });
 });
 
@@ -232,7 +234,7 @@ test.each<[string, () => Promise<string[]>, RegExp]>([
   [
     'is a replica',
     async () => ['--replicaof', HOST, String(await freePort())],
-    /is a replica.*address of the primary/,
+    /is a replica.*host and port of the primary/,
   ],
   [
     'has no memory left',
@@ -314,8 +316,8 @@ describe('with a password and TLS', () => {
       expect(await check(over({}))).toMatchObject({ connection: kind });
       expect(await check(over({ serverName: 'localhost' }))).toMatchObject({ primaries: 1 });
       for (const [tls, text] of [
-        [{ serverName: 'elsewhere' }, /for another host name/],
-        [{ ca: '' }, /authority that n8n does not trust.*CA Certificate/],
+        [{ serverName: 'elsewhere' }, /for a different host name/],
+        [{ ca: '' }, /CA that n8n does not trust.*CA Certificate/],
         [{ passphrase: 'wrong' }, /could not be decrypted/],
       ] as const) {
         await expectError(over(tls), 'tls', text);
@@ -326,7 +328,7 @@ describe('with a password and TLS', () => {
   test('a missing and a wrong password are errors, and a policy that deletes leases is a warning', async () => {
     const { port } = locked;
     await expectError({ port }, 'authentication_failed', /requires a password.*Fill in Password/);
-    const wrong = /refused the password.*Check Username and Password/;
+    const wrong = /rejected the password.*Check Username and Password/;
     await expectError({ port, password: 'wrong' }, 'authentication_failed', wrong);
     const { warnings } = await check({ port, password });
     expect(warnings).toEqual([expect.stringMatching(/allkeys-lru.*Set it to noeviction/)]);

@@ -81,10 +81,10 @@ test('serve refuses what an empty shell variable leaves of its guards, and warns
   const cases = [
     [signIn('10.0.0.2/'), {}, 1, '--proxy "10.0.0.2/" needs a prefix length'],
     [signIn(''), {}, 1, '--proxy is empty'],
-    [signIn('10.0.0.2', ''), {}, 1, '--user-header "" is not the name of a header'],
+    [signIn('10.0.0.2', ''), {}, 1, '--user-header "" is not a valid header name'],
     [['--name', '--read-only'], {}, 2, "'--name' has no value"],
     [['--listen', ''], {}, 2, 'Use an address such as'],
-    [signIn('0.0.0.0/0'), {}, 0, '--proxy trusts every address'],
+    [signIn('0.0.0.0/0'), {}, 0, '--proxy trusts every IP address'],
     [[], same, 0, 'viewers have full access'],
   ] as const;
   for (const [args, env, code, text] of cases) {

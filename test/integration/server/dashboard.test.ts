@@ -112,7 +112,7 @@ test('a queue whose attempts all fail is shown as failing, with the error, befor
   await settled(1);
   const { read } = await start();
   await until('the error is shown', async () =>
-    /The last attempt of "work" failed\. no such model, .*work – Failing/.test(await read('')),
+    /The last attempt in "work" failed\. no such model, .*work – Failing/.test(await read('')),
   );
   expect(await read('')).not.toContain('sk-1234');
   isBroken = false;
@@ -170,7 +170,7 @@ test('a dead letter whose ID is a hash is named by the words of its data, with i
   expect(await read(`task?key=${key}`)).toMatch(
     new RegExp(`Dear shop, my parcel Dead letter .*Key ${key}`),
   );
-  expect(await read(`act?queue=${QUEUE}&kind=replay`)).toContain('somebody retried in n8n');
+  expect(await read(`act?queue=${QUEUE}&kind=replay`)).toContain('was retried manually in n8n');
 });
 
 test('rate limits have the name of their model, and a block of seconds is no problem', async () => {

@@ -57,7 +57,7 @@ test('the overview has only the fullest of many exhausted budgets, and says so',
   }
   const overview = await (await open()).read('');
   expect(overview.match(/of tenant "t\d+"/g)).toHaveLength(20);
-  expect(overview).toMatch(/"t30".*only the 20 fullest budgets/);
+  expect(overview).toMatch(/"t30".*only the 20 budgets closest to their limits/);
 });
 
 test('the CSV adds up to the total, leaves an unknown cost empty, and has no formula', async () => {

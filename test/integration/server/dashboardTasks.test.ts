@@ -250,7 +250,7 @@ describe('actions', () => {
     await settled(7);
     expect(await states()).toEqual(['done', 'done', 'done', 'retrying']);
 
-    expect(await sees('', '1 task of "work" is waiting to retry')).not.toContain(
+    expect(await sees('', '1 task in "work" is waiting to retry')).not.toContain(
       'Everything works',
     );
     await post('retry-queue', { queue: 'work' });

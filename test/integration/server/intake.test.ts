@@ -257,7 +257,12 @@ test('a misspelt field is passed on with a warning, or rejected where the queue 
   const misspelt = { intent: 'a', Deadline: '2020-01-01T00:00:00Z', priority: 5, colour: 'red' };
   expect(await post(misspelt, desk)).toMatchObject({
     status: 202,
-    json: { warnings: ['"Deadline" is not "deadline"', '"priority" has no effect on this queue'] },
+    json: {
+      warnings: [
+        '"Deadline" is not a task field: did you mean "deadline"?',
+        '"priority" has no effect on this queue',
+      ],
+    },
   });
   const [passedOn] = await world.plain.take('work', 1);
   expect(passedOn?.body).toMatchObject(misspelt);

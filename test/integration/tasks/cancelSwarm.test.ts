@@ -118,7 +118,7 @@ test('canceling a group keeps finished results, and its join arrives', async () 
 
 test('canceling an unknown group names the field', async () => {
   const canceling = inRedis((redis) => cancelGroup(redis, 'typo', { stop: true }));
-  await expect(canceling).rejects.toThrow('Group ID "typo" is unknown');
+  await expect(canceling).rejects.toThrow('Group ID "typo" does not exist');
 });
 
 test('a child that was handed off to another queue is stopped there', async () => {
@@ -173,7 +173,7 @@ test('a group that is registered while its task is canceled sends no child, and 
       },
     }),
   );
-  await expect(sending).rejects.toThrow('does not own task');
+  await expect(sending).rejects.toThrow('no longer owns task');
   await drain(parents, 2);
   expect(parents.host.runs).toHaveLength(1);
   await world.plain.waitForDepth(CHILDREN, 0);

@@ -98,10 +98,10 @@ describe('an outcome that a node reports', () => {
     const { host, settled } = await running({ taskTimeoutMs: 1000, retry: { baseMs: 60_000 } });
     await settled(1);
     for (const outcome of [fail('late'), { ...LATER, afterMs: 0 }, DEAD_LETTER]) {
-      await expect(report(host, outcome)).rejects.toThrow(/does not own task "a" any more/);
+      await expect(report(host, outcome)).rejects.toThrow(/no longer owns task "a"/);
     }
     const extended = inRedis((redis) => extendLease(redis, tokenOf(host), 1000));
-    await expect(extended).rejects.toThrow(/does not own/);
+    await expect(extended).rejects.toThrow(/no longer owns/);
     expect(await report(host, { kind: 'complete' })).toEqual({ recorded: true });
   });
 

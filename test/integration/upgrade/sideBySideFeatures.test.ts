@@ -298,9 +298,12 @@ describe.each(DIRECTIONS)('from $from to $to', ({ version, from }) => {
         return 'Planned';
       };
       await ask(first, one, 'Plan', { budget, respond });
-      expect(whileInFlight).toMatch(/may use up the budget/);
+      // The two versions word their errors differently.
+      expect(whileInFlight).toMatch(/may use up the budget|have reserved the remaining budget/);
       await counted(2);
-      await expect(ask(second, two, 'Write', { budget })).rejects.toThrow(/\$0\.20 are spent/);
+      await expect(ask(second, two, 'Write', { budget })).rejects.toThrow(
+        /\$0\.20 (are|has been) spent/,
+      );
       const released = await costsOf(release);
       expect(released.tenants).toEqual([{ tenant: 'north', cost_usd: 0.2 }]);
       expect(await costsOf(today)).toMatchObject(released);

@@ -238,9 +238,11 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
       const { host } = await consume('agents', manualHost());
       const askAs = async (tenant: string, budget?: Record<string, number>) =>
         await ask(await newTask(host, `next of ${tenant}`, tenant), 'Plan', budget);
-      await expect(askAs('east')).rejects.toThrow(/may use up the budget/);
-      await expect(askAs('north')).rejects.toThrow(/Tenant and Day is \$0\.25, \$0\.20 are spent/);
-      await expect(askAs('new', { maxCostPerDay: 0.55 })).rejects.toThrow(/\$0\.50 are spent/);
+      await expect(askAs('east')).rejects.toThrow(/have reserved the remaining budget/);
+      await expect(askAs('north')).rejects.toThrow(
+        /Tenant per Day is \$0\.25, \$0\.20 has been spent/,
+      );
+      await expect(askAs('new', { maxCostPerDay: 0.55 })).rejects.toThrow(/\$0\.50 has been spent/);
       expect(await askAs('west')).toBe('New: Plan');
       await reaches('dead_lettered', 'agents', 'next of north');
     });

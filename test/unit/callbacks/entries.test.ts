@@ -36,9 +36,9 @@ test.each([
 });
 
 test.each([
-  ['a.example', 'does not begin with https://'],
-  ['*.a.example', 'does not begin with https://'],
-  ['localhost:5678', 'does not begin with https://'],
+  ['a.example', 'does not start with https://'],
+  ['*.a.example', 'does not start with https://'],
+  ['localhost:5678', 'does not start with https://'],
   ['https://a.example:*/', 'has an unsupported wildcard'],
   ['https://a.example/hooks*', 'has an unsupported wildcard'],
   ['https://a.example/hook?token=*', 'has an unsupported wildcard'],
@@ -65,8 +65,8 @@ test("a client's valid entries stay reserved when another of its entries is inva
 
 test.each([
   ['https://b.example/hooks', 'whose host is not in the allowlist'],
-  ['http://a.example/hooks', 'another scheme'],
-  ['https://a.example:8443/hooks', 'another port'],
+  ['http://a.example/hooks', 'a different scheme'],
+  ['https://a.example:8443/hooks', 'a different port'],
   ['https://a.example/hook', 'has a path that the allowlist does not cover'],
   ['https://a.example/hooks/a%2Fb', 'a server could resolve'],
   ['https://a.example/?token=WRONG', 'has a query that the allowlist does not cover'],

@@ -178,7 +178,10 @@ describe('secrets', () => {
   test.each([
     ['cannot be read (ENOENT)', () => ({ AGENT_SWARM_CALLBACK_SECRET_FILE: join(folder, two) })],
     ['cannot be read (EISDIR)', () => ({ AGENT_SWARM_CALLBACK_CLIENTS_FILE: folder })],
-    ['names an empty file', () => ({ AGENT_SWARM_CALLBACK_SECRET_FILE: fileWith('empty', '\n') })],
+    [
+      'points to an empty file',
+      () => ({ AGENT_SWARM_CALLBACK_SECRET_FILE: fileWith('empty', '\n') }),
+    ],
     [
       'is set together with',
       () => ({ AGENT_SWARM_CALLBACK_SECRET: two, AGENT_SWARM_CALLBACK_SECRET_FILE: folder }),
@@ -195,10 +198,10 @@ describe('secrets', () => {
   });
 
   test.each([
-    ['secret is not 24 bytes', { urls, secret: '' }],
-    ['secret is not 24 bytes', { urls, secret: [] }],
-    ['secret is not 24 bytes', { urls, secret: [one, `${two}!`] }],
-    ['secret is neither text nor a list', { urls, secret: null }],
+    ['secret must be at least 24 bytes', { urls, secret: '' }],
+    ['secret must be at least 24 bytes', { urls, secret: [] }],
+    ['secret must be at least 24 bytes', { urls, secret: [one, `${two}!`] }],
+    ['secret must be a string or a list', { urls, secret: null }],
     ['unknown field "secrets"', { urls, secrets: [two] }],
     ['urls is missing', { secret: two }],
     ['urls contains "shop.example"', { urls: ['shop.example'], secret: two }],

@@ -65,7 +65,7 @@ describe('a delivery that fails and cannot be dead-lettered', () => {
 
   const told = [
     ['internal_error', expect.any(String)],
-    ['internal_error', expect.stringMatching(/returns to its queue: full/)],
+    ['internal_error', expect.stringMatching(/is requeued: full/)],
   ];
 
   test('returns to its queue after a while, and events say why', async () => {

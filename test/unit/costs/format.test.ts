@@ -14,12 +14,12 @@ test('a cost says whether it is estimated, unknown, or lacks calls', () => {
       .split(', ')
       .slice(0, 2);
   expect(formatUsage({ ...usage, calls: 1, cached_tokens: 4096 })).toBe(
-    'cost $1.00, 1 call, 9,120 input tokens (4,096 cached), 310 output tokens',
+    'cost $1.00, 1 request, 9,120 input tokens (4,096 cached), 310 output tokens',
   );
-  expect(start({ is_estimated: true })).toEqual(['cost about $1.00', '2 calls']);
+  expect(start({ is_estimated: true })).toEqual(['cost about $1.00', '2 requests']);
   expect(start({ unpriced_calls: 1 })).toEqual([
     'cost at least $1.00',
-    '2 calls (1 without a known price)',
+    '2 requests (1 without a known price)',
   ]);
   expect(start({ cost_usd: null, unpriced_calls: 2 })[0]).toBe('cost unknown');
 });

@@ -40,16 +40,19 @@ describe('a request to dispatch a task', () => {
     ['Queue is longer than 255 bytes', { to: { kind: 'queue', queue: 'ä'.repeat(128) } }],
     ['Intent is empty', { intent: undefined }],
     ['Intent is empty', { intent: '' }],
-    ['Intent is not a text', { intent: 5 }],
+    ['Intent is not a string', { intent: 5 }],
     ['Intent is longer than 255 bytes', { intent: '€'.repeat(86) }],
     ['Task ID is longer than 512 characters', { taskId: 'x'.repeat(513) }],
     ['Ref is longer than 2048 characters', { ref: 'x'.repeat(2049) }],
     ['Tenant is empty', { tenant: '' }],
     ['Group ID is longer than 255 bytes', { groupId: 'x'.repeat(256) }],
-    ['Deadline is not an ISO time with a zone', { deadline: '2030-01-31T12:00:00' }],
-    ['Deadline is not an ISO time with a zone', { deadline: 'tomorrow' }],
-    ['Not Before is not an ISO time with a zone', { notBefore: '2030-01-31T12:00:00' }],
-    ['Not Before is not an ISO time with a zone', { notBefore: '5' }],
+    ['Deadline is not an ISO 8601 timestamp with a time zone', { deadline: '2030-01-31T12:00:00' }],
+    ['Deadline is not an ISO 8601 timestamp with a time zone', { deadline: 'tomorrow' }],
+    [
+      'Not Before is not an ISO 8601 timestamp with a time zone',
+      { notBefore: '2030-01-31T12:00:00' },
+    ],
+    ['Not Before is not an ISO 8601 timestamp with a time zone', { notBefore: '5' }],
     ['Not Before is more than 9 days from now', { notBefore: '2999-01-31T12:00:00Z' }],
     ['Estimate is not a JSON object', { estimate: 5 }],
     ['Estimate has an unknown field "tokens"', { estimate: { tokens: 5 } }],
@@ -57,7 +60,7 @@ describe('a request to dispatch a task', () => {
     ['Estimate contains "input_tokens", which is below 0', { estimate: { input_tokens: -1 } }],
     ['Data is not a JSON object', { data: [1] }],
     ['Data is not a JSON object', { data: new Date() }],
-    ['Deduplicate By is none of the choices', { deduplicateBy: 'day' }],
+    ['Deduplicate By is not a valid choice', { deduplicateBy: 'day' }],
     ['Custom Key is longer than 512 characters', { customKey: 'x'.repeat(513) }],
     ['Routing Key is longer than 255 bytes', { routingKey: 'x'.repeat(256) }],
     ['Priority is above 255', { priority: 256 }],
@@ -93,15 +96,15 @@ describe('headers', () => {
   });
 
   it.each<[string, unknown]>([
-    ['contains "a", which is null; a header is a text, a number or true/false', { a: null }],
+    ['contains "a", which is null; a header must be a string, number or boolean', { a: null }],
     [
-      'contains "a", which is an object; a header is a text, a number or true/false',
+      'contains "a", which is an object; a header must be a string, number or boolean',
       { a: { b: 1 } },
     ],
-    ['contains "a", which is a list; a header is a text, a number or true/false', { a: [1] }],
-    ['contains "a", which is NaN; a header is a text, a number or true/false', { a: NaN }],
+    ['contains "a", which is a list; a header must be a string, number or boolean', { a: [1] }],
+    ['contains "a", which is NaN; a header must be a string, number or boolean', { a: NaN }],
     [
-      'contains "a", which is of type undefined; a header is a text, a number or true/false',
+      'contains "a", which is of type undefined; a header must be a string, number or boolean',
       { a: undefined },
     ],
     ['contains "", which has no name', { '': 'x' }],
@@ -111,7 +114,7 @@ describe('headers', () => {
     ['contains "x-idempotency-key", which is set by Deduplicate By', { 'x-idempotency-key': 'x' }],
     ['contains "CC", which is reserved by RabbitMQ', { CC: 'other' }],
     ['contains "BCC", which is reserved by RabbitMQ', { BCC: 'other' }],
-    ['has 17001 bytes, more than 16384', { a: 'x'.repeat(17_000) }],
+    ['is 17001 bytes, which exceeds the limit of 16384', { a: 'x'.repeat(17_000) }],
   ])('are refused with "Headers %s"', (message, headers) => {
     expect(fieldOf({ headers })).toBe(`Headers ${message}`);
   });

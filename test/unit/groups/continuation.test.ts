@@ -49,7 +49,7 @@ test('a thousand executions that n8n cannot continue make one warning', async ()
   const failed = jest.fn();
   const resume = executionResumer({
     host: {
-      resume: () => Promise.reject(new Error('n8n answered 503')),
+      resume: () => Promise.reject(new Error('n8n returned 503')),
       endOf: () => Promise.resolve({ kind: 'waiting' }),
     },
     failed,
@@ -60,5 +60,5 @@ test('a thousand executions that n8n cannot continue make one warning', async ()
     const closed = { waiting, closedAt: Date.now() } as ClosedGroup;
     expect(await resume(closed, signal)).toBeGreaterThan(0);
   }
-  expect(failed.mock.calls).toEqual([['0', 'n8n answered 503']]);
+  expect(failed.mock.calls).toEqual([['0', 'n8n returned 503']]);
 });

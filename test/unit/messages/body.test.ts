@@ -12,7 +12,7 @@ test.each([
 
 test('a file in an old encoding is refused, because its bytes have several meanings', () => {
   expect(() => decodeFile(Buffer.from('Müller', 'latin1'), '--intake')).toThrow(
-    'has an old encoding, such as windows-1252',
+    'uses a legacy encoding, such as windows-1252',
   );
 });
 

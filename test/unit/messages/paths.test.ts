@@ -135,7 +135,7 @@ test.each([
   expect(() => checkPath('Text Path', path)).toThrow(
     expect.objectContaining({
       field: 'Text Path',
-      hint: expect.stringMatching(/^Write a path|^Did you mean data\.caption\?/),
+      hint: expect.stringMatching(/^Enter a path|^Did you mean data\.caption\?/),
     }),
   );
   expect(messageSchema.safeParse({ taskIdFrom: path }).success).toBe(false);

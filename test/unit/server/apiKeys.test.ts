@@ -203,7 +203,7 @@ test('a key in key_env belongs to its client whatever any file contains', async 
 
 test.each([
   [{ A: ' '.repeat(16), B: DESK }, 'A has fewer than 16 characters'],
-  [{ A: DESK, B: DESK }, 'B has the API key of "shop", too'],
+  [{ A: DESK, B: DESK }, 'B has the same API key as "shop"'],
 ])('the variables %j prevent the start: %s', async (env, problem) => {
   const clients = { shop: { key_env: 'A' }, desk: { key_env: 'B' } };
   await expect(start(clients, env)).rejects.toThrow(problem);

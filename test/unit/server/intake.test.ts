@@ -21,12 +21,12 @@ test.each([
     'has an unknown field "Tenant": use tenant',
   ],
   [{ clients: { shop: { key_env: 'A', tenant: ' ' } } }, 'clients.shop.tenant is empty'],
-  [{ clients: { shop: { key_env: 'A', tenant: null } } }, 'clients.shop.tenant is not a text'],
+  [{ clients: { shop: { key_env: 'A', tenant: null } } }, 'clients.shop.tenant is not a string'],
   [
     { clients: { shop: { key_env: 'A', tenant: 'a'.repeat(256) } } },
     'has more than 255 characters',
   ],
-  [{ public_url: 'localhost:8780' }, 'does not begin with http:// or https://'],
+  [{ public_url: 'localhost:8780' }, 'does not start with http:// or https://'],
 ])('the intake settings %j are refused: %s', (given, problem) => {
   const clients = { shop: { key_env: 'SHOP_API_KEY' } };
   const settings = { queues: { documents: {} }, clients, ...given };
@@ -38,7 +38,7 @@ test('an API key that was entered instead of the name of its variable is not sho
   const key = 'sk-my-secret-api-key-0123456789';
   const settings = intakeSchema.parse({ queues: {}, clients: { shop: { key_env: key } } });
   const reading = ApiKeys.read(settings, {}, () => undefined);
-  await expect(reading).rejects.toThrow('names no environment variable');
+  await expect(reading).rejects.toThrow('refers to an environment variable that is not set');
   await expect(reading).rejects.not.toThrow(key);
 });
 

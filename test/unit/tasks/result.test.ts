@@ -16,6 +16,6 @@ test.each([
   const properties = { pages: { type: 'array', items: page } };
   const schema = { type: 'object', required: ['pages'], properties };
   expect(() => fittingResult([result], schema)).toThrow(
-    `Result does not fit Result Schema: ${problem}`,
+    `Result does not match Result Schema: ${problem}`,
   );
 });

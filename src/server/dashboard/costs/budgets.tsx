@@ -52,7 +52,7 @@ const BudgetBar: FC<BudgetUse> = (use) => {
           {timeZone && ` (${timeZone})`}
         </span>
         <span class={`end whole ${isUsedUp ? 'ink bad' : ''}`}>
-          {isUsedUp ? 'Used up' : `${Math.floor(share * 100)}%`}
+          {isUsedUp ? 'Exhausted' : `${Math.floor(share * 100)}%`}
         </span>
       </small>
     </li>

@@ -133,7 +133,8 @@ export async function costScreen(
       </div>
       <Note>
         LLM requests are priced at list prices unless you have set your own.
-        {report.total?.price_list_date && ` The price list is of ${report.total.price_list_date}.`}
+        {report.total?.price_list_date &&
+          ` The price list is dated ${report.total.price_list_date}.`}
         {timeZones.length > 1 && " Each request counts on its date in its workflow's time zone."}
       </Note>
     </>
@@ -311,7 +312,7 @@ const Totals: FC<TotalsProps> = ({ period, total, today, forecast }) => {
 const Warnings: FC<{ period: Period; report: RangeReport }> = ({ period, report }) => {
   const isOld = period.kind === 'day' && period.from < addDays(period.today, -DAYS_KEPT);
   const none = isOld
-    ? `No LLM request was metered on this day, or its costs are no longer kept: after ${DAYS_KEPT} days they only count in their month.`
+    ? `No LLM request was metered on this day, or its costs are no longer kept: after ${DAYS_KEPT} days only monthly totals remain.`
     : 'No LLM request was metered in this period.';
   const warnings = warningsAbout(report);
   if (report.lostUntil) {

@@ -51,7 +51,7 @@ export const ConfirmAction: FC<{ kind: ActionKind; selection: Selection; count: 
       {kind === 'replay' ? (
         <>
           <Note>
-            An execution that somebody retried in n8n counts as a success only if an Agent Swarm
+            An execution that was retried manually in n8n counts as a success only if an Agent Swarm
             node ran again in it. Otherwise its task runs a second time: discard it instead.
           </Note>
           <label class="labeled">

@@ -131,8 +131,8 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     if (!action)
       throw new RejectedError(
         'not_found',
-        'This server does not know the action: it may have restarted.',
-        'See the audit log and the dead letters.',
+        'The action was not found. The dashboard server may have restarted.',
+        'Check the audit log and the dead letters for its result.',
       );
     return await dashboard.render(context, {
       title: `${VERBS[action.kind]} of dead letters`,

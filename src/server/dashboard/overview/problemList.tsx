@@ -30,7 +30,7 @@ const Folded: FC<{ entries: readonly Child[]; hasMoreBudgets: boolean }> = ({
       <details>
         <summary>
           {figure(entries.length - UNFOLDED)} more
-          {hasMoreBudgets && `, including only the ${MAX_BUDGETS} fullest budgets`}
+          {hasMoreBudgets && `, including only the ${MAX_BUDGETS} budgets closest to their limits`}
         </summary>
         {entries.slice(UNFOLDED)}
       </details>
@@ -124,7 +124,7 @@ const RetryRow: FC<QueueProps> = ({ queue, status }) => {
     <Callout
       tone="retrying"
       icon="retrying"
-      title={`${counted(count, 'task')} of "${queue.queue}" ${count === 1 ? 'is' : 'are'} waiting to retry.`}
+      title={`${counted(count, 'task')} in "${queue.queue}" ${count === 1 ? 'is' : 'are'} waiting to retry.`}
       detail={lastError && `${count === 1 ? '' : 'For example: '}${sentence(lastError.message)}`}
       next={`If the cause is fixed, retry now. Otherwise ${count === 1 ? 'it' : 'the last one'} runs ${fromNow(dueAt)}.`}
     >
@@ -203,8 +203,8 @@ function wordingOf({ alert, name, value = 0, text, hint, cause }: Problem): {
     stalled: [`Queue "${name}" is stalled with ${counted(value, 'task')}.`, hint],
     failing: [text, `${advice} ${hint}`],
     outage: [
-      `Every task of "${name}" is failing.`,
-      `${advice} Until a task succeeds, the trigger runs single trials, and failures use up no attempts for 24 hours.`,
+      `Every task in "${name}" is failing.`,
+      `${advice} Until a task succeeds, the trigger tries one task at a time, and failures do not count as attempts for 24 hours.`,
     ],
   };
   const [title, next] = wordings[alert] ?? [text, hint];

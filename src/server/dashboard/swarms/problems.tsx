@@ -283,7 +283,7 @@ function closedEarly({ tree }: Swarm) {
               <Time at={group.deadline} />.
             </>
           ),
-          next: 'Later results are not counted. Raise the Deadline, or the Prefetch of the workers.',
+          next: 'Later results are not counted. Raise Deadline, or Parallel Tasks in the trigger that runs the tasks.',
         }
       : {
           title: `Too many tasks failed: ${node} needed ${counted(minDone, 'success', 'successes')}.`,

@@ -89,11 +89,11 @@ export function swarmScreen(data: SwarmScreenData): Screen {
         )}
         {progress.unfinished > 0 && (
           <Note>
-            {`The exact state of ${counted(progress.unfinished, 'unfinished task')} is unknown: this page checks at most ${figure(PAGE_LIMITS.children)}, and only those whose record Redis has.`}
+            {`The exact state of ${counted(progress.unfinished, 'unfinished task')} is unknown: this page checks at most ${figure(PAGE_LIMITS.children)}, and only those with a record in Redis.`}
           </Note>
         )}
         {usage?.unmetered_nodes && (
-          <Note>{`The cost lacks these nodes, which are not metered: ${formatNames(usage.unmetered_nodes)}.`}</Note>
+          <Note>{`The cost excludes these unmetered nodes: ${formatNames(usage.unmetered_nodes)}.`}</Note>
         )}
       </>
     ),

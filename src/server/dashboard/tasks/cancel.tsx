@@ -90,7 +90,7 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
         <p>
           <b>
             {queues
-              .map(({ queue, keys }) => `${counted(keys.length, 'task')} of "${queue}"`)
+              .map(({ queue, keys }) => `${counted(keys.length, 'task')} in "${queue}"`)
               .join(', ')}
           </b>
         </p>
@@ -112,7 +112,7 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     if (!confirmation)
       throw new RejectedError(
         'not_found',
-        'This server does not know the selection, so nothing was canceled.',
+        'The selection is no longer available, so nothing was canceled.',
         'Select the tasks again.',
       );
     const { queues, count: confirmed, isCapped, until } = confirmation;

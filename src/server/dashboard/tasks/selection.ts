@@ -53,7 +53,7 @@ function collect(
 }
 
 export const MORE_MAY_MATCH =
-  'More tasks may match than could be selected at once: repeat the action.';
+  'More tasks may match than could be selected in one step: repeat the action.';
 
 /** For the audit log and the server's output. */
 export const auditedKeys = (keys: readonly string[]): object =>

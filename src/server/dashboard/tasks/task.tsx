@@ -177,7 +177,7 @@ const Retrying: FC<TaskDetails> = ({ queue: { queue }, about: { key }, record, a
       icon="retrying"
       title={
         isSnoozed
-          ? 'The task was postponed without using up an attempt.'
+          ? 'The task was postponed, which does not count as an attempt.'
           : `The last attempt failed${node ? ` in ${node}` : ''}.`
       }
       detail={error && sentence(error)}

@@ -61,9 +61,9 @@ test.each([
 
 test.each([
   ['2030-01-31T12:00:00', 'has no time zone'],
-  ['2030-01-31', 'is not a time with a zone'],
-  ['2030-01-31 12:00 CST', 'is not a time with a zone'],
-  ['2030-01-31 13:00 PM Z', 'is not a time with a zone'],
+  ['2030-01-31', 'is not a timestamp with a time zone'],
+  ['2030-01-31 12:00 CST', 'is not a timestamp with a time zone'],
+  ['2030-01-31 13:00 PM Z', 'is not a timestamp with a time zone'],
 ])('the time %j %s', (value, cause) => {
   expect(() => readTime(value, 'Deadline')).toThrow(`Deadline ${cause}: "${value}"`);
 });

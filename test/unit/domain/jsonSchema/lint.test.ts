@@ -46,7 +46,7 @@ test.each([
   [withField({ format: 'datetime' }), /format "datetime" is unknown\. Did you mean "date-time"/],
   [withField({ pattern: '/^\\d+$/' }), /slashes around "properties.a.pattern"/],
   [{ ...REPORT, then: { required: ['a'] } }, /ignores "then", which needs "if"/],
-  [{ $schema: DRAFT_7, dependentRequired: {} }, /its draft does not have\. Remove "\$schema"/],
+  [{ $schema: DRAFT_7, dependentRequired: {} }, /its draft does not support\. Remove "\$schema"/],
 ])(
   'the mistake in %j is an error in a strict review, and otherwise a warning',
   (schema, message) => {

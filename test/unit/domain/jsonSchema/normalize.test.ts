@@ -37,7 +37,7 @@ test.each([
   [{ items: [] }, [1], 'valid'],
   [{ prefixItems: [TEXT], contains: TEXT }, [], 'must contain at least 1 valid item(s)'],
   [{ items: { contains: TEXT } }, [['a'], []], '"1" must NOT have fewer than 1 items'],
-  [{ items: [{}, {}, TEXT], uniqueItems: true }, [1, 1], 'must not have equal items'],
+  [{ items: [{}, {}, TEXT], uniqueItems: true }, [1, 1], 'must not have duplicate items'],
   [PATTERN_BESIDE_ANY_OF, { a: 'x' }, 'valid'],
   [{ ...PATTERN_BESIDE_ANY_OF, unevaluatedProperties: false }, { a: 'x' }, 'valid'],
   [{ ...PATTERN_BESIDE_ANY_OF, unevaluatedProperties: false }, { a: 1 }, '"a" must be string'],

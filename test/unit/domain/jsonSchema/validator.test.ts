@@ -45,7 +45,7 @@ test.each([
       { a: 1, b: 2 },
       { b: 2, a: 1 },
     ],
-    'must not have equal items',
+    'must not have duplicate items',
   ],
   [{ anyOf: [{ type: 'string' }, { type: 'null' }] }, 1, 'must be string or null'],
   [{ anyOf: [{ type: 'null' }, { required: ['city'], type: 'object' }] }, {}, '"city" is missing'],

@@ -70,14 +70,14 @@ test.each(['={{ $json.team + $json.chat }}', '={{ message.chat.id }}', 'chat'])(
   async (conversationFrom) => {
     await expect(testWith({ options: { conversationFrom } })).rejects.toMatchObject({
       field: 'Conversation ID Path',
-      hint: expect.stringContaining('Write a path such as data.chat.id') as string,
+      hint: expect.stringContaining('Enter a path such as data.chat.id') as string,
     });
   },
 );
 
 test.each([
-  [{ text: 'hi' }, /^Conversation ID Path found no text or number at data\.chat in task "m"/],
-  [{ chat: 'ada' }, /^Text Path found no text or number at data\.text in task "m"/],
+  [{ text: 'hi' }, /^Conversation ID Path found no string or number at data\.chat in task "m"/],
+  [{ chat: 'ada' }, /^Text Path found no string or number at data\.text in task "m"/],
 ])('a test with the data %j shows which path matches nothing', async (data, hint) => {
   const { hints } = await testWith({ options: { conversationFrom: 'data.chat' } }, data);
   expect(hints).toEqual([expect.stringMatching(hint)]);

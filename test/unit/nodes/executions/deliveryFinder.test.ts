@@ -202,7 +202,7 @@ test.each<[title: string, given: Around]>([
 ])('a node does not guess its delivery when %s', async (_title, given) => {
   await expect(find(given)).rejects.toMatchObject({
     name: 'NodeOperationError',
-    message: expect.stringContaining('it is not clear which delivery this item belongs to'),
+    message: expect.stringContaining('this item cannot be traced back to a task'),
     context: { itemIndex: 0 },
   });
 });
@@ -214,7 +214,9 @@ test('the data of a caller is read once for all items, and at most ten callers a
   const found = await Promise.all([0, 1].map((index) => finder.find(index, undefined)));
   expect([found, once.read]).toEqual([['of the caller', 'of the caller'], ['1']]);
   const circle = around({ parent: '1', records: { 1: begun([item()], '1') } });
-  await expect(new DeliveryFinder(circle.context).find(0, undefined)).rejects.toThrow('not clear');
+  await expect(new DeliveryFinder(circle.context).find(0, undefined)).rejects.toThrow(
+    'cannot be traced back',
+  );
   expect(circle.read).toHaveLength(10);
 });
 

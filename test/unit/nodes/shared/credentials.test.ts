@@ -113,7 +113,7 @@ const BODY = 'QUJD'.repeat(30);
 const pemOf = (kind: string) => `-----BEGIN ${kind}-----\n${BODY}\n-----END ${kind}-----\n`;
 
 test.each<[field: string, read: () => unknown, text?: RegExp]>([
-  ['Hosts', readRabbit({ hosts: '' }), /no host/],
+  ['Hosts', readRabbit({ hosts: '' }), /at least one host/],
   ['Hosts', readRabbit({ hosts: 'a:b' }), /"a:b".*host:port/],
   ['Hosts', readRabbit({ hosts: '::1' }), /brackets/],
   ['Hosts', readRabbit({ hosts: 'a:99999' })],

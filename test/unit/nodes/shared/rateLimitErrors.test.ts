@@ -22,13 +22,13 @@ const OVERSIZED: Refusal = {
 };
 const errorOf = (refusal: Refusal) => refusalError(node, 'b', refusal, limits);
 
-const FULL = 'Rate limit "b" had no room for this call within 60 s';
+const FULL = 'Rate limit "b" could not admit this request within 60 s';
 const AGAIN = '(HTTP 429, try again in 12 s)';
 
 test.each<[message: string, refusal: Refusal]>([
   [`${FULL}: Requests per Minute is 60 ${AGAIN}`, wait('requests_minute')],
   [`${FULL}: Max Share per Tenant (Percent) is 25 ${AGAIN}`, wait('tenant_share')],
-  [`${FULL}: others came earlier ${AGAIN}`, wait('line')],
+  [`${FULL}: earlier requests are still waiting ${AGAIN}`, wait('line')],
   [`${FULL}: Adaptive Concurrency ${AGAIN}`, wait('adaptive')],
   [
     'Rate limit "b" is blocked, because the provider returned 429 (HTTP 429, try again in 95 s)',
@@ -36,11 +36,11 @@ test.each<[message: string, refusal: Refusal]>([
   ],
   ['Rate limit "b" is paused by a person (HTTP 429, try again in 60 s)', PAUSED],
   [
-    'This call is larger than rate limit "b" can ever grant: Tokens per Minute is 1000, and it needs 1400 (HTTP 413)',
+    'This request exceeds the total capacity of rate limit "b": Tokens per Minute is 1000, and it needs 1400 (HTTP 413)',
     OVERSIZED,
   ],
   [
-    'Add Initial Limits to this node, or choose another rate limit: there is no "b"',
+    'Add Initial Limits to this node, or choose another rate limit: "b" does not exist',
     { kind: 'unknown' },
   ],
 ])('the error of a call says: %s', (message, refusal) => {

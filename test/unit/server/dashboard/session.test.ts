@@ -24,7 +24,9 @@ test.each([
 });
 
 test.each(['', ' ', 'X-User:', 'X User'])('--user-header %j is refused', (header) => {
-  expect(() => sessionsOf('10.0.0.2', header)).toThrow(/^--user-header .* is not the name/);
+  expect(() => sessionsOf('10.0.0.2', header)).toThrow(
+    /^--user-header .* is not a valid header name/,
+  );
 });
 
 const ADDRESSES = ['10.0.0.2', '::ffff:10.0.0.2', '10.1.0.3', '203.0.113.9', 'fd00::1'];

@@ -25,7 +25,7 @@ test('a node that supplies its model twice limits each call once', async () => {
 test.each([undefined, { callbacks: { handlers: [] } }])(
   'the model %j cannot be limited and is refused',
   (model) => {
-    expect(() => attachTo(model)).toThrow('cannot be limited');
+    expect(() => attachTo(model)).toThrow('cannot be rate-limited');
   },
 );
 

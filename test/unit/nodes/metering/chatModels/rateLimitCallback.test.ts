@@ -219,7 +219,7 @@ describe('a model that repeats a failed request', () => {
     const { callback, reported, shown } = newCallback({}, (_options, nth, grant) =>
       nth === 1 ? grant() : { kind: 'unknown' },
     );
-    const message = 'there is no "b"';
+    const message = '"b" does not exist';
     await callback.enter('run', request);
     await expect(callback.repeat(limited(), 2)).rejects.toThrow(message);
     await callback.fail('run', new Error('x'));
@@ -248,7 +248,7 @@ test('a call does not wait for the rate limit when its execution is stopped', as
       }),
   );
   const entered = callback.enter('run', request);
-  const message = 'The run ended while this call waited for rate limit "b"';
+  const message = 'The execution ended while this request was waiting for rate limit "b"';
   await expect(entered).rejects.toThrow(message);
   expect(shown).toEqual([message]);
 });
