@@ -52,7 +52,6 @@ export const queueForm = {
 
 export const triggerForm = {
   ...queueForm,
-  ...meteringForm,
   testData: field.choice(
     'Test Data',
     'The item that a test in the editor returns. A test never changes a task.',
@@ -72,6 +71,7 @@ export const triggerForm = {
       2,
     ),
   }),
+  ...meteringForm,
   options: field.options({ ...consumerOptions, ...meteringOptions }),
 };
 
@@ -100,6 +100,8 @@ export const triggerDescription: INodeTypeDescription = {
     },
     activationHint: 'Publish the workflow to process the queue.',
   },
+  // In the narrow pane, n8n cuts off the labels of nested options before their units.
+  parameterPane: 'wide',
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   credentials: requiredCredentials,

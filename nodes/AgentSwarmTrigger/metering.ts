@@ -70,7 +70,7 @@ export const meteringOptions = {
     {
       description: pricesField.description,
       placeholder: 'Add model',
-      default: { models: [{}] },
+
       show: IF_METERING,
     },
   ),

@@ -11,18 +11,15 @@ import { triggerDescription } from '../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../nodes/RunInParallel/description';
 import { AMOUNTS } from '../../nodes/shared/rateLimitFields';
-import { VERSIONS } from '../../nodes/shared/versions';
-import { newestForm } from './newestForm';
+import { CURRENT_VERSION } from '../../nodes/shared/versions';
 
-/** Options whose first value is only a suggestion: not added, they have no effect. */
+/** Options whose first value is only a suggestion: not added, they have no effect. The same applies to all amounts in USD. */
 const SUGGESTED: ReadonlySet<string> = new Set([
   ...AMOUNTS.map(([label]) => label),
   ...['Max Concurrent Calls', 'Estimate', 'Virtual Host'],
   ...['Delay (Seconds)', 'Delay (Minutes)', 'Retry After (Seconds)'],
   ...['Max Queue Length', 'Older Than (Minutes)', 'Newer Than (Minutes)'],
   ...['Dry Run', 'Max Dead Letters', 'Dead Letters per Second', 'Remove Deadline'],
-  ...['Max Cost per Task', 'Max Cost per Day', 'Max Cost per Tenant per Day'],
-  ...['Input Price', 'Cached Input Price', 'Output Price'],
 ]);
 
 const NODES = [
@@ -30,9 +27,7 @@ const NODES = [
   monitorTriggerDescription,
   rateLimitedChatModelDescription,
   runInParallelDescription,
-].map((node) => ({ ...node, properties: newestForm(node) }));
-
-const AGENT_SWARM = { ...agentSwarmDescription, properties: newestForm(agentSwarmDescription) };
+];
 
 /** A collection with so many options stands on its own if several nodes or operations have it. */
 const MANY = 8;
@@ -47,27 +42,29 @@ interface Row {
 
 /** docs/fields.md: the names of all fields, and what holds without them, from the descriptions that n8n shows. */
 export function renderFields(): string {
-  const all = [...NODES, AGENT_SWARM].flatMap(({ properties }) => properties);
+  const all = [...NODES, agentSwarmDescription].flatMap(({ properties }) => properties);
   const shared = sharedCollections(all);
   const rowsIn = (fields: readonly INodeProperties[], path = '') =>
     fields.flatMap((field) => rowsOf(field, shared, path));
   return [
     '# Fields',
-    'For workflows written as JSON, and to find an option. `options.maxAttempts` is the field `maxAttempts` in the object `options`. Fields with * are in the tab Settings. The last column says what holds if a field is missing: where it is empty, nothing, and a switch is off. The other choices are in brackets. ' +
-      `All values are those of node version ${VERSIONS.at(-1)}. ` +
-      'Before version 2.1, the options of the trigger are grouped by subject, such as `retries.maxAttempts`.',
+    `The parameters of node version ${CURRENT_VERSION}, for workflows written as JSON. ` +
+      'A name is a path: `options.retries.values.maxAttempts` is Options > Retries > Max Attempts. The last column is the value that applies when a parameter is missing, with the other choices in brackets. An empty cell means unset or off.',
     'Queue and Rate Limit are objects, such as `{"__rl": true, "mode": "name", "value": "documents"}`.',
     ...NODES.flatMap(({ displayName, name, properties }) => [
       `## ${displayName}`,
       `Node \`${name}\`.`,
       table(rowsIn(properties)),
     ]),
-    `## ${AGENT_SWARM.displayName}`,
-    `Node \`${AGENT_SWARM.name}\`. Each \`resource\` with its values of \`operation\`:`,
-    operations(AGENT_SWARM),
+    `## ${agentSwarmDescription.displayName}`,
+    `Node \`${agentSwarmDescription.name}\`. Each \`resource\` with its values of \`operation\`:`,
+    operations(agentSwarmDescription),
     'The fields of all operations. [Run in Parallel](#run-in-parallel) has those that are missing here.',
     table(
-      without(operationRows(AGENT_SWARM, rowsIn), rowsIn(newestForm(runInParallelDescription))),
+      without(
+        operationRows(agentSwarmDescription, rowsIn),
+        rowsIn(runInParallelDescription.properties),
+      ),
     ),
     ...[...shared.values()].flatMap(({ title, options }) => [
       `## ${title}`,
@@ -170,8 +167,8 @@ const table = (rows: readonly Row[]) =>
 /** One row for each field, and for each in a collection. */
 function rowsOf(field: INodeProperties, shared: SharedCollections, around = ''): Row[] {
   const { type, name } = field;
-  const label = field.displayName + (field.isNodeSetting ? ' *' : '');
-  if (type === 'notice') return [];
+  const label = field.displayName;
+  if (type === 'notice' || type === 'hidden') return [];
   const path = around + name;
   const title = shared.get(idOf(field))?.title;
   if (title)
@@ -184,7 +181,7 @@ function rowsOf(field: INodeProperties, shared: SharedCollections, around = ''):
   }
   const inner = innerOf(field);
   if (inner.length > 0) return inner.flatMap((one) => rowsOf(one, shared, `${path}.`));
-  const isSuggested = around !== '' && SUGGESTED.has(field.displayName);
+  const isSuggested = around !== '' && (SUGGESTED.has(label) || label.includes('(USD'));
   return [{ label, path, value: isSuggested ? '' : defaultOf(field) }];
 }
 
