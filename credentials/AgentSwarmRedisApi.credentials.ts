@@ -1,86 +1,17 @@
 import type { Icon, ICredentialType, INodeProperties } from 'n8n-workflow';
 
-import type { RedisSettings } from '../src';
-import { field, tlsFields } from './fields';
 import { manualPage } from './manual';
+import { redisFields } from './redisFields';
 
-const shownFor = (...type: RedisSettings['kind'][]) => ({ show: { type } });
-
-const HOSTS = 'separated by commas, as host or host:port. Write IPv6 addresses in brackets.';
-
-/**
- * For Redis and Valkey. Read by `nodes/shared/credentials.ts`. Every n8n process loads this file when it starts, so it
- * must not import the engine. A test compares the defaults with those of the engine.
- */
+/** For node versions 1 to 2.1. */
 export class AgentSwarmRedisApi implements ICredentialType {
   name = 'agentSwarmRedisApi';
 
-  displayName = 'Agent Swarm Redis';
+  displayName = 'Agent Swarm Redis (Legacy)';
 
   icon: Icon = { light: 'file:agentSwarmRedis.svg', dark: 'file:agentSwarmRedis.dark.svg' };
 
   documentationUrl = manualPage('servers.md#credentials');
 
-  properties: INodeProperties[] = [
-    field('Connection', 'type', 'standalone', {
-      type: 'options',
-      options: [
-        { name: 'Standalone', value: 'standalone', description: 'One server' },
-        {
-          name: 'Sentinel',
-          value: 'sentinel',
-          description: 'A primary with replicas, found through Sentinels',
-        },
-        { name: 'Cluster', value: 'cluster', description: 'Several primaries that share the keys' },
-      ],
-    }),
-    field('Host', 'host', 'localhost', { required: true, displayOptions: shownFor('standalone') }),
-    field('Port', 'port', 6379, {
-      typeOptions: { minValue: 1, maxValue: 65535 },
-      displayOptions: shownFor('standalone'),
-    }),
-    field('Sentinels', 'sentinels', 'localhost:26379', {
-      required: true,
-      displayOptions: shownFor('sentinel'),
-      placeholder: 'e.g. sentinel-1:26379, sentinel-2:26379, sentinel-3:26379',
-      description: `The Sentinels, ${HOSTS} The default port is 26379. n8n must be able to reach the addresses that they return.`,
-    }),
-    field('Master Name', 'masterName', 'mymaster', {
-      required: true,
-      displayOptions: shownFor('sentinel'),
-      description: 'Name of the primary in the configuration of the Sentinels',
-    }),
-    field('Sentinel Username', 'sentinelUsername', '', {
-      displayOptions: shownFor('sentinel'),
-      description: 'ACL user for the Sentinels. Leave empty if they need none.',
-    }),
-    field('Sentinel Password', 'sentinelPassword', '', {
-      typeOptions: { password: true },
-      displayOptions: shownFor('sentinel'),
-      description: 'Password for the Sentinels only. Leave empty if they need none.',
-    }),
-    field('Nodes', 'nodes', 'localhost:6379', {
-      required: true,
-      displayOptions: shownFor('cluster'),
-      placeholder: 'e.g. redis-1:6379, redis-2:6379, redis-3:6379',
-      description: `Some nodes of the Cluster, ${HOSTS} The default port is 6379. n8n must be able to reach the addresses that they return.`,
-    }),
-    field('Database', 'database', 0, {
-      typeOptions: { minValue: 0 },
-      displayOptions: shownFor('standalone', 'sentinel'),
-      description: 'Number of the logical database',
-    }),
-    field('Username', 'username', '', {
-      description: 'ACL user. Leave empty if there is only a password, or none.',
-    }),
-    field('Password', 'password', '', { typeOptions: { password: true } }),
-    ...tlsFields,
-    field('Key Prefix', 'prefix', 'swarm', {
-      description: 'Prefix of all keys. Nodes that work together need the same prefix.',
-    }),
-    field('Connect Timeout (Seconds)', 'connectTimeoutSeconds', 10, {
-      typeOptions: { minValue: 1, maxValue: 120 },
-      description: 'How long to wait for each server',
-    }),
-  ];
+  properties: INodeProperties[] = redisFields;
 }

@@ -11,7 +11,7 @@ import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
 import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
-import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
+import { credentialTest } from '../shared/credentialTest';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
 import { VersionedNode } from '../shared/versionedNode';
 import { redisIfChosen, redisSettingsIfChosen } from './credentials';
@@ -23,7 +23,7 @@ const current: INodeType = {
   description: agentSwarmDescription,
 
   methods: {
-    credentialTest: { testBrokerCredential, testRedisCredential },
+    credentialTest,
     listSearch: { searchRateLimits, searchConsumedQueues, searchQueues },
   },
 

@@ -1,18 +1,19 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type RedisSettings, ValidationError, withRedis, type WithRedis } from '../../src';
-import { redisCredential, redisOf } from '../shared/credentials';
+import { redisOf, selectedRedisCredential } from '../shared/credentials';
+import { isVersion3 } from '../shared/versions';
 
 /** n8n reads a credential from its database at each call, so it is read once for each execution of a node. */
 const known = new WeakMap<IExecuteFunctions, Promise<RedisSettings>>();
 
 /** @throws ValidationError when no credential is chosen; n8n's own error does not say which */
 export async function redisSettings(context: IExecuteFunctions): Promise<RedisSettings> {
-  if (!context.getNode().credentials?.[redisCredential.name]) {
+  if (!selectedRedisCredential(context)) {
     throw new ValidationError(
-      'Agent Swarm Redis',
-      'must be chosen under Credential to Connect With',
-      'Choose the one that Agent Swarm Trigger uses. n8n fills in only one credential of a new node.',
+      isVersion3(context) ? 'The Agent Swarm credential' : 'The Agent Swarm Redis credential',
+      'is not selected',
+      'Open the node and select the credential that your other Agent Swarm nodes use.',
     );
   }
   const settings = known.get(context) ?? redisOf(context);
@@ -30,9 +31,7 @@ export async function requireRedis(context: IExecuteFunctions): Promise<WithRedi
 export async function redisSettingsIfChosen(
   context: IExecuteFunctions,
 ): Promise<RedisSettings | undefined> {
-  return context.getNode().credentials?.[redisCredential.name]
-    ? await redisSettings(context)
-    : undefined;
+  return selectedRedisCredential(context) ? await redisSettings(context) : undefined;
 }
 
 /** Undefined when no credential is chosen. */

@@ -1,6 +1,6 @@
 import { type INodeProperties, type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
-import { rabbitMqCredential, redisCredential } from '../shared/credentials';
+import { swarmCredential } from '../shared/credentials';
 import { shownIf } from '../shared/fields';
 import { CURRENT_VERSION } from '../shared/versions';
 import type { Operation } from './operation';
@@ -48,19 +48,6 @@ const selectors: INodeProperties[] = [
   })),
 ];
 
-/**
- * The operations without RabbitMQ are hidden, instead of showing the others: when the conditions of credentials name all
- * values of a field, the editor takes it for the choice of an authentication and hides it.
- */
-function shownWithRabbitMq() {
-  const resource = new Set(all.filter((one) => one.needsRabbitMq).map((one) => one.resource));
-  const others = all.filter((one) => resource.has(one.resource) && !one.needsRabbitMq);
-  return {
-    show: { resource: [...resource] },
-    hide: { operation: others.map(({ value }) => value) },
-  };
-}
-
 export const agentSwarmDescription: INodeTypeDescription = {
   displayName: 'Agent Swarm',
   name: 'agentSwarm',
@@ -74,11 +61,7 @@ export const agentSwarmDescription: INodeTypeDescription = {
   usableAsTool: true,
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
-  credentials: [
-    { ...rabbitMqCredential, displayOptions: shownWithRabbitMq() },
-    // n8n allows one entry for each credential. Not required, because Dispatch sends small messages without Redis.
-    { ...redisCredential, required: false },
-  ],
+  credentials: [swarmCredential],
   properties: [
     ...selectors,
     ...all.flatMap((operation) => {

@@ -1,7 +1,7 @@
 import type { INodeType, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
 import { legacyMonitorTrigger } from '../legacy/descriptions';
-import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
+import { credentialTest } from '../shared/credentialTest';
 import { triggerErrorOf } from '../shared/errors';
 import { VersionedNode } from '../shared/versionedNode';
 import { monitorTriggerDescription } from './description';
@@ -10,7 +10,7 @@ import { startMonitor, testMonitor } from './trigger';
 const current: INodeType = {
   description: monitorTriggerDescription,
 
-  methods: { credentialTest: { testBrokerCredential, testRedisCredential } },
+  methods: { credentialTest },
 
   async trigger(this: ITriggerFunctions): Promise<ITriggerResponse> {
     try {

@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { ALERT_TYPES, monitorSchema } from '../../src';
-import { requiredCredentials } from '../shared/credentials';
+import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -162,6 +162,6 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   },
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
-  credentials: requiredCredentials,
+  credentials: [swarmCredential],
   properties: propertiesOf(monitorForm),
 };

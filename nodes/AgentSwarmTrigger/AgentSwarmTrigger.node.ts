@@ -8,7 +8,7 @@ import type {
 
 import { legacyTrigger } from '../legacy/descriptions';
 import { searchRateLimits } from '../shared/rateLimitFields';
-import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
+import { credentialTest } from '../shared/credentialTest';
 import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { VersionedNode } from '../shared/versionedNode';
@@ -20,7 +20,7 @@ const current: INodeType = {
   description: triggerDescription,
 
   methods: {
-    credentialTest: { testBrokerCredential, testRedisCredential },
+    credentialTest,
     listSearch: { searchRateLimits, searchQueues },
   },
 

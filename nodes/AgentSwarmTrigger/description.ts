@@ -1,6 +1,6 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
-import { requiredCredentials } from '../shared/credentials';
+import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -104,7 +104,7 @@ export const triggerDescription: INodeTypeDescription = {
   parameterPane: 'wide',
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
-  credentials: requiredCredentials,
+  credentials: [swarmCredential],
   properties: [
     // The node picker takes the title of a trigger from this field. Otherwise it is "On new Agent Swarm event".
     {

@@ -2,7 +2,7 @@ import type { INodeType, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
 import { legacyChatModel } from '../legacy/descriptions';
 import { searchRateLimits } from '../shared/rateLimitFields';
-import { testRedisCredential } from '../shared/credentials';
+import { credentialTest } from '../shared/credentialTest';
 import { VersionedNode } from '../shared/versionedNode';
 import { rateLimitedChatModelDescription } from './description';
 import { supplyModel } from './supplyModel';
@@ -11,7 +11,7 @@ const current: INodeType = {
   description: rateLimitedChatModelDescription,
 
   methods: {
-    credentialTest: { testRedisCredential },
+    credentialTest,
     listSearch: { searchRateLimits },
   },
 

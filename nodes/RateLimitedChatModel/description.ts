@@ -1,6 +1,6 @@
 import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
-import { redisCredentials } from '../shared/credentials';
+import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { limitsField, rateLimitField } from '../shared/rateLimitFields';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -89,6 +89,6 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   ],
   outputs: [NodeConnectionTypes.AiLanguageModel],
   outputNames: ['Model'],
-  credentials: redisCredentials,
+  credentials: [swarmCredential],
   properties: propertiesOf(rateLimitedChatModelForm),
 };

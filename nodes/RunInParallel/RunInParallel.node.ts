@@ -9,7 +9,7 @@ import {
 
 import { legacyRunInParallel } from '../legacy/descriptions';
 import { runAgain } from '../internals/resume';
-import { testBrokerCredential, testRedisCredential } from '../shared/credentials';
+import { credentialTest } from '../shared/credentialTest';
 import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { VersionedNode } from '../shared/versionedNode';
@@ -22,7 +22,7 @@ const current: INodeType = {
   description: runInParallelDescription,
 
   methods: {
-    credentialTest: { testBrokerCredential, testRedisCredential },
+    credentialTest,
     listSearch: { searchQueues },
   },
 

@@ -2,7 +2,7 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { fanOutForm, fanOutOptions } from '../AgentSwarm/actions/task/fanOut.operation';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
-import { requiredCredentials } from '../shared/credentials';
+import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { CURRENT_VERSION } from '../shared/versions';
 
@@ -58,7 +58,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
-  credentials: requiredCredentials,
+  credentials: [swarmCredential],
   webhooks: [
     {
       name: 'default',

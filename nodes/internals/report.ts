@@ -7,7 +7,7 @@ import {
   type RedisSettings,
   withRedis,
 } from '../../src';
-import { redisOf } from '../shared/credentials';
+import { redisOf, selectedRedisCredential } from '../shared/credentials';
 import { type InternalId, INTERNALS } from './catalog';
 import { n8nVersion } from './environment';
 
@@ -45,7 +45,7 @@ export function reportMissing(context: ReportContext, id: InternalId): void {
 }
 
 async function publish(context: ReportContext, isNew: boolean): Promise<void> {
-  const credential = context.getNode().credentials?.agentSwarmRedisApi?.id ?? '';
+  const credential = selectedRedisCredential(context)?.id ?? '';
   // Read each time, so that renewals follow a rotated password.
   const settings = await redisOf(context);
   const isKnown = servers.has(credential);

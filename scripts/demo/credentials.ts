@@ -3,36 +3,30 @@ import type { RealProvider } from './settings';
 import type { Credentials } from './workflows';
 import type { World } from './world';
 
-/** Converts the URL of a server into the fields of the pack's credential. */
-export function rabbitMqCredential(text: string): CredentialDraft {
-  const url = new URL(text);
-  const tls = url.protocol === 'amqps:';
+/** Converts the URLs of the servers into the Agent Swarm credential. */
+export function swarmCredential(
+  rabbitMqUrl: string,
+  redisUrl: string,
+  prefix: string,
+): CredentialDraft {
+  const [broker, redis] = [new URL(rabbitMqUrl), new URL(redisUrl)];
+  const rabbitMqTls = broker.protocol === 'amqps:';
   return {
-    name: 'RabbitMQ',
-    type: 'agentSwarmRabbitMqApi',
+    name: 'Agent Swarm',
+    type: 'agentSwarmApi',
     data: {
-      hosts: `${url.hostname}:${url.port || (tls ? 5671 : 5672)}`,
-      vhost: decodeURIComponent(url.pathname.slice(1)) || '/',
-      username: decodeURIComponent(url.username) || 'guest',
-      password: decodeURIComponent(url.password) || 'guest',
-      tls,
-    },
-  };
-}
-
-export function redisCredential(text: string, prefix: string): CredentialDraft {
-  const url = new URL(text);
-  return {
-    name: 'Redis',
-    type: 'agentSwarmRedisApi',
-    data: {
-      host: url.hostname.replace(/^\[|\]$/g, ''),
-      port: Number(url.port || 6379),
-      database: Number(url.pathname.slice(1) || 0),
-      username: decodeURIComponent(url.username),
-      password: decodeURIComponent(url.password),
-      tls: url.protocol === 'rediss:',
-      prefix,
+      redisHost: redis.hostname.replace(/^\[|\]$/g, ''),
+      redisPort: Number(redis.port || 6379),
+      redisDatabase: Number(redis.pathname.slice(1) || 0),
+      redisUsername: decodeURIComponent(redis.username),
+      redisPassword: decodeURIComponent(redis.password),
+      redisTls: redis.protocol === 'rediss:',
+      redisPrefix: prefix,
+      rabbitMqHosts: `${broker.hostname}:${broker.port || (rabbitMqTls ? 5671 : 5672)}`,
+      rabbitMqVhost: decodeURIComponent(broker.pathname.slice(1)) || '/',
+      rabbitMqUsername: decodeURIComponent(broker.username) || 'guest',
+      rabbitMqPassword: decodeURIComponent(broker.password) || 'guest',
+      rabbitMqTls,
     },
   };
 }
@@ -46,8 +40,7 @@ export async function createCredentials(
   real: RealProvider | undefined,
 ): Promise<Credentials> {
   const drafts = [
-    rabbitMqCredential(servers.rabbitmq.url),
-    redisCredential(servers.redis.url, names.keyPrefix),
+    swarmCredential(servers.rabbitmq.url, servers.redis.url, names.keyPrefix),
     real
       ? openAiCredential('OpenAI', real.apiKey, real.url)
       : openAiCredential('Mock LLM', 'any', standIn?.url ?? ''),

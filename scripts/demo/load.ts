@@ -1,5 +1,5 @@
 import type { Call } from '../../test/support/provider';
-import { openAiCredential, redisCredential } from './credentials';
+import { openAiCredential, swarmCredential } from './credentials';
 import { summariseWithoutLimit } from './imported';
 import { startLimitedProvider } from './standIn';
 import type { Credentials } from './workflows';
@@ -24,8 +24,8 @@ export async function measureLoad(
   try {
     const own = {
       openAiApi: await api.createCredential(openAiCredential('Other', 'any', provider.url)),
-      agentSwarmRedisApi: await api.createCredential(
-        redisCredential(servers.redis.url, `${keyPrefix}-${unlimited}`),
+      agentSwarmApi: await api.createCredential(
+        swarmCredential(servers.rabbitmq.url, servers.redis.url, `${keyPrefix}-${unlimited}`),
       ),
     };
     const workflow = await api.createWorkflow(

@@ -5,17 +5,6 @@ import { retrySoon, triggerParameters } from '../../test/support/triggerParamete
 
 type Node = WorkflowDraft['nodes'][number];
 
-/** Operations that need RabbitMQ. */
-const SENDING: ReadonlySet<string> = new Set([
-  'dispatch',
-  'fanOut',
-  'handOff',
-  'discard',
-  'getDeadLetter',
-  'getMany',
-  'replay',
-]);
-
 const TRIGGER = 'n8n-nodes-agent-swarm.agentSwarmTrigger';
 const EXAMPLES = resolve(__dirname, '../../examples');
 
@@ -29,19 +18,10 @@ export async function readExample(file: string): Promise<WorkflowDraft> {
   return JSON.parse(await readFile(resolve(EXAMPLES, file), 'utf8')) as WorkflowDraft;
 }
 
-/** The credentials that a node needs. A person who imports the example selects them by hand. */
-function wantedBy({ type, parameters }: Node): string[] {
+/** The credentials that a node needs. The editor fills them in on import, but n8n's API does not. */
+function wantedBy({ type }: Node): string[] {
+  if (type.startsWith('n8n-nodes-agent-swarm.')) return ['agentSwarmApi'];
   switch (type) {
-    case 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger':
-    case TRIGGER:
-    case 'n8n-nodes-agent-swarm.runInParallel':
-      return ['agentSwarmRabbitMqApi', 'agentSwarmRedisApi'];
-    case 'n8n-nodes-agent-swarm.agentSwarm':
-      return SENDING.has(parameters.operation as string)
-        ? ['agentSwarmRabbitMqApi', 'agentSwarmRedisApi']
-        : ['agentSwarmRedisApi'];
-    case 'n8n-nodes-agent-swarm.rateLimitedChatModel':
-      return ['agentSwarmRedisApi'];
     case '@n8n/n8n-nodes-langchain.lmChatAnthropic':
       return ['anthropicApi'];
     case '@n8n/n8n-nodes-langchain.lmChatOpenAi':

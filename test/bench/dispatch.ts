@@ -4,7 +4,7 @@
  *
  * - plain: amqplib alone, a confirm channel, everything published and then waited for
  * - engine: `dispatch` of src, without n8n
- * - node: the node, with Ref and Task ID as expressions that name a field of the item
+ * - node: the node, with Ref and Task ID as expressions that name a field of the item. It also looks up duplicates in Redis.
  * - computed: the node, with a Ref that n8n's expression engine has to compute
  * - expression: n8n's expression engine alone, one such Ref an item; a part of `computed`, and nothing is sent
  *
@@ -17,10 +17,12 @@ import { connect } from 'amqplib';
 import type { IDataObject } from 'n8n-workflow';
 
 import type * as engineFace from '../../src';
+import { swarmForm } from '../support/credentials';
 import { startEngine } from '../support/engine';
 import { COMPUTED } from '../support/engineNodes';
 import { median } from '../support/median';
 import { startRabbitMq } from '../support/rabbitMq';
+import { startRedis } from '../support/redis';
 import { runMain } from '../support/runMain';
 import { machine, readOptions, rounded } from './shared/benchmark';
 
@@ -47,14 +49,19 @@ interface Taken {
 }
 
 async function main(): Promise<void> {
-  const rabbit = await startRabbitMq();
+  const [rabbit, redis] = await Promise.all([startRabbitMq(), startRedis()]);
   try {
     const connection = await connect(rabbit.url);
     const channel = await connection.createConfirmChannel();
     await channel.assertQueue(QUEUE, { durable: true, arguments: { 'x-queue-type': 'quorum' } });
     const settings = pack.brokerSchema.parse({ hosts: [{ host: '127.0.0.1', port: rabbit.port }] });
     const n8n = await startEngine();
-    const credentials = { agentSwarmRabbitMqApi: { hosts: `127.0.0.1:${rabbit.port}` } };
+    const credentials = {
+      agentSwarmApi: swarmForm(
+        { host: '127.0.0.1', port: redis.port },
+        { hosts: `127.0.0.1:${rabbit.port}` },
+      ),
+    };
 
     const runNode = async (ref: string) => {
       const options = { taskId: '={{ $json.id }}' };
@@ -111,7 +118,7 @@ async function main(): Promise<void> {
     await connection.close();
     report(taken, rabbit.version);
   } finally {
-    await rabbit.stop();
+    await Promise.all([rabbit.stop(), redis.stop()]);
   }
 }
 

@@ -8,6 +8,7 @@ import { startRedis } from '../support/redis';
 import {
   brokerCredential,
   redisCredential,
+  swarmCredential,
   REPOSITORY,
   type Credentials,
 } from '../support/swarmWorld';
@@ -39,8 +40,9 @@ export function startChaosWorld() {
     );
     const rabbitmq = brokerCredential(toBroker.port, { heartbeatSeconds: HEARTBEAT_SECONDS });
     const credentials: Credentials = {
-      agentSwarmRabbitMqApi: await n8n.api.createCredential(rabbitmq),
-      agentSwarmRedisApi: await n8n.api.createCredential(redisCredential(toRedis.port)),
+      agentSwarmApi: await n8n.api.createCredential(
+        swarmCredential(rabbitmq, redisCredential(toRedis.port)),
+      ),
     };
     return {
       n8n,

@@ -40,10 +40,8 @@ let page: Page;
 beforeAll(async () => {
   world = await joinSwarmWorld('single');
   tasks = await watchTasks(world.keys);
-  // Two of each kind, because n8n selects the only one by itself.
-  const { api } = world.n8n;
-  await api.createCredential({ ...world.brokerDraft(), name: 'another RabbitMQ' });
-  await api.createCredential({ ...world.redisDraft(), name: 'another Redis' });
+  // A second credential, because n8n selects the only one by itself.
+  await world.n8n.api.createCredential({ ...world.swarmDraft(), name: 'another swarm' });
   editor = await openEditor(world.n8n);
   ({ page } = editor);
 });

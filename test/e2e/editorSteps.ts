@@ -44,17 +44,16 @@ const pick = (select: Locator, item: Locator): Promise<boolean> =>
     );
   });
 
-/** Selects the credentials that n8n has not selected by itself. */
+/** Selects the node's credential, unless n8n has selected it by itself. */
 export async function chooseCredentials(
   page: Page,
-  chosen: Partial<Credentials> & { readonly openAiApi?: CredentialReference },
+  chosen: Credentials | { readonly openAiApi: CredentialReference },
 ): Promise<void> {
-  for (const [index, { name }] of Object.values(chosen).entries()) {
-    const select = ndvOf(page).getByTestId('node-credentials-select').nth(index);
-    if ((await select.locator('input').inputValue()) === name) continue;
-    const items = page.getByTestId(/^node-credentials-select-item-/).filter({ visible: true });
-    await pick(select, items.getByText(name, { exact: true }));
-  }
+  const { name } = 'openAiApi' in chosen ? chosen.openAiApi : chosen.agentSwarmApi;
+  const select = ndvOf(page).getByTestId('node-credentials-select');
+  if ((await select.locator('input').inputValue()) === name) return;
+  const items = page.getByTestId(/^node-credentials-select-item-/).filter({ visible: true });
+  await pick(select, items.getByText(name, { exact: true }));
 }
 
 export const openTab = (page: Page, tab: 'params' | 'settings'): Promise<void> =>

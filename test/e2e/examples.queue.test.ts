@@ -58,8 +58,8 @@ test('webhook-to-queue.json answers 202 for a task in the queue, and otherwise s
   const LIMIT = 5;
   await plain.declare('incoming');
   const proxy = await startFaultProxy({ port: broker.port });
-  const through = world.brokerDraft({ hosts: `127.0.0.1:${proxy.port}` });
-  const agentSwarmRabbitMqApi = await n8n.api.createCredential(through);
+  const through = world.swarmDraft({ hosts: `127.0.0.1:${proxy.port}` });
+  const agentSwarmApi = await n8n.api.createCredential(through);
   const workflow = await world.publish(
     'webhook-to-queue.json',
     {
@@ -67,7 +67,7 @@ test('webhook-to-queue.json answers 202 for a task in the queue, and otherwise s
       // So that the tasks stay in their queue.
       'Do the Work': { queue: byName('elsewhere') },
     },
-    { agentSwarmRabbitMqApi },
+    { agentSwarmApi },
   );
   const task = { intent: 'summarise', ref: 'pg:documents/1', data: { page: 1 } };
 

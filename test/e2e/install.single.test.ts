@@ -120,7 +120,7 @@ test('the commands in docs/install.md install the pack with the packages that it
 
 test('its credentials can be tested, and a task that a webhook dispatches is done', async () => {
   const { credentials, witness } = world;
-  for (const draft of [world.brokerDraft(), world.redisDraft()]) {
+  for (const draft of [world.swarmDraft(), world.brokerDraft(), world.redisDraft()]) {
     const { id } = await n8n.api.createCredential(draft);
     expect(await n8n.api.testCredential(id, draft)).toMatchObject({ status: 'OK' });
   }

@@ -85,7 +85,7 @@ export async function buildParallelLine(
   await addModel(page, 'Agent', MODEL, openAiApi);
   await goOnFrom(page, 'Agent');
   await add(page, 'Complete task');
-  await chooseCredentials(page, { agentSwarmRedisApi: credentials.agentSwarmRedisApi });
+  await chooseCredentials(page, credentials);
   await typeInto(page, 'result', '={{ $json.text }}');
   await closeForm(page);
 }

@@ -25,8 +25,9 @@ beforeAll(async () => {
   const [toBroker, toRedis] = proxies;
   const hosts = `127.0.0.1:${toBroker?.port}`;
   credentials = {
-    agentSwarmRabbitMqApi: await n8n.api.createCredential(world.brokerDraft({ hosts })),
-    agentSwarmRedisApi: await n8n.api.createCredential(world.redisDraft({ port: toRedis?.port })),
+    agentSwarmApi: await n8n.api.createCredential(
+      world.swarmDraft({ hosts }, { port: toRedis?.port }),
+    ),
   };
 });
 afterAll(async () => {

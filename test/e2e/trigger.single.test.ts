@@ -41,8 +41,7 @@ test('a workflow that cannot be published names the cause, and no password', asy
   const port = await freePort();
   const errorOf = async (broker: object, redis: object = {}, parameters = {}): Promise<string> => {
     const credentials = {
-      agentSwarmRabbitMqApi: await api.createCredential(world.brokerDraft(broker)),
-      agentSwarmRedisApi: await api.createCredential(world.redisDraft(redis)),
+      agentSwarmApi: await api.createCredential(world.swarmDraft(broker, redis)),
     };
     const workflow = chain('wrong', [triggerNode(credentials, 'wrong', parameters), noOp]);
     return await publish(world.n8n, workflow).then(() => 'published', messageOf);
@@ -100,9 +99,9 @@ describe('a published workflow that is published again', () => {
     const { n8n, credentials } = world;
     const { id } = await publish(n8n, chain(queue, [triggerNode(credentials, queue), noOp]));
     const change = async (broker: object = {}) => {
-      const draft = world.brokerDraft({ hosts: `127.0.0.1:${proxy.port}`, ...broker });
-      const agentSwarmRabbitMqApi = await n8n.api.createCredential(draft);
-      const trigger = triggerNode({ ...credentials, agentSwarmRabbitMqApi }, queue);
+      const draft = world.swarmDraft({ hosts: `127.0.0.1:${proxy.port}`, ...broker });
+      const agentSwarmApi = await n8n.api.createCredential(draft);
+      const trigger = triggerNode({ ...credentials, agentSwarmApi }, queue);
       const { nodes, connections } = chain(queue, [trigger, noOp]);
       await n8n.api.activate(await n8n.api.updateWorkflow(id, { nodes, connections }));
     };
@@ -174,7 +173,7 @@ describe('a test execution', () => {
 test('the editor gets the cause of a wrong password, and lists queues and rate limits', async () => {
   const { api } = world.n8n;
   const { managementUrl } = await shared('servers');
-  const wrong = world.brokerDraft({ managementUrl, password: 'no' });
+  const wrong = world.swarmDraft({ managementUrl, password: 'no' });
   const { id, name } = await api.createCredential(wrong);
   expect(await api.testCredential(id, wrong)).toMatchObject({
     status: 'Error',
@@ -189,12 +188,12 @@ test('the editor gets the cause of a wrong password, and lists queues and rate l
       credentials: world.credentials,
       ...more,
     });
-  const queues = (agentSwarmRabbitMqApi: object) =>
+  const queues = (agentSwarmApi: object) =>
     search('queue', 'searchQueues', {
-      credentials: { ...world.credentials, agentSwarmRabbitMqApi },
+      credentials: { ...world.credentials, agentSwarmApi },
     });
   await world.plain.declare('documents');
-  const listing = await api.createCredential(world.brokerDraft({ managementUrl }));
+  const listing = await api.createCredential(world.swarmDraft({ managementUrl }));
   const url = `${managementUrl}/#/queues/${world.keys.prefix}/documents`;
   expect(await queues(listing)).toEqual({
     results: expect.arrayContaining([{ name: 'documents', value: 'documents', url }]),

@@ -59,9 +59,9 @@ export function masterOf(swarm: WorkflowDraft): WorkflowDraft {
 
 /** An agent that splits its work, hands some of it out and looks it up. */
 export function agentWithTools(known: Credentials): WorkflowDraft {
-  const { agentSwarmRabbitMqApi, agentSwarmRedisApi, openAiApi } = known;
-  if (!agentSwarmRabbitMqApi || !agentSwarmRedisApi || !openAiApi) throw new Error('credentials');
-  const credentials = { agentSwarmRabbitMqApi, agentSwarmRedisApi };
+  const { agentSwarmApi, openAiApi } = known;
+  if (!agentSwarmApi || !openAiApi) throw new Error('credentials');
+  const credentials = { agentSwarmApi };
   const node = nodesOf(credentials, '');
   const tool = (name: string, operation: string, queue: string) => ({
     ...node.taskTool(name, operation, { queue: { __rl: true, mode: 'name', value: queue } }),

@@ -17,6 +17,7 @@ import type {
 
 import { betweenNodes, passThrough, type Between } from './engineNodes';
 import { NEWEST_VERSION } from './nodeVersions';
+import { withOwnCredentials } from './credentials';
 import { rejectUnknownParameters } from './unknownParameters';
 
 /** Plain data, because it may come from another process. */
@@ -117,7 +118,7 @@ export async function startEngine(): Promise<Engine> {
   const suspended = new Map<string, IRun['data']>();
   return {
     async run(task) {
-      const nodes = nodesOf(task);
+      const nodes = nodesOf(task).map(withOwnCredentials);
       rejectUnknownParameters(nodes);
       const executionId = task.wakes ?? String((executions += 1));
       const flow = new workflow.Workflow({

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 
 import type { IDataObject } from 'n8n-workflow';
 
+import { credentialForms } from './credentials';
 import type { Ran, Task } from './engine';
 import { startForked, WITH_TYPESCRIPT } from './forked';
 import { node24 } from './programs';
@@ -39,7 +40,7 @@ export function engineWorld() {
     const { broker: at, redis } = Object.assign(world, await newWorld());
     const hosts = at.hosts.map(({ host, port }) => `${host}:${port}`).join(', ');
     Object.assign(broker, { hosts, vhost: at.vhost });
-    const credentials = { agentSwarmRabbitMqApi: broker, agentSwarmRedisApi: redisForm(redis) };
+    const credentials = credentialForms(redisForm(redis), broker);
     Object.assign(n8n, await startEngineProcess(credentials));
   });
   afterAll(async () => {

@@ -1,3 +1,4 @@
+import { withOwnCredentials } from './credentials';
 import { N8nRequestError, n8nSession, type N8nHttp } from './n8nHttp';
 import type {
   CredentialDraft,
@@ -108,11 +109,13 @@ export function n8nApi(http: N8nHttp): N8nApi {
       rest('POST', '/credentials/test', { credentials: { id, ...draft } }),
     async createWorkflow(draft) {
       rejectUnknownParameters(draft.nodes);
-      return await rest('POST', '/workflows', { settings: {}, active: false, ...draft });
+      const nodes = draft.nodes.map(withOwnCredentials);
+      return await rest('POST', '/workflows', { settings: {}, active: false, ...draft, nodes });
     },
     async updateWorkflow(id, changes) {
       rejectUnknownParameters(changes.nodes ?? []);
-      const saved = await rest<SavedWorkflow>('PATCH', `/workflows/${id}`, changes);
+      const nodes = changes.nodes?.map(withOwnCredentials);
+      const saved = await rest<SavedWorkflow>('PATCH', `/workflows/${id}`, { ...changes, nodes });
       const settled = async () => (await publication(id))?.status !== 'in_progress';
       await untilWithBackoff(`Publication of workflow ${id}`, settled, PATIENCE_MS);
       return saved;

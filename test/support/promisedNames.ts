@@ -4,6 +4,7 @@ import type { ICredentialType, INodeProperties, INodePropertyCollection } from '
 import ts from 'typescript';
 import * as names from '../../src/domain/names';
 
+import { AgentSwarmApi } from '../../credentials/AgentSwarmApi.credentials';
 import { AgentSwarmRabbitMqApi } from '../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../credentials/AgentSwarmRedisApi.credentials';
 import { OPERATIONS } from '../../nodes/AgentSwarm/operations';
@@ -252,7 +253,9 @@ export async function promisedNames(): Promise<Record<string, readonly string[]>
   return {
     nodes: NODE_TYPES.map(({ description }) => description.name),
     ...formFields(),
-    ...Object.fromEntries([new AgentSwarmRabbitMqApi(), new AgentSwarmRedisApi()].map(ownFields)),
+    ...Object.fromEntries(
+      [new AgentSwarmApi(), new AgentSwarmRabbitMqApi(), new AgentSwarmRedisApi()].map(ownFields),
+    ),
     headers: Object.values(HEADER),
     'queues and exchanges': [
       ...[DEAD_EXCHANGE, DELIVERY_EXCHANGE, RETURN_EXCHANGE, UNDELIVERABLE, ...delays],

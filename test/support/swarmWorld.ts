@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 
 import { readSettings } from '../../src/core/validation';
 import { redisSchema, type RedisSettings } from '../../src/domain/settings';
+import { swarmForm } from './credentials';
 import { startN8n, type N8nHost, type N8nOptions, type RunningN8n } from './n8n';
 import type { CredentialDraft, CredentialReference, WorkflowDraft } from './n8nRecords';
 import { NEWEST_VERSION } from './nodeVersions';
@@ -22,12 +23,14 @@ export interface SwarmWorld {
   readonly witness: Witness;
   readonly plain: PlainBroker;
   readonly keys: PlainRedis;
-  readonly credentials: Credentials;
+  readonly credentials: Required<Credentials>;
   /** Redis settings for the code of the pack. */
   readonly redis: RedisSettings;
-  /** The credential for RabbitMQ. `data` overrides its fields. */
+  /** The credential of node version 3. The arguments override the fields of each server, named without the prefix. */
+  swarmDraft(broker?: object, redis?: object): CredentialDraft;
+  /** The legacy credential for RabbitMQ. `data` overrides its fields. */
   brokerDraft(data?: object): CredentialDraft;
-  /** The credential for Redis. `data` overrides its fields. */
+  /** The legacy credential for Redis. `data` overrides its fields. */
   redisDraft(data?: object): CredentialDraft;
   stop(): Promise<void>;
 }
@@ -39,10 +42,9 @@ export interface OwnSwarmWorld extends SwarmWorld {
   readonly redisServer: RedisServer;
 }
 
-export type Credentials = Record<
-  'agentSwarmRabbitMqApi' | 'agentSwarmRedisApi',
-  CredentialReference
->;
+/** `createWorkflow` gives each node those of its version. */
+export type Credentials = Record<'agentSwarmApi', CredentialReference> &
+  Partial<Record<'agentSwarmRabbitMqApi' | 'agentSwarmRedisApi', CredentialReference>>;
 
 /** The folder of the built pack. */
 export const REPOSITORY = resolve(__dirname, '../..');
@@ -120,7 +122,10 @@ export async function createWorld(
   const brokerDraft = (data?: object) => draft(brokerCredential(broker.port, { vhost, ...data }));
   const redisDraft = (data?: object) =>
     draft(redisCredential(redisServer.port, { prefix, ...data }));
-  const credentials: Credentials = {
+  const swarmDraft = (ofBroker?: object, ofRedis?: object) =>
+    draft(swarmCredential(brokerDraft(ofBroker), redisDraft(ofRedis)));
+  const credentials = {
+    agentSwarmApi: await n8n.api.createCredential(swarmDraft()),
     agentSwarmRabbitMqApi: await n8n.api.createCredential(brokerDraft()),
     agentSwarmRedisApi: await n8n.api.createCredential(redisDraft()),
   };
@@ -134,10 +139,16 @@ export async function createWorld(
     keys,
     credentials,
     redis,
+    swarmDraft,
     brokerDraft,
     redisDraft,
     stop,
   };
+}
+
+/** Combines the two legacy credentials into that of node version 3. */
+export function swarmCredential(broker: CredentialDraft, redis: CredentialDraft): CredentialDraft {
+  return { name: 'swarm', type: 'agentSwarmApi', data: swarmForm(redis.data, broker.data) };
 }
 
 export function brokerCredential(port: number, more: object = {}) {
@@ -219,6 +230,6 @@ export function completeNode(credentials: Credentials): Omit<Node, 'id' | 'posit
     type: ACTION,
     typeVersion: NEWEST_VERSION,
     parameters: { resource: 'task', operation: 'complete' },
-    credentials: { agentSwarmRedisApi: credentials.agentSwarmRedisApi },
+    credentials,
   };
 }

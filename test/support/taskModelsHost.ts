@@ -5,6 +5,7 @@ import { type LiveToken, messageOf, readToken, stopTask, withRedis } from '../..
 import type { BrokerSettings, RedisSettings } from '../../src/domain/settings';
 import type { DeliveryItem } from '../../src/domain/host';
 import { usageIn } from '../../src/domain/usage';
+import { swarmForm } from './credentials';
 import { dispatchAll } from './dispatchAll';
 import { serve } from './forked';
 import { type ChatModel, makeChatModel, startLimitedServer } from './limitedModels';
@@ -61,7 +62,7 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
     getInputConnectionData: async () => model,
     getNodeParameter: (name: string, _item: number, otherwise: unknown) => given[name] ?? otherwise,
     evaluateExpression: () => undefined,
-    getCredentials: async () => redisForm(redis),
+    getCredentials: async () => swarmForm(redisForm(redis)),
     getWorkflow: () => ({ id: 'w', name: 'A test' }),
     getMode: () => 'trigger',
     getExecutionId: () => `${item.task_id} ${item.swarm.attempt}`,

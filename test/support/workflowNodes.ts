@@ -87,7 +87,6 @@ const when = (name: string, leftValue: string, rightValue: string | number): Nod
 
 /** Creates nodes with these credentials and the address of the witness. */
 export function nodesOf(credentials: Credentials, witnessUrl: string) {
-  const redis = { agentSwarmRedisApi: credentials.agentSwarmRedisApi };
   return {
     trigger: (queue: string, parameters: object = {}): NodeDraft =>
       triggerNode(credentials, queue, { prefetch: 5, ...parameters }),
@@ -97,7 +96,7 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
         ACTION,
         NEWEST_VERSION,
         { resource: 'task', operation, ...parameters },
-        { credentials: redis },
+        { credentials },
       ),
     /** The same as a tool for agents. */
     taskTool: (name: string, operation: string, parameters: object = {}) =>
@@ -106,9 +105,7 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
         `${ACTION}Tool`,
         NEWEST_VERSION,
         { resource: 'task', operation, ...parameters },
-        {
-          credentials: redis,
-        },
+        { credentials },
       ),
     http: (name: string, url: string, more: Partial<NodeDraft> = {}) =>
       base(name, 'n8n-nodes-base.httpRequest', 4.2, { url, options: {} }, more),
@@ -168,7 +165,7 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
         LIMITED_MODEL,
         version,
         { rateLimit: { __rl: true, mode: 'name', value: rateLimit }, ...parameters },
-        { credentials: redis },
+        { credentials },
       ),
     /** Answers with what the last node returns. */
     webhook: (path: string) =>

@@ -1,7 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
-import { rabbitMqCredential, redisCredential } from '../../scripts/demo/credentials';
+import { RABBITMQ_PART, REDIS_PART } from '../../credentials/parts';
+import { swarmCredential } from '../../scripts/demo/credentials';
 import { topCommand } from '../../scripts/demo/lookAround';
 import { chooseNames } from '../../scripts/demo/names';
 
@@ -15,7 +16,9 @@ test.each([
     { hosts: 'rabbit:5671', vhost: 'a/b', username: 'me@x', password: 'p/w', tls: true },
   ],
 ])('RABBITMQ_URL=%s gives the fields of the credential', (url, data) => {
-  expect(rabbitMqCredential(url).data).toEqual(data);
+  expect(swarmCredential(url, 'redis://redis', 'mine').data).toMatchObject(
+    RABBITMQ_PART.toStored(data),
+  );
 });
 
 test.each([
@@ -25,7 +28,9 @@ test.each([
     { host: 'redis', port: 6380, database: 3, username: 'user', password: 'p@ss', tls: true },
   ],
 ])('REDIS_URL=%s gives the fields of the credential', (url, data) => {
-  expect(redisCredential(url, 'mine').data).toMatchObject(data);
+  expect(swarmCredential('amqp://rabbit', url, 'mine').data).toMatchObject(
+    REDIS_PART.toStored(data),
+  );
 });
 
 const URL = { kind: 'url', url: '' } as const;

@@ -39,7 +39,7 @@ import {
   type SubExecution,
 } from '../../internals/subExecutions';
 import { parentContext } from '../../internals/subNode';
-import { redisCredential, redisOf } from '../../shared/credentials';
+import { redisOf, selectedRedisCredential } from '../../shared/credentials';
 import { budgetTimeZone } from '../../shared/timeZone';
 import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
@@ -217,7 +217,7 @@ class Watch {
     context: Context,
     redis: RedisSettings | Promise<RedisSettings> | undefined,
   ): Promise<void> {
-    if (redis || context.getNode().credentials?.[redisCredential.name]) {
+    if (redis || selectedRedisCredential(context)) {
       let settings = redis;
       this.readRedis ??= async () => await (settings ??= redisOf(context));
     }

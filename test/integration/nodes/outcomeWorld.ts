@@ -3,6 +3,7 @@ import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
 import type { ConsumerEvents } from '../../../src/domain/events';
 import type { ConsumerOptions } from '../../../src/domain/settings';
 import { TEST_TOKEN } from '../../../src/tasks/token';
+import { credentialForms } from '../../support/credentials';
 import type { Ran, Task } from '../../support/engine';
 import { startEngineProcess } from '../../support/engineProcess';
 import { redisForm } from '../../support/redisAddress';
@@ -39,7 +40,7 @@ export const TEST_ITEM = { json: { swarm: { delivery: TEST_TOKEN } } };
 
 export async function startOutcomeWorld(): Promise<OutcomeWorld> {
   const world = await newWorld();
-  const n8n = await startEngineProcess({ agentSwarmRedisApi: redisForm(world.redis) });
+  const n8n = await startEngineProcess(credentialForms(redisForm(world.redis)));
   let queues = 0;
   return {
     ...world,

@@ -107,15 +107,17 @@ describe('Payload', () => {
     expect(error?.description).toMatch(/\.$/);
   });
 
-  it('names the missing Redis credential', async () => {
+  it.each([
+    [2.1, 'Agent Swarm Redis'],
+    [3, 'Agent Swarm'],
+  ])('of version %d names the missing credential', async (typeVersion, name) => {
     const { error } = await n8n.run({
+      typeVersion,
       parameters: { resource: 'payload', operation: 'store' },
       items: [{ json: {} }],
       credentials: {},
     });
-    expect(error?.message).toBe(
-      'Agent Swarm Redis must be chosen under Credential to Connect With',
-    );
+    expect(error?.message).toBe(`The ${name} credential is not selected`);
   });
 
   it('a payload can be loaded by tools of the agent that stored it, not by those of another n8n with the same execution ID', async () => {

@@ -1,6 +1,6 @@
 import type { ICredentialTestFunction, ICredentialsDecrypted } from 'n8n-workflow';
 
-import { testBrokerCredential, testRedisCredential } from '../../../nodes/shared/credentials';
+import { testBrokerCredential, testRedisCredential } from '../../../nodes/shared/credentialTest';
 
 export type Form = NonNullable<ICredentialsDecrypted['data']>;
 

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import type { Redis } from 'ioredis';
 import type { ICredentialTestFunctions } from 'n8n-workflow';
 
-import { testRedisCredential } from '../../../nodes/shared/credentials';
+import { testRedisCredential } from '../../../nodes/shared/credentialTest';
 import { redisSchema } from '../../../src/domain/settings';
 import { checkRedis } from '../../../src/redis/check';
 import { newAuthority, type Authority } from '../../support/authority';

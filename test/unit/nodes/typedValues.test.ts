@@ -13,7 +13,10 @@ import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatM
 import { readGateSettings, readPrices } from '../../../nodes/metering/settings';
 import { form as parallelForm } from '../../../nodes/RunInParallel/description';
 import { swarmLimitOf } from '../../../nodes/executions/swarm';
-import { readBrokerCredential, readRedisCredential } from '../../../nodes/shared/credentials';
+import {
+  readBrokerCredential,
+  readRedisCredential,
+} from '../../../nodes/shared/credentialSettings';
 import { type Form, propertiesOf, readFields } from '../../../nodes/shared/fields';
 import { atPath, Parameters } from '../../../nodes/shared/parameters';
 import { triggerParameters } from '../../support/triggerParameters';

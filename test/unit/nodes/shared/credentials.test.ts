@@ -2,7 +2,10 @@ import type { ICredentialDataDecryptedObject, INodeProperties } from 'n8n-workfl
 
 import { AgentSwarmRabbitMqApi } from '../../../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../../../credentials/AgentSwarmRedisApi.credentials';
-import { readBrokerCredential, readRedisCredential } from '../../../../nodes/shared/credentials';
+import {
+  readBrokerCredential,
+  readRedisCredential,
+} from '../../../../nodes/shared/credentialSettings';
 import { brokerSchema, redisSchema } from '../../../../src';
 
 type Data = ICredentialDataDecryptedObject;

@@ -1,0 +1,217 @@
+import { isIPv6 } from 'node:net';
+
+import type { ICredentialDataDecryptedObject, INodeProperties } from 'n8n-workflow';
+
+import { RABBITMQ_PART, REDIS_PART } from '../../credentials/parts';
+import { rabbitMqFields } from '../../credentials/rabbitMqFields';
+import { redisFields } from '../../credentials/redisFields';
+import {
+  brokerSchema,
+  type BrokerSettings,
+  cleanText,
+  flagIn,
+  readManagementUrl,
+  redisSchema,
+  type RedisSettings,
+  splitList,
+  ValidationError,
+} from '../../src';
+import { type Take, toSettings } from './fields';
+
+/** The Redis settings in a stored Agent Swarm credential. */
+export function readRedisPart(data: ICredentialDataDecryptedObject): RedisSettings {
+  return readRedisCredential(REDIS_PART.fromStored(data), REDIS_PART.fields);
+}
+
+/** The RabbitMQ settings in a stored Agent Swarm credential, or undefined when RabbitMQ Hosts is empty. */
+export function readBrokerPart(data: ICredentialDataDecryptedObject): BrokerSettings | undefined {
+  const values = RABBITMQ_PART.fromStored(data);
+  if (toText(values.hosts) === undefined) return undefined;
+  return readBrokerCredential(values, RABBITMQ_PART.fields);
+}
+
+const AMQP_PORT = 5672;
+const AMQPS_PORT = 5671;
+
+/**
+ * RabbitMQ settings from the values of `rabbitMqFields`, as the legacy credential stores them.
+ *
+ * @param fields supply the labels for errors
+ * @throws ValidationError naming the field as the form shows it
+ */
+export function readBrokerCredential(
+  data: ICredentialDataDecryptedObject,
+  fields: readonly INodeProperties[] = rabbitMqFields,
+): BrokerSettings {
+  return toSettings(brokerSchema, fields, data, (take) => {
+    const tls = readTls(take);
+    return {
+      hosts: take('hosts', readHosts(tls ? AMQPS_PORT : AMQP_PORT)),
+      vhost: take('vhost', toText),
+      username: take('username', toExactText),
+      password: take('password', toExactText),
+      heartbeatSeconds: take('heartbeatSeconds'),
+      connectionName: take('connectionName', toText),
+      connectTimeoutMs: take('connectTimeoutSeconds', 1000),
+      managementUrl: take('managementUrl', (url, label) => readManagementUrl(label, toText(url))),
+      tls,
+    };
+  });
+}
+
+const REDIS_PORT = 6379;
+const SENTINEL_PORT = 26_379;
+
+/**
+ * Redis settings from the values of `redisFields`, as the legacy credential stores them.
+ *
+ * @param fields supply the labels for errors
+ * @throws ValidationError naming the field as the form shows it
+ */
+export function readRedisCredential(
+  data: ICredentialDataDecryptedObject,
+  fields: readonly INodeProperties[] = redisFields,
+): RedisSettings {
+  return toSettings(redisSchema, fields, data, (take) => ({
+    ...readRedisAddress(toText(data.type) ?? 'standalone', take),
+    username: take('username', toText),
+    password: take('password', toExactText),
+    prefix: take('prefix', toText),
+    connectTimeoutMs: take('connectTimeoutSeconds', 1000),
+    tls: readTls(take),
+  }));
+}
+
+/** Reads only the fields of the chosen Connection. Hidden fields of the others may still have values. */
+function readRedisAddress(type: string, take: Take) {
+  const kind = take('type', () => type);
+  const database = take('database');
+  switch (type) {
+    case 'sentinel':
+      return {
+        kind,
+        sentinels: take('sentinels', readHosts(SENTINEL_PORT)),
+        name: take('masterName', toText),
+        sentinelUsername: take('sentinelUsername', toText),
+        sentinelPassword: take('sentinelPassword', toExactText),
+        database,
+      };
+    case 'cluster':
+      return { kind, nodes: take('nodes', readHosts(REDIS_PORT)) };
+    default: {
+      const port = take('port') as number | undefined;
+      const host = take('host', readHost(port ?? REDIS_PORT)) as object | undefined;
+      return { kind, port, ...host, database };
+    }
+  }
+}
+
+/*
+ * A stored credential may also come from n8n's API or from expressions, so fields may be missing, and numbers and
+ * switches may be text. Missing and blank fields are undefined, and the engine's default applies.
+ */
+
+/** The unchanged text, because spaces may be part of a password. Undefined only if the field is missing. */
+function toExactText(value: unknown): string | undefined {
+  if (value === undefined || value === null) return undefined;
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}
+
+const toText = (value: unknown) => toExactText(value)?.trim() || undefined;
+
+/** An unknown word, such as "required", means on: that is the safe side for both switches of TLS. */
+const toFlag = (value: unknown) =>
+  toText(value) === undefined ? undefined : flagIn(value) !== false;
+
+const BRACKETED_HOST = /^\[([^\]]+)\](?::(\d+))?$/;
+const HOST = /^([^\s:/@[\]]+)(?::(\d+))?$/;
+
+/** Reads `host, host:port, [::1]:5672`. Throws a ValidationError naming the part that cannot be read. */
+const readHosts = (defaultPort: number) => (hosts: unknown, label: string) =>
+  splitList(toText(hosts) ?? '', /[,;\r\n]/).map((part) => {
+    const [, host, port = defaultPort] = BRACKETED_HOST.exec(part) ?? HOST.exec(part) ?? [];
+    if (host !== undefined) return { host, port: Number(port) };
+    if (/[/@]/.test(part)) {
+      throw new ValidationError(
+        label,
+        // Does not quote the text, because it may contain a password.
+        'contains more than a host and a port',
+        'Enter only host or host:port. User, password, virtual host and TLS have their own fields.',
+      );
+    }
+    throw new ValidationError(
+      label,
+      `contains "${part}", which is not a host`,
+      part.split(':').length > 2
+        ? 'Put an IPv6 address in brackets: [::1]:5672.'
+        : 'Write host or host:port, several separated by commas.',
+    );
+  });
+
+/** A port behind the host wins over that of the field Port. */
+const readHost = (port: number) => (given: unknown, label: string) => {
+  const text = cleanText(toText(given) ?? '');
+  if (isIPv6(text)) return { host: text, port };
+  const [one, other] = readHosts(port)(text, label);
+  if (!other) return one;
+  const hint = 'For several hosts, set Connection to Cluster or Sentinel.';
+  throw new ValidationError(label, 'names several hosts', hint);
+};
+
+/**
+ * The values of `credentials/fields.ts`; undefined when TLS is off.
+ *
+ * @throws ValidationError when a text is not PEM, or only one of certificate and key is there
+ */
+function readTls(take: Take) {
+  if (!take('tls', toFlag)) return undefined;
+  const cert = take('cert', readPem);
+  const key = take('key', readPem);
+  const labelOf = (name: string) => take(name, (_value, label) => label) as string;
+  const missing = (field: string, other: string) =>
+    new ValidationError(
+      field,
+      `is empty, but ${other} is not`,
+      `Fill in ${field}, or clear ${other}.`,
+    );
+  if (cert !== '' && key === '') throw missing(labelOf('key'), labelOf('cert'));
+  if (key !== '' && cert === '') throw missing(labelOf('cert'), labelOf('key'));
+  return {
+    ca: take('ca', readPem),
+    cert,
+    key,
+    passphrase: take('passphrase', toExactText),
+    serverName: take('serverName', toText),
+    verify: take('verify', toFlag),
+  };
+}
+
+const PEM = /-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----BEGIN )[\s\S])*?)-----END \1-----/g;
+const PEM_LINE = /.{1,64}/g;
+
+/**
+ * PEM text as Node needs it. One-line fields and environment variables turn line breaks into spaces or `\n`, which
+ * OpenSSL rejects with "no start line". This restores the line breaks.
+ *
+ * @throws ValidationError when the text contains no PEM
+ */
+function readPem(value: unknown, label: string): string {
+  const text = toText(value);
+  if (text === undefined) return '';
+  const blocks = [...text.replaceAll('\\n', '\n').matchAll(PEM)];
+  if (blocks.length === 0) {
+    throw new ValidationError(
+      label,
+      'is not PEM text',
+      `Paste the whole text into ${label}, from -----BEGIN to the last -----.`,
+    );
+  }
+  return blocks
+    .map(([whole, kind = '', body = '']) => {
+      // The headers of an old encrypted key ("Proc-Type: ...") need their own lines.
+      if (body.includes(':')) return `${whole}\n`;
+      const lines = body.replace(/\s+/g, '').match(PEM_LINE) ?? [];
+      return [`-----BEGIN ${kind}-----`, ...lines, `-----END ${kind}-----`, ''].join('\n');
+    })
+    .join('');
+}

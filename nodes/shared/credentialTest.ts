@@ -1,0 +1,103 @@
+import type {
+  ICredentialDataDecryptedObject,
+  ICredentialTestFunction,
+  INodeCredentialTestResult,
+} from 'n8n-workflow';
+
+import {
+  type BrokerSettings,
+  checkBroker,
+  checkManagement,
+  checkRedis,
+  formatError,
+  type RedisSettings,
+  ValidationError,
+} from '../../src';
+import {
+  readBrokerCredential,
+  readBrokerPart,
+  readRedisCredential,
+  readRedisPart,
+} from './credentialSettings';
+
+/** Tests both servers at once. After a failure, the message starts with the verdict on each. */
+export const testSwarmCredential: ICredentialTestFunction = async ({ data = {} }) => {
+  const [redis, broker] = await Promise.all([
+    attempt(() => testRedis(readRedisPart(data))),
+    attempt(() => testBrokerPart(data)),
+  ]);
+  const failures = [redis, broker].filter(({ status }) => status === 'Error');
+  if (failures.length === 0) return { status: 'OK', message: `${redis.message} ${broker.message}` };
+  const verdicts = `Redis ${redis.verdict}. RabbitMQ ${broker.verdict}.`;
+  return {
+    status: 'Error',
+    message: [verdicts, ...failures.map(({ message }) => message)].join(' '),
+  };
+};
+
+export const testBrokerCredential: ICredentialTestFunction = async ({ data = {} }) => {
+  const { status, message } = await attempt(() => testBroker(readBrokerCredential(data)));
+  return { status, message };
+};
+
+export const testRedisCredential: ICredentialTestFunction = async ({ data = {} }) => {
+  const { status, message } = await attempt(() => testRedis(readRedisCredential(data)));
+  return { status, message };
+};
+
+/** For the `methods` of every node: n8n takes the test from the first node that uses a credential. */
+export const credentialTest = { testSwarmCredential, testBrokerCredential, testRedisCredential };
+
+interface ServerResult extends INodeCredentialTestResult {
+  readonly verdict: 'works' | 'partly works' | 'failed' | 'is not configured';
+}
+
+const works = (message: string): ServerResult => ({ status: 'OK', verdict: 'works', message });
+
+/** Never throws: n8n shows only the message of an error, without its hint. */
+async function attempt(test: () => Promise<ServerResult>): Promise<ServerResult> {
+  try {
+    return await test();
+  } catch (error) {
+    return { status: 'Error', verdict: 'failed', message: formatError(error) };
+  }
+}
+
+async function testBrokerPart(data: ICredentialDataDecryptedObject): Promise<ServerResult> {
+  const settings = readBrokerPart(data);
+  if (settings) return await testBroker(settings);
+  // The editor does not show the message of a successful test, so a forgotten host would look like a working RabbitMQ.
+  if (data.rabbitMqPassword || data.rabbitMqManagementUrl) {
+    const hint = 'Enter the host. To use Redis only, clear RabbitMQ Password and Management URL.';
+    throw new ValidationError('RabbitMQ Hosts', 'is empty', hint);
+  }
+  const message = 'RabbitMQ Hosts is empty, so this credential cannot send or process tasks.';
+  return { status: 'OK', verdict: 'is not configured', message };
+}
+
+/** Opens a channel, and lists queues if there is a Management URL. */
+async function testBroker(settings: BrokerSettings): Promise<ServerResult> {
+  const broker = await checkBroker(settings);
+  const connected = `Connected to RabbitMQ ${broker.version} (cluster ${broker.cluster}).`;
+  if (settings.managementUrl === '') return works(connected);
+  try {
+    await checkManagement(settings, broker);
+  } catch (error) {
+    const message = `${connected} Tasks can run, but the Management URL fails. ${formatError(error)}`;
+    return { status: 'Error', verdict: 'partly works', message };
+  }
+  return works(`${connected} The management API works.`);
+}
+
+/** Writes and deletes a key. */
+async function testRedis(settings: RedisSettings): Promise<ServerResult> {
+  const redis = await checkRedis(settings);
+  const connection = {
+    standalone: 'standalone',
+    sentinel: 'the primary that the Sentinels name',
+    cluster: `a Cluster of ${redis.primaries} primaries`,
+  }[redis.connection];
+  const server = `${redis.kind} ${redis.version}`.trim();
+  const connected = `Connected to ${server} (${connection}), with write access.`;
+  return works([connected, ...redis.warnings].join(' '));
+}
