@@ -99,7 +99,7 @@ test('a complete list has the date of its file, and requests do not each read Re
   const all = (await bundledProviders()).map((each) =>
     each.id === 'openai' ? { ...each, models: [NEW_MODEL, ...each.models] } : each,
   );
-  expect((await prices('load', await fileWith(all))).out).toContain(`price list dated ${TODAY}`);
+  expect((await prices('load', await fileWith(all))).out).toContain(`price list of ${TODAY}`);
   const { redis, quote } = await newProcess();
   expect(await quote('gpt-9')).toMatchObject({ kind: 'priced', listDate: TODAY });
   const ask = jest.spyOn(redis, 'ask');

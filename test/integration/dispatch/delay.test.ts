@@ -44,7 +44,7 @@ test('a delayed task keeps its priority, also when its delay queue was deleted a
 });
 
 test.each<[string, DispatchRequest, RegExp]>([
-  ['a queue that is not there', { ...task, delayMs: 300 }, /There is no queue "later"/],
+  ['a queue that is not there', { ...task, delayMs: 300 }, /The queue "later" does not exist/],
   [
     'an exchange',
     { ...task, to: { kind: 'exchange', exchange: 'amq.topic' }, delayMs: 300 },

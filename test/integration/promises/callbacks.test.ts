@@ -314,7 +314,7 @@ test('over HTTP an address that n8n may not call is refused; while it may call n
     const task = { intent: 'extract', callback_url: own };
     expect(await post(task)).toMatchObject(warned('"callback_url" will not be called'));
     const misspelt = { intent: 'extract', callbackUrl: own };
-    expect(await post(misspelt, 'strict')).toMatchObject(warned('is not "callback_url"'));
+    expect(await post(misspelt, 'strict')).toMatchObject(warned('did you mean "callback_url"'));
     await host.started(1);
     expect(host.runs[0]?.items[0]).toMatchObject({ callback_url: own });
     await close();
