@@ -1,0 +1,140 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+import { type INode, type INodeTypeDescription, NodeHelpers } from 'n8n-workflow';
+
+import { LEGACY_VERSIONS } from '../../nodes/shared/versions';
+import { type Editor, openEditor } from '../support/editor';
+import type { SavedWorkflow, WorkflowDraft } from '../support/n8nRecords';
+import { RELEASES, unpackRelease } from '../support/release';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import { ACTION, type SwarmWorld, TRIGGER } from '../support/swarmWorld';
+import { draft, inTurn, type NodeDraft, nodesOf } from '../support/workflowNodes';
+import { closeForm, ndvOf, openNode, openTab, rename } from './editorSteps';
+
+const PREFIX = 'n8n-nodes-agent-swarm.';
+const SPARE = { name: 'Spare', type: 'n8n-nodes-base.noOp', typeVersion: 1, parameters: {} };
+
+let world: SwarmWorld;
+let editor: Editor;
+let released: INodeTypeDescription[];
+beforeAll(async () => {
+  world = await joinSwarmWorld('single');
+  editor = await openEditor(world.n8n);
+  released = readJson(await unpackRelease('1.1.0'), 'dist/types/nodes.json') as typeof released;
+});
+afterAll(async () => {
+  await editor?.stop();
+  await world?.stop();
+});
+
+const readJson = (...path: string[]): unknown => JSON.parse(readFileSync(join(...path), 'utf8'));
+
+/** The nodes of the package as release 1.1.0 reads them, including the defaults that n8n does not save. */
+const asReleased = (nodes: readonly INode[]) =>
+  nodes.flatMap((node) => {
+    const description = released.find(({ name }) => PREFIX + name === node.type);
+    if (!description) return [];
+    const { name, typeVersion, credentials } = node;
+    const parameters = NodeHelpers.getNodeParameters(
+      description.properties,
+      node.parameters,
+      true,
+      false,
+      node,
+      description,
+    );
+    return { name, typeVersion, credentials, parameters };
+  });
+
+/** Opens both tabs of these nodes, and renames another node so that the editor saves the whole workflow. */
+async function openAndSave(
+  workflow: WorkflowDraft,
+  opened: readonly string[],
+): Promise<SavedWorkflow> {
+  const { page } = editor;
+  const before = await world.n8n.api.createWorkflow(workflow);
+  await page.goto(`/workflow/${before.id}`);
+  for (const name of opened) {
+    await openNode(page, name);
+    await ndvOf(page).getByTestId('node-credentials-select').first().waitFor();
+    await openTab(page, 'settings');
+    await closeForm(page);
+  }
+  await openNode(page, SPARE.name);
+  const saved = page.waitForResponse(
+    (response) =>
+      response.request().method() === 'PATCH' &&
+      !!response.request().postData()?.includes('"Renamed"'),
+  );
+  await rename(page, 'Renamed');
+  const { data: after } = (await (await saved).json()) as { data: SavedWorkflow };
+  await closeForm(page);
+  expect(asReleased(before.nodes).length).toBeGreaterThan(1);
+  // The editor fills in a missing credential when a node is opened.
+  const withoutUnset = asReleased(before.nodes).map((node) => ({
+    ...node,
+    credentials: node.credentials ?? expect.anything(),
+  }));
+  expect(
+    asReleased(after.nodes).map((node) => ({ ...node, credentials: node.credentials ?? {} })),
+  ).toEqual(withoutUnset);
+  return after;
+}
+
+test.each(LEGACY_VERSIONS)(
+  'a workflow of version %d opens in the editor, is saved and runs unchanged',
+  async (typeVersion) => {
+    const { n8n, plain, witness, credentials } = world;
+    const node = nodesOf(credentials, witness.url);
+    const name = `legacy-${typeVersion * 10}`;
+    const queue = { __rl: true, mode: 'name', value: name };
+    const retries = { maxAttempts: 2, initialBackoffSeconds: 0.1 };
+    const trigger = {
+      queue,
+      ...(typeVersion < 2.1 ? { retries } : { options: retries }),
+      leasesAndTimeouts: { maxHoldSeconds: 20 },
+      deadLetters: { deadQueue: `${name}-failed` },
+    };
+    const dispatch = {
+      queue,
+      ref: 'row/1',
+      options: { taskId: name, tenant: 'acme', groupId: 'g' },
+    };
+    const nodes: NodeDraft[] = [
+      { name: 'Trigger', type: TRIGGER, typeVersion, parameters: trigger, credentials },
+      node.effect(),
+      node.stop(),
+      node.webhook(name),
+      { name: 'Dispatch', type: ACTION, typeVersion, parameters: dispatch, credentials },
+      SPARE,
+    ];
+    const links = [...inTurn('Trigger', 'Effect', 'Break'), ...inTurn('Webhook', 'Dispatch')];
+    await n8n.api.activate(await openAndSave(draft(name, nodes, links), ['Trigger', 'Dispatch']));
+
+    await fetch(`${n8n.url}/webhook/${name}`, { method: 'POST' });
+    await plain.take(`${name}-failed`, 1, 60_000);
+    const task = { ref: 'row/1', tenant: 'acme', swarm: { group: 'g' } };
+    expect(witness.bodies(name).map((body) => JSON.parse(body) as unknown)).toMatchObject([
+      task,
+      task,
+    ]);
+  },
+);
+
+test.each(RELEASES)(
+  'the editor saves every node of the examples of release %s unchanged',
+  async (release) => {
+    const folder = join(await unpackRelease(release), 'examples');
+    const nodes = readdirSync(folder)
+      .flatMap((file) => (readJson(folder, file) as WorkflowDraft).nodes)
+      .filter(({ type }) => type.startsWith(PREFIX))
+      .map((node, index) => ({ ...node, name: `Node ${index}` }));
+    const workflow = draft(`examples ${release}`, [SPARE, ...nodes], []);
+    workflow.nodes.forEach(
+      (node, index) => (node.position = [(index % 10) * 240, Math.floor(index / 10) * 200]),
+    );
+    const onePerType = new Map(nodes.map(({ type, name }) => [type, name]));
+    await openAndSave(workflow, [...onePerType.values()]);
+  },
+);
