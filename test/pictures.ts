@@ -11,6 +11,7 @@ import { answerAboutBees, buildParallelLine, runParallelLine } from './e2e/paral
 import { drawCanvas, drawNodes, drawPart, drawShown } from './pictures/camera';
 import { agentWithTools, masterOf, swarmWithJoin, withoutNotes } from './pictures/drawn';
 import { drawDashboard } from './pictures/dashboard';
+import { drawForms } from './pictures/forms';
 import { openEditor } from './support/editor';
 import type { WorkflowDraft } from './support/n8nRecords';
 import { startOwning } from './support/owned';
@@ -95,7 +96,8 @@ async function drawResearch(page: Page, world: SwarmWorld, made: WorkflowDraft):
 async function main(): Promise<void> {
   const only = process.argv.slice(2);
   if (only.length === 0 || only[0] === 'dashboard') await drawDashboard();
-  if (only[0] === 'dashboard') return;
+  if (only.length === 0 || only[0] === 'forms') await drawForms(only.slice(1));
+  if (only[0] === 'dashboard' || only[0] === 'forms') return;
   const running = await startOwning(async ({ own, stop }) => {
     const provider = await own(startProvider({ answer }));
     const world = await own(

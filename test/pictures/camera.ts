@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { Locator, Page } from 'playwright-core';
 
 const FOLDER = join(__dirname, '../../docs/images');
-const STILL = { animations: 'disabled', caret: 'hide' } as const;
+export const STILL = { animations: 'disabled', caret: 'hide' } as const;
 
 /** What n8n lays over its canvas. */
 const CONTROLS = [
@@ -28,7 +28,7 @@ const HIDDEN = [
 ];
 const HIDE = { content: `${HIDDEN.join(', ')} { visibility: hidden !important; }` };
 
-const fileOf = (name: string) => join(FOLDER, `${name}.png`);
+export const fileOf = (name: string) => join(FOLDER, `${name}.png`);
 
 async function show(page: Page, workflowId: string, nodes: number): Promise<void> {
   await page.goto(`/workflow/${workflowId}`);
@@ -89,7 +89,7 @@ export async function drawPart(page: Page, part: Locator, last: Locator, name: s
   await page.screenshot({ path: fileOf(name), clip, ...STILL });
 }
 
-async function boxOf(part: Locator) {
+export async function boxOf(part: Locator) {
   const box = await part.boundingBox();
   if (!box) throw new Error(`${part.toString()} is not shown`);
   return box;
