@@ -21,7 +21,8 @@ async function main([name, ...args]) {
     );
     return 2;
   }
-  return await runTool(join('bench', `${name}.ts`), args);
+  // Only this benchmark needs a browser.
+  return await runTool(join('bench', `${name}.ts`), args, name === 'steps' ? 'e2e' : 'tool');
 }
 
 await endWith(main(process.argv.slice(2)));

@@ -22,6 +22,7 @@ const BENCHES = [
   'tenants',
   'stop',
   'page',
+  'steps',
 ];
 const FOLDER = join(repository, 'docs', 'figures');
 

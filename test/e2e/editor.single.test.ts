@@ -1,6 +1,8 @@
 import type { Page } from 'playwright-core';
 
 import { OPERATIONS } from '../../nodes/AgentSwarm/operations';
+import { withRedis } from '../../src';
+import { readCurrentBudgets } from '../../src/costs/today';
 import { openEditor, type Editor } from '../support/editor';
 import type { WorkflowDraft } from '../support/n8nRecords';
 import { NEWEST_VERSION } from '../support/nodeVersions';
@@ -9,6 +11,7 @@ import { joinSwarmWorld } from '../support/sharedWorld';
 import { ACTION, type SwarmWorld } from '../support/swarmWorld';
 import { watchTasks, type Tasks } from '../support/watchTasks';
 import { draft, nodesOf } from '../support/workflowNodes';
+import { buildBudgetedList, runBudgetedList } from './budgetedList';
 import {
   add,
   addNode,
@@ -124,6 +127,32 @@ test('a line of five nodes that plans, runs five agents in parallel and reports 
     expect(report?.text).toBe('A report with 5 answers');
     // The editor also asks for the names of the models, once or more often.
     expect(provider.calls.filter(({ model }) => model)).toHaveLength(7);
+  } finally {
+    await provider.stop();
+  }
+});
+
+test('with defaults, an agent processes a list under a daily budget, and the results return with their cost', async () => {
+  const provider = await startProvider({ answer: ({ text }) => text.replace('Greet', 'Hello,') });
+  try {
+    const data = { apiKey: 'any', url: provider.url };
+    const openAiApi = await world.n8n.api.createCredential({
+      name: 'greetings',
+      type: 'openAiApi',
+      data,
+    });
+    await buildBudgetedList(page, () => chooseCredentials(page, world.credentials), openAiApi);
+    const results = await runBudgetedList(page, world);
+    expect(results.map(({ state }) => state)).toEqual(Array(5).fill('done'));
+    expect(results[0]?.result).toContain('Hello, Jay Gatsby');
+    const costs = results.map(({ usage = '' }) => Number(/cost_usd\W+([\d.e-]+)/.exec(usage)?.[1]));
+    expect(Math.min(...costs)).toBeGreaterThan(0);
+    const spent = expect.closeTo(
+      costs.reduce((sum, cost) => sum + cost),
+      9,
+    );
+    const budgets = await withRedis(world.redis, (redis) => readCurrentBudgets(redis, 0));
+    expect(budgets).toContainEqual(expect.objectContaining({ limit_usd: 10, spent_usd: spent }));
   } finally {
     await provider.stop();
   }

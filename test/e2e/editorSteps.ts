@@ -60,7 +60,11 @@ export const openTab = (page: Page, tab: 'params' | 'settings'): Promise<void> =
   ndvOf(page).getByTestId(`tab-${tab}`).click();
 
 /** Adds an option of one of the collections in the form. */
-export async function addOption(page: Page, collection: string, name: string): Promise<void> {
+export async function addOption(
+  page: Page,
+  collection: string,
+  name: string | RegExp,
+): Promise<void> {
   const options = ndvOf(page).getByTestId('parameter-item').filter({ hasText: collection });
   // The other tab may have a part of the same collection.
   await options.getByTestId('collection-parameter-add').filter({ visible: true }).click();
@@ -144,7 +148,10 @@ export async function addTrigger(page: Page): Promise<void> {
   await page.getByTestId('node-creator-plus-button').click();
   await (await search(page, ENTRY)).getByText(ENTRY, { exact: true }).click();
   await page.getByTestId('node-creator-category-item').filter({ hasText: 'Triggers' }).click();
-  await page.getByTestId('node-creator-item-name').getByText(ON_EVENT, { exact: true }).click();
+  await page
+    .getByTestId('node-creator-item-name')
+    .getByText(/^On new /)
+    .click();
   await ndvOf(page).waitFor();
 }
 
@@ -183,15 +190,19 @@ const modelInput = (page: Page, name: string): Locator =>
     '[data-test-id="canvas-node-input-handle"][data-connection-type="ai_languageModel"]',
   );
 
-/** Presses the plus below a node, to add its model. */
+/** Presses the plus below a node. */
+export async function openModelPanel(page: Page, to: string): Promise<void> {
+  await page.getByTestId('zoom-to-fit').click();
+  await modelInput(page, to).getByTestId('canvas-handle-plus').click();
+}
+
 export async function addModel(
   page: Page,
   to: string,
   model: string,
   openAiApi: CredentialReference,
 ): Promise<void> {
-  await page.getByTestId('zoom-to-fit').click();
-  await modelInput(page, to).getByTestId('canvas-handle-plus').click();
+  await openModelPanel(page, to);
   await addNode(page, model);
   await chooseCredentials(page, { openAiApi });
   await closeForm(page);

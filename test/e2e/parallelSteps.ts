@@ -3,7 +3,6 @@ import type { Page } from 'playwright-core';
 import type { CredentialReference } from '../support/n8nRecords';
 import type { Credentials, SwarmWorld } from '../support/swarmWorld';
 import {
-  add,
   addModel,
   addNode,
   addTrigger,
@@ -83,22 +82,25 @@ export async function buildParallelLine(
   await moveBelow(page, 'Agent Swarm Trigger', START);
   await chain('Agent Swarm Trigger', 'Agent', 'Answer: {{ $json.ref }}');
   await addModel(page, 'Agent', MODEL, openAiApi);
-  await goOnFrom(page, 'Agent');
-  await add(page, 'Complete task');
-  await chooseCredentials(page, credentials);
-  await typeInto(page, 'result', '={{ $json.text }}');
-  await closeForm(page);
 }
 
-/** Publishes the agents, starts the line with the button beside its first node, and waits for its end. */
-export async function runParallelLine(page: Page, { plain }: SwarmWorld): Promise<void> {
+export const runParallelLine = (page: Page, world: SwarmWorld): Promise<void> =>
+  publishAndRun(page, world, QUEUE, 'Report');
+
+/** Publishes the workflow, runs it from its manual trigger, and waits until the last node has succeeded. */
+export async function publishAndRun(
+  page: Page,
+  { plain }: SwarmWorld,
+  queue: string,
+  last: string,
+): Promise<void> {
   await publish(page);
   await page.getByRole('button', { name: 'Got it' }).click();
-  await plain.waitForConsumers(QUEUE, 1, 60_000);
+  await plain.waitForConsumers(queue, 1, 60_000);
   // n8n shows a list of advice after publishing.
   await page.keyboard.press('Escape');
   await nodeCalled(page, START).hover();
   await page.getByTestId(`execute-workflow-button-${START}`).click();
-  const done = nodeCalled(page, 'Report').getByTestId('canvas-node-status-success');
+  const done = nodeCalled(page, last).getByTestId('canvas-node-status-success');
   await done.waitFor({ timeout: 120_000 });
 }

@@ -1,0 +1,80 @@
+import type { Page } from 'playwright-core';
+
+import { buildBudgetedList, buildWithVersion21, runBudgetedList } from '../e2e/budgetedList';
+import { ndvOf } from '../e2e/editorSteps';
+import { openEditor } from '../support/editor';
+import { startOwning } from '../support/owned';
+import { n8nVersion } from '../support/programs';
+import { startProvider } from '../support/provider';
+import { unpackRelease } from '../support/release';
+import { runMain } from '../support/runMain';
+import { REPOSITORY, startSwarmWorld } from '../support/swarmWorld';
+import { readOptions } from './shared/benchmark';
+
+/*
+ * Counts the steps from an empty canvas to the results of a list that an agent processes under a daily budget, with this
+ * package and with release 1.1.0. The credentials exist already. `--beside <folder>` adds another build of node version 3.
+ */
+
+const { beside, json } = readOptions({ beside: '' });
+
+/**
+ * Runs in the browser. A click, a double click, a key that opens or closes something and a text entry are one step each.
+ * Zooming is not counted.
+ */
+const COUNT_STEPS = `
+  const on = (name, counts) =>
+    addEventListener(name, (event) => event.isTrusted && counts(event) && countStep(), true);
+  on('mousedown', ({ detail, target }) => detail < 2 && !target.closest('[data-test-id="zoom-to-fit"]'));
+  on('keydown', () => true);
+  on('beforeinput', () => true);
+`;
+
+/** Each type has one credential, so the first entry of the list is the right one. */
+async function selectMissingCredentials(page: Page): Promise<void> {
+  const selects = ndvOf(page).getByTestId('node-credentials-select');
+  await selects.first().waitFor();
+  for (const select of await selects.all()) {
+    if ((await select.locator('input').inputValue()) !== '') continue;
+    await select.click();
+    await page
+      .getByTestId(/^node-credentials-select-item-/)
+      .filter({ visible: true })
+      .first()
+      .click();
+  }
+}
+
+async function measure(packDist: string, build: typeof buildBudgetedList) {
+  const { stop, ...figures } = await startOwning(async ({ own, stop }) => {
+    const world = await own(startSwarmWorld({ mode: 'single', packDist }));
+    const { url } = await own(startProvider());
+    const data = { apiKey: 'any', url };
+    const openAiApi = await world.n8n.api.createCredential({
+      name: 'LLM',
+      type: 'openAiApi',
+      data,
+    });
+    const { page } = await own(openEditor(world.n8n));
+    let steps = 0;
+    await page.exposeFunction('countStep', () => (steps += 1));
+    await page.addInitScript(COUNT_STEPS);
+    await build(page, () => selectMissingCredentials(page), openAiApi);
+    const rows = await runBudgetedList(page, world);
+    const priced = rows.filter(({ result, usage }) => result && usage?.includes('cost_usd'));
+    const nodes = await page.getByTestId('canvas-node').count();
+    return { steps, nodes, results_with_cost: priced.length, stop };
+  });
+  await stop();
+  return figures;
+}
+
+runMain(async () => {
+  const result = {
+    current: await measure(REPOSITORY, buildBudgetedList),
+    release: await measure(await unpackRelease('1.1.0'), buildWithVersion21),
+    ...(beside && { beside: await measure(beside, buildBudgetedList) }),
+  };
+  if (!json) console.table(result);
+  console.log(JSON.stringify({ bench: 'steps', settings: { n8n: n8nVersion() }, ...result }));
+});
