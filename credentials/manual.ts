@@ -14,13 +14,17 @@ function readManifest(): Manifest {
   return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
 }
 
+const N8N_HELP = 'https://docs.n8n.io/integrations/community-nodes/using-community-nodes';
+
 /**
- * The address of a page of the manual, in the version that is installed. The release enters the repository into
- * package.json. Without it the link leads to n8n's own help: the page on npm could belong to someone else.
+ * The URL of a page of the manual, in the installed version. The release workflow adds the repository to package.json.
+ * Without it the link leads to n8n's help: the editor's fallback is the package's page on npm, which could belong to someone else.
+ *
+ * Nodes use it as `documentationUrl`. The editor appends a query to a URL from a codex file, which would break the anchor.
  */
 export function manualPage(page: string, manifest = readManifest()): string {
   const { version, repository } = manifest;
-  if (!repository) return 'https://docs.n8n.io/credentials/';
+  if (!repository) return N8N_HELP;
   const address = repository.url.replace(/^git\+/, '').replace(/\.git$/, '');
   return `${address}/blob/v${version}/docs/${page}`;
 }

@@ -33,7 +33,7 @@ jobs:
       - run: npm ci --ignore-scripts
       - name: No package that it needs at run time has a known weakness
         run: npm audit --omit=dev
-      # The help links of the credentials begin with it. npm shows these addresses, checks the provenance with them, and
+      # The help links in the editor begin with it. npm shows these addresses, checks the provenance with them, and
       # resolves the links of the README.
       - name: Enter the addresses of this repository in package.json
         run: >-

@@ -1,5 +1,6 @@
 import { type INodeProperties, type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
+import { manualPage } from '../../credentials/manual';
 import { swarmCredential } from '../shared/credentials';
 import { shownIf } from '../shared/fields';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -61,6 +62,7 @@ export const agentSwarmDescription: INodeTypeDescription = {
   usableAsTool: true,
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
+  documentationUrl: manualPage('fields.md#agent-swarm'),
   credentials: [swarmCredential],
   properties: [
     ...selectors,

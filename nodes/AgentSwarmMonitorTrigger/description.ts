@@ -1,5 +1,6 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
+import { manualPage } from '../../credentials/manual';
 import { ALERT_TYPES, monitorSchema } from '../../src';
 import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
@@ -162,6 +163,7 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   },
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
+  documentationUrl: manualPage('monitoring.md#alerts-in-a-workflow'),
   credentials: [swarmCredential],
   properties: propertiesOf(monitorForm),
 };

@@ -1,5 +1,6 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
+import { manualPage } from '../../credentials/manual';
 import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
@@ -104,6 +105,7 @@ export const triggerDescription: INodeTypeDescription = {
   parameterPane: 'wide',
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
+  documentationUrl: manualPage('fields.md#agent-swarm-trigger'),
   credentials: [swarmCredential],
   properties: [
     // The node picker takes the title of a trigger from this field. Otherwise it is "On new Agent Swarm event".

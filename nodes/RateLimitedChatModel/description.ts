@@ -1,5 +1,6 @@
 import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
+import { manualPage } from '../../credentials/manual';
 import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { limitsField, rateLimitField } from '../shared/rateLimitFields';
@@ -89,6 +90,7 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   ],
   outputs: [NodeConnectionTypes.AiLanguageModel],
   outputNames: ['Model'],
+  documentationUrl: manualPage('rate-limits.md'),
   credentials: [swarmCredential],
   properties: propertiesOf(rateLimitedChatModelForm),
 };

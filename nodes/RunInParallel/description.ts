@@ -1,5 +1,6 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
+import { manualPage } from '../../credentials/manual';
 import { fanOutForm, fanOutOptions } from '../AgentSwarm/actions/task/fanOut.operation';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredential } from '../shared/credentials';
@@ -58,6 +59,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
+  documentationUrl: manualPage('swarms.md#run-in-parallel'),
   credentials: [swarmCredential],
   webhooks: [
     {

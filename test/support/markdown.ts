@@ -14,3 +14,13 @@ export function fencedBlocks(markdown: string, language: string): string[] {
   const fence = new RegExp(`^ *\`\`\`${language}\\n([^]*?)^ *\`\`\`$`, 'gm');
   return [...markdown.matchAll(fence)].map(([, body = '']) => body);
 }
+
+/** The anchors that GitHub gives the headings. */
+export const anchorsIn = (markdown: string): string[] =>
+  [...markdown.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w\s-]/g, '')
+      .trim()
+      .replace(/\s/g, '-'),
+  );

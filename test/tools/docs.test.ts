@@ -6,7 +6,7 @@ import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
 import { ALERT_TYPES } from '../../src/monitoring/settings';
 import { referenceSchema } from '../../src/domain/reference';
-import { fencedBlocks } from '../support/markdown';
+import { anchorsIn, fencedBlocks } from '../support/markdown';
 import { PAGES, textOf } from '../support/pages';
 import { metricNames } from '../support/promisedNames';
 
@@ -37,14 +37,7 @@ async function helpOf(words: readonly string[]): Promise<string> {
 }
 
 /** As GitHub makes them of headings. */
-const anchorsOf = (page: string) =>
-  matchesIn(textOf(page), /^#+ (.*)$/gm).map((heading) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w\s-]/g, '')
-      .trim()
-      .replace(/\s/g, '-'),
-  );
+const anchorsOf = (page: string) => anchorsIn(textOf(page));
 
 describe.each(PAGES)('in %s', (page) => {
   const text = textOf(page);

@@ -1,19 +1,51 @@
-import { manualPage } from '../../../credentials/manual';
+import type * as fs from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 
-const RELEASED = {
-  name: 'n8n-nodes-agent-swarm',
-  version: '1.2.3',
-  repository: { url: 'git+https://github.com/some/where.git' },
-};
+import type { ICredentialType } from 'n8n-workflow';
 
-test('the help link of a released package leads to the page of the manual in the same version', () => {
-  expect(manualPage('servers.md#credentials', RELEASED)).toBe(
-    'https://github.com/some/where/blob/v1.2.3/docs/servers.md#credentials',
-  );
+import { anchorsIn } from '../../support/markdown';
+import type * as nodeTypes from '../../support/nodeTypes';
+
+const ROOT = join(__dirname, '../../..');
+const MANIFEST = join(ROOT, 'package.json');
+const manifest = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { n8n: { credentials: string[] } };
+
+/** The help links of all credentials and of every version of every node, with this repository in package.json. */
+function linksWith(repository?: { url: string }): (string | undefined)[] {
+  jest.resetModules();
+  jest.doMock('node:fs', () => ({
+    ...jest.requireActual<typeof fs>('node:fs'),
+    readFileSync: (path: string, encoding: 'utf8') =>
+      path === MANIFEST
+        ? JSON.stringify({ ...manifest, version: '1.2.3', repository })
+        : readFileSync(path, encoding),
+  }));
+  const { NODE_TYPES } = jest.requireActual<typeof nodeTypes>('../../support/nodeTypes');
+  const nodes = NODE_TYPES.flatMap(({ nodeVersions }) => Object.values(nodeVersions));
+  const credentials = manifest.n8n.credentials.flatMap((file) => {
+    const source = join(ROOT, file.replace(/^dist|\.js$/g, ''));
+    return Object.values(jest.requireActual<Record<string, new () => ICredentialType>>(source));
+  });
+  return [
+    ...nodes.map(({ description }) => description.documentationUrl),
+    ...credentials.map((Credential) => new Credential().documentationUrl),
+  ];
+}
+
+test('in a release, every help link leads to an existing page and heading of the manual in the same version', () => {
+  const links = new Set(linksWith({ url: 'git+https://github.com/some/where.git' }));
+  expect(links.size).toBe(6);
+  for (const link of links) {
+    const [base, page = '', anchor] = String(link).split(/\/docs\/|#/);
+    expect(base).toBe('https://github.com/some/where/blob/v1.2.3');
+    const anchors = anchorsIn(readFileSync(join(ROOT, 'docs', page), 'utf8'));
+    expect([undefined, ...anchors]).toContain(anchor);
+  }
 });
 
-test('the help link of a package without a repository leads to n8n, not to a name that anyone can register', () => {
-  expect(manualPage('servers.md', { ...RELEASED, repository: undefined })).toBe(
-    'https://docs.n8n.io/credentials/',
-  );
+test('without a repository, every help link leads to n8n, not to a package name that anyone can register', () => {
+  expect([...new Set(linksWith())]).toEqual([
+    'https://docs.n8n.io/integrations/community-nodes/using-community-nodes',
+  ]);
 });
