@@ -33,9 +33,11 @@ x-n8n: &n8n # The same image for every process: a worker without the pack cannot
     OFFLOAD_MANUAL_EXECUTIONS_TO_WORKERS: 'true'
     # With external, each process would need a container of its own that runs Code nodes.
     N8N_RUNNERS_MODE: internal
-    # What new credentials of the pack have already. n8n hides these fields: to enter other servers, remove this.
+    # Prefills the Agent Swarm credential and the two legacy ones. n8n hides these fields: to enter other servers, remove this.
     CREDENTIALS_OVERWRITE_DATA: >-
-      {"agentSwarmRabbitMqApi": {"hosts": "rabbitmq", "username": "swarm", "password": "${RABBITMQ_PASSWORD}",
+      {"agentSwarmApi": {"redisHost": "redis", "redisPassword": "${REDIS_PASSWORD}", "rabbitMqHosts": "rabbitmq",
+      "rabbitMqUsername": "swarm", "rabbitMqPassword": "${RABBITMQ_PASSWORD}", "rabbitMqManagementUrl": "http://rabbitmq:15672"},
+      "agentSwarmRabbitMqApi": {"hosts": "rabbitmq", "username": "swarm", "password": "${RABBITMQ_PASSWORD}",
       "managementUrl": "http://rabbitmq:15672"}, "agentSwarmRedisApi": {"host": "redis", "password": "${REDIS_PASSWORD}"}}
     # For agent-swarm in this container.
     RABBITMQ_URL: amqp://swarm:${RABBITMQ_PASSWORD:?set it in .env}@rabbitmq:5672/

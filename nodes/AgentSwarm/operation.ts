@@ -25,8 +25,6 @@ export interface OperationTexts {
   readonly description: string;
   /** What an AI agent reads about the tool. It is a parameter default in every node version, so it must not change. */
   readonly toolDescription: string;
-  /** Whether n8n asks for the RabbitMQ credential. It offers that of Redis for every operation. */
-  readonly needsRabbitMq?: boolean;
 }
 
 /** One operation: its texts, its form, and what it does with all items of an execution. */

@@ -31,7 +31,7 @@ import { retryLaterOperation } from './actions/task/retryLater.operation';
 import { retryNowOperation } from './actions/task/retryNow.operation';
 import type { Operation } from './operation';
 
-/** Every operation, by resource. The form, the credentials and the tools of the node are made from this list. */
+/** Every operation, by resource. The form and the tools of the node are made from this list. */
 export const OPERATIONS = {
   task: {
     cancel: cancelOperation,
@@ -49,7 +49,7 @@ export const OPERATIONS = {
   },
   deadLetter: {
     discard: discardOperation,
-    // Not `get`: the RabbitMQ credential is hidden by the name of the operation alone, and Task: Get does not need it.
+    // Not `get`: before version 3, the RabbitMQ credential is hidden by the name of the operation alone, and Task: Get does not need it.
     getDeadLetter: getDeadLetterOperation,
     getMany: getManyDeadLettersOperation,
     replay: replayOperation,

@@ -17,6 +17,7 @@ import { refuseEngine2 } from '../internals/engine';
 import { isCancellation } from '../internals/execution';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
+import { isVersion3 } from '../shared/versions';
 import { propertiesOf, toSettings } from '../shared/fields';
 import { MINUTE_MS, toFraction } from '../shared/parameters';
 import { retiredFields } from '../shared/retiredFields';
@@ -69,6 +70,8 @@ export async function startMonitor(context: ITriggerFunctions): Promise<ITrigger
   refuseEngine2(context);
   const settings = readMonitorSettings(context);
   const id = `${context.getWorkflow().id ?? ''}/${context.getNode().id}`;
+  // With an empty RabbitMQ part, every check would fail without an alert.
+  if (isVersion3(context)) await brokerOf(context);
   if (context.getActivationMode() === 'activate') {
     const { broker, redis } = await readServers(context);
     await Promise.all([checkBroker(broker), checkRedis(redis)]);

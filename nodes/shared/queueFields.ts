@@ -9,7 +9,7 @@ import {
   ValidationError,
   withRedis,
 } from '../../src';
-import { brokerOf, redisOf } from './credentials';
+import { brokerIfConfigured, redisOf } from './credentials';
 import { type Field, field, type Shown } from './fields';
 
 /** A queue by its name, or from a list. The methods of the node must include the search. */
@@ -54,8 +54,8 @@ export async function searchQueues(
   paginationToken?: string,
 ): Promise<INodeListSearchResult> {
   return await withListErrors(this, 'queues', async () => {
-    const broker = await brokerOf(this);
-    return broker.managementUrl === ''
+    const broker = await brokerIfConfigured(this);
+    return !broker?.managementUrl
       ? await listConsumedQueues(this, filter)
       : await searchPages(broker, filter?.trim(), Number(paginationToken ?? 1));
   });

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { credentialTypesOf } from '../../test/support/credentials';
 import type { CredentialReference, N8nApi, WorkflowDraft } from '../../test/support/n8nApi';
 import { retrySoon, triggerParameters } from '../../test/support/triggerParameters';
 
@@ -19,8 +20,8 @@ export async function readExample(file: string): Promise<WorkflowDraft> {
 }
 
 /** The credentials that a node needs. The editor fills them in on import, but n8n's API does not. */
-function wantedBy({ type }: Node): string[] {
-  if (type.startsWith('n8n-nodes-agent-swarm.')) return ['agentSwarmApi'];
+function wantedBy({ type, typeVersion }: Node): string[] {
+  if (type.startsWith('n8n-nodes-agent-swarm.')) return credentialTypesOf(typeVersion);
   switch (type) {
     case '@n8n/n8n-nodes-langchain.lmChatAnthropic':
       return ['anthropicApi'];

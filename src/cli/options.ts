@@ -86,7 +86,7 @@ export function withRedisFlags(command: Command): Command {
       '--redis <url>',
       'redis://[user:password@]host[:port][/database], rediss:// for TLS, several hosts separated by commas (env: REDIS_URL; default without RABBITMQ_URL: localhost)',
     )
-    .option('--prefix <prefix>', 'Key Prefix of the Redis credential')
+    .option('--prefix <prefix>', 'Key Prefix of the credential in n8n')
     .option('--cluster', 'the hosts are nodes of a Redis Cluster')
     .option('--sentinel <name>', 'the hosts are Sentinels of the primary with this name');
 }

@@ -74,7 +74,7 @@ export class ManagementApi {
     if (settings.managementUrl === '') {
       throw new ValidationError(
         'Management URL',
-        'is empty in the credential Agent Swarm RabbitMQ',
+        'is empty in the credential',
         'Enter a URL such as http://rabbit-1:15672.',
       );
     }

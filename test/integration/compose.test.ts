@@ -5,8 +5,10 @@ import { promisify } from 'node:util';
 
 import { parse } from 'yaml';
 
+import { AgentSwarmApi } from '../../credentials/AgentSwarmApi.credentials';
 import { AgentSwarmRabbitMqApi } from '../../credentials/AgentSwarmRabbitMqApi.credentials';
 import { AgentSwarmRedisApi } from '../../credentials/AgentSwarmRedisApi.credentials';
+import { RABBITMQ_PART, REDIS_PART } from '../../credentials/parts';
 import { dockerCompose } from '../support/programs';
 import { temporaryFolder, type TemporaryFolder } from '../support/temporaryFolder';
 
@@ -94,7 +96,15 @@ describe('examples/deploy/docker-compose.yml', () => {
       },
       agentSwarmRedisApi: { host: 'redis', password: new URL(REDIS_URL).password },
     });
-    for (const { name, properties } of [new AgentSwarmRabbitMqApi(), new AgentSwarmRedisApi()]) {
+    expect(known.agentSwarmApi).toEqual({
+      ...REDIS_PART.toStored(known.agentSwarmRedisApi ?? {}),
+      ...RABBITMQ_PART.toStored(known.agentSwarmRabbitMqApi ?? {}),
+    });
+    for (const { name, properties } of [
+      new AgentSwarmApi(),
+      new AgentSwarmRabbitMqApi(),
+      new AgentSwarmRedisApi(),
+    ]) {
       const fields = properties.map((field) => field.name);
       expect(fields).toEqual(expect.arrayContaining(Object.keys(known[name] ?? {})));
     }

@@ -9,13 +9,15 @@ export const swarmForm = (redis: object, broker: object = {}): IDataObject => ({
   advanced: true,
 });
 
+export const credentialTypesOf = (typeVersion: number): string[] =>
+  typeVersion >= 3 ? ['agentSwarmApi'] : ['agentSwarmRabbitMqApi', 'agentSwarmRedisApi'];
+
 /** Tests offer a node the credentials of all versions. This keeps only those that its version has, as the editor does. */
 export function withOwnCredentials<N extends Pick<INode, 'type' | 'typeVersion' | 'credentials'>>(
   node: N,
 ): N {
   if (!node.credentials || !node.type.startsWith('n8n-nodes-agent-swarm.')) return node;
-  const own =
-    node.typeVersion >= 3 ? ['agentSwarmApi'] : ['agentSwarmRabbitMqApi', 'agentSwarmRedisApi'];
+  const own = credentialTypesOf(node.typeVersion);
   const kept = Object.entries(node.credentials).filter(([type]) => own.includes(type));
   return { ...node, credentials: Object.fromEntries(kept) };
 }

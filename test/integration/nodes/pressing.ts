@@ -1,6 +1,10 @@
 import type { ICredentialTestFunction, ICredentialsDecrypted } from 'n8n-workflow';
 
-import { testBrokerCredential, testRedisCredential } from '../../../nodes/shared/credentialTest';
+import {
+  testBrokerCredential,
+  testRedisCredential,
+  testSwarmCredential,
+} from '../../../nodes/shared/credentialTest';
 
 export type Form = NonNullable<ICredentialsDecrypted['data']>;
 
@@ -13,6 +17,9 @@ const presses =
       type: 'own',
       data: { connectTimeoutSeconds: 2, ...data },
     });
+
+/** The test button of "Agent Swarm". */
+export const pressSwarm = presses(testSwarmCredential);
 
 /** The test button of "Agent Swarm RabbitMQ". */
 export const pressBroker = presses(testBrokerCredential);

@@ -111,7 +111,6 @@ export function deadQueueOperation<F extends Form, O extends Form>(
   };
   return {
     ...operation,
-    needsRabbitMq: true,
     fields,
     execute: (context) => oneByOne(context, () => prepare(context), labels),
   };

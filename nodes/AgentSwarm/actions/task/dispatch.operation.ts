@@ -48,7 +48,7 @@ const nodeOptions = {
   ...dataSchemaFields('An item that does not fit fails, and nothing of it is sent'),
   maxQueueLength: field.number(
     'Max Queue Length',
-    'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. With a Redis credential, tasks that triggers hold back count too. Checked once for each execution.',
+    'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. If Redis is available, tasks that triggers hold back count too. Checked once for each execution.',
     { min: 1, default: 10000 },
   ),
   maxRounds: maxRoundsOption,
@@ -165,7 +165,6 @@ export const dispatchOperation: Operation = {
   description: 'Send a task to a queue or an exchange',
   toolDescription:
     'Send a piece of work to other agents, who do it later. Call this once for each piece. It returns the key of a task and not its result: do not wait for the result. The same work sent twice is done once.',
-  needsRabbitMq: true,
   fields: form,
   execute: (context) => toOutput(context, 'dispatched', () => dispatchItems(context)),
 };

@@ -208,7 +208,6 @@ export const fanOutOperation: Operation = {
   description: 'Send many tasks, and get one task back when they have ended',
   toolDescription:
     'Split the work among other agents who work on the parts at the same time. Call this once, with all parts. It returns the ID of their group and not their results: another run gets these when all parts have ended. Do not wait for them, and finish with a short answer.',
-  needsRabbitMq: true,
   fields: fanOutForm,
   async execute(context) {
     const run = new Run(context, fanOutForm);

@@ -23,7 +23,6 @@ export const handOffOperation = taskOperation({
   description: 'Let other agents continue the current task',
   toolDescription:
     'Pass the task you are working on to agents who can do it better. This ends your work on it: do nothing more for the task.',
-  needsRabbitMq: true,
   result: 'handed_off',
   holds: 'the task there, and how often it was handed off',
   fields: {
