@@ -242,6 +242,7 @@ export { cancelGroup } from './tasks/cancelSwarm';
 export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { watchForStop } from './tasks/stops';
 export { getTask, queryTask, unknownTask } from './tasks/getTask';
+export { type SentTask, SentTasks } from './tasks/sentTasks';
 export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
 export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { readPercent, reportProgress } from './tasks/taskProgress';

@@ -11,9 +11,9 @@ import { withToolFields } from './tools';
 /** The most used ones first, with the operation that each starts with. */
 const RESOURCES = [
   ['task', 'Task', 'dispatch'],
+  ['cost', 'Cost', 'get'],
   ['deadLetter', 'Dead Letter', 'getMany'],
   ['rateLimit', 'Rate Limit', 'waitForCapacity'],
-  ['cost', 'Cost', 'get'],
   ['group', 'Group', 'get'],
   ['payload', 'Payload', 'store'],
   ['queue', 'Queue', 'retryNow'],
@@ -26,6 +26,16 @@ const all = Object.entries(OPERATIONS).flatMap(([resource, operations]) =>
     value,
   })),
 );
+
+/** An expression for the label of a selector's value. */
+const labelOf = (selector: string, labels: readonly (readonly [string, string, ...string[]])[]) =>
+  `(${JSON.stringify(Object.fromEntries(labels))})[$parameter["${selector}"]]`;
+
+/** Such as "Dead Letter: Get Many". */
+const subtitle = `={{ ${labelOf('resource', RESOURCES)} }}: {{ ${labelOf(
+  'operation',
+  all.map(({ value, name }) => [value, name]),
+)} }}`;
 
 const selectors: INodeProperties[] = [
   {
@@ -56,8 +66,8 @@ export const agentSwarmDescription: INodeTypeDescription = {
   group: ['transform'],
   version: CURRENT_VERSION,
   defaultVersion: CURRENT_VERSION,
-  subtitle: '={{ $parameter["operation"] + ": " + $parameter["resource"] }}',
-  description: 'Process tasks from a RabbitMQ queue, and send, complete and replay them',
+  subtitle,
+  description: 'Queue tasks for AI agents, and manage their retries, rate limits and costs',
   defaults: { name: 'Agent Swarm' },
   usableAsTool: true,
   inputs: [NodeConnectionTypes.Main],

@@ -27,7 +27,7 @@ export function fileWatcher(
     isDone = true;
     const name = file.fileName ? `The file "${file.fileName}"` : 'The file of this item';
     context.addExecutionHints?.({
-      message: `${name} does not travel with the task, which holds JSON only. Store it with Payload: Store before this node, and enter its claim in ${field}.`,
+      message: `${name} is not sent with the task, which can only contain JSON. Store it with Payload: Store before this node, and enter its claim in ${field}.`,
       location: 'outputPane',
       type: 'warning',
     });

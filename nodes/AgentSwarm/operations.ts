@@ -31,43 +31,43 @@ import { retryLaterOperation } from './actions/task/retryLater.operation';
 import { retryNowOperation } from './actions/task/retryNow.operation';
 import type { Operation } from './operation';
 
-/** Every operation, by resource. The form and the tools of the node are made from this list. */
+/** Every operation, by resource, the most used first. The form and the tools of the node are made from this list. */
 export const OPERATIONS = {
   task: {
+    dispatch: dispatchOperation,
+    get: getOperation,
     cancel: cancelOperation,
     complete: completeOperation,
-    deadLetter: deadLetterOperation,
-    dispatch: dispatchOperation,
-    extendLease: extendLeaseOperation,
     fail: failOperation,
     fanOut: fanOutOperation,
-    get: getOperation,
     handOff: handOffOperation,
     reportProgress: reportProgressOperation,
     retryLater: retryLaterOperation,
     retryNow: retryNowOperation,
+    deadLetter: deadLetterOperation,
+    extendLease: extendLeaseOperation,
   },
   deadLetter: {
-    discard: discardOperation,
-    // Not `get`: before version 3, the RabbitMQ credential is hidden by the name of the operation alone, and Task: Get does not need it.
-    getDeadLetter: getDeadLetterOperation,
     getMany: getManyDeadLettersOperation,
     replay: replayOperation,
+    // Not `get`: before version 3, the RabbitMQ credential is hidden by the name of the operation alone, and Task: Get does not need it.
+    getDeadLetter: getDeadLetterOperation,
+    discard: discardOperation,
   },
   rateLimit: {
-    createOrUpdate: createOrUpdateOperation,
-    get: getRateLimitOperation,
-    pause: pauseOperation,
-    reportUsage: reportUsageOperation,
-    resume: resumeOperation,
     waitForCapacity: waitForCapacityOperation,
+    reportUsage: reportUsageOperation,
+    get: getRateLimitOperation,
+    createOrUpdate: createOrUpdateOperation,
+    pause: pauseOperation,
+    resume: resumeOperation,
   },
   cost: { get: getCostsOperation },
-  group: { cancel: cancelGroupOperation, get: getGroupOperation },
+  group: { get: getGroupOperation, cancel: cancelGroupOperation },
   payload: {
-    delete: deletePayloadOperation,
-    load: loadPayloadOperation,
     store: storePayloadOperation,
+    load: loadPayloadOperation,
+    delete: deletePayloadOperation,
   },
   queue: {
     pause: pauseQueueOperation,

@@ -13,25 +13,29 @@ import {
   type WithRedis,
 } from '../../src';
 import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
-import { field } from '../shared/fields';
+import { field, shownIf } from '../shared/fields';
 import { isTool } from '../internals/execution';
 import { nameOfCaller, nameOfExecution } from '../executions/origin';
 import { requireRedis } from './credentials';
 
 export const reachOption = field.choice(
   'Agent Access',
-  'For an AI agent that uses this node as a tool. A text that the agent reads could make it ask for data of others.',
+  "What an AI agent may access with this tool. Restricting it protects other users' data from prompt injection.",
   {
     choices: {
-      everything: ['Everything', 'Whatever the agent names'],
+      everything: ['Everything', 'Any task, group or payload that the agent names'],
       own: [
         'Only What Its Task Created',
         'What earlier tool calls for the same task dispatched, fanned out or stored',
       ],
     },
     default: 'own',
+    show: { '@tool': [true] },
   },
 );
+
+/** For an operation without other options. */
+export const toolOptions = shownIf({ '@tool': [true] }, field.options({ reach: reachOption }));
 
 const KINDS = { task: 'a task', group: 'a group', claim: 'a payload' };
 
@@ -108,8 +112,8 @@ export class Reach {
     if (!mayReach({ ...thing, isChange: false })) throw notAllowed(thing);
     throw new ValidationError(
       'Key',
-      `"${thing.name}" belongs to a task that has not begun, and others may have sent one with the same key`,
-      'Try again when it has begun, or let Task: Dispatch deduplicate by content.',
+      `"${thing.name}" belongs to a task that has not started, and others may have sent one with the same key`,
+      'Try again when it has started, or let Task: Dispatch deduplicate by content.',
     );
   }
 
@@ -189,6 +193,6 @@ function notAllowed({ kind, name }: CreatedItem): ValidationError {
   return new ValidationError(
     'Agent Access',
     `does not include ${name}, ${KINDS[kind]} that the task of this agent did not create`,
-    'To allow it, choose Everything in Agent Access of this tool (in Options or the tab Settings).',
+    'To allow it, set the Agent Access option of this tool to Everything.',
   );
 }

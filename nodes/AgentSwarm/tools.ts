@@ -10,7 +10,7 @@ import type { Operation } from './operation';
 export function withToolFields({ toolDescription, fields }: Operation): Property[] {
   const description = field.text(
     'Tool Description',
-    'Tells the model what this tool does. Add what it is for in this workflow.',
+    'Explains to the LLM what this tool does. Add when to use it in this workflow.',
     { typeOptions: { rows: 3 }, default: toolDescription },
   );
   const form = { toolDescription: shownIf({ '@tool': [true] }, description), ...fields };

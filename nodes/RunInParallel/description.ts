@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { fanOutForm, fanOutOptions } from '../AgentSwarm/actions/task/fanOut.operation';
+import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOut.operation';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
@@ -15,36 +15,42 @@ const {
   ...shared
 } = fanOutOptions;
 
-const { joinQueue: _join, ...fields } = fanOutForm;
+const { joinQueue: _join, intent, ref, options: _options, ...fields } = fanOutForm;
 
 /** The form of Fan Out, without what concerns its join. */
-export const form = {
+const shownForm = {
   ...fields,
   children: {
     ...fanOutForm.children,
-    description: `${fanOutForm.children.description} By default the response of the AI Agent or Basic LLM Chain before this node, or else the only list in the item.`,
+    description: `${fanOutForm.children.description} Defaults to the response of the AI Agent or Basic LLM Chain before this node, or else the only list in the item.`,
     default: LLM_RESPONSE,
   },
   joinWhen: {
     ...fanOutForm.joinWhen,
     displayName: 'Continue When',
     description:
-      'When this execution continues, with an item for each task. It also does when this can no longer happen, and at the deadline.',
+      'When to continue with one item per task. The workflow also continues at the deadline, or once the condition can no longer be met.',
   },
+  repeatNotice: field.notice(REPEATS, ''),
   options: field.options({
+    intent,
+    ref: { ...ref, displayOptions: { show: { '/childrenFrom': ['items'] } } },
     deadlineMinutes: {
       ...deadlineMinutes,
       description:
-        'The execution continues then at the latest, with the results that there are. Up to 8,640 (6 days), and less than Max Wait at a Wait Node of the trigger.',
+        "Maximum wait before the workflow continues with the results so far, up to 8,640 (6 days). Inside a task, keep it below the trigger's Max Wait at a Wait Node.",
       typeOptions: { minValue: 1, maxValue: 8640 },
     },
     failUnlessAllDone: field.flag(
       'Require All Tasks to Succeed',
-      'Whether the execution fails if any task is not done. Otherwise it continues, and the item of that task says why.',
+      'Whether the node fails if any task does not succeed. If off, the output item of that task contains the reason.',
     ),
     ...shared,
   }),
 };
+
+/** The fields to read. Node versions before 3 have Intent and Ref outside Options. */
+export const form = { ...shownForm, intent, ref };
 
 export const runInParallelDescription: INodeTypeDescription = {
   displayName: 'Run in Parallel',
@@ -53,9 +59,8 @@ export const runInParallelDescription: INodeTypeDescription = {
   group: ['transform'],
   version: CURRENT_VERSION,
   defaultVersion: CURRENT_VERSION,
-  subtitle: '={{ $parameter["queue"]?.value || $parameter["exchange"] }}',
-  description:
-    'Sends a task for each item to a queue, waits until all have ended, and continues with their results',
+  subtitle: '={{ $parameter["queue"] || $parameter["exchange"] }}',
+  description: 'Run items in parallel through a queue, and continue with their results and costs',
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
@@ -73,5 +78,5 @@ export const runInParallelDescription: INodeTypeDescription = {
       restartWebhook: true,
     },
   ],
-  properties: propertiesOf(form).map(({ toolDefault: _ofTools, ...property }) => property),
+  properties: propertiesOf(shownForm).map(({ toolDefault: _ofTools, ...property }) => property),
 };

@@ -240,7 +240,7 @@ export class Parameters {
           label,
           `is not JSON: ${messageOf(error)}`,
           value.includes('{{')
-            ? 'Switch the field from Fixed to Expression, so that n8n fills in what is between {{ and }}.'
+            ? 'Switch the field from Fixed to Expression, so that n8n evaluates {{ }}.'
             : 'Correct the JSON. An expression may return the object itself, as in {{ $json.document }}.',
         );
       }
@@ -302,7 +302,7 @@ function notEvaluated(label: string, expression: string): ValidationError {
   return new ValidationError(
     label,
     `must be switched from Fixed to Expression: it has the text ${expression} instead of its value`,
-    'Point at the field, and choose Expression above it.',
+    'Hover over the field and select Expression.',
   );
 }
 

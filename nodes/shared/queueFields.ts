@@ -15,7 +15,9 @@ import { type Field, field, type Shown } from './fields';
 /** A queue by its name, or from a list. The methods of the node must include the search. */
 export const queueField = (
   search: 'searchQueues' | 'searchConsumedQueues',
-  more: { readonly description: string; readonly show?: Shown } & Partial<Pick<Field, 'default'>>,
+  more: { readonly description: string; readonly show?: Shown } & Partial<
+    Pick<Field, 'default' | 'hint'>
+  >,
 ) =>
   field.locator('Queue', search, {
     placeholder: 'e.g. documents',

@@ -20,6 +20,21 @@ export const retiredLimits = {
 /** Fields that only node versions before 3 have. Their forms take the wording from here, and the nodes still read them. */
 export const retiredFields = {
   ...retiredLimits,
+  offloadAboveKib: field.number(
+    'Offload Data Above (KiB)',
+    'The data of larger messages is also stored in Redis. Without Redis, a message is limited to 64 KiB.',
+    { min: 1, max: 64 },
+  ),
+  // Version 3 has date pickers for these three.
+  notBefore: field.text(
+    'Not Before',
+    'When the task enters the queue, as an ISO time with an offset, up to 9 days from now. Not supported for exchanges.',
+  ),
+  deadline: field.text(
+    'Deadline',
+    'An ISO time with an offset. A task that has not started by then is dead-lettered.',
+  ),
+  date: field.text('Date', 'One of the last 35 days', { placeholder: 'e.g. 2026-12-24' }),
   maxHoldSeconds: field.number(
     'Max Hold Time (Seconds)',
     'How long a message may wait in n8n for a lease or a rate limit before it is requeued',

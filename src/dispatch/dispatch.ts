@@ -56,6 +56,8 @@ export interface DispatchWork {
    * its number: if the origin asks again, its tasks have the same keys, in any order.
    */
   readonly mergeEqual?: boolean;
+  /** Adds `fingerprint` to the results whose key does not depend on the content. */
+  readonly withFingerprint?: boolean;
   /** The keys of earlier calls of the same origin and node, as in a loop. Their items count as well. */
   readonly usedKeys?: ReadonlySet<unknown> | undefined;
   /**
@@ -77,6 +79,8 @@ export interface Dispatched {
   readonly task_id: string;
   /** The idempotency key: tasks with the same key and content run once. */
   readonly key: string;
+  /** Distinguishes tasks that have the same key. */
+  readonly fingerprint?: string;
   readonly message_id: string;
   /** Empty when the task was sent directly to a queue. */
   readonly exchange: string;
@@ -257,6 +261,8 @@ class Dispatch {
         ok: true,
         task_id: reference.task_id,
         key,
+        ...(this.work.withFingerprint &&
+          task.request.deduplicateBy !== 'content' && { fingerprint: task.fingerprint }),
         message_id: messageId,
         exchange,
         routing_key: routingKey,

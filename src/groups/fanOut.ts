@@ -235,14 +235,14 @@ function tenantMark(
 function checkCount(count: number, { maxChildren, joinWhen, atLeast = 1 }: GroupSettings): void {
   if (count < 1) {
     throw new ValidationError(
-      'Children',
+      'Task List',
       'is empty',
       'Fan out at least one task, or continue without this node.',
     );
   }
   if (count > maxChildren) {
     throw new ValidationError(
-      'Children',
+      'Task List',
       `has ${count} tasks, more than ${maxChildren}`,
       'Split them into several groups, or raise Max Tasks.',
     );

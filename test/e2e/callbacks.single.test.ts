@@ -92,7 +92,8 @@ test('tasks of Dispatch that succeed, fail for good and are canceled each call t
       queue: 'work',
       intent: 'try',
       deduplicateBy: 'task_id',
-      options: { taskId: '={{ $json.id }}', callbackUrl: `${receiver.url}/n8n` },
+      taskId: '={{ $json.id }}',
+      options: { callbackUrl: `${receiver.url}/n8n` },
     },
   };
   const sender = await n8n.api.createWorkflow(

@@ -67,6 +67,31 @@ test('the nodes are found by what people search for', async () => {
   }
 });
 
+test('the node that serves a need is among the first three results, and Dispatch is the first action', async () => {
+  await openPanel(page);
+  await page.getByTestId('node-creator-item-name').getByText('Trigger manually').click();
+  await goOnFrom(page, START);
+  for (const [name, texts] of Object.entries({
+    [ENTRY]: ['budget', 'cost', 'rate limit', 'queue', 'debounce', 'retry'],
+    'Rate-Limited Chat Model': ['budget', 'cost', 'rate limit'],
+    'Run in Parallel': ['parallel', 'queue'],
+  })) {
+    for (const text of texts) {
+      // Clears the results of the previous search, which may contain the same node.
+      await (await search(page, 'postgres')).first().filter({ hasText: 'Postgres' }).waitFor();
+      const found = await search(page, text);
+      await found.getByText(name, { exact: true }).waitFor();
+      const top = (await found.allInnerTexts()).slice(0, 3);
+      expect({ text, top }).toEqual({ text, top: expect.arrayContaining([name]) });
+    }
+  }
+  const actions = await search(page, ENTRY);
+  await actions.getByText(ENTRY, { exact: true }).click();
+  await actions.getByText('Dispatch task').waitFor();
+  const ofTasks = (await actions.allInnerTexts()).filter((name) => name.endsWith(' task'));
+  expect(ofTasks.slice(0, 3)).toEqual(['Dispatch task', 'Get task', 'Cancel task']);
+});
+
 test('a trigger is added, tested with JSON and with a message of its queue, and published', async () => {
   const { plain } = world;
   await plain.declare('documents');
@@ -173,11 +198,11 @@ test('as a tool of an agent, Agent Swarm leaves the fields that describe work to
     .filter({ has: page.getByTestId('fromAI-override-field') })
     .locator('label:not([for="description"])');
   await left.nth(2).waitFor();
-  expect(await left.allInnerTexts()).toEqual(['Intent', 'Ref', 'Data']);
+  expect(await left.allInnerTexts()).toEqual(['Data', 'Ref', 'Intent']);
   expect(await description.inputValue()).toBe(OPERATIONS.task.dispatch.toolDescription);
 
   await choose(page, 'operation', 'Fan Out');
-  await left.filter({ hasText: 'Children' }).waitFor();
-  expect(await left.allInnerTexts()).toEqual(['Children']);
+  await left.filter({ hasText: 'Task List' }).waitFor();
+  expect(await left.allInnerTexts()).toEqual(['Task List']);
   expect(await description.inputValue()).toBe(OPERATIONS.task.fanOut.toolDescription);
 });

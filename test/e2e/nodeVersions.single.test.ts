@@ -139,7 +139,7 @@ describe.each(BEHAVIOUR)('node version $version', ({ version, ...expected }) => 
 
   test(`Cancel ${verb(expected.cancelStopsExecution, 'blocks', 'allows')} the next LLM request of the task`, async () => {
     const queue = named('canceled');
-    const steps = [world.node.task('Cancel', 'cancel'), chainRoot()];
+    const steps = [world.node.task('Cancel', 'cancel', { task: 'delivery' }), chainRoot()];
     const { id } = await consume(queue, steps, model(queue));
     await world.tasks.inState(queue, 'canceled');
     const [recorded] = await world.n8n.api.recorded(1, { workflowId: id });

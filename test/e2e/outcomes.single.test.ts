@@ -88,7 +88,7 @@ describe('after a Wait node', () => {
   ])('%s ends the task, also after further waits', async (...given) => {
     const [queue, operation, state] = given;
     const again = (name: string) => [
-      node.task(`Get ${name}`, 'get'),
+      node.task(`Get ${name}`, 'get', { task: 'delivery' }),
       { ...node.effect(`${queue}-${name}`, '={{ $json }}'), name: `Effect ${name}` },
       { ...node.wait(), name: `Wait ${name}` },
     ];
@@ -136,7 +136,10 @@ describe('after a Wait node', () => {
 
 test('an execution that is retried by hand completes its task, also in the second retry', async () => {
   const queue = 'repeated';
-  const nodes = [node.http('Read', `${world.service.url}/twice-gone`), node.task('Get', 'get')];
+  const nodes = [
+    node.http('Read', `${world.service.url}/twice-gone`),
+    node.task('Get', 'get', { task: 'delivery' }),
+  ];
   await world.runTask(queue, nodes, inTurn('Trigger', 'Read', 'Get'));
   const { execution } = await world.failureIn(queue);
   const retry = (id: string) =>

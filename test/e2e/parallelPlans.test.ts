@@ -102,7 +102,7 @@ describe.each(['single', 'queue'] as const)('in %s mode', (mode) => {
       ['reasoning', { name: 'held' }, 'done'],
     ]);
     expect((await bodiesOf('failed', 2)).sort()).toEqual([
-      ['prose', expect.stringContaining('Children is not a list')],
+      ['prose', expect.stringContaining('Task List is not a list')],
       ['reasoning', expect.stringContaining('Task 1 is dead_lettered')],
     ]);
     const counts = ['held', 'bad', 'tea'].map((name) => world.witness.counts().get(`work-${name}`));

@@ -112,7 +112,7 @@ async function publishAgents(): Promise<void> {
     tool('Ask', 'task', 'dispatch', { queue: 'agents' }),
     tool('Look', 'task', 'get', failed),
     tool('Cancel', 'task', 'cancel', { ...failed, options: { includeResult: true } }),
-    tool('Split', 'task', 'fanOut', { queue: 'parts', options: { joinQueue: 'refused' } }),
+    tool('Split', 'task', 'fanOut', { queue: 'parts', joinQueue: 'refused' }),
     tool('Group', 'group', 'get'),
     tool('Failed', 'deadLetter', 'getMany', failed),
     tool('Letter', 'deadLetter', 'getDeadLetter', failed),

@@ -168,7 +168,7 @@ test('a loop waits in each of its passes, and a sub-workflow and a task of such 
     node().trigger('book'),
     { ...parallel('chapters'), name: 'Chapters' },
     loop,
-    { ...parallel('lines'), parameters: { queue: 'lines', ref: '={{ $json.ref }}' } },
+    { ...parallel('lines'), parameters: { queue: 'lines', options: { ref: '={{ $json.ref }}' } } },
     node().call(sub.id),
     {
       ...node().effect(

@@ -20,6 +20,9 @@ import { NEWEST_VERSION } from './nodeVersions';
 import { withOwnCredentials } from './credentials';
 import { rejectUnknownParameters } from './unknownParameters';
 
+/** A stand-in node, or the parameters of an Agent Swarm node. */
+export type Step = Between | IDataObject;
+
 /** Plain data, because it may come from another process. */
 export interface Task {
   /** The node under test, by default Agent Swarm. */
@@ -41,10 +44,12 @@ export interface Task {
   readonly credentials: Record<string, IDataObject>;
   /** The node between the trigger and the node under test; by default one that changes nothing. */
   readonly between?: Between;
+  /** Nodes between the trigger and `between`. */
+  readonly before?: readonly Step[];
   /** Runs the node as a tool of an AI agent, with the parameters that its model filled in. */
   readonly asTool?: boolean;
   /** What starts the workflow; by default Agent Swarm Trigger. */
-  readonly startedBy?: 'test.webhook';
+  readonly startedBy?: 'test.webhook' | `test.${string}Trigger`;
   /** Runs with the same name count as one execution. */
   readonly execution?: string;
   /** Continues the suspended execution with this ID as n8n's timer does, instead of starting a new one. */
@@ -101,7 +106,7 @@ export async function startEngine(): Promise<Engine> {
   await loader.loadAll();
   const trigger = passThrough('trigger', 'trigger');
   const typeOf = (type: string, version?: number): INodeType =>
-    ['test.agentSwarmTrigger', 'test.webhook'].includes(type)
+    type === 'test.webhook' || type.endsWith('Trigger')
       ? trigger
       : (betweenNodes[type as Between] ??
         workflow.NodeHelpers.getVersionedNodeType(
@@ -125,10 +130,14 @@ export async function startEngine(): Promise<Engine> {
         id: 'w1',
         name: 'a test',
         nodes,
-        connections: {
-          [TRIGGER]: { main: [[{ node: 'Between', type: 'main', index: 0 }]] },
-          Between: { main: [[{ node: UNDER_TEST, type: 'main', index: 0 }]] },
-        },
+        connections: Object.fromEntries(
+          nodes
+            .slice(1)
+            .map(({ name }, at) => [
+              nodes[at]?.name ?? '',
+              { main: [[{ node: name, type: 'main', index: 0 }]] },
+            ]),
+        ),
         active: false,
         nodeTypes,
         settings: { executionOrder: 'v1', timezone: task.timezone ?? 'UTC' },
@@ -193,18 +202,29 @@ async function loadN8n() {
 function nodesOf(task: Task): INode[] {
   const { node = 'agentSwarm', parameters, onError, credentials, between, asTool } = task;
   const { typeVersion = NEWEST_VERSION } = task;
+  const underTest: INode = {
+    ...nodeOf('n', UNDER_TEST, `${PACK}.${node}${asTool ? 'Tool' : ''}`, parameters),
+    ...(onError && { onError }),
+    ...task.settings,
+    typeVersion,
+    credentials: Object.fromEntries(
+      Object.keys(credentials).map((type) => [type, { id: type, name: type }]),
+    ),
+  };
+  const before = (task.before ?? []).map((step, at) =>
+    typeof step === 'string'
+      ? nodeOf(`s${at}`, `Step ${at}`, step, {})
+      : {
+          ...underTest,
+          ...nodeOf(`s${at}`, `Step ${at}`, `${PACK}.agentSwarm`, step),
+          typeVersion,
+        },
+  );
   return [
     nodeOf('t', TRIGGER, task.startedBy ?? 'test.agentSwarmTrigger', {}),
+    ...before,
     nodeOf('b', 'Between', between ?? 'test.nothing', {}),
-    {
-      ...nodeOf('n', UNDER_TEST, `${PACK}.${node}${asTool ? 'Tool' : ''}`, parameters),
-      ...(onError && { onError }),
-      ...task.settings,
-      typeVersion,
-      credentials: Object.fromEntries(
-        Object.keys(credentials).map((type) => [type, { id: type, name: type }]),
-      ),
-    },
+    underTest,
   ];
 }
 

@@ -317,8 +317,8 @@ test('a Group ID can be used again in another execution when the join of its gro
 });
 
 test.each([
-  ['no children', { count: 0 }, /Children is empty/],
-  ['too many', { count: 3, settings: { maxChildren: 2 } }, /Children has 3 tasks, more than 2/],
+  ['no children', { count: 0 }, /Task List is empty/],
+  ['too many', { count: 3, settings: { maxChildren: 2 } }, /Task List has 3 tasks, more than 2/],
   [
     'a child with a bad field',
     { request: (index: number) => ({ ...child(index), intent: index === 1 ? '' : 'a' }) },

@@ -31,11 +31,9 @@ test('Retry Now returns a verdict for each item, and acts and logs once however 
   for (const id of ['a', 'b']) await send(id);
   await untilSettled(trigger, 'retried', 2);
   const a = { key: 'a', released: true, verdict: 'released' };
-  expect(await run('task/retryNow', WORK, [a, a, { key: 'typo' }])).toMatchObject([
-    a,
-    a,
-    { released: false, verdict: 'unknown' },
-  ]);
+  expect(
+    await run('task/retryNow', { ...WORK, task: 'key' }, [a, a, { key: 'typo' }]),
+  ).toMatchObject([a, a, { released: false, verdict: 'unknown' }]);
   await untilSettled(trigger, 'done');
   const all = { released: 1, not_released: 0, verdicts: { released: 1 } };
   expect(await run('queue/retryNow', WORK)).toMatchObject([all, all]);

@@ -55,15 +55,14 @@ describe('Dispatch', () => {
         parameters: {
           resource: 'task',
           operation,
-          queue: 'work',
-          data: '={{ $json.data }}',
+          ...(operation !== 'complete' && { queue: 'work', data: '={{ $json.data }}' }),
           ...parameters,
         },
         items: [of(data), of(data)],
       });
     const about = ({ hints }: Ran) => hints.filter((hint) => hint.includes('Payload: Store'));
     const said = about(await run({ page: 1 }));
-    expect(said).toEqual([expect.stringMatching(/^The file "März\.pdf" does not travel .*\.$/)]);
+    expect(said).toEqual([expect.stringMatching(/^The file "März\.pdf" is not sent .*\.$/)]);
     expect(said[0]).toContain(`enter its claim in ${field}`);
     expect(about(await run({ file: 'claim:1' }))).toEqual([]);
   });
@@ -283,9 +282,9 @@ describe('Dispatch', () => {
 
   it('with Deduplicate By: Task ID an item with changed data is a new task', async () => {
     const duplicates = async (data: string) => {
-      const options = { taskId: '={{ $json.id }}' };
+      const taskId = '={{ $json.id }}';
       const { items } = await dispatch(
-        { ref: '=pg:documents/{{ $json.id }}', data, deduplicateBy: 'task_id', options },
+        { ref: '=pg:documents/{{ $json.id }}', data, deduplicateBy: 'task_id', taskId },
         [
           { id: '7', words: 100 },
           { id: '7', words: 101 },
@@ -348,7 +347,9 @@ describe('Dispatch', () => {
   );
 
   it('names an option that is out of range like the form', async () => {
-    const { error } = await dispatch({ options: { offloadAboveKib: 100 } });
+    const { error } = await dispatch({ options: { offloadAboveKib: 100 } }, [{}], {
+      typeVersion: 2.1,
+    });
     expect(error?.message).toMatch(/^Offload Data Above \(KiB\) is above/);
   });
 

@@ -7,6 +7,8 @@ import { startOutcomeWorld, TEST_ITEM, resultsOf, type OutcomeWorld } from './ou
 
 jest.setTimeout(120_000);
 
+const CURRENT = { task: 'delivery' };
+
 let world: OutcomeWorld;
 beforeAll(async () => {
   world = await startOutcomeWorld();
@@ -373,7 +375,7 @@ describe('Report Progress', () => {
   const report = (items: INodeExecutionData[], parameters: IDataObject) =>
     world.run('reportProgress', items, { ...parameters, ...result });
   const shownOf = async (items: INodeExecutionData[]) =>
-    (await world.run('get', items)).items[0]?.json.progress;
+    (await world.run('get', items, CURRENT)).items[0]?.json.progress;
 
   it('shows the last report in Task: Get, until the next attempt begins', async () => {
     const { items, running, applied } = await world.deliveries(1, AT_ONCE);
@@ -416,7 +418,7 @@ describe('Report Progress', () => {
 describe('Get', () => {
   it('returns the state of the task of its item', async () => {
     const { items } = await world.deliveries(1);
-    const [item] = (await world.run('get', items)).items;
+    const [item] = (await world.run('get', items, CURRENT)).items;
     expect(item?.json).toMatchObject({
       key: 't0',
       state: 'running',
@@ -478,7 +480,7 @@ describe('Cancel', () => {
 
   it('cancels the task of its item', async () => {
     const { items, applied } = await world.deliveries(1, AT_ONCE);
-    await world.run('cancel', items, {}, { between: 'test.replace' });
+    await world.run('cancel', items, CURRENT, { between: 'test.replace' });
     expect((await applied())[0]?.result).toEqual({ kind: 'canceled' });
   });
 
@@ -491,7 +493,12 @@ describe('Cancel', () => {
     'version %s with %j decides whether the execution stops, too',
     async (typeVersion, form, stop) => {
       const { items, tasks } = await world.deliveries(1, AT_ONCE);
-      await world.run('cancel', items, form, { between: 'test.replace', typeVersion });
+      await world.run(
+        'cancel',
+        items,
+        { ...CURRENT, ...form },
+        { between: 'test.replace', typeVersion },
+      );
       expect(await world.keys.hash(tasks[0] ?? '')).toMatchObject({ state: 'canceled' });
       expect((await world.keys.hash(tasks[0] ?? '')).stop).toBe(stop);
     },
@@ -512,13 +519,14 @@ describe('a test execution', () => {
       (await world.keys.keys()).filter((key) => !/:(counts|now|retrying|minutes:\d+)$/.test(key));
     const before = await recorded();
     const item = { json: { ...TEST_ITEM.json, error: { message: 'gone', status: 404 } } };
-    const ran = await world.run(operation, [item], { message: 'gone', ...result });
+    const required = { cancel: CURRENT, reportProgress: { message: 'gone' } }[operation];
+    const ran = await world.run(operation, [item], { ...required, ...result });
     expect(ran.items[0]?.json[field]).toMatchObject({ test: true, ...shown });
     expect(await recorded()).toEqual(before);
   });
 
   it('of Get returns an unknown task', async () => {
-    const ran = await world.run('get', [TEST_ITEM]);
+    const ran = await world.run('get', [TEST_ITEM], CURRENT);
     expect(ran.items[0]?.json).toEqual({ state: 'unknown', test: true });
   });
 });

@@ -75,13 +75,17 @@ test('the editor offers the fields that each operation returns before its first 
 
   const dispatched = await run('task/dispatch', { ...work, ref: 'pg:documents/42' });
   const children = '[{ "ref": "pg:pages/1" }, { "ref": "pg:pages/2" }]';
-  const options = { joinQueue: QUEUE };
-  const [group] = await run('task/fanOut', { ...work, childrenFrom: 'list', children, options });
+  const [group] = await run('task/fanOut', {
+    ...work,
+    childrenFrom: 'list',
+    children,
+    joinQueue: QUEUE,
+  });
   await completeAll(3);
   const used = { used_calls: 1, used_list_date: 20261015, used_unmetered: '{"OpenAI":1}' };
   for (const task of await world.keys.tasks()) await world.keys.client.hset(task, used);
   await run('task/get', { ...queue, task: 'key' }, [...dispatched, { key: dead?.key }]);
-  await run('task/retryNow', queue, dispatched);
+  await run('task/retryNow', { ...queue, task: 'key' }, dispatched);
   for (const name of ['pause', 'resume', 'retryNow']) await run(`queue/${name}`, queue);
   await run('group/get', { groupId: group?.group_id });
 

@@ -52,8 +52,8 @@ test.each<[IDataObject, string]>([
 
 test.each<[IDataObject, string]>([
   [{}, 'Rate Limit is empty'],
-  [{ cost: '={{ $json.missing }}' }, 'Cost has an expression that returned nothing'],
-  [{ cost: '={{ null }}' }, 'Cost has an expression without a value'],
+  [{ cost: '={{ $json.missing }}' }, 'Cost (USD) has an expression that returned nothing'],
+  [{ cost: '={{ null }}' }, 'Cost (USD) has an expression without a value'],
   [{ model: '={{ "" }}' }, 'Model has an expression without a value'],
   [{ model: 'o3', outputTokens: '={{ null }}' }, 'Output Tokens has an expression without a value'],
   [{ cost: '-1' }, 'Cost is not an amount of money'],

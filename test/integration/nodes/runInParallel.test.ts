@@ -163,8 +163,8 @@ describe('a plan', () => {
       items: [],
       hints: [expect.stringContaining('no join will arrive')],
     });
-    expect((await fanOut({ typeVersion: 2.1 })).error?.message).toBe('Children is empty');
-    expect((await fanOut({ asTool: true })).error?.message).toBe('Children is empty');
+    expect((await fanOut({ typeVersion: 2.1 })).error?.message).toBe('Task List is empty');
+    expect((await fanOut({ asTool: true })).error?.message).toBe('Task List is empty');
   });
 });
 

@@ -163,8 +163,13 @@ test('a group of others stays closed to tasks that use its keys or its ID', asyn
   });
   const behind = { startedBy: 'test.webhook', execution: 'eve' } as const;
   const children = { queue: 'notes', childrenFrom: 'list', children: '[{"intent":"x"}]' };
-  const options = { groupId: 'nightly', joinQueue: 'payments' };
-  const fanned = await tool({}, ['task', 'fanOut'], { ...children, options }, behind);
+  const options = { groupId: 'nightly' };
+  const fanned = await tool(
+    {},
+    ['task', 'fanOut'],
+    { ...children, joinQueue: 'payments', options },
+    behind,
+  );
   expect(fanned.json).toMatchObject({ published: 0 });
   expect(await tool({}, ['group', 'get'], { groupId: 'nightly' }, behind)).toMatchObject({
     refused: true,
@@ -229,7 +234,7 @@ test('a key that an agent chose gives no access to tasks and dead letters of oth
   const deadLetters = await tool(agent, ['deadLetter', 'getMany'], { queue: 'later' });
   expect(deadLetters).toMatchObject({ error: undefined, json: undefined });
   expect((await use('get', 'later', 'order-10')).json).toMatchObject({ state: 'unknown' });
-  expect((await use('cancel', 'later', 'order-10')).error?.message).toMatch(/has not begun/);
+  expect((await use('cancel', 'later', 'order-10')).error?.message).toMatch(/has not started/);
 });
 
 test('a payload gives access to those that it names and its sender could use, and to no others', async () => {

@@ -17,7 +17,7 @@ import { oneByOne, type Operation, Run } from '../../operation';
 const rangeEnd = { type: 'dateTime' as const, show: { period: ['range'] } };
 
 const form = {
-  groupBy: field.choice('Group By', 'What to return an item for, the highest cost first', {
+  groupBy: field.choice('Group By', 'Returns one item per group, highest cost first', {
     choices: {
       model: 'Model',
       queue: 'Queue',
@@ -28,7 +28,7 @@ const form = {
   }),
   period: field.choice(
     'Period',
-    "Days are kept for 35 days, and whole months for 13 months. They follow the workflow's time zone, or UTC before node version 3.",
+    'Daily costs are kept for 35 days, and monthly costs for 13 months',
     {
       choices: {
         range: 'Date Range',
@@ -38,6 +38,7 @@ const form = {
         thisMonth: 'This Month',
       },
       default: 'day',
+      hint: "In the workflow's time zone",
     },
   ),
   day: field.choice('Day', 'Day to return', {
@@ -47,19 +48,15 @@ const form = {
   }),
   date: field.text('Date', 'One of the last 35 days', {
     required: true,
-    placeholder: 'e.g. 2026-12-24',
+    type: 'dateTime',
     show: { day: ['date'], period: ['day'] },
   }),
   month: field.text('Month', 'The month, or any date in it', {
     placeholder: 'e.g. 2026-11',
     show: { period: ['month'] },
   }),
-  from: field.text(
-    'From',
-    'First day or month. The whole day counts, whatever the time.',
-    rangeEnd,
-  ),
-  to: field.text('To', 'Last day or month. The whole day counts, whatever the time.', rangeEnd),
+  from: field.text('From', 'The first day or month to include. The time is ignored.', rangeEnd),
+  to: field.text('To', 'The last day or month to include. The time is ignored.', rangeEnd),
 };
 
 export const getCostsOperation: Operation = {
@@ -72,8 +69,12 @@ export const getCostsOperation: Operation = {
   execute: (context) =>
     oneByOne(context, async () => {
       if (isTool(context)) {
-        const hint = 'Use this node in the workflow, and give the agent only what it may know.';
-        throw new ValidationError('Cost: Get', 'is not for agents: it has all customers', hint);
+        const hint = 'Use it as a regular node, and pass the agent only the data that it may see.';
+        throw new ValidationError(
+          'Cost: Get',
+          'cannot be used as a tool, because it returns the costs of all tenants',
+          hint,
+        );
       }
       const { values } = new Run(context, form);
       const withRedis = await requireRedis(context);

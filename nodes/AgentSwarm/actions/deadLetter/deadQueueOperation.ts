@@ -31,7 +31,7 @@ const LABELS: FieldLabels = {
 const commonOptions = {
   deadQueue: field.text(
     'Dead-Letter Queue',
-    'The same as in the option of Agent Swarm Trigger. By default the name of the queue with .dead at its end.',
+    'Only needed if the trigger uses a custom dead-letter queue. Defaults to the queue name followed by ".dead".',
     { placeholder: 'e.g. documents.dead' },
   ),
   reach: reachOption,

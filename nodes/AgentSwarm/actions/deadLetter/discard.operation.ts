@@ -12,11 +12,11 @@ const MAX = 10_000;
 export const discardOperation = deadQueueOperation({
   name: 'Discard',
   action: 'Discard dead letters',
-  description: 'Remove dead letters permanently',
+  description: 'Permanently delete dead letters',
   toolDescription:
     'Remove a failed task permanently. Only for a task that is no longer needed, such as a test.',
   fields: selectionFields,
-  options: changeOptions('10,000 by default and at most.'),
+  options: changeOptions('The default and maximum is 10,000.'),
   async forItem(item, { queue, ofTask, isRepeat, log }, context) {
     const { maxDeadLetters = MAX } = item.options;
     const filter = selectionOf(item);

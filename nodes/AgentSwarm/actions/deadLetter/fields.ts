@@ -39,17 +39,27 @@ export const filterField = field.collection(
   'Filters',
   {
     cause: field.text('Cause', 'A cause from the counts of Dead Letter: Get Many'),
-    error: field.text('Error Contains', 'Text in the name or message of the error, in any case'),
+    error: field.text('Error Contains', 'Text in the error name or message (case-insensitive)'),
     intent: field.text('Intent', 'Intent of the task'),
     key: field.text(
       'Key',
       'Key of the task, as Task: Dispatch returned it. For a conversation, its chat ID.',
     ),
-    newerThanMinutes: ageField('Newer Than (Minutes)', 'Dead-lettered within this time'),
-    olderThanMinutes: ageField('Older Than (Minutes)', 'Dead-lettered before this time'),
-    reasons: field.choices('Reasons', 'Why the task was dead-lettered: any of these', {
-      choices: REASONS,
-    }),
+    newerThanMinutes: ageField(
+      'Newer Than (Minutes)',
+      'Maximum time since the task was dead-lettered',
+    ),
+    olderThanMinutes: ageField(
+      'Older Than (Minutes)',
+      'Minimum time since the task was dead-lettered',
+    ),
+    reasons: field.choices(
+      'Reasons',
+      'Match tasks that were dead-lettered for any of these reasons',
+      {
+        choices: REASONS,
+      },
+    ),
     tenant: field.text('Tenant', 'Tenant of the task'),
   },
   { placeholder: 'Add filter', description: 'Only dead letters that match all filters' },
@@ -80,16 +90,12 @@ export const selectionFields = {
     },
     default: 'ids',
   }),
-  deadLetterIds: field.text(
-    'Dead Letter IDs',
-    'As Dead Letter: Get Many returns them, separated by commas',
-    {
-      required: true,
-      default: '={{ $json.id ?? null }}',
-      toolDefault: idFromAi,
-      show: { deadLetters: ['ids'] },
-    },
-  ),
+  deadLetterIds: field.text('Dead Letter IDs', 'Comma-separated IDs from Dead Letter: Get Many', {
+    required: true,
+    default: '={{ $json.id ?? null }}',
+    toolDefault: idFromAi,
+    show: { deadLetters: ['ids'] },
+  }),
   filters: shownIf({ deadLetters: ['filters'] }, filterField),
 };
 
@@ -116,8 +122,12 @@ export const changeOptions = (max: string) => ({
   dryRun: field.flag('Dry Run', 'Whether to only count the dead letters and change nothing', {
     default: true,
   }),
-  maxDeadLetters: field.number('Max Dead Letters', `The oldest first. ${max}`, {
-    min: 1,
-    default: 100,
-  }),
+  maxDeadLetters: field.number(
+    'Max Dead Letters',
+    `Maximum number to process, oldest first. ${max}`,
+    {
+      min: 1,
+      default: 100,
+    },
+  ),
 });

@@ -6,7 +6,7 @@ import { idFromAi } from './fields';
 import { FOR_AGENTS } from './getMany.operation';
 
 const LABEL = 'Dead Letter ID';
-const HINT = 'Put Dead Letter: Get Many before this node, or enter an id that it returned.';
+const HINT = 'Put Dead Letter: Get Many before this node, or enter an ID that it returned.';
 
 export const getDeadLetterOperation = deadQueueOperation({
   name: 'Get',
@@ -14,7 +14,7 @@ export const getDeadLetterOperation = deadQueueOperation({
   description: 'Get a failed task with its error and its content',
   toolDescription: 'Read one failed task: what it had to do, and why it failed.',
   fields: {
-    deadLetterId: field.text(LABEL, 'As Dead Letter: Get Many returns it', {
+    deadLetterId: field.text(LABEL, 'An ID from Dead Letter: Get Many', {
       required: true,
       default: '={{ $json.id ?? null }}',
       toolDefault: idFromAi,
@@ -29,7 +29,7 @@ export const getDeadLetterOperation = deadQueueOperation({
     throw new ValidationError(
       LABEL,
       `"${id}" does not exist in ${queue.queue}`,
-      `${HINT} Without Agent Swarm Redis, one that another execution is reading is not found.`,
+      `${HINT} Without Redis, a dead letter that another execution is reading is not found.`,
     );
   },
 });

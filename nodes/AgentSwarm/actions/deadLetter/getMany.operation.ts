@@ -1,6 +1,7 @@
 import { browse, browseWhole } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { isTool } from '../../../internals/execution';
+import { isVersion3 } from '../../../shared/versions';
 import { limitFields } from '../../operation';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';
@@ -10,7 +11,7 @@ const MAX = 100_000;
 const DEFAULT_LIMIT = 50;
 const EACH = { output: ['deadLetters'] };
 
-/** What Simplify leaves: at most ten fields, as in n8n's own nodes. */
+/** What Simplify leaves. */
 const SIMPLE_FIELDS = [
   'id',
   'task_id',
@@ -28,7 +29,7 @@ export const FOR_AGENTS = [...SIMPLE_FIELDS, 'http_status', 'body'];
 /** The dead letters stay in their queue. */
 export const getManyDeadLettersOperation = deadQueueOperation({
   name: 'Get Many',
-  action: 'Get dead letters',
+  action: 'Get many dead letters',
   description: 'Get the failed tasks of a queue, or count them',
   toolDescription:
     'List failed tasks, the oldest first, 20 at most: the id of each, what it had to do, and why it failed.',
@@ -36,7 +37,7 @@ export const getManyDeadLettersOperation = deadQueueOperation({
     output: field.choice('Output', 'What to return', {
       choices: {
         counts: ['Counts', 'One item with counts by cause, reason, intent, tenant and error'],
-        deadLetters: ['Dead Letters', 'One item for each, the oldest first'],
+        deadLetters: ['Dead Letters', 'One item per dead letter, oldest first'],
       },
       default: 'deadLetters',
     }),
@@ -61,9 +62,11 @@ export const getManyDeadLettersOperation = deadQueueOperation({
     const read: typeof browse = simple ? browse : browseWhole;
     const options = { filter, limit: returnAll ? MAX : limit, untilLimit: true };
     const { deadLetters } = await read(queue, options);
+    // With the queue, Task: Get can follow this node.
+    const names = isVersion3(context) ? ([...SIMPLE_FIELDS, 'queue'] as const) : SIMPLE_FIELDS;
     return deadLetters.map((deadLetter) => {
       if (!simple || isTool(context)) return trimForTool(context, deadLetter, FOR_AGENTS);
-      return Object.fromEntries(SIMPLE_FIELDS.map((name) => [name, deadLetter[name]]));
+      return Object.fromEntries(names.map((name) => [name, deadLetter[name]]));
     });
   },
 });

@@ -9,34 +9,42 @@ import { changeOptions, selectionFields, selectionOf } from './fields';
 export const replayOperation = deadQueueOperation({
   name: 'Replay',
   action: 'Replay dead letters',
-  description: 'Send failed tasks again',
+  description: 'Send dead-lettered tasks back to their queue',
   toolDescription:
     'Run a failed task again. Only use this when the cause of the failure is fixed, or may have passed.',
   fields: {
     ...selectionFields,
     retriedNotice: field.notice(
-      'Tasks that succeeded when their execution was retried in n8n are skipped only if a node of this package, such as Rate-Limited Chat Model, ran in the retry. Discard the dead letters of the others first, or they run again.',
+      'If you have already retried failed executions in n8n, discard their dead letters first. Replay skips those tasks only if a node of this package ran during the retry.',
       '',
       { show: { deadLetters: ['all'] } },
     ),
   },
   options: {
-    ...changeOptions('All by default.'),
+    ...changeOptions('Unlimited by default.'),
     edit: field.json(
       'Edit',
       'JSON Merge Patch for each task: fields to replace, or to remove with null',
       { placeholder: 'e.g. {"ref": "pg:documents/43"}' },
     ),
-    perSecond: field.number('Dead Letters per Second', 'As fast as possible by default', {
-      min: 0.01,
-      default: 10,
-    }),
-    destinationQueue: field.text('Destination Queue', 'By default the queue the task came from', {
-      placeholder: 'e.g. documents.slow',
-    }),
+    perSecond: field.number(
+      'Dead Letters per Second',
+      'Maximum replay rate. Unlimited by default.',
+      {
+        min: 0.01,
+        default: 10,
+      },
+    ),
+    destinationQueue: field.text(
+      'Destination Queue',
+      'Defaults to the queue that the task came from',
+      {
+        placeholder: 'e.g. documents.slow',
+      },
+    ),
     withoutDeadline: field.flag(
       'Remove Deadline',
-      'Whether to remove the deadlines of the tasks. A task whose deadline has passed fails at once.',
+      'Whether to remove the deadlines of the tasks. A task whose deadline has passed fails immediately.',
       { default: true },
     ),
   },

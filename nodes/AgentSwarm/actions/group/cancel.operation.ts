@@ -16,12 +16,12 @@ export const cancelGroupOperation = passThroughOperation({
     groupId: {
       ...groupIdField,
       description:
-        'The group_id that Task: Fan Out or Run in Parallel returned, or swarm.group in the item of a child',
+        'The group_id that Task: Fan Out or Run in Parallel returned, or swarm.group in the item of one of its tasks',
       default: '={{ $json.group_id ?? $json.swarm?.group }}',
     },
     stopExecution: field.flag(
       'Stop Executions',
-      'Whether running children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise their executions continue to the end.',
+      'Whether to also stop running tasks by aborting their metered LLM requests. If off, their executions run to completion.',
       { default: true },
     ),
   },

@@ -4,10 +4,10 @@ import { fromAi } from '../../../shared/toolFields';
 
 export const groupIdField = field.text(
   'Group ID',
-  'As Task: Fan Out returned it, and the join has it',
+  'The group_id that Task: Fan Out or Run in Parallel returned, or data.group.id of a join task',
   {
     required: true,
-    default: '={{ $json.data.group.id }}',
+    default: '={{ $json.group_id ?? $json.data?.group?.id ?? null }}',
     toolDefault: fromAi('group_id', 'The ID of the group'),
   },
 );
@@ -18,6 +18,6 @@ export function requireGroupId(groupId: string | undefined): string {
   throw new ValidationError(
     'Group ID',
     'is empty',
-    'Enter the group_id that Task: Fan Out returned.',
+    'Enter the group_id that Task: Fan Out or Run in Parallel returned.',
   );
 }

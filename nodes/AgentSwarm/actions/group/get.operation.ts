@@ -1,9 +1,10 @@
 import { getGroup, ValidationError } from '../../../../src';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';
+import { isVersion3 } from '../../../shared/versions';
 import { requireRedis } from '../../credentials';
 import { limitFields, oneByOne, type Operation, Run } from '../../operation';
-import { reachOption } from '../../reach';
+import { toolOptions } from '../../reach';
 import { trimForTool } from '../../tools';
 import { readChildren } from './children';
 import { groupIdField, requireGroupId } from './fields';
@@ -22,20 +23,20 @@ const FOR_AGENTS = [
 ];
 
 const form = {
-  groupId: groupIdField,
+  groupId: { ...groupIdField, hint: 'A group is returned once, however many items name it' },
   output: field.choice('Output', 'What to return', {
     choices: {
-      children: ['Children', 'One item for each child, in order, with its state and result'],
+      children: ['Tasks', 'One item per task, in order, with its state and result'],
       counts: ['Counts', 'One item with the state of the group'],
     },
     default: 'children',
   }),
   ...limitFields({ output: ['children'] }),
-  offset: field.number('Offset', 'Number of children to skip', {
+  offset: field.number('Offset', 'Number of tasks to skip', {
     toolDefault: fromAi('offset', 'How many parts to skip', { type: 'number', fallback: 0 }),
     show: { output: ['children'], returnAll: [false] },
   }),
-  options: field.options({ reach: reachOption }),
+  options: toolOptions,
 };
 
 export const getGroupOperation: Operation = {
@@ -49,10 +50,15 @@ export const getGroupOperation: Operation = {
     oneByOne(context, async () => {
       const { values, reach } = new Run(context, form);
       const withRedis = await requireRedis(context);
+      const requests = new Set<string>();
       return async (index) => {
         const { output, returnAll, limit = DEFAULT_LIMIT, offset = 0, ...given } = values(index);
         const groupId = requireGroupId(given.groupId);
         await reach.check({ kind: 'group', name: groupId });
+        // Every item from Run in Parallel names the same group.
+        const request = JSON.stringify([groupId, output, returnAll, limit, offset]);
+        if (isVersion3(context) && requests.has(request)) return [];
+        requests.add(request);
         if (output === 'counts') return [await withRedis((redis) => getGroup(redis, groupId))];
         const first = returnAll ? 0 : wholeNumber('Offset', offset, 0);
         const count = returnAll ? Infinity : wholeNumber('Limit', limit, 1);
@@ -64,6 +70,6 @@ export const getGroupOperation: Operation = {
 
 function wholeNumber(label: string, value: number, min: number): number {
   if (Number.isInteger(value) && value >= min) return value;
-  const range = `a whole number from ${min} on`;
+  const range = `a whole number of at least ${min}`;
   throw new ValidationError(label, `is not ${range}`, `Enter ${range}.`);
 }

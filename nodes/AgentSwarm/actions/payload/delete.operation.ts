@@ -1,7 +1,6 @@
 import { deletePayload } from '../../../../src';
-import { field } from '../../../shared/fields';
 import { itemOperation } from '../../operation';
-import { reachOption } from '../../reach';
+import { toolOptions } from '../../reach';
 import { claimField } from './fields';
 
 /** Deleting what is not there is no error. */
@@ -11,7 +10,7 @@ export const deletePayloadOperation = itemOperation({
   description: 'Delete a stored payload',
   toolDescription: 'Delete data that was stored under a claim.',
   done: 'deleted',
-  fields: { claim: claimField, options: field.options({ reach: reachOption }) },
+  fields: { claim: claimField, options: toolOptions },
   prepare:
     ({ values, reach }, withRedis) =>
     async (index) => {

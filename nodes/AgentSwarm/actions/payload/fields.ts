@@ -5,7 +5,7 @@ import { fromAi } from '../../../shared/toolFields';
 
 export const claimField = field.text(
   'Claim',
-  'Name of the stored payload, as Payload: Store or Task: Dispatch returned it',
+  'The reference to the stored payload, as returned by Payload: Store or Task: Dispatch',
   {
     required: true,
     default: '={{ $json.claim ?? $json.ref }}',

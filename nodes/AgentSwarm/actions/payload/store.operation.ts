@@ -36,7 +36,7 @@ export const storePayloadOperation = itemOperation({
       },
       default: 'json',
     }),
-    payload: field.json('Payload', 'Any JSON. The whole item by default.', {
+    payload: field.json('Payload', 'The JSON to store. Defaults to the whole input item.', {
       required: true,
       default: '={{ $json }}',
       toolDefault: fromAi('payload', 'The data to store', { type: 'json' }),
@@ -86,7 +86,7 @@ function hintAtOthers(context: IExecuteFunctions): void {
   if (context.getInputData().every(({ binary = {} }) => Object.keys(binary).length <= 1)) return;
   context.addExecutionHints?.({
     message:
-      'An item has several files, and one of them is stored. To store each, put Split Out before this node, with $binary as Fields To Split Out.',
+      'An item has several files, and only one of them is stored. To store each, put Split Out before this node, with $binary as Fields To Split Out.',
     location: 'outputPane',
     type: 'warning',
   });

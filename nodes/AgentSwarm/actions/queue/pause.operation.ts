@@ -5,7 +5,7 @@ import { queueOperation } from './queueOperation';
 export const pauseQueueOperation = queueOperation({
   name: 'Pause',
   action: 'Pause queue',
-  description: 'Start no more tasks until the queue is resumed. Running tasks finish.',
+  description: 'Stop starting tasks until the queue is resumed. Running tasks finish.',
   toolDescription: 'Pause a queue, so that none of its tasks starts until it is resumed.',
   done: 'paused',
   async act({ context, withRedis, queue, queueId }) {

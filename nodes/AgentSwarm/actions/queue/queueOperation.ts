@@ -15,9 +15,13 @@ interface Target {
 const fields = {
   queue: queueField('searchConsumedQueues', { description: 'Queue of an Agent Swarm Trigger' }),
   options: field.options({
-    vhost: field.text('Virtual Host', 'For queues of the same name in several virtual hosts', {
-      default: '/',
-    }),
+    vhost: field.text(
+      'Virtual Host',
+      'Only needed if several virtual hosts have a queue with this name',
+      {
+        default: '/',
+      },
+    ),
   }),
 };
 

@@ -5,7 +5,7 @@ import { queueOperation } from './queueOperation';
 export const resumeQueueOperation = queueOperation({
   name: 'Resume',
   action: 'Resume queue',
-  description: 'Start the tasks of a paused queue again',
+  description: 'Continue processing a paused queue',
   toolDescription: 'Resume a paused queue, so that its tasks start again.',
   done: 'resumed',
   async act({ context, withRedis, queue, queueId }) {

@@ -5,7 +5,7 @@ import { queueOperation } from './queueOperation';
 export const retryQueueNowOperation = queueOperation({
   name: 'Retry Now',
   action: 'Retry all waiting tasks now',
-  description: 'Run all waiting retries of a queue without their delays',
+  description: 'Skip the backoff delay of all tasks that are waiting for a retry',
   toolDescription:
     'Run all waiting retries of a queue now, after the cause of their failures was fixed.',
   done: 'retried',

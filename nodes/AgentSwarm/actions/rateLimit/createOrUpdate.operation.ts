@@ -4,16 +4,20 @@ import { limitsField, rateLimitField, readLimits } from '../../../shared/rateLim
 import { rateLimitOperation } from './rateLimitOperation';
 
 const options = {
-  ifExists: field.choice('If It Exists', 'What to do when there is a rate limit of this name', {
-    choices: {
-      keep: 'Keep Its Limits',
-      update: ['Update Its Limits', 'What has been used still counts'],
+  ifExists: field.choice(
+    'If It Exists',
+    'What to do if a rate limit with this name already exists',
+    {
+      choices: {
+        keep: 'Keep Its Limits',
+        update: ['Update Its Limits', 'Usage so far still counts'],
+      },
+      default: 'update',
     },
-    default: 'update',
-  }),
+  ),
   skipWarmUp: field.flag(
     'Skip Warm-Up',
-    'Whether a new rate limit allows calls at once. By default it waits a minute, because calls may have been made that it does not know of.',
+    'Whether a new rate limit admits requests immediately. If off, it waits a minute, because earlier requests may be unaccounted for.',
   ),
 };
 
@@ -27,7 +31,7 @@ export const createOrUpdateOperation = rateLimitOperation({
     rateLimit: { ...rateLimitField, description: 'Name of a new or existing rate limit' },
     limits: limitsField(
       'Limits',
-      'What the provider grants for the key and model. What is not added is not limited.',
+      "The provider's limits for the API key and model. Only the limits that you add apply.",
     ),
     options: field.options(options),
   },
@@ -39,7 +43,7 @@ export const createOrUpdateOperation = rateLimitOperation({
         throw new ValidationError(
           'Limits',
           'is empty',
-          'Add the limits that the provider grants, or only Adaptive Concurrency in the tab Settings, which finds them by itself.',
+          "Add the provider's limits, or only Adaptive Concurrency to detect them automatically.",
         );
       }
       const { ifExists, skipWarmUp } = values(index);

@@ -8,7 +8,7 @@ import { rateLimitOperation } from './rateLimitOperation';
 export const getRateLimitOperation = rateLimitOperation({
   name: 'Get',
   action: 'Get rate limit',
-  description: 'Get the limits of a model and how much of them is used',
+  description: 'Get the limits of a model and their current usage',
   toolDescription:
     'Read how much of the limits of a model is used, and how many calls are waiting.',
   done: 'looked up',

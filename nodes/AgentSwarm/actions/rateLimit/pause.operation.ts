@@ -6,7 +6,7 @@ import { rateLimitOperation } from './rateLimitOperation';
 export const pauseOperation = rateLimitOperation({
   name: 'Pause',
   action: 'Pause rate limit',
-  description: 'Pause new calls until the rate limit is resumed',
+  description: 'Hold new LLM requests until the rate limit is resumed',
   toolDescription: 'Pause new calls of a model until it is resumed.',
   done: 'paused',
   act: 'pause rate limit',

@@ -21,8 +21,10 @@ import { field, type FormValues, propertiesOf, toSettings } from '../../../share
 import { atPath, hasExpression, toMs } from '../../../shared/parameters';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { rateLimitField } from '../../../shared/rateLimitFields';
+import { isVersion3 } from '../../../shared/versions';
 import { redisSettings } from '../../credentials';
 import { itemOperation } from '../../operation';
+import { earlierReservation } from './earlierReservation';
 
 const ANSWERED = { outcome: ['answered'] };
 
@@ -30,13 +32,14 @@ const fields = {
   rateLimit: {
     ...rateLimitField,
     required: false,
+    hint: 'Optional after Wait for Capacity, or if you only report a cost',
     description: 'The rate limit that the requests count towards. Optional with a Model or a Cost.',
   },
   outcome: field.choice('Outcome', 'How the request ended', {
     choices: {
-      answered: 'Answered',
+      answered: 'Succeeded',
       refused: [
-        'Refused by the Provider (429)',
+        'Rate Limited by the Provider (429)',
         'All requests with this rate limit wait until the provider accepts requests again',
       ],
     },
@@ -49,8 +52,8 @@ const fields = {
   ),
   // Text, because a number field cannot be empty, and 0 is a cost.
   cost: field.text(
-    'Cost',
-    "US dollars that count towards the task's usage and its budgets, such as for an image. Takes precedence over the price of Model.",
+    'Cost (USD)',
+    "A cost to add to the task's usage and budgets, such as for an image. Takes precedence over the price of Model.",
     { placeholder: 'e.g. 0.04', show: ANSWERED },
   ),
   requests: field.number('Requests', 'Number of requests. The tokens and Cost are their totals.', {
@@ -70,13 +73,16 @@ const fields = {
   ),
   retryAfterSeconds: field.number(
     'Retry After (Seconds)',
-    'How long the provider asks to wait. Enter 0 if it does not say.',
+    "The provider's Retry-After value, or 0 if it sent none",
     { show: { outcome: ['refused'] } },
   ),
   reservation: field.text(
     'Reservation',
-    'The reservation that Rate Limit: Wait for Capacity returned for this request. If empty, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
-    { default: '={{ $json.rate_limit?.reservation ?? null }}' },
+    'The reservation that Rate Limit: Wait for Capacity returned for this request. Without one, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
+    {
+      default: '={{ $json.rate_limit?.reservation ?? null }}',
+      hint: 'Found automatically after Wait for Capacity',
+    },
   ),
   options: field.collection(
     'Options',
@@ -85,9 +91,13 @@ const fields = {
         'Cached Tokens',
         'The part of Input Tokens that the provider read from its prompt cache',
       ),
-      provider: field.text('Provider', "Whose prices apply to Model. By default its maker's.", {
-        placeholder: 'e.g. groq',
-      }),
+      provider: field.text(
+        'Provider',
+        "The provider whose prices apply. Defaults to the model's vendor.",
+        {
+          placeholder: 'e.g. groq',
+        },
+      ),
     },
     { show: ANSWERED },
   ),
@@ -98,7 +108,7 @@ type Values = FormValues<typeof fields>;
 /** For requests that are not metered, or whose price metering does not know. */
 export const reportUsageOperation = itemOperation({
   name: 'Report Usage',
-  action: 'Report usage of rate limit',
+  action: 'Report usage or cost',
   description: 'Report the tokens or the cost of a request',
   toolDescription: 'Report how many tokens a call of a model has used.',
   done: 'reported',
@@ -106,6 +116,7 @@ export const reportUsageOperation = itemOperation({
   async prepare({ context, values, finder }, withRedis) {
     const { rateLimits } = rateLimiterFor(await redisSettings(context));
     const booked = bookedBy(context);
+    const findEarlier = earlierReservation(context);
     let reports: CostReports | undefined;
     /** The task whose reservation is charged. Requests outside of a task have none. */
     const taskOf = async (index: number) => {
@@ -116,8 +127,11 @@ export const reportUsageOperation = itemOperation({
       const item = values(index);
       const used = usedOf(item);
       const report = used.kind === 'used' ? reportOf(context, item) : undefined;
-      const charge = item.reservation === undefined ? undefined : readReservation(item.reservation);
-      const rateLimit = item.rateLimit ?? (report && charge?.rateLimit);
+      const earlier = item.reservation === undefined ? findEarlier(index, item.rateLimit) : {};
+      const reservation = item.reservation ?? earlier.reservation;
+      const charge = reservation === undefined ? undefined : readReservation(reservation);
+      const reserved = report || isVersion3(context) ? charge?.rateLimit : undefined;
+      const rateLimit = item.rateLimit ?? reserved ?? earlier.name;
       if (rateLimit === undefined && !report) {
         throw new ValidationError(
           'Rate Limit',

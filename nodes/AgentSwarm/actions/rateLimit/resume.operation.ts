@@ -6,7 +6,7 @@ import { rateLimitOperation } from './rateLimitOperation';
 export const resumeOperation = rateLimitOperation({
   name: 'Resume',
   action: 'Resume rate limit',
-  description: 'Allow new calls again',
+  description: 'Admit LLM requests again after a pause',
   toolDescription: 'Allow calls of a paused model again.',
   done: 'resumed',
   act: 'resume rate limit',
@@ -14,7 +14,7 @@ export const resumeOperation = rateLimitOperation({
     rateLimit: rateLimitField,
     clearBlock: field.flag(
       'Ignore Retry-After',
-      'Whether to allow calls although the provider asked to wait. The provider may reject them.',
+      'Whether to admit requests even though the provider asked to wait. The provider may reject them.',
     ),
   },
   prepare:

@@ -23,33 +23,33 @@ const DEFAULT_CALL_SECONDS = 120;
 
 const maxWait = field.number(
   'Max Wait (Minutes)',
-  'Then the item fails with HTTP status 429. In a task that means: it runs again later, without using up an attempt.',
+  'After this time the item fails with HTTP status 429. A task is then retried without using an attempt.',
   { default: MAX_WAIT_MINUTES },
 );
 
 const fields = {
   rateLimit: rateLimitField,
-  requests: field.number('Requests', 'Number of calls before the next Report Usage', {
+  requests: field.number('Requests', 'Number of requests to reserve, until the next Report Usage', {
     max: 1000,
     default: 1,
   }),
   inputTokens: field.number(
     'Input Tokens',
-    'Tokens of the prompts. A token of English text is about four characters.',
+    'Estimated prompt tokens. One token is about four characters of English text.',
     { placeholder: 'e.g. {{ Math.ceil($json.text.length / 4) }}' },
   ),
-  maxOutputTokens: field.number('Max Output Tokens', 'The most tokens the answers may have'),
+  maxOutputTokens: field.number('Max Output Tokens', 'Maximum number of response tokens'),
   maxWaitMinutes: maxWait,
   options: field.options({
     estimateGroup: field.text(
       'Estimate Group',
-      'Calls with the same name share an estimate of their answer length',
+      'Requests in the same group share an estimate of their response length',
       { placeholder: 'e.g. summaries' },
     ),
     initialLimits: limitsIfNewField,
     maxCallSeconds: field.number(
       'Max Request Duration (Seconds)',
-      'How long the call may take. Without a usage report by then, the whole reservation is charged.',
+      'If usage is not reported within this time, the whole reservation is charged',
       { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
     ),
     tenant: taskField.tenant,
@@ -60,16 +60,16 @@ const fields = {
 export const waitForCapacityOperation = rateLimitOperation({
   name: 'Wait for Capacity',
   action: 'Wait for rate limit',
-  description: 'Hold an item until its call is allowed',
+  description: 'Hold an item until the rate limit has capacity for its request',
   toolDescription: 'Wait until one more call of a model is allowed.',
-  done: 'let through',
+  done: 'admitted',
   fields,
   prepare({ context, values }, rateLimits) {
     const items = context.getInputData();
     if (items.length > 1) {
       throw new ValidationError(
         'Wait for Capacity',
-        `received ${items.length} items, whose calls would all be made at the same time`,
+        `received ${items.length} items, whose requests would all be sent at the same time`,
         'Put Loop Over Items with Batch Size 1 before it.',
       );
     }

@@ -9,12 +9,12 @@ import {
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
-import { readTarget, targetFields, targetOptions, type TargetTask } from './fields';
+import { readTarget, targetFields, targetOptions, type TargetTask } from './target';
 
 /** Version 1 of the node has no such field, so it reads as off. */
 const stopExecution = field.flag(
   'Stop Execution',
-  'Whether the executions of the task and of its children end too: their metered LLM requests are aborted, and the next ones refused. Otherwise they continue to the end.',
+  'Whether to also stop the running executions of the task and its subtasks by aborting their metered LLM requests. If off, they run to completion.',
   { default: true },
 );
 
@@ -25,7 +25,7 @@ export const cancelOperation = passThroughOperation({
   toolDescription:
     'Cancel a task that you dispatched to other agents. A task that has not started will not run. One that is running may still finish a part of its work.',
   result: 'canceled',
-  holds: 'whether this call canceled the task, its state, and whether it was a test',
+  holds: "whether this node canceled the task, the task's state, and whether this was a test",
   fields: { ...targetFields, stopExecution },
   options: targetOptions,
   prepare(run, withRedis) {

@@ -15,7 +15,7 @@ import { outcomeOperation } from './outcomeOperation';
 const options = {
   resultSchema: field.json(
     'Result Schema',
-    'JSON Schema for the result. If the result does not fit, the node fails, naming the place in it, and nothing is reported yet: an agent can read the error and call the tool again. If no result fits by the end of the execution, the task has failed and is tried again.',
+    'JSON Schema for the result. A mismatch fails this node without completing the task, so an agent can correct the result and call the tool again. If the execution ends without a valid result, the attempt fails.',
     { placeholder: 'e.g. {"type": "object", "required": ["summary"]}' },
   ),
 };
@@ -23,14 +23,14 @@ const options = {
 export const completeOperation = outcomeOperation({
   name: 'Complete',
   action: 'Complete task',
-  description: 'End the current task as done',
+  description: 'Mark the current task as done and set its result',
   toolDescription:
     'Report that the task you are working on is done, with its result. Call this once, after everything else.',
   result: 'completed',
   fields: {
     result: field.json(
       'Result',
-      'Optional JSON or text, up to 1 MiB. It replaces the output of the last node as the result of the task. If a task has several items here, the first one counts.',
+      'The result of the task: JSON or text of up to 1 MiB. If several items belong to one task, the first is used.',
       {
         default: '={{ $json }}',
         toolDefault: fromAi('result', 'The complete result of the task: JSON or plain text'),

@@ -3,7 +3,7 @@ import { outcomeOperation, reasonField } from './outcomeOperation';
 export const deadLetterOperation = outcomeOperation({
   name: 'Dead-Letter',
   action: 'Dead-letter task',
-  description: 'End the current task as failed, without retries',
+  description: 'Move the current task to the dead-letter queue without retrying it',
   toolDescription:
     'Give up the task you are working on, so that a person looks at it. Only use this when another attempt cannot succeed, for example because something the task needs does not exist.',
   result: 'dead_lettered',

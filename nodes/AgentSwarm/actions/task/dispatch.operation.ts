@@ -7,9 +7,10 @@ import {
   type DispatchResult,
   dispatchSchema,
   type DispatchSettings,
+  isBlank,
   KnownTasks,
-  readTime,
   textIn,
+  ValidationError,
   withCounts,
   withPublisher,
 } from '../../../../src';
@@ -19,11 +20,15 @@ import {
   type FormValues,
   propertiesOf,
   readFields,
+  shownIf,
   toSettings,
 } from '../../../shared/fields';
-import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
+import { readDataSchema } from '../../../shared/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
+import { isTool } from '../../../internals/execution';
+import { readLocalTime } from '../../../shared/localTime';
+import { retiredFields } from '../../../shared/retiredFields';
 import { fromAi } from '../../../shared/toolFields';
 import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
 import { redisIfChosen } from '../../credentials';
@@ -34,6 +39,7 @@ import { timeToLiveField } from '../payload/fields';
 import {
   destinationFields,
   destinationOf,
+  schemaOptions,
   taskField,
   taskOf,
   maxRoundsOf,
@@ -41,65 +47,71 @@ import {
   warnOfLoop,
 } from './fields';
 
-const DEFAULTS = dispatchSchema.parse({});
+const TO_QUEUE = { '/destination': ['queue'] };
+const BY_CONTENT = { deduplicateBy: ['content'] };
 
 /** Options of the whole node: of an expression the first item counts. */
 const nodeOptions = {
-  ...dataSchemaFields('An item that does not fit fails, and nothing of it is sent'),
+  ...schemaOptions('An item that does not match fails and is not sent'),
   maxQueueLength: field.number(
     'Max Queue Length',
-    'When more tasks wait in the queue, the item fails with queue_full and nothing is sent. If Redis is available, tasks that triggers hold back count too. Checked once for each execution.',
-    { min: 1, default: 10000 },
+    'Items fail with queue_full once this many tasks are waiting. With Redis, tasks that triggers hold back count too. The length is read once per execution.',
+    { min: 1, default: 10000, show: TO_QUEUE },
   ),
   maxRounds: maxRoundsOption,
-  offloadAboveKib: field.number(
-    'Offload Data Above (KiB)',
-    'Data of larger messages is also stored in Redis, and the output has its claim. Without Redis a message may have 64 KiB.',
-    { min: 1, max: 64, default: DEFAULTS.offloadAboveBytes / KIB },
-  ),
   ttlHours: timeToLiveField(
     'Payload Time to Live (Hours)',
-    'How long offloaded data is kept until its task starts. A delay of the task is added.',
+    'Large data is stored in Redis. How long to keep it until its task starts, in addition to any delay.',
   ),
 };
 
-const TIME_WITH_ZONE = 'ISO time with a zone.';
+const taskId = field.text('Task ID', 'Identifies the task in the dashboard, logs and lookups', {
+  placeholder: 'e.g. order-1042',
+});
 
-/** The most used ones first. */
 const optionFields = {
-  taskId: field.text('Task ID', 'Name of the task in lists and logs. A random one by default.'),
+  taskId: shownIf({ '/deduplicateBy': ['content', 'custom'] }, taskId),
   tenant: taskField.tenant,
   delaySeconds: field.number(
     'Delay (Seconds)',
-    'How long to wait before the task enters the queue, up to 777,600 (9 days). Not for exchanges.',
-    { default: 60 },
+    'How long to wait before the task enters the queue, up to 777,600 (9 days)',
+    { default: 60, show: TO_QUEUE },
   ),
   callbackUrl: field.text(
     'Callback URL',
-    'Address that gets a POST with the result or the error when the task has ended. Only addresses in AGENT_SWARM_CALLBACK_URLS, a variable of the n8n with the trigger.',
+    'Receives a POST request with the result or error when the task ends. The URL must be allowed by AGENT_SWARM_CALLBACK_URLS on the n8n instance that runs the trigger.',
     { placeholder: 'e.g. https://hooks.example.com/tasks' },
   ),
   priority: taskField.priority,
   notBefore: field.text(
     'Not Before',
-    `${TIME_WITH_ZONE} The task enters the queue then, up to 9 days from now. Not for exchanges.`,
-    { placeholder: 'e.g. {{ $now.plus(1, "day").startOf("day").toISO() }}' },
+    "When the task enters the queue, up to 9 days from now. Uses the workflow's time zone unless the value has an offset.",
+    { type: 'dateTime', show: TO_QUEUE },
   ),
   deadline: field.text(
     'Deadline',
-    `${TIME_WITH_ZONE} A task that has not started by then becomes a dead letter.`,
-    { placeholder: 'e.g. {{ $now.plus(2, "hours").toISO() }}' },
+    "A task that has not started by this time is dead-lettered. Uses the workflow's time zone unless the value has an offset.",
+    { type: 'dateTime' },
   ),
-  groupId: field.text('Group ID', 'Group the task belongs to, also its correlation ID'),
-  headers: field.json(
-    'Headers',
-    'Headers of the message: text, numbers and booleans. A headers exchange routes by them.',
-    { placeholder: 'e.g. {"kind": "invoice", "pages": 3}' },
+  groupId: field.text(
+    'Group ID',
+    'A label for related tasks, also sent as the AMQP correlation ID. To wait for a group of tasks, use Run in Parallel or Fan Out.',
   ),
-  routingKey: field.text('Routing Key', 'Key for an exchange. The intent by default.'),
-  estimate: field.json('Estimate', 'Number of LLM calls and tokens that the task will need', {
-    default: '{\n  "requests": 1,\n  "input_tokens": 2000,\n  "output_tokens": 500\n}',
+  headers: field.json('Headers', 'AMQP message headers with string, number or boolean values', {
+    placeholder: 'e.g. {"kind": "invoice", "pages": 3}',
   }),
+  routingKey: field.text(
+    'Routing Key',
+    'The routing key for the exchange. Defaults to the intent.',
+    { show: { '/destination': ['exchange'] } },
+  ),
+  estimate: field.json(
+    'Estimate',
+    'The LLM requests and tokens that the task is expected to use, for the rate limit of the trigger',
+    {
+      default: '{\n  "requests": 1,\n  "input_tokens": 2000,\n  "output_tokens": 500\n}',
+    },
+  ),
   ...nodeOptions,
   traceparent: taskField.traceparent,
 };
@@ -110,9 +122,11 @@ const form = {
     'The queue of an Agent Swarm Trigger',
     'An existing direct, topic, fanout or headers exchange',
   ),
-  intent: {
-    ...taskField.intent,
-    toolDefault: fromAi('intent', 'What to do, in one word such as summarise'),
+  data: {
+    ...taskField.data,
+    toolDefault: fromAi('data', 'What the agent needs to know: a small JSON object', {
+      fallback: '{}',
+    }),
   },
   ref: {
     ...taskField.ref,
@@ -120,41 +134,60 @@ const form = {
       fallback: '',
     }),
   },
-  data: {
-    ...taskField.data,
-    toolDefault: fromAi('data', 'What the agent needs to know: a small JSON object', {
-      fallback: '{}',
-    }),
+  intent: {
+    ...taskField.intent,
+    toolDefault: fromAi('intent', 'What to do, in one word such as summarise'),
   },
   deduplicateBy: field.choice(
     'Deduplicate By',
-    'How a task is recognised that is sent again. It runs only once.',
+    'How to recognize a duplicate task, which is skipped',
     {
       choices: {
         content: [
           'Content',
-          'A webhook or other event that arrives twice gives its tasks once. Each execution of a schedule or by hand gives new ones. Compared are intent, ref, tenant, group and data.',
+          'Compare data, ref, intent, tenant and group ID. A task needs data or a ref for this.',
         ],
-        custom: ['Custom Key', 'A key that you choose, such as the number of an order'],
-        task_id: [
-          'Task ID',
-          'The same ID with other content runs again, after the first. Without a Task ID every dispatch runs.',
+        custom: [
+          'Custom Key',
+          'Compare a key of your choice, such as an order number, and the content',
         ],
+        task_id: ['Task ID', 'Compare the task ID and the content'],
       },
       default: 'content',
+      noDataExpression: true,
     },
+  ),
+  contentNotice: field.notice(
+    "Items that a webhook or app event repeats are skipped within the trigger's Deduplication Window (24 hours by default). Each manual, scheduled, form or chat execution runs them again.",
+    '',
+    { show: { '@tool': [false], ...BY_CONTENT } },
+  ),
+  toolNotice: field.notice(
+    'If the agent repeats a call, the task runs once. A new execution runs it again, unless it is a retry.',
+    '',
+    { show: { '@tool': [true], ...BY_CONTENT } },
   ),
   runEqualItems: field.flag(
     'Run Identical Items',
-    'Whether each item is a task, such as two equal rows of a sheet. Otherwise only the first of the items with the same content runs.',
-    { default: true, show: { deduplicateBy: ['content'] } },
+    'Whether identical items in one execution, such as two equal spreadsheet rows, each run as a task. If off, only the first runs.',
+    {
+      default: true,
+      hint: 'Applies to identical items within one execution',
+      show: { '@tool': [false], ...BY_CONTENT },
+    },
   ),
-  customKey: field.text(
-    'Custom Key',
-    'Tasks with this key and the same content run once. Other content runs after them.',
-    { required: true, show: { deduplicateBy: ['custom'] } },
+  customKey: field.text('Custom Key', 'The idempotency key of the task', {
+    required: true,
+    placeholder: 'e.g. {{ $json.order_id }}',
+    show: { deduplicateBy: ['custom'] },
+  }),
+  taskId: shownIf({ deduplicateBy: ['task_id'] }, { ...taskId, required: true }),
+  keyNotice: field.notice(
+    "A task with the same value and the same content is skipped within the trigger's Deduplication Window (24 hours by default), even in manual executions. With different content, it runs again by default.",
+    '',
+    { show: { deduplicateBy: ['custom', 'task_id'] } },
   ),
-  options: field.options(optionFields, { taskId: '' }),
+  options: field.options(optionFields),
 };
 
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
@@ -162,7 +195,7 @@ const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'
 export const dispatchOperation: Operation = {
   name: 'Dispatch',
   action: 'Dispatch task',
-  description: 'Send a task to a queue or an exchange',
+  description: 'Send each item as a task to a queue, without waiting for the result',
   toolDescription:
     'Send a piece of work to other agents, who do it later. Call this once for each piece. It returns the key of a task and not its result: do not wait for the result. The same work sent twice is done once.',
   fields: form,
@@ -173,7 +206,11 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const run = new Run(context, form);
   const { parameters, values, finder } = run;
   const settings = readNodeOptions(parameters, context);
-  const runEqualItems = parameters.flag('runEqualItems', form.runEqualItems.displayName)(0);
+  const timeZone = isVersion3(context) ? context.getTimezone() : undefined;
+  // A tool has one item per call, so its form lacks the switch.
+  const runEqualItems =
+    (isVersion3(context) && isTool(context)) ||
+    parameters.flag('runEqualItems', form.runEqualItems.displayName)(0);
   const traceparent = readTrace(parameters, finder);
   const readRoundOf = readRound(context, finder);
   let highest = 0;
@@ -189,7 +226,14 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       count: context.getInputData().length,
       request(index) {
         const item = values(index);
-        const typed = requestOf(item, traceparent(index));
+        if (isVersion3(context) && item.deduplicateBy === 'task_id' && isBlank(item.taskId)) {
+          throw new ValidationError(
+            'Task ID',
+            'is empty',
+            'Enter an ID, or deduplicate by content.',
+          );
+        }
+        const typed = requestOf(item, traceparent(index), timeZone);
         // Earlier node versions deduplicate by the names as they were typed, so that stored keys stay valid.
         const request = isVersion3(context)
           ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
@@ -209,6 +253,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       },
       place: placeOf(context),
       node: context.getNode().id,
+      withFingerprint: isVersion3(context),
       mergeEqual: !runEqualItems,
       usedKeys: runEqualItems ? earlierKeys(context) : undefined,
       isKnown: withRedis && new KnownTasks(withRedis, broker.vhost).isKnown,
@@ -232,8 +277,9 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
 }
 
 function readNodeOptions(parameters: Parameters, context: IExecuteFunctions): DispatchSettings {
-  const given = readFields(parameters, nodeOptions, 'options.')(0);
-  return toSettings(dispatchSchema, propertiesOf(nodeOptions), given, (take) => ({
+  const fields = { ...nodeOptions, offloadAboveKib: retiredFields.offloadAboveKib };
+  const given = readFields(parameters, fields, 'options.')(0);
+  return toSettings(dispatchSchema, propertiesOf(fields), given, (take) => ({
     dataSchema: take('dataSchema', (schema) => readDataSchema(context, schema, given.cleanData)),
     offloadAboveBytes: take('offloadAboveKib', KIB),
     payload: { ttlMs: take('ttlHours', HOUR_MS) },
@@ -246,6 +292,7 @@ function readNodeOptions(parameters: Parameters, context: IExecuteFunctions): Di
 function requestOf(
   item: FormValues<typeof form>,
   traceparent: string | undefined,
+  timeZone: string | undefined,
 ): DispatchRequest {
   const { delaySeconds, callbackUrl: _sender, ...more } = item.options;
   const request: { [Name in keyof DispatchRequest]: unknown } = {
@@ -254,10 +301,10 @@ function requestOf(
     to: destinationOf(item),
     deduplicateBy: item.deduplicateBy,
     customKey: item.customKey,
-    taskId: more.taskId,
+    taskId: item.taskId ?? more.taskId,
     delayMs: toMs(delaySeconds, 1000),
-    notBefore: readTime(more.notBefore, 'Not Before'),
-    deadline: readTime(more.deadline, 'Deadline'),
+    notBefore: readLocalTime(more.notBefore, 'Not Before', timeZone),
+    deadline: readLocalTime(more.deadline, 'Deadline', timeZone),
     estimate: withCounts(more.estimate),
     traceparent,
   };

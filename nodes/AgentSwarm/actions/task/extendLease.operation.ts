@@ -13,12 +13,12 @@ const duration = field.number(
 
 export const extendLeaseOperation = taskOperation({
   name: 'Extend Lease',
-  action: 'Extend lease of task',
+  action: 'Extend task lease',
   description: 'Keep the current task locked for longer',
   toolDescription:
     'Keep the task you are working on for longer. Call this before something that takes many minutes.',
   result: 'extended',
-  holds: 'the end of the lease, and whether it was a test',
+  holds: 'when the lease expires, and whether this was a test',
   fields: { durationSeconds: duration },
   read:
     ({ values }) =>

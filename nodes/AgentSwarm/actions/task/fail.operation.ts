@@ -13,25 +13,25 @@ const NO_ERROR = { name: 'Fail', message: 'Task: Fail was called for an item wit
 export const failOperation = outcomeOperation({
   name: 'Fail',
   action: 'Fail task',
-  description: 'Report an error of the current task. The trigger decides about retries.',
+  description: "Fail the current attempt and apply the trigger's retry policy",
   toolDescription:
     'Report that this attempt at the task you are working on has failed. The task is tried again later, until it has no attempts left.',
   result: 'failed',
   fields: {
-    message: field.text('Message', 'What went wrong. By default the error of the item.', {
+    message: field.text('Message', 'The error message. Defaults to the error of the input item.', {
       placeholder: 'e.g. {{ $json.error.message }}',
       toolDefault: fromAi('message', 'What went wrong, in one sentence'),
     }),
     httpStatus: field.text(
       'HTTP Status',
-      'Decides what follows: 429 is retried without using up an attempt, the Non-Retryable HTTP Statuses of the trigger are final. By default the status of the error.',
+      "Defaults to the status of the input item's error. A 429 is retried without using an attempt, and the trigger's Non-Retryable HTTP Statuses are dead-lettered.",
       { placeholder: 'e.g. 429' },
     ),
   },
   options: {
     retryAfterSeconds: field.number(
       'Retry After (Seconds)',
-      'How long the service asks to wait. By default what the error says.',
+      'The delay that the upstream API requested. Defaults to the Retry-After value of the error.',
       { default: 60 },
     ),
   },

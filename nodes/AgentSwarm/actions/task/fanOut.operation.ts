@@ -22,7 +22,7 @@ import {
   toSettings,
   shownIf,
 } from '../../../shared/fields';
-import { dataSchemaFields, readDataSchema } from '../../../shared/schemas';
+import { readDataSchema } from '../../../shared/schemas';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS } from '../../../shared/parameters';
 import { hintOnce } from '../../../shared/hints';
@@ -41,6 +41,7 @@ import { childrenOfList, listOptions, planReader } from './fanOutList';
 import {
   destinationFields,
   destinationOf,
+  schemaOptions,
   taskField,
   taskOf,
   unlessEmpty,
@@ -52,69 +53,82 @@ import {
 const DEFAULTS = groupSchema.parse({});
 const FROM_ITEMS = { childrenFrom: ['items'] };
 
+export const REPEATS =
+  'Identical items are not deduplicated, and each trigger event runs all tasks again. If an Agent Swarm Trigger in this workflow retries, the tasks already sent are reused.';
+
 const joinQueue = field.text(
   'Join Queue',
-  'Queue that gets the join. By default that of the trigger. Needed if no Agent Swarm Trigger started this execution.',
-  { placeholder: 'e.g. research' },
+  'The queue that receives the join task. Defaults to the queue of the current task, and is required if no Agent Swarm Trigger started this execution.',
+  {
+    placeholder: 'e.g. research',
+    hint: 'Required unless Agent Swarm Trigger starts this workflow',
+  },
 );
 
-/** The most used ones first. */
 export const fanOutOptions = {
   deadlineMinutes: field.number(
     'Deadline (Minutes)',
-    'The join is sent then at the latest, with the results that there are. Up to 43,200 (30 days).',
+    'Maximum time before the join task is sent with the results so far, up to 43,200 (30 days)',
     { min: 1, default: DEFAULTS.deadlineMs / MINUTE_MS },
   ),
   maxCostPerSwarm: dollarsField(
     BUDGET_LABELS.perSwarm,
-    'Dollars for all LLM requests of this task or execution and of everything that it fans out, at any depth. A metered request that would exceed it is not sent.',
+    'Budget for this task or execution and everything that it fans out, at any depth. A metered LLM request that would exceed it is rejected.',
     5,
   ),
-  joinIntent: field.text('Join Intent', 'Intent of the join', { default: DEFAULTS.joinIntent }),
-  joinData: field.json('Join Data', 'JSON object to add to the data of the join', {
+  joinIntent: field.text('Join Intent', 'The intent of the join task', {
+    default: DEFAULTS.joinIntent,
+  }),
+  joinData: field.json('Join Data', 'A JSON object to add to the data of the join task', {
     placeholder: 'e.g. {"report": "quarterly"}',
   }),
   tenant: {
     ...taskField.tenant,
     description:
-      'Customer or user the tasks are for. If empty, the tenant of the task that this execution works on.',
+      'The customer or user that the tasks belong to. Defaults to the tenant of the current task.',
   },
   priority: taskField.priority,
-  maxChildren: field.number('Max Tasks', 'With more children the item fails, nothing is sent', {
+  maxChildren: field.number('Max Tasks', 'If there are more tasks, the node fails and sends none', {
     min: 1,
     max: 100_000,
     default: DEFAULTS.maxChildren,
   }),
   maxDepth: field.number(
     'Max Depth',
-    'How many levels deep children may fan out again. It stops agents that call each other in a circle.',
+    'Maximum nesting depth of tasks that fan out further tasks. Stops runaway recursion.',
     { min: 1, max: 32, default: DEFAULTS.maxDepth },
   ),
   maxRounds: maxRoundsOption,
   groupId: field.text(
     'Group ID',
-    'Name of the group. If an event, such as a webhook, arrives again, the same ID finds its group, and only missing children are sent. Also needed when a sub-workflow fans out several times for one task.',
+    'If a webhook or other event repeats with the same ID, its group is reused and only missing tasks are sent. Also required when a sub-workflow fans out several times for one task.',
   ),
-  ...dataSchemaFields('If a child does not fit, the item fails and nothing is sent'),
+  ...schemaOptions('If any task does not match, the node fails and sends none'),
   ...listOptions,
   traceparent: taskField.traceparent,
   delivery: taskField.delivery,
 };
 
 export const fanOutForm = {
-  childrenFrom: field.choice('Tasks From', 'What becomes the tasks of the group', {
+  ...destinationFields(
+    'Where to send the tasks. An unroutable task counts as failed.',
+    'The queue of the Agent Swarm Trigger that runs the tasks',
+    'An existing exchange that routes each task to one queue',
+  ),
+  childrenFrom: field.choice('Tasks From', 'Where the tasks come from', {
     choices: {
-      items: ['Items', 'Each item becomes a task'],
-      list: ['List', 'Each entry of a JSON list becomes a task'],
+      items: ['Items', 'Each input item becomes a task'],
+      list: ['List', 'Each entry of a JSON list, such as a plan from an LLM, becomes a task'],
     },
     default: 'items',
     toolDefault: 'list',
   }),
   children: field.json(
-    'Children',
-    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string becomes ref and, from node version 3 on, data.text.',
+    'Task List',
+    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string becomes the ref.',
     {
       hasOwnReader: true,
+      hint: 'The worker receives an object as data, and a string as data.text',
       required: true,
       default: '[]',
       toolDefault: fromAi(
@@ -125,39 +139,40 @@ export const fanOutForm = {
       show: { childrenFrom: ['list'] },
     },
   ),
-  ...destinationFields(
-    'Where to send the children. One that no queue takes counts as failed.',
-    'The queue of the agents that work on the children',
-    'An existing exchange that routes each child to one queue',
-  ),
-  intent: taskField.intent,
-  ref: shownIf(FROM_ITEMS, taskField.ref),
   data: shownIf(FROM_ITEMS, taskField.data),
+  ref: shownIf(FROM_ITEMS, taskField.ref),
+  intent: taskField.intent,
   joinWhen: field.choice(
     'Join When',
-    'When the join is sent: a task with the results, to the queue of this execution. It is also sent when this can no longer happen, and at the deadline.',
+    "When to send the join task, which reports the group's outcome. It is also sent at the deadline, or once the condition can no longer be met.",
     {
       choices: {
-        all: ['All Have Ended', 'Done, dead-lettered or canceled'],
-        at_least: ['Enough Have Succeeded', 'The others continue, and count as late'],
-        first_success: ['The First Has Succeeded', 'Children that have not started are canceled'],
+        all: ['All Tasks Have Finished', 'Done, dead-lettered or canceled'],
+        at_least: [
+          'Enough Tasks Have Succeeded',
+          'The remaining tasks keep running and are marked as late',
+        ],
+        first_success: ['One Task Has Succeeded', 'Tasks that have not started are canceled'],
       },
       default: DEFAULTS.joinWhen,
     },
   ),
-  minSuccesses: field.number('Min Successes', 'How many children have to succeed', {
+  minSuccesses: field.number('Min Successes', 'How many tasks must succeed', {
     required: true,
     min: 1,
     default: 1,
     show: { joinWhen: ['at_least'] },
   }),
   joinQueue,
+  repeatNotice: field.notice(`${REPEATS} To skip repeated webhook events, add a Group ID.`, ''),
   options: field.options(fanOutOptions),
 };
 
 /** The form of Fan Out, or that of Run in Parallel, which lacks what concerns the join. */
 type GroupForm = Omit<typeof fanOutForm, 'joinQueue' | 'options'> & {
-  readonly options: Field<Partial<FormValues<typeof fanOutOptions>>>;
+  readonly options: Field<
+    Partial<FormValues<typeof fanOutOptions> & Record<'intent' | 'ref', string>>
+  >;
 };
 type Values = FormValues<GroupForm>;
 
@@ -186,9 +201,9 @@ function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
 
 /** A child, or what the entries of a list have in common. */
 function childOf(item: Values, traceparent: string | undefined): ChildRequest {
-  const { tenant, priority } = item.options;
+  const { tenant, priority, intent = item.intent, ref = item.ref } = item.options;
   const to = destinationOf(item);
-  return { ...taskOf(item), to, tenant, priority, traceparent } as ChildRequest;
+  return { ...taskOf({ ...item, intent, ref }), to, tenant, priority, traceparent } as ChildRequest;
 }
 
 /** Items that are fanned out together: those of one delivery, or one item with a list. */
@@ -205,7 +220,7 @@ export interface Batch {
 export const fanOutOperation: Operation = {
   name: 'Fan Out',
   action: 'Fan out tasks',
-  description: 'Send many tasks, and get one task back when they have ended',
+  description: 'Send a group of tasks, and queue a join task when they have finished',
   toolDescription:
     'Split the work among other agents who work on the parts at the same time. Call this once, with all parts. It returns the ID of their group and not their results: another run gets these when all parts have ended. Do not wait for them, and finish with a short answer.',
   fields: fanOutForm,

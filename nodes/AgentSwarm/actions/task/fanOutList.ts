@@ -20,16 +20,16 @@ import { unlessEmpty, withoutDelivery } from './fields';
 import { entriesOf, entriesOfItem, type Notify } from './planEntries';
 import { invalidPlan, tryParse } from './planText';
 
-const LABEL = 'Children';
+const LABEL = 'Task List';
 
-/** The default of Children in Run in Parallel: the response of an AI Agent or a Basic LLM Chain. */
+/** The default of Task List in Run in Parallel: the response of an AI Agent or a Basic LLM Chain. */
 export const LLM_RESPONSE = '={{ $json.output ?? $json.text }}';
 
 const FROM_LIST = { '/childrenFrom': ['list'] };
 
 const childFields = field.choices(
   'Allowed Task Fields',
-  'What entries of the list may set beside their work. By default these come from this node.',
+  'Settings that entries of the task list may override',
   {
     choices: {
       priority: 'Priority',
@@ -41,7 +41,7 @@ const childFields = field.choices(
 
 const childQueues = field.text(
   'Allowed Queues',
-  'Queues that entries of the list may choose, separated by commas. None by default.',
+  'Comma-separated queues that entries of the task list may choose',
   { placeholder: 'e.g. research, review', show: FROM_LIST },
 );
 
@@ -54,7 +54,7 @@ export interface ListPermissions {
   readonly queues: readonly unknown[];
 }
 
-/** Reads the field Children. If its default finds no LLM response, the plan is the list in the item. */
+/** Reads the field Task List. If its default finds no LLM response, the plan is the list in the item. */
 export function planReader(
   { context, parameters }: Pick<Run, 'context' | 'parameters'>,
   notify: Notify,
@@ -100,10 +100,10 @@ export function childrenOfList(
     }
     const text = asText(entry);
     if (typeof text !== 'string') {
-      throw invalidPlan(`has neither an object nor a text as entry ${at}`);
+      throw invalidPlan(`has neither an object nor a string as entry ${at}`);
     }
     if (!withText) return { ...form, ref: text };
-    if (text.trim() === '') throw invalidPlan(`has an empty text as entry ${at}`);
+    if (text.trim() === '') throw invalidPlan(`has an empty string as entry ${at}`);
     return { ...form, ...(isValidRef(text) && { ref: text }), data: { text } };
   });
 }
@@ -139,7 +139,7 @@ function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unkno
   if (!isObject(json) || Object.keys(json).length === 0) return entry;
   if (decodesRecords || !hasOwnFields(json)) return json;
   notify(
-    'The plan has JSON objects as texts, and each is sent as a ref. To send their fields as data, parse them first, or use a node of version 3.',
+    'The plan has JSON objects as strings, and each is sent as a ref. To send their fields as data, parse them first, or use a node of version 3.',
   );
   return entry;
 }

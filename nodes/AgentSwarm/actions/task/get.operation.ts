@@ -1,8 +1,9 @@
-import { claimsOfResult, queryTask, unknownTask } from '../../../../src';
+import { claimsOfResult, parseQueueId, queryTask, unknownTask } from '../../../../src';
 import { field } from '../../../shared/fields';
+import { isVersion3 } from '../../../shared/versions';
 import { itemOperation } from '../../operation';
 import { trimForTool } from '../../tools';
-import { readTarget, targetFields, targetOptions } from './fields';
+import { readTarget, targetFields, targetOptions } from './target';
 
 const FOR_AGENTS = [
   'state',
@@ -22,7 +23,7 @@ const FOR_AGENTS = [
 export const getOperation = itemOperation({
   name: 'Get',
   action: 'Get task',
-  description: 'Get the state, the result and the history of a task',
+  description: 'Get the state, result, cost and history of a task',
   toolDescription:
     'Look up a task that you dispatched to other agents: its state (unknown, queued, running, retrying, waiting, done, dead_lettered, canceled), its attempts, and its result when it is done. Do not call this repeatedly: a task may take minutes.',
   done: 'looked up',
@@ -33,20 +34,24 @@ export const getOperation = itemOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
-      const report = task.isUnknown
+      const stored = task.isUnknown
         ? unknownTask(task.key)
         : await withRedis((redis) => queryTask(redis, task));
+      const isQueued = stored.state === 'unknown' && task.queued;
+      const report = isQueued ? { ...stored, state: 'queued', ...task.queued } : stored;
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
-          message: task.entered
-            ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
-            : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the option Key Type to Task ID.`,
+          message:
+            task.entered || isVersion3(context)
+              ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
+              : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the option Key Type to Task ID.`,
           location: 'outputPane',
         });
       }
       await reach.addClaims(claimsOfResult(report));
       const { claims: _claims, ...shown } = report;
-      return { json: trimForTool(context, shown, FOR_AGENTS) };
+      const queue = isVersion3(context) && { queue: parseQueueId(task.queueId).queue };
+      return { json: trimForTool(context, { ...shown, ...queue }, FOR_AGENTS) };
     };
   },
 });

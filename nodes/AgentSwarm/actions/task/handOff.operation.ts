@@ -20,37 +20,41 @@ import { taskOperation } from './outcomeOperation';
 export const handOffOperation = taskOperation({
   name: 'Hand Off',
   action: 'Hand off task',
-  description: 'Let other agents continue the current task',
+  description: 'Pass the current task on to another queue',
   toolDescription:
     'Pass the task you are working on to agents who can do it better. This ends your work on it: do nothing more for the task.',
   result: 'handed_off',
-  holds: 'the task there, and how often it was handed off',
+  holds: 'the new task and the number of hand-offs so far',
   fields: {
     ...destinationFields(
-      'Where the task continues. When no queue takes it, the item fails and the task stays here.',
-      'The queue of the agents that continue the task',
+      'Where to send the task. If it is unroutable, the item fails and the task is not handed off.',
+      'The queue of the Agent Swarm Trigger that continues the task',
       'An existing exchange that routes the task by its intent',
-    ),
-    intent: field.text('Intent', 'What to do there. By default the intent of the task.', {
-      placeholder: 'e.g. analyse',
-    }),
-    note: field.text(
-      'Note',
-      'What the next agent needs to know, up to 200 characters. Part of swarm.hops there.',
-      {
-        placeholder: 'e.g. The invoice has no number; ask the supplier',
-        toolDefault: fromAi('note', 'What the next agent needs to know, in one or two sentences'),
-      },
     ),
     data: field.json(
       'Data',
-      'JSON object to add to the data of the task. It replaces fields of the same name.',
+      'A JSON object to merge into the task data. Fields with the same name are overwritten.',
       {
         placeholder: 'e.g. {"draft": "claim:..."}',
         toolDefault: fromAi('data', 'What you have found out: a small JSON object', {
           fallback: '{}',
         }),
       },
+    ),
+    note: field.text(
+      'Note',
+      'A note of up to 200 characters, which the next agent receives in swarm.hops',
+      {
+        placeholder: 'e.g. The invoice has no number; ask the supplier',
+        toolDefault: fromAi('note', 'What the next agent needs to know, in one or two sentences'),
+      },
+    ),
+    intent: field.text('Intent', 'The intent for the next agent. Defaults to the current intent.', {
+      placeholder: 'e.g. review',
+    }),
+    repeatNotice: field.notice(
+      'Each task is handed off once, using its first item. Different tasks with identical content are not deduplicated.',
+      '',
     ),
   },
   options: { priority: taskField.priority },

@@ -5,9 +5,9 @@ import { type Json, messageOf, parseJson, ValidationError, truncate } from '../.
 const EXAMPLE =
   'Use one JSON list, such as ["first task", "second task"] or [{"topic": "History"}, {"topic": "Trade"}].';
 
-/** An error about the field Children, with an example of what works. */
+/** An error about the field Task List, with an example of what works. */
 export const invalidPlan = (problem: string, remedy?: string): ValidationError =>
-  new ValidationError('Children', problem, remedy ? `${remedy} ${EXAMPLE}` : EXAMPLE);
+  new ValidationError('Task List', problem, remedy ? `${remedy} ${EXAMPLE}` : EXAMPLE);
 
 /** Text that starts like a JSON list or object. It may be malformed or truncated. */
 interface Candidate {
@@ -64,7 +64,7 @@ function parse(source: string, text: string): Json {
 
 const expressionRemedy = (text: string): string | undefined =>
   text.includes('{{')
-    ? 'Switch the field from Fixed to Expression, so that n8n fills in what is between {{ and }}.'
+    ? 'Switch the field from Fixed to Expression, so that n8n evaluates {{ }}.'
     : undefined;
 
 const REASONING = 'think|thinking|thought|reasoning';

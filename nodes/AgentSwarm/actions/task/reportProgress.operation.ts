@@ -7,12 +7,12 @@ import { taskOperation } from './outcomeOperation';
 /** A bare number between 0 and 1. It stays a percentage, because the first of 250 steps is 0.4 % too. */
 const FRACTION = /^0?[.,]0*[1-9]\d*$/;
 const FRACTION_HINT =
-  'Percent is below 1, but counts to 100: 0.4 means 0.4 %. If the value is a fraction of 1, multiply it by 100.';
+  'Percent is below 1, but its scale is 0 to 100: 0.4 means 0.4 %. If the value is a fraction of 1, multiply it by 100.';
 
 export const reportProgressOperation = taskOperation({
   name: 'Report Progress',
-  action: 'Report progress of task',
-  description: 'Show how far the current task has come',
+  action: 'Report task progress',
+  description: 'Report the progress of the current task',
   toolDescription:
     'Tell the people who wait for the task you are working on how far it has come. Call this after each large step. It does not end the task.',
   result: 'reported',
@@ -20,22 +20,18 @@ export const reportProgressOperation = taskOperation({
   fields: {
     message: field.text(
       'Message',
-      'What is done or comes next, up to 300 characters. Task: Get, the page and the status address of POST /tasks show it until the task ends or its next attempt begins.',
+      'A status message of up to 300 characters. Task: Get, the dashboard and the HTTP API show it until the task ends or is retried.',
       {
         placeholder: 'e.g. 3 of 7 pages read',
         toolDefault: fromAi('message', 'What is done or comes next, in one short sentence'),
       },
     ),
-    percent: field.text(
-      'Percent',
-      'How much is done, from 0 to 100. Optional if there is a message.',
-      {
-        placeholder: 'e.g. 45',
-        toolDefault: fromAi('percent', 'How much is done, from 0 to 100, if you know it', {
-          fallback: '',
-        }),
-      },
-    ),
+    percent: field.text('Percent', 'Progress from 0 to 100. Optional if there is a message.', {
+      placeholder: 'e.g. 45',
+      toolDefault: fromAi('percent', 'How much is done, from 0 to 100, if you know it', {
+        fallback: '',
+      }),
+    }),
   },
   read:
     ({ values, context }) =>

@@ -5,7 +5,7 @@ import { outcomeOperation, reasonField } from './outcomeOperation';
 
 const delay = field.number(
   'Delay (Minutes)',
-  'How long to wait before the task runs again, up to 12,960 (9 days). By default the delay grows with each retry, as after a failure.',
+  "How long to wait before the task runs again, up to 12,960 (9 days). Without this option, the trigger's exponential backoff applies.",
   { default: 5 },
 );
 
@@ -20,7 +20,7 @@ export const retryLaterOperation = outcomeOperation({
     reason: reasonField,
     countsAsAttempt: field.flag(
       'Counts as an Attempt',
-      'Whether it uses up one of the Max Attempts, as a failure does. Otherwise it counts as a snooze.',
+      "Whether this counts toward the trigger's Max Attempts. If off, it counts as a snooze.",
     ),
   },
   options: { delayMinutes: delay },

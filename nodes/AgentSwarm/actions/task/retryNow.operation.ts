@@ -12,12 +12,11 @@ import { requireRedis } from '../../credentials';
 import { forEachItem, toOutput } from '../../itemResults';
 import { type Operation, Run } from '../../operation';
 import { field } from '../../../shared/fields';
-import { readTarget, targetFields, targetOptions } from './fields';
+import { isVersion3 } from '../../../shared/versions';
+import { readTarget, targetFields, targetOptions } from './target';
 
 const fields = {
   ...targetFields,
-  // The task of the current delivery is usually running.
-  task: { ...targetFields.task, default: 'key' },
   options: field.options(targetOptions),
 };
 
@@ -27,7 +26,7 @@ type Requests = Map<string, Promise<RetryVerdict>>;
 export const retryNowOperation: Operation = {
   name: 'Retry Now',
   action: 'Retry task now',
-  description: 'Run the waiting retry of a task without its delay',
+  description: 'Skip the backoff delay of a task that is waiting for a retry',
   toolDescription:
     'Run the next attempt of a failed task that you dispatched now, instead of after its delay.',
   fields,
@@ -48,7 +47,17 @@ export const retryNowOperation: Operation = {
         const requests: Requests = queues.get(task.queueId) ?? new Map<string, never>();
         const request = requests.get(key) ?? release(task.queueId, key);
         queues.set(task.queueId, requests.set(key, request));
-        return outputOf(key, await request);
+        const verdict = await request;
+        const { json } = outputOf(
+          key,
+          verdict === 'unknown' && task.queued ? 'not_retrying' : verdict,
+        );
+        return {
+          json: {
+            ...json,
+            ...(isVersion3(context) && { queue: parseQueueId(task.queueId).queue }),
+          },
+        };
       });
       // One entry for each queue: one for each item would push everything else out of the log.
       for (const [queueId, requests] of queues) {

@@ -23,11 +23,11 @@ test('the list of children may contain objects, and texts, which are refs', () =
 });
 
 test.each([
-  [undefined, /Children is empty/],
-  ['a, b', /Children is not a list/],
-  [7, /Children is not a list/],
-  [['a', null], /neither an object nor a text as entry 1/],
-  [[['a']], /neither an object nor a text as entry 0/],
+  [undefined, /Task List is empty/],
+  ['a, b', /Task List is not a list/],
+  [7, /Task List is not a list/],
+  [['a', null], /neither an object nor a string as entry 1/],
+  [[['a']], /neither an object nor a string as entry 0/],
   [[{ topic: 'a', data: { topic: 'b' } }], /"topic" and "data.topic" differ in entry 0/],
 ])('%j is refused as a list of children', (given, message) => {
   expect(() => childrenOfList(given, form, ALL)).toThrow(message);
@@ -100,7 +100,7 @@ test('in version 3 a plain entry is data.text, and also the ref if it is a valid
     { ...form, data: { text: LONG } },
     { ...form, data: { text: 'claim: tea is healthy' } },
   ]);
-  expect(() => read('Tea', ' ')).toThrow('empty text as entry 1');
+  expect(() => read('Tea', ' ')).toThrow('empty string as entry 1');
 });
 
 test('a plan that release 1.1 accepted serializes as it did, so that a retry recognizes its group', () => {

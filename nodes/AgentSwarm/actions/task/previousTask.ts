@@ -1,0 +1,87 @@
+import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
+
+import { type KeyScope, type SentTask, ValidationError } from '../../../../src';
+import { isTool } from '../../../internals/execution';
+import { type Ancestor, nearestAncestor } from '../../../internals/itemLineage';
+import type { Read } from '../../../shared/parameters';
+import { operationOf } from '../../operationOf';
+
+const RETURN_TASKS = [
+  'task.dispatch',
+  'task.get',
+  'task.retryNow',
+  'runInParallel',
+  'group.get',
+  'deadLetter.getMany',
+  'deadLetter.getDeadLetter',
+];
+
+/** They act on tasks that they do not return. Looking further back would find a task that the user did not mean. */
+const BARRIERS = ['task.fanOut', 'task.handOff', 'task.cancel'];
+
+const REMEDY = 'Place this node after Task: Dispatch, or set Task to By Key or Current Task.';
+
+/** A node that uses From Previous Node itself is skipped: its own source knows more, such as when the task was sent. */
+function isSource(node: INode): boolean {
+  const operation = operationOf(node);
+  return (
+    (RETURN_TASKS.includes(operation) || BARRIERS.includes(operation)) &&
+    node.parameters.task !== 'input'
+  );
+}
+
+/**
+ * Reads Task: From Previous Node. The task comes from the output of the node that returned it, never from the input item,
+ * where `key` and `queue` may be unrelated data. There is no fallback to the execution's own task.
+ */
+export function previousTaskReader(
+  context: IExecuteFunctions,
+): Read<SentTask & { readonly scope: KeyScope }> {
+  const ancestorOf = isTool(context) ? () => undefined : nearestAncestor(context, isSource);
+  const items = context.getInputData();
+  return (index) => {
+    const found = ancestorOf(index);
+    if (!found) throw unclear('no previous node returned a task for this item', REMEDY);
+    if (found === 'several' || namesAnotherTask(items[index]?.json ?? {}, found)) {
+      throw unclear(
+        'this item relates to several tasks',
+        'Set Task to By Key, or place this node before the one that combines or replaces the items.',
+      );
+    }
+    const { node, json, isResult, ran } = found;
+    const operation = operationOf(node);
+    if (operation === 'task.fanOut')
+      throw unclear(`"${node.name}" returned a group`, 'Use Group: Get or Group: Cancel.');
+    if (node.parameters.task === 'delivery')
+      throw unclear(`"${node.name}" uses the current task`, REMEDY);
+    const isMissing = (json.state ?? json.verdict) === 'unknown';
+    if (!isResult || BARRIERS.includes(operation) || typeof json.key !== 'string' || isMissing) {
+      throw unclear(`"${node.name}" returned no task for this item`, REMEDY);
+    }
+    const isPending = operation === 'task.dispatch' || json.state === 'open';
+    return { ...json, key: json.key, sent: isPending ? ran : undefined, scope: scopeOf(json) };
+  };
+}
+
+const keysByRun = new WeakMap<object, ReadonlySet<unknown>>();
+
+/** A sub-workflow may return a task that it dispatched, and a Code node may reorder items without pairing them. */
+function namesAnotherTask(item: IDataObject, { json, siblings }: Ancestor): boolean {
+  if (item.key === undefined || item.key === json.key) return false;
+  const keys = keysByRun.get(siblings) ?? new Set(siblings.map((one) => one.json.key));
+  keysByRun.set(siblings, keys);
+  return 'task_id' in item || keys.has(item.key);
+}
+
+/** Task: Get returns a chat ID as the key if it was given one. */
+function scopeOf({ key, conversation }: IDataObject): KeyScope {
+  const {
+    chat_id: chat,
+    tenant = '',
+    client = '',
+  } = (conversation ?? {}) as Record<string, string>;
+  return chat === key ? { match: 'chat', tenant, client } : { match: 'key' };
+}
+
+const unclear = (cause: string, remedy: string) =>
+  new ValidationError('Task', `cannot be determined: ${cause}`, remedy);

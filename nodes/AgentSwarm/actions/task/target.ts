@@ -1,0 +1,217 @@
+import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
+
+import {
+  ANY_NAME,
+  type KeyScope,
+  type NameKind,
+  queueIdOfQueue,
+  resolveTask,
+  SentTasks,
+  type TaskName,
+  type TaskQuery,
+  ValidationError,
+  type WithRedis,
+} from '../../../../src';
+import { genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
+import { field, type FormValues, shownIf } from '../../../shared/fields';
+import { queueField } from '../../../shared/queueFields';
+import { isVersion3 } from '../../../shared/versions';
+import { fromAi } from '../../../shared/toolFields';
+import type { ForItem, Run, WithOptions } from '../../operation';
+import { reachOption } from '../../reach';
+import { taskField } from './fields';
+import { previousTaskReader } from './previousTask';
+
+const BY_KEY = { task: ['key'] };
+
+/** Which task an operation acts on. */
+export const targetFields = {
+  task: field.choice('Task', 'Which task to use', {
+    choices: {
+      key: ['By Key', 'Any task, by its queue and its key, task ID or ref'],
+      delivery: ['Current Task', 'The task that Agent Swarm Trigger started this execution for'],
+      input: [
+        'From Previous Node',
+        'The task that Dispatch, Run in Parallel or a Get operation returned for this item',
+      ],
+    },
+    default: 'input',
+    noDataExpression: true,
+    toolDefault: 'key',
+  }),
+  queue: queueField('searchConsumedQueues', {
+    description: 'The queue that the task was sent to',
+    show: BY_KEY,
+  }),
+  key: field.text(
+    'Key',
+    'The key that Task: Dispatch returned, or a chat ID. To look up a task ID or ref explicitly, add the Key Type option.',
+    {
+      required: true,
+      default: '={{ $json.key }}',
+      toolDefault: fromAi('key', 'Key of the task, as the dispatch returned it'),
+      show: BY_KEY,
+    },
+  ),
+};
+
+export const targetOptions = {
+  reach: shownIf({ '@tool': [true], '/task': ['key'] }, reachOption),
+  client: field.text(
+    'API Client',
+    'The HTTP API client of the conversation, if several clients use the chat ID. Leave empty for the conversation without a client.',
+    { show: { '/task': ['key'] } },
+  ),
+  delivery: shownIf({ '/task': ['delivery'] }, taskField.delivery),
+  keyType: field.choice('Key Type', 'How Key is interpreted', {
+    choices: {
+      auto: ['Automatic', 'Detect the type from the value'],
+      chat: ['Chat ID', 'The value at Conversation ID Path'],
+      ref: ['Ref', 'The ref of a task'],
+      task_id: ['Task ID', 'The task_id of a task'],
+      key: ['Task Key', 'The idempotency key of a task or of a conversation message'],
+    },
+    default: 'auto',
+    show: { '/task': ['key'] },
+  }),
+  tenant: field.text(
+    'Tenant',
+    'The tenant of the conversation, if several tenants use the chat ID. Leave empty for the conversation without a tenant.',
+    { show: { '/task': ['key'] } },
+  ),
+  vhost: field.text(
+    'Virtual Host',
+    'Only needed if several virtual hosts have a queue with this name',
+    {
+      default: '/',
+      show: { '/task': ['key', 'input'] },
+    },
+  ),
+};
+
+type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
+
+export interface TargetTask extends TaskQuery {
+  /** What the user entered, if it may be the task ID or ref of any task. */
+  readonly entered?: TaskName & { readonly kinds: readonly NameKind[] };
+  /** Redis has no record of the task. `key` must not be used: it may be the key of another task. */
+  readonly isUnknown?: boolean;
+  /** Set if the task is still queued unless Redis has a record of it. */
+  readonly queued?: { readonly due_at: string | undefined };
+}
+
+/**
+ * @param read how the token of a delivery is read; an operation that only looks at the task may use it in tests as well
+ * @returns the task of an item, or `test` for an item of a manual test
+ */
+export function readTarget(
+  { context, values, finder, reach }: Run<TargetField>,
+  withRedis: WithRedis,
+  read: typeof tokenIn = genuineToken,
+): ForItem<TargetTask | 'test'> {
+  const queueIds = new Map<string, Promise<string>>();
+  const queueIdOf = (queue: string, vhost: string | undefined) => {
+    const name = JSON.stringify([queue, vhost]);
+    const known = queueIds.get(name) ?? withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
+    queueIds.set(name, known);
+    return known;
+  };
+  const isChange = read !== genuineToken;
+  const previous = readPrevious(context, withRedis, isChange);
+  return async (index) => {
+    const { task, queue, key, options } = values(index);
+    if (task === 'input') return await previous(index, options.vhost);
+    if (task === 'key') {
+      if (queue === undefined) throw isEmpty('Queue');
+      if (key === undefined) throw isEmpty('Key');
+      const item = (name: string) => ({ kind: 'task', name, queue }) as const;
+      const scope = scopeOf(context, options);
+      const kinds = kindsOf(context, options.keyType, scope);
+      const named = async () => ({ key, queueId: await queueIdOf(queue, options.vhost) });
+      const mayReach = await reach.limits();
+      if (mayReach) {
+        const isOwn = (name: string) => mayReach(item(name));
+        const ids = isOwn(key) ? [] : (kinds ?? []).filter((kind) => kind !== 'key');
+        // The error for an unknown queue would name the other queues.
+        const entered = ids.length > 0 ? await named().catch(() => undefined) : undefined;
+        const own =
+          entered && (await withRedis((redis) => resolveTask(redis, entered, ids, isOwn)));
+        await reach.check({ ...item(own?.key ?? key), isChange });
+        // An agent may reach the messages that it sent, not the chat that happens to be named like one of them.
+        return { ...(await named()), key: own?.key ?? key, scope: { match: 'key' } };
+      }
+      if (!kinds) return { ...(await named()), scope };
+      const entered = { ...(await named()), kinds };
+      const found = await withRedis((redis) => resolveTask(redis, entered, kinds));
+      if (found) return { ...found, entered };
+      return { ...(await named()), entered, isUnknown: !kinds.includes('key') };
+    }
+    const delivery = await finder.find(index, options.delivery).catch(() => {
+      throw new ValidationError(
+        'Task',
+        'is unknown: it is not clear which task this item came from',
+        'Choose By Key and enter the queue and the key that Task: Dispatch returned, or add the Delivery option.',
+      );
+    });
+    const token = await read(context, delivery, withRedis);
+    return token.test ? 'test' : { ...token, scope: { match: 'delivery' } };
+  };
+}
+
+function readPrevious(context: IExecuteFunctions, withRedis: WithRedis, isChange: boolean) {
+  const read = previousTaskReader(context);
+  const tasks = new SentTasks();
+  return async (index: number, vhost: string | undefined): Promise<TargetTask> => {
+    const task = read(index);
+    const { key, scope, due_at } = task;
+    const { queueId, keyHolder, isRecent } = await withRedis((redis) =>
+      tasks.locate(redis, task, vhost),
+    );
+    if (keyHolder && isChange) {
+      const [holder, remedy] =
+        keyHolder === 'earlier'
+          ? ['still belongs to an earlier', 'Try again once the task has started, or give']
+          : ['now belongs to a later', 'Give'];
+      throw new ValidationError(
+        'Task',
+        `was not changed, because its key "${key}" ${holder} task`,
+        `${remedy} each task its own key in Task: Dispatch.`,
+      );
+    }
+    const isQueued = isRecent && keyHolder !== 'later';
+    return {
+      queueId,
+      key,
+      scope,
+      isUnknown: keyHolder !== undefined,
+      ...(isQueued && { queued: { due_at } }),
+    };
+  };
+}
+
+/** Undefined when Key is only a key or chat ID. Earlier node versions must not mistake an unknown key for the ID of another task. */
+function kindsOf(
+  context: IExecuteFunctions,
+  keyType: string | undefined,
+  { match, tenant, client }: KeyScope,
+): readonly NameKind[] | undefined {
+  if (keyType === 'task_id' || keyType === 'ref') return [keyType];
+  return isVersion3(context) && (match ?? tenant ?? client) === undefined ? ANY_NAME : undefined;
+}
+
+/** An option that was added and is empty selects the conversation without a tenant or client. */
+function scopeOf(
+  context: IExecuteFunctions,
+  { keyType, tenant, client }: FormValues<typeof targetOptions>,
+): KeyScope {
+  const added = (context.getNode().parameters.options ?? {}) as IDataObject;
+  return {
+    match: keyType === 'chat' || keyType === 'key' ? keyType : undefined,
+    tenant: 'tenant' in added ? (tenant ?? '') : undefined,
+    client: 'client' in added ? (client ?? '') : undefined,
+  };
+}
+
+function isEmpty(label: string): ValidationError {
+  return new ValidationError(label, 'is empty', 'Enter the queue and the key of the task.');
+}

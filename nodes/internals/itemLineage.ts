@@ -1,0 +1,98 @@
+import type {
+  IDataObject,
+  IExecuteFunctions,
+  INode,
+  INodeExecutionData,
+  ISourceData,
+  ITaskData,
+} from 'n8n-workflow';
+
+import { recordOf } from './nodeRuns';
+import { nodesOfWorkflow } from './workflowNodes';
+
+/** An item of an earlier node that an input item derives from. */
+export interface Ancestor {
+  readonly node: INode;
+  readonly json: IDataObject;
+  /** All items of the same run and output. */
+  readonly siblings: readonly INodeExecutionData[];
+  /** False if the node was disabled or failed, in which case n8n passes its input on. */
+  readonly isResult: boolean;
+  /** Start and end of the run, ms since 1970. Undefined for pinned data. */
+  readonly ran?: { readonly from: number; readonly to: number } | undefined;
+}
+
+type Found = Ancestor | 'several' | undefined;
+type Position = readonly [source: ISourceData | null | undefined, index: number];
+
+/**
+ * Follows paired items back to the nearest node that `matches`. n8n's own `$('name').item` needs the name of the node, and
+ * cannot tell which of several is nearest.
+ */
+export function nearestAncestor(
+  context: Pick<IExecuteFunctions, 'getExecuteData'>,
+  matches: (node: INode) => boolean,
+): (index: number) => Found {
+  const nodes = new Map(nodesOfWorkflow(context).map((node) => [node.name, node]));
+  if (![...nodes.values()].some(matches)) return () => undefined;
+  const { runData, pinData } = recordOf(context)?.resultData ?? {};
+  const runOf = (source: Position[0]) =>
+    source && runData?.[source.previousNode]?.[source.previousNodeRun ?? 0];
+  const itemsOf = (source: Position[0]) =>
+    runOf(source)?.data?.main?.[source?.previousNodeOutput ?? 0] ?? [];
+  const inputsOf = ({ source }: ITaskData) =>
+    source.flatMap((one) => itemsOf(one).map((_item, at): Position => [one, at]));
+
+  // Without this cache, Aggregate followed by Split Out would take quadratic time.
+  const merged = new Map<object, Found>();
+  const traceAll = (id: object, positions: () => Position[]): Found => {
+    if (!merged.has(id)) merged.set(id, positions().map(trace).reduce(combine, undefined));
+    return merged.get(id);
+  };
+
+  // Iterative, because a polling loop adds steps with every pass.
+  function trace([source, index]: Position): Found {
+    while (source) {
+      const [run, siblings, node] = [
+        runOf(source),
+        itemsOf(source),
+        nodes.get(source.previousNode),
+      ];
+      const item = siblings[index];
+      if (!run || !item || !node) return undefined;
+      if (merged.has(item)) return merged.get(item);
+      if (matches(node)) {
+        const isResult = !node.disabled && !run.error && !source.previousNodeOutput;
+        const ran = { from: run.startTime, to: run.startTime + run.executionTime };
+        return {
+          node,
+          json: item.json,
+          siblings,
+          isResult,
+          ran: pinData?.[node.name] ? undefined : ran,
+        };
+      }
+      const parents = [item.pairedItem ?? []]
+        .flat()
+        .map((pair): Position =>
+          typeof pair === 'number'
+            ? [run.source[0], pair]
+            : [pair.sourceOverwrite ?? run.source[pair.input ?? 0], pair.item],
+        );
+      const [parent] = parents;
+      if (parents.length > 1) return traceAll(item, () => parents);
+      // If a Code node returns a single unpaired item, n8n pairs it with the first input item.
+      const isGuess =
+        node.type === 'n8n-nodes-base.code' && siblings.length === 1 && parent?.[1] === 0;
+      if (!parent || isGuess) return traceAll(run, () => inputsOf(run));
+      [source, index] = parent;
+    }
+    return undefined;
+  }
+  return (index) => trace([context.getExecuteData().source?.main?.[0], index]);
+}
+
+function combine(one: Found, other: Found): Found {
+  if (!one || !other) return one ?? other;
+  return one !== 'several' && other !== 'several' && one.json === other.json ? one : 'several';
+}

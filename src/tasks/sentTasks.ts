@@ -1,0 +1,128 @@
+import { ValidationError } from '../core/errors';
+import { currentTime, DAY_MS } from '../core/time';
+import type { RegisteredChild } from '../groups/children';
+import {
+  currentQueues,
+  type RegisteredQueue,
+  registeredQueue,
+  registeredQueues,
+  tasksNamed,
+} from '../queues/queues';
+import { matchesBinding } from '../rabbitmq/routing';
+import type { RedisClient } from '../redis/client';
+import { hasFingerprint, readTask } from '../redis/taskRecord';
+
+/** What a sender knows about a task. Redis knows nothing about it until a trigger receives it. */
+export interface SentTask {
+  readonly key: string;
+  readonly queue?: string | null;
+  readonly exchange?: string;
+  readonly routing_key?: string;
+  readonly group_id?: string;
+  readonly index?: number;
+  readonly message_id?: string;
+  readonly fingerprint?: string;
+  readonly due_at?: string;
+  /** When it was sent, ms since 1970. */
+  readonly sent?: { readonly from: number; readonly to: number } | undefined;
+}
+
+export interface LocatedTask {
+  readonly queueId: string;
+  /** Set if the record under the key belongs to another task that has the same key. */
+  readonly keyHolder?: 'earlier' | 'later' | undefined;
+  /** Its record cannot have expired yet, so a missing record means that it has not started. */
+  readonly isRecent: boolean;
+}
+
+/** Finds the queues of sent tasks. It caches the list of queues, so use one instance per batch. */
+export class SentTasks {
+  private all: Promise<RegisteredQueue[]> | undefined;
+  private readonly named = new Map<string, Promise<RegisteredQueue>>();
+
+  /** @throws ValidationError unless exactly one queue can have the task */
+  async locate(redis: RedisClient, task: SentTask, vhost?: string): Promise<LocatedTask> {
+    const { queueId, consumer } = await this.queueOf(redis, task, vhost);
+    const { key, sent, fingerprint, due_at: dueAt, message_id: messageId } = task;
+    if (!sent) return { queueId, isRecent: false };
+    const windowMs = consumer?.deduplicationMs ?? DAY_MS;
+    const isRecent = currentTime() < (dueAt ? Date.parse(dueAt) : sent.from) + windowMs;
+    const record = await readTask(
+      redis,
+      { queueId, key },
+      'fingerprint',
+      'endedAt',
+      'sentAt',
+      'pastMessages',
+    );
+    const differs = fingerprint && record.fingerprint && !hasFingerprint(record, fingerprint);
+    const isOutdated = record.endedAt !== undefined && record.endedAt + windowMs < sent.from;
+    if (!differs && !isOutdated) return { queueId, isRecent };
+    const isDue = !dueAt || Date.parse(dueAt) < currentTime();
+    const hasRun =
+      (messageId && record.pastMessages?.includes(messageId)) ||
+      (isDue && Number(record.sentAt) > sent.to);
+    return { queueId, isRecent, keyHolder: hasRun ? 'later' : 'earlier' };
+  }
+
+  private async queueOf(redis: RedisClient, task: SentTask, vhost: string | undefined) {
+    const queue = task.queue ?? (await queueOfChild(redis, task));
+    if (queue === undefined) return await this.routedQueueOf(redis, task, vhost);
+    const name = JSON.stringify([queue, vhost]);
+    const found = this.named.get(name) ?? registeredQueue(redis, queue, vhost);
+    this.named.set(name, found);
+    return await found;
+  }
+
+  private async routedQueueOf(redis: RedisClient, task: SentTask, vhost: string | undefined) {
+    const all = await (this.all ??= registeredQueues(redis).then(currentQueues));
+    const isInVhost = (queue: RegisteredQueue) => vhost === undefined || queue.vhost === vhost;
+    const bound = all.filter((queue) => isInVhost(queue) && isBound(queue, task));
+    const isByHeaders =
+      bound.length > 1 && bound[0]?.consumer?.topology.exchange?.type === 'headers';
+    const queues =
+      bound.length === 0 || isByHeaders
+        ? (await receiversOf(redis, task)).filter(isInVhost)
+        : bound;
+    if (queues[0] && queues.length === 1) return queues[0];
+    const names = queues
+      .map(({ queue }) => `"${queue}"`)
+      .sort()
+      .join(', ');
+    throw new ValidationError(
+      'Task',
+      names
+        ? `was routed to several queues: ${names}`
+        : 'has not reached a trigger, and its queue is unknown',
+      'Set Task to By Key and select the queue.',
+    );
+  }
+}
+
+function isBound(
+  { consumer }: RegisteredQueue,
+  { exchange: name, routing_key: key = '' }: SentTask,
+): boolean {
+  const exchange = consumer?.topology.exchange;
+  if (!exchange || exchange.name !== name) return false;
+  return exchange.bindings.some(({ routingKey }) => matchesBinding(exchange.type, routingKey, key));
+}
+
+async function queueOfChild(redis: RedisClient, { group_id: group, index }: SentTask) {
+  if (group === undefined || index === undefined) return undefined;
+  const [, children = ''] = redis.keys.group(group);
+  const child = await redis.ask((client) => client.hget(children, String(index)));
+  return child === null ? undefined : (JSON.parse(child) as RegisteredChild).queue;
+}
+
+/** The key of a child is unique. Any other key may also name an unrelated task in another queue. */
+async function receiversOf(redis: RedisClient, { key, group_id: group, message_id: id }: SentTask) {
+  const queues = await tasksNamed(redis, key);
+  if (group !== undefined) return queues;
+  const records = await Promise.all(
+    queues.map(({ queueId }) => readTask(redis, { queueId, key }, 'messageId', 'messageIds')),
+  );
+  return queues.filter(
+    (_queue, at) => id && (records[at]?.messageId === id || records[at]?.messageIds?.includes(id)),
+  );
+}

@@ -1,0 +1,16 @@
+import { matchesBinding } from '../../../src/rabbitmq/routing';
+
+test.each([
+  ['topic', '#', '', true],
+  ['topic', '*', '', false],
+  ['topic', 'a.#', 'a', true],
+  ['topic', 'a.*', 'a', false],
+  ['topic', 'a.*', 'a.b.c', false],
+  ['topic', '#.b.*', 'b.b.b.c', true],
+  ['topic', 'x.#', 'a.x', false],
+  ['direct', '#', 'a', false],
+  ['direct', 'a', 'a', true],
+  ['fanout', 'a', 'b', true],
+] as const)('a %s binding "%s" matches "%s": %s', (type, pattern, key, expected) => {
+  expect(matchesBinding(type, pattern, key)).toBe(expected);
+});
