@@ -15,7 +15,8 @@ const ADVANCED = [
   'rabbitMqConnectTimeoutSeconds',
 ];
 
-const fields = [...REDIS_PART.properties(), ...RABBITMQ_PART.properties()];
+/** RabbitMQ comes first: the second part is below the fold, and the test would pass with an overlooked RabbitMQ part. */
+const fields = [...RABBITMQ_PART.properties(), ...REDIS_PART.properties()];
 
 /**
  * The credential of node version 3, read by `nodes/shared/credentials.ts`. Every n8n process loads this folder when it

@@ -55,7 +55,7 @@ const OPTIONAL_HOSTS: Partial<INodeProperties> = {
   default: '',
   required: false,
   placeholder: 'e.g. localhost:5672',
-  hint: 'Needed to send and process tasks. Leave empty if you only use rate limits and budgets.',
+  hint: 'Needed for tasks. For rate limits and budgets alone, leave empty and fill in only Redis below.',
 };
 
 export const REDIS_PART = new CredentialPart('Redis', 'redis', redisFields);
