@@ -16,7 +16,7 @@ export const credentialTypesOf = (typeVersion: number): string[] =>
 export function withOwnCredentials<N extends Pick<INode, 'type' | 'typeVersion' | 'credentials'>>(
   node: N,
 ): N {
-  if (!node.credentials || !node.type.startsWith('n8n-nodes-agent-swarm.')) return node;
+  if (!node.credentials?.agentSwarmApi) return node;
   const own = credentialTypesOf(node.typeVersion);
   const kept = Object.entries(node.credentials).filter(([type]) => own.includes(type));
   return { ...node, credentials: Object.fromEntries(kept) };

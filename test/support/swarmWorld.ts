@@ -124,11 +124,15 @@ export async function createWorld(
     draft(redisCredential(redisServer.port, { prefix, ...data }));
   const swarmDraft = (ofBroker?: object, ofRedis?: object) =>
     draft(swarmCredential(brokerDraft(ofBroker), redisDraft(ofRedis)));
+  const agentSwarmApi = await n8n.api.createCredential(swarmDraft()).catch((error: unknown) => {
+    // Tests of upgrades start with an earlier release, which has only the legacy credentials.
+    if (!String(error).includes('Unrecognized credential type')) throw error;
+  });
   const credentials = {
-    agentSwarmApi: await n8n.api.createCredential(swarmDraft()),
+    ...(agentSwarmApi && { agentSwarmApi }),
     agentSwarmRabbitMqApi: await n8n.api.createCredential(brokerDraft()),
     agentSwarmRedisApi: await n8n.api.createCredential(redisDraft()),
-  };
+  } as Required<Credentials>;
   const redis = readSettings(redisSchema, { kind: 'standalone', port: redisServer.port, prefix });
   return {
     n8n,
