@@ -1,4 +1,4 @@
-# promtool test rules alerts.test.yml: each alert begins, and ends.
+# promtool test rules alerts.test.yml: each alert fires and resolves.
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
@@ -21,7 +21,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', job: 'agent-swarm', instance: 'a' }
             exp_annotations:
-              summary: 'agent-swarm serve does not answer at a'
+              summary: 'agent-swarm serve is unreachable at a'
       - eval_time: 20m
         alertname: AgentSwarmMetricsDown
         exp_alerts: []
@@ -40,7 +40,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'critical', source: 'redis' }
             exp_annotations:
-              summary: 'redis does not answer: tasks wait, and nothing is lost'
+              summary: 'redis is unavailable: queued tasks are kept until it is back'
       - eval_time: 20m
         alertname: AgentSwarmServerUnavailable
         exp_alerts: []
@@ -57,8 +57,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'Executions of q fail in a row: a server that they need is unavailable'
-              action: 'See which one: agent-swarm top'
+              summary: 'Executions of q keep failing: an upstream API is unavailable'
+              action: 'For details, run agent-swarm top'
       - eval_time: 20m
         alertname: AgentSwarmOutage
         exp_alerts: []
@@ -78,7 +78,7 @@ tests:
           - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
             exp_annotations:
               summary: 'q has no consumer'
-              action: 'See that its workflow is published and n8n runs: agent-swarm doctor'
+              action: 'Check that n8n is running and the trigger has started: agent-swarm doctor'
       - eval_time: 20m
         alertname: AgentSwarmNoConsumers
         exp_alerts: []
@@ -119,7 +119,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'Tasks wait in q, and its consumers take none'
+              summary: 'Tasks are queued in q, but its consumers are not starting any'
       - eval_time: 90m
         alertname: AgentSwarmStalled
         exp_alerts: []
@@ -136,7 +136,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: '3500 tasks wait in q, more from minute to minute'
+              summary: '3500 tasks are queued in q, and the backlog is growing'
       - eval_time: 75m
         alertname: AgentSwarmQueueGrows
         exp_alerts: []
@@ -153,7 +153,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'Tasks of q wait for an hour and longer'
+              summary: 'Tasks of q have been queued for over an hour'
       - eval_time: 40m
         alertname: AgentSwarmTasksWaitLong
         exp_alerts: []
@@ -177,7 +177,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'Tasks of q failed for good'
+              summary: 'Tasks of q were dead-lettered'
               action: "agent-swarm dead-letters list -- 'q'"
       - eval_time: 40m
         alertname: AgentSwarmDeadLetters
@@ -195,7 +195,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'n8n processes crash while they work on tasks of q'
+              summary: 'n8n processes are crashing while running tasks of q'
       - eval_time: 60m
         alertname: AgentSwarmCrashes
         exp_alerts: []
@@ -234,7 +234,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'info', rate_limit: 'gpt', constraint: 'requests_minute' }
             exp_annotations:
-              summary: 'requests_minute of gpt is used up, and calls wait'
+              summary: 'requests_minute of gpt is exhausted, and LLM requests are waiting'
       - eval_time: 50m
         alertname: AgentSwarmRateLimitUsedUp
         exp_alerts: []
@@ -248,8 +248,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'critical', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'The trigger of q lacks a queue or exchange'
-              action: 'See which one: agent-swarm top'
+              summary: 'The trigger of q is missing a queue or exchange'
+              action: 'For details, run agent-swarm top'
       - eval_time: 20m
         alertname: AgentSwarmTopologyMissing
         exp_alerts: []
@@ -263,8 +263,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning', queue: 'q', vhost: '/' }
             exp_annotations:
-              summary: 'A backlog of q finds no spill lane'
-              action: 'See why: agent-swarm top'
+              summary: 'A backlog of q has no spill lane available'
+              action: 'For details, run agent-swarm top'
       - eval_time: 20m
         alertname: AgentSwarmLanesExhausted
         exp_alerts: []
@@ -278,8 +278,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: 'warning' }
             exp_annotations:
-              summary: 'Executions that wait at Run in Parallel are not resumed'
-              action: 'See why: agent-swarm doctor'
+              summary: 'Executions waiting at Run in Parallel are not being resumed'
+              action: 'For details, run agent-swarm doctor'
       - eval_time: 20m
         alertname: AgentSwarmResumeFailed
         exp_alerts: []

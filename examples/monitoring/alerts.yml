@@ -1,4 +1,4 @@
-# Alerts for Prometheus on what `agent-swarm serve` tells. alerts.test.yml has a case for each: promtool test rules alerts.test.yml
+# Prometheus alerting rules for the metrics of `agent-swarm serve`. alerts.test.yml has a case for each: promtool test rules alerts.test.yml
 groups:
   - name: agent-swarm
     rules:
@@ -7,46 +7,46 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'agent-swarm serve does not answer at {{ $labels.instance }}'
+          summary: 'agent-swarm serve is unreachable at {{ $labels.instance }}'
       - alert: AgentSwarmServerUnavailable
         expr: agent_swarm_source_up{source!="management"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.source }} does not answer: tasks wait, and nothing is lost'
+          summary: '{{ $labels.source }} is unavailable: queued tasks are kept until it is back'
       - alert: AgentSwarmNoConsumers
         expr: agent_swarm_queue_consumers == 0 and agent_swarm_queue_waiting > 0 unless agent_swarm_queue_paused == 1
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.queue }} has no consumer'
-          action: 'See that its workflow is published and n8n runs: agent-swarm doctor'
+          action: 'Check that n8n is running and the trigger has started: agent-swarm doctor'
       - alert: AgentSwarmTopologyMissing
         expr: agent_swarm_queue_topology_missing > 0
         labels: { severity: critical }
         annotations:
-          summary: 'The trigger of {{ $labels.queue }} lacks a queue or exchange'
-          action: 'See which one: agent-swarm top'
+          summary: 'The trigger of {{ $labels.queue }} is missing a queue or exchange'
+          action: 'For details, run agent-swarm top'
       - alert: AgentSwarmLanesExhausted
         expr: agent_swarm_queue_lanes_exhausted == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'A backlog of {{ $labels.queue }} finds no spill lane'
-          action: 'See why: agent-swarm top'
+          summary: 'A backlog of {{ $labels.queue }} has no spill lane available'
+          action: 'For details, run agent-swarm top'
       - alert: AgentSwarmResumeFailed
         expr: agent_swarm_resume_failed == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: 'Executions that wait at Run in Parallel are not resumed'
-          action: 'See why: agent-swarm doctor'
+          summary: 'Executions waiting at Run in Parallel are not being resumed'
+          action: 'For details, run agent-swarm doctor'
       - alert: AgentSwarmOutage
         expr: agent_swarm_queue_outage == 1
         labels: { severity: critical }
         annotations:
-          summary: 'Executions of {{ $labels.queue }} fail in a row: a server that they need is unavailable'
-          action: 'See which one: agent-swarm top'
+          summary: 'Executions of {{ $labels.queue }} keep failing: an upstream API is unavailable'
+          action: 'For details, run agent-swarm top'
       - alert: AgentSwarmStalled
         expr: >-
           agent_swarm_queue_ready > 0 and agent_swarm_queue_consumers > 0
@@ -57,19 +57,19 @@ groups:
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: 'Tasks wait in {{ $labels.queue }}, and its consumers take none'
+          summary: 'Tasks are queued in {{ $labels.queue }}, but its consumers are not starting any'
       - alert: AgentSwarmQueueGrows
         expr: agent_swarm_queue_waiting > 1000 and deriv(agent_swarm_queue_waiting[15m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} tasks wait in {{ $labels.queue }}, more from minute to minute'
+          summary: '{{ $value }} tasks are queued in {{ $labels.queue }}, and the backlog is growing'
       - alert: AgentSwarmTasksWaitLong
         expr: agent_swarm_queue_oldest_seconds > 3600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Tasks of {{ $labels.queue }} wait for an hour and longer'
+          summary: 'Tasks of {{ $labels.queue }} have been queued for over an hour'
       - alert: AgentSwarmDeadLetters
         expr: >-
           sum by (queue, vhost) (increase(agent_swarm_tasks_dead_lettered_total{reason!="canceled_by_user"}[10m])) > 0
@@ -78,14 +78,14 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'Tasks of {{ $labels.queue }} failed for good'
+          summary: 'Tasks of {{ $labels.queue }} were dead-lettered'
           action: >-
             agent-swarm dead-letters list -- '{{ reReplaceAll "'" `'\''` $labels.queue }}'
       - alert: AgentSwarmCrashes
         expr: increase(agent_swarm_tasks_crashes_total[15m]) > 3
         labels: { severity: warning }
         annotations:
-          summary: 'n8n processes crash while they work on tasks of {{ $labels.queue }}'
+          summary: 'n8n processes are crashing while running tasks of {{ $labels.queue }}'
       - alert: AgentSwarmRateLimitBlocked
         expr: agent_swarm_rate_limit_blocked == 1
         for: 5m
@@ -99,4 +99,4 @@ groups:
         for: 15m
         labels: { severity: info }
         annotations:
-          summary: '{{ $labels.constraint }} of {{ $labels.rate_limit | reReplaceAll "^[^:]+:(.+):[0-9a-f]{12}$" "$1" }} is used up, and calls wait'
+          summary: '{{ $labels.constraint }} of {{ $labels.rate_limit | reReplaceAll "^[^:]+:(.+):[0-9a-f]{12}$" "$1" }} is exhausted, and LLM requests are waiting'

@@ -155,7 +155,7 @@ function logErrors({ logger }: ITriggerFunctions): (error: string | undefined) =
   let last: string | undefined;
   return (error) => {
     if (error !== undefined && error !== last) {
-      logger.warn(`Agent Swarm: The monitor could not finish a check: ${error}`);
+      logger.warn(`Agent Swarm: a monitor check failed: ${error}`);
     }
     last = error;
   };

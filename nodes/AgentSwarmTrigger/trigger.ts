@@ -86,11 +86,12 @@ function callbackSettings({ logger }: ITriggerFunctions): CallbackSettings | und
   try {
     const settings = readCallbackSettings(process.env);
     for (const { problem } of settings.clients ?? []) {
-      if (problem) logger.error(`Agent Swarm: an API client gets no callbacks. ${problem}`);
+      if (problem)
+        logger.error(`Agent Swarm: callbacks are disabled for an API client. ${problem}`);
     }
     return settings;
   } catch (error) {
-    logger.error(`Agent Swarm: senders are not called back. ${formatError(error)}`);
+    logger.error(`Agent Swarm: callbacks are disabled. ${formatError(error)}`);
     return undefined;
   }
 }
@@ -145,31 +146,34 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
     prefetch_changed: ({ prefetch }) =>
       logger.info(`Agent Swarm: queue "${queue}" now has prefetch ${prefetch}`),
     waiting_for_rate_limit({ rateLimit, why }) {
-      if (why === 'unknown') warn(`tasks wait, because there is no rate limit "${rateLimit}"`);
+      if (why === 'unknown')
+        warn(`tasks are waiting because rate limit "${rateLimit}" does not exist`);
     },
     outage_began: ({ error }) =>
       logger.warn(
-        `Agent Swarm: executions of queue "${queue}" fail in a row: ${error}. Single tasks are tried until one succeeds.`,
+        `Agent Swarm: executions of queue "${queue}" keep failing: ${error}. The circuit breaker is open, so one task runs at a time until one succeeds.`,
       ),
-    outage_ended: () => logger.info(`Agent Swarm: executions of queue "${queue}" succeed again`),
+    outage_ended: () =>
+      logger.info(`Agent Swarm: executions of queue "${queue}" are succeeding again`),
     paused: ({ by }) =>
-      logger.warn(`Agent Swarm: queue "${queue}" is paused${by ? ` by ${by}` : ''}`),
-    resumed: () => logger.info(`Agent Swarm: queue "${queue}" is resumed`),
+      logger.warn(`Agent Swarm: queue "${queue}" was paused${by ? ` by ${by}` : ''}`),
+    resumed: () => logger.info(`Agent Swarm: queue "${queue}" was resumed`),
     lanes_exhausted: ({ reason }) =>
-      warn(`a backlog has no spill lane. ${SHORTAGE_REMEDIES[reason]}`),
+      warn(`no spill lane is available for a backlog. ${SHORTAGE_REMEDIES[reason]}`),
     queue_left: (left) => logger.warn(`Agent Swarm: ${describeLeft(left, queue)}`),
     not_resumed: ({ execution, error }) =>
       warn(
-        `the tasks of execution ${execution} have ended, but it could not be resumed at Run in Parallel. ${error}`,
+        `the tasks of execution ${execution} have finished, but the execution could not be resumed at Run in Parallel. ${error}`,
       ),
     path_unmatched: throttledUnmatched((text) =>
       logger.warn(`Agent Swarm: queue "${queue}": ${text}`),
     ),
     topology_restored: ({ names }) =>
       logger.warn(
-        `Agent Swarm: queue "${queue}": declared again after expiry or deletion: ${names.join(', ')}. Messages in a deleted queue are lost: agent-swarm doctor lists the retries among them.`,
+        `Agent Swarm: queue "${queue}": redeclared after expiry or deletion: ${names.join(', ')}. Messages in a deleted queue are lost: agent-swarm doctor lists the retries among them.`,
       ),
-    topology_missing: ({ names, reason }) => warn(`RabbitMQ lacks ${names.join(', ')}. ${reason}`),
+    topology_missing: ({ names, reason }) =>
+      warn(`missing in RabbitMQ: ${names.join(', ')}. ${reason}`),
     messages_reclaimed: ({ messages }) =>
       logger.info(`Agent Swarm: queue "${queue}": moved ${messages} undeliverable messages back`),
     queue_shared: ({ workflows }) =>
@@ -186,9 +190,9 @@ function logEvents({ logger }: ITriggerFunctions, queue: string): EmitEvent {
 function describeLeft(left: ConsumerEvents['queue_left'], queue: string): string {
   const { waiting, deadLetters, isBound } = left;
   return [
-    `this trigger consumed queue "${left.queue}" before, and consumes "${queue}" now.`,
-    ...(isBound ? ['The earlier queue still gets messages: remove its bindings.'] : []),
-    ...(waiting > 0 ? [`${waiting} tasks wait in it. ${howToMove(left.queue, queue)}`] : []),
+    `this trigger has moved from queue "${left.queue}" to "${queue}".`,
+    ...(isBound ? ['The previous queue still receives messages: remove its bindings.'] : []),
+    ...(waiting > 0 ? [`It still holds ${waiting} tasks. ${howToMove(left.queue, queue)}`] : []),
     ...(deadLetters > 0
       ? [`It has ${deadLetters} dead letters: ${listDeadLettersCommand(left.queue)}`]
       : []),

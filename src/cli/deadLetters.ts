@@ -95,14 +95,15 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     try {
       await withRedisOf(redisSettings(flags, env))((redis) => logAct(redis, act));
     } catch (error) {
-      if (!isLogFailing) terminal.error(`This is not in the audit log: ${formatError(error)}\n`);
+      if (!isLogFailing)
+        terminal.error(`Could not write to the audit log: ${formatError(error)}\n`);
       isLogFailing = true;
     }
   };
 
   withFilters(command.command('list'))
-    .description('List dead letters, the oldest first, and count them. Removes none.')
-    .option('--limit <count>', 'how many to list', parseCount, 50)
+    .description('List and count dead letters, oldest first, without removing them.')
+    .option('--limit <count>', 'maximum number to list', parseCount, 50)
     .action(async (queue: string, flags: Flags) => {
       const options = { filter: filterOf(flags), limit: flags.limit };
       const browsed = await browse(sourceOf(queue, flags), options);
@@ -128,12 +129,12 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     });
 
   withSelection(command.command('replay'))
-    .description('Send dead letters again as new tasks. Skips tasks that have succeeded since.')
+    .description('Resend dead letters as new tasks. Skips tasks that have succeeded since.')
     .option('--to <queue>', 'send to this queue instead of the original one')
     .option('--yes', 'confirm --to')
     .option('--edit <json>', 'JSON Merge Patch for each task, such as {"ref":"..."}', parseEdit)
     .option('--without-deadline', 'remove the deadline of the tasks')
-    .option('--rate <number>', 'maximum number per second', parseNumber)
+    .option('--rate <number>', 'maximum replays per second', parseNumber)
     .action(async (queue: string, flags: Flags) => {
       const { to, edit, withoutDeadline, rate: perSecond } = flags;
       if (to !== undefined && !flags.yes && !flags.dryRun) {
@@ -161,7 +162,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     });
 
   withSelection(command.command('discard'))
-    .description('Delete dead letters. Prints each of them as a line of JSON.')
+    .description('Delete dead letters. Prints each as a line of JSON.')
     .action(async (queue: string, flags: Flags) => {
       const source = sourceOf(queue, flags);
       const { print, sync } = copyPrinter(terminal, source);
@@ -194,7 +195,9 @@ function copyPrinter({ archive, out, error }: Terminal, { withRedis }: DeadLette
         const why = withRedis
           ? 'it has expired, or the message is not signed for this Redis and --prefix'
           : 'without --redis it stays in Redis until it expires';
-        error(formatLines([`The copy of ${deadLetter.id} lacks the payload ${claim}: ${why}.`]));
+        error(
+          formatLines([`The copy of ${deadLetter.id} is missing the payload ${claim}: ${why}.`]),
+        );
       }
     },
     sync() {
@@ -210,7 +213,7 @@ function copyPrinter({ archive, out, error }: Terminal, { withRedis }: DeadLette
 const withSource = (command: Command): Command =>
   withServerFlags(
     command
-      .argument('<queue>', 'queue of the tasks')
+      .argument('<queue>', 'task queue')
       .option('--dead-queue <queue>', 'dead-letter queue (default: <queue>.dead)')
       .option('--json', 'print JSON'),
   );
@@ -223,20 +226,24 @@ const withFilters = (command: Command): Command =>
       'with one of these reasons, such as execution_failed',
       parseList,
     )
-    .option('--cause <cause>', 'with this cause, as list prints it')
+    .option('--cause <cause>', 'with this cause, as printed by list')
     .option('--intent <intent>', 'with this intent')
-    .option('--tenant <tenant>', 'of this tenant')
+    .option('--tenant <tenant>', 'with this tenant')
     .option('--key <key>', 'with this idempotency key')
-    .option('--error <text>', 'with this text in the name or message of the error')
-    .option('--older-than <time>', 'failed longer ago, such as 90m, 2h or 7d', parseDuration)
-    .option('--newer-than <time>', 'failed since then, such as 15m', parseDuration);
+    .option('--error <text>', 'with this text in the error name or message')
+    .option(
+      '--older-than <time>',
+      'dead-lettered more than this long ago, such as 90m, 2h or 7d',
+      parseDuration,
+    )
+    .option('--newer-than <time>', 'dead-lettered within this period, such as 15m', parseDuration);
 
 const withSelection = (command: Command): Command =>
   withFilters(command)
     .option('--all', 'all dead letters of the queue')
-    .option('--limit <count>', 'at most this many, the oldest first', parseCount)
+    .option('--limit <count>', 'maximum number, oldest first', parseCount)
     .option('--dry-run', 'only show what would happen')
-    .option('--by <name>', 'your name for the audit log, instead of your login name');
+    .option('--by <name>', 'name to record in the audit log (default: your login name)');
 
 function filterOf(flags: Flags): DeadLetterFilter {
   const { cause, intent, tenant, key, error } = flags;
@@ -273,7 +280,7 @@ function parseEdit(text: string): JsonObject {
 function formatList(browsed: Browsed<DeadLetterSummary>): string {
   const { deadLetters, matched } = browsed;
   const more = matched - deadLetters.length;
-  const head = ['FAILED', 'ID', 'KEY OF TASK', 'REASON', 'MESSAGE'];
+  const head = ['FAILED', 'ID', 'TASK KEY', 'REASON', 'MESSAGE'];
   const rows = deadLetters.map(({ id, failed_at: at, key, reason, message }) => [
     at,
     id,
@@ -321,7 +328,7 @@ function formatReplayed(result: Replayed, { dryRun }: Flags): string {
       : formatResult(result, replayed, `replayed, batch ${batch}`)),
     ...(done > 0 ? [`${done} skipped: their tasks have succeeded since. Discard them.`] : []),
     ...(failed > 0
-      ? [`${failed} failed and stay in the queue. First error: ${problem ?? ''}`]
+      ? [`${failed} failed and remain in the queue. First error: ${problem ?? ''}`]
       : []),
   ]);
 }

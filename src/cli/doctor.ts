@@ -40,11 +40,11 @@ export function addDoctorCommand(program: Command, terminal: Terminal, exit: Exi
   const command = program
     .command('doctor')
     .description(
-      'Check RabbitMQ, Redis and n8n for settings that lose tasks, run them twice, or stop them. Changes nothing. The exit code is 1 if there is a problem.',
+      'Check RabbitMQ, Redis and n8n for failing queues, and for settings that can lose, duplicate or block tasks. Read-only. Exits with 1 if there is a problem.',
     )
     .option('--n8n-env <file>', 'file with the environment variables of n8n', readEnvironment)
     .option('--workers <count>', 'number of n8n workers in queue mode', parseCount)
-    .option('--strict', 'exit code 1 also for warnings')
+    .option('--strict', 'also exit with 1 on warnings')
     .option('--json', 'print JSON');
   withServerFlags(command).action(async (flags: Flags) => {
     const findings = await diagnose(flags, terminal.env);
@@ -143,14 +143,14 @@ function n8nFindings(
 ): Finding[] {
   const found = new Findings(source);
   if (!Object.keys(env).some((name) => name.startsWith('N8N_') || name === 'EXECUTIONS_MODE')) {
-    found.add('unknown', 'n8n_settings', 'There are no environment variables of n8n.', {
-      hint: 'Set the same variables as for n8n: run the doctor in its container (docker exec n8n /home/node/.n8n/nodes/node_modules/.bin/agent-swarm doctor ...), or pass a file with --n8n-env.',
+    found.add('unknown', 'n8n_settings', 'No n8n environment variables were found.', {
+      hint: 'Run this command in the n8n container (docker exec n8n /home/node/.n8n/nodes/node_modules/.bin/agent-swarm doctor ...), or pass a file with --n8n-env.',
     });
     return found.all;
   }
   const { N8N_UNVERIFIED_PACKAGES_ENABLED: unverified = 'not set' } = env;
   const loads = /^(true|1)$/i.test(unverified);
-  const rule = 'n8n 3 loads this pack only if it is true, n8n 2 always.';
+  const rule = 'n8n 3 loads this package only if it is true; n8n 2 does not need it.';
   found.add(
     loads ? 'ok' : 'warning',
     'unverified_packages',
@@ -163,20 +163,30 @@ function n8nFindings(
   const prefetch = queues
     .filter(({ replacedBy }) => replacedBy === undefined)
     .reduce((sum, { consumer }) => sum + (consumer?.prefetch ?? 0), 0);
-  const wanted = `The triggers take up to ${prefetch} tasks at once (sum of Prefetch)`;
+  const wanted = `The triggers start up to ${prefetch} tasks concurrently (sum of Parallel Tasks)`;
   if (workers === undefined) {
-    found.add('unknown', 'prefetch', `${wanted}. One worker runs ${concurrency} at once.`, {
-      hint: 'Pass the number of workers with --workers.',
-    });
+    found.add(
+      'unknown',
+      'prefetch',
+      `${wanted}. Each worker has a concurrency of ${concurrency}.`,
+      {
+        hint: 'Pass the number of workers with --workers.',
+      },
+    );
     return found.all;
   }
   const slots = workers * concurrency;
-  const text = `${wanted}. The workers run ${slots} at once.`;
+  const text = `${wanted}. Total worker concurrency is ${slots}.`;
   if (prefetch <= slots) found.add('ok', 'prefetch', text);
   else {
-    found.add('warning', 'prefetch', `${text} The others wait while their Task Timeout runs.`, {
-      hint: 'Lower Prefetch, add workers, or start them with a higher --concurrency.',
-    });
+    found.add(
+      'warning',
+      'prefetch',
+      `${text} The remaining tasks wait for a worker, which counts toward their Task Timeout.`,
+      {
+        hint: 'Lower Parallel Tasks, add workers, or start them with a higher --concurrency.',
+      },
+    );
   }
   return found.all;
 }

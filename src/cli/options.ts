@@ -55,7 +55,7 @@ export function withBrokerFlags(command: Command): Command {
     )
     .option(
       '--management <url>',
-      'management API, such as http://rabbit-1:15672 (env: RABBITMQ_MANAGEMENT_URL)',
+      'management API URL, such as http://rabbit-1:15672 (env: RABBITMQ_MANAGEMENT_URL)',
     );
 }
 
@@ -166,7 +166,7 @@ function parseUrl(serverUrls: ServerUrls, format: UrlFormat) {
     throw new ValidationError(option, 'is missing', `Add the option, or set ${variable}.`);
   }
   // Does not repeat the address, which may contain a password.
-  const invalid = new ValidationError(option, 'is not a valid address', `Use ${example}.`);
+  const invalid = new ValidationError(option, 'is not a valid URL', `Use ${example}.`);
   const [, actual, user = '', password, hosts = '', path = ''] =
     /^([a-z]+):\/\/(?:([^:]*?)(?::(.*))?@)?([^/@]+)(?:\/([^/]*))?$/.exec(given || local) ?? [];
   const isKnown = actual === scheme || actual === `${scheme}s`;
@@ -206,7 +206,7 @@ export type Prices = ReadonlyMap<string, Price>;
 export const priceOption = () =>
   new Option(
     '--price <rate limit=input/output...>',
-    'price of a million tokens of a rate limit or model, such as gpt-5-mini=0.25/2',
+    'price per million tokens for a rate limit or model, such as gpt-5-mini=0.25/2',
   ).argParser(parsePrice);
 
 /** Called for each text, with the prices before it. */

@@ -52,7 +52,7 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
     .argument('<file>', `a copy of ${PRICE_LIST_URL}`)
     .option(
       '--date <date>',
-      'date of the list, such as 2026-12-24 (default: when the file changed)',
+      'date of the list, such as 2026-12-24 (default: the modification date of the file)',
     )
     .action(async (file: string, flags: ServerFlags & { readonly date?: string }) => {
       const { providers, changed } = await readList(file);
@@ -98,7 +98,7 @@ async function readStatus(redis: RedisClient): Promise<Status> {
 }
 
 function describe({ source, date, models, warnings }: Status): string[] {
-  const fallback = `Models that it lacks are priced by the bundled list of ${BUNDLED.date}.`;
+  const fallback = `Models that it does not include are priced from the bundled list of ${BUNDLED.date}.`;
   return [
     `The ${source} price list of ${date} is in use. It has ${models} models.`,
     ...(source === 'loaded' ? [fallback] : []),
@@ -113,7 +113,7 @@ const modelsOf = (providers: readonly ListedProvider[]) =>
 
 /** @throws ValidationError */
 async function readList(file: string): Promise<{ providers: ListedProvider[]; changed: string }> {
-  const hint = `Download ${PRICE_LIST_URL} and give the path of the file.`;
+  const hint = `Download ${PRICE_LIST_URL} and pass the path of the file.`;
   const unreadable = ({ code }: NodeJS.ErrnoException) => {
     throw new ValidationError(file, `cannot be read (${code})`, hint);
   };
@@ -123,7 +123,7 @@ async function readList(file: string): Promise<{ providers: ListedProvider[]; ch
   return { providers, changed: mtime.toISOString().slice(0, 10) };
 }
 
-const DATE_HINT = 'Give the day on which the list was downloaded, as in --date 2026-12-24.';
+const DATE_HINT = 'Specify the date on which the list was downloaded, as in --date 2026-12-24.';
 
 function readDayFlag(text: string): string {
   const { day, isMonth } = readDate(text, '--date', DATE_HINT);
@@ -157,6 +157,6 @@ async function checkLooksNewer(providers: readonly ListedProvider[], file: strin
   throw new ValidationError(
     file,
     `has fewer models than the bundled price list of ${BUNDLED.date} (${own.size} instead of ${bundled.size}), so it may be older`,
-    'If it is newer, or lists only some models on purpose, give its date with --date.',
+    'If it is newer, or lists only some models on purpose, specify its date with --date.',
   );
 }

@@ -39,7 +39,7 @@ export async function agentSwarm(given: Terminal): Promise<number> {
     .configureOutput({ writeOut: terminal.out, writeErr: terminal.error })
     .version(packageVersion(), '--version')
     // All of the help would push the error off the screen.
-    .showHelpAfterError('Add --help to see how it is used.')
+    .showHelpAfterError('Run with --help for usage.')
     .hook('preAction', (_program, command) => refuseFlagsAsValues(command, terminal.argv));
   addTaskCommand(program, terminal, exit);
   addDeadLettersCommand(program, terminal, exit);

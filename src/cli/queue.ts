@@ -49,15 +49,15 @@ interface Report {
 export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit): void {
   const parent = program
     .command('queue')
-    .description('Pause or resume a queue, or run its waiting retries now.');
+    .description('Pause or resume a queue, or run its scheduled retries now.');
   const add = (name: string, description: string) =>
     withRedisFlags(
       parent
         .command(name)
         .description(description)
-        .argument('<queue>', 'the queue of a trigger')
-        .option('--vhost <vhost>', 'for queues of the same name in several virtual hosts')
-        .option('--by <name>', 'your name for the audit log, instead of your login name')
+        .argument('<queue>', 'queue name')
+        .option('--vhost <vhost>', 'virtual host, if several have a queue with this name')
+        .option('--by <name>', 'name to record in the audit log (default: your login name)')
         .option('--json', 'print JSON'),
     );
   const run = async (queue: string, flags: Flags, act: (target: Target) => Promise<Report>) => {
@@ -69,18 +69,19 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
     if (!report.isComplete) exit(1);
   };
 
-  add('pause', 'Start no more tasks. Exits with 1 if a trigger does not confirm it.').action(
-    (queue: string, flags: Flags) => run(queue, flags, pause),
-  );
-  add('resume', 'Start tasks again.').action((queue: string, flags: Flags) =>
+  add(
+    'pause',
+    'Stop starting new tasks. Exits with 1 if a trigger does not confirm the pause.',
+  ).action((queue: string, flags: Flags) => run(queue, flags, pause));
+  add('resume', 'Resume processing tasks.').action((queue: string, flags: Flags) =>
     run(queue, flags, resume),
   );
-  add('retry-now', 'Run waiting retries now. Exits with 1 if one cannot be released.')
+  add('retry-now', 'Run scheduled retries now. Exits with 1 if a retry cannot be released.')
     .argument('[tasks...]', 'keys, task IDs, refs or chat IDs')
-    .option('--all', 'all waiting retries of the queue')
+    .option('--all', 'all scheduled retries of the queue')
     .action(async (queue: string, tasks: string[], flags: Flags, command: Command) => {
       const hasTasks = tasks.length > 0;
-      if (hasTasks === Boolean(flags.all)) command.error('error: give either tasks or --all');
+      if (hasTasks === Boolean(flags.all)) command.error('error: specify either tasks or --all');
       await run(queue, flags, (target) => (hasTasks ? retrySome(target, tasks) : retryAll(target)));
     });
 }
@@ -116,7 +117,7 @@ async function pause({ redis, queue, queueId, by }: Target): Promise<Report> {
 async function resume({ redis, queue, queueId, by }: Target): Promise<Report> {
   const { isChanged } = await resumeQueue(redis, queueId);
   if (isChanged) await logAct(redis, { act: 'resume', by, queue });
-  const line = `Queue "${queue}" ${isChanged ? 'is resumed' : 'was not paused'}.`;
+  const line = `Queue "${queue}" ${isChanged ? 'resumed' : 'was not paused'}.`;
   return { json: { paused: false, changed: isChanged }, lines: [line], isComplete: true };
 }
 

@@ -28,14 +28,14 @@ export function addRateLimitCommand(program: Command, terminal: Terminal): void 
       parent
         .command(action)
         .description(description)
-        .argument('<name>', 'the name of the rate limit, or its model')
-        .option('--by <name>', 'your name for the audit log, instead of your login name')
+        .argument('<name>', 'rate limit name or model')
+        .option('--by <name>', 'name to record in the audit log (default: your login name)')
         .option('--json', 'print JSON'),
     ).action((name: string, flags: Flags) => change(action, name, flags, terminal));
-  add('pause', 'Start no more LLM requests until it is resumed.');
+  add('pause', 'Hold new LLM requests until the rate limit is resumed.');
   add('resume', 'Allow LLM requests again.').option(
     '--ignore-wait',
-    'also end a wait that the provider asked for',
+    'also lift a block that the provider requested (Retry-After)',
   );
 }
 
@@ -56,7 +56,7 @@ async function change(
     const by = operatorOf(flags, env);
     await logAct(redis, { act: `${action} rate limit`, by, queue: '', rate_limit: name });
     const json = { rate_limit: name, paused: action === 'pause' };
-    out(flags.json ? formatJson(json, 2) : `Rate limit "${name}" is ${action}d.\n`);
+    out(flags.json ? formatJson(json, 2) : `Rate limit "${name}" ${action}d.\n`);
   });
 }
 

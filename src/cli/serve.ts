@@ -39,27 +39,27 @@ export function addServeCommand(program: Command, terminal: Terminal): void {
     .command('serve')
     .description('Serve the dashboard and accept tasks over HTTP, until Ctrl-C.')
     .addOption(
-      new Option('--listen <host:port>', 'address of the server')
+      new Option('--listen <host:port>', 'address to listen on')
         .argParser(parseListen)
         .default({ host: '127.0.0.1', port: 8780 }, '127.0.0.1:8780'),
     )
     .option('--intake <file>', 'JSON file with the queues and clients of POST /tasks/<queue>')
     .option(
       '--metrics <host:port>',
-      'serve /metrics for Prometheus at this address, without a login',
+      'serve /metrics for Prometheus at this address, without authentication',
       parseListen,
     )
-    .option('--no-page', 'only accept tasks and serve metrics')
+    .option('--no-page', 'disable the dashboard; only accept tasks and serve metrics')
     .option('--read-only', 'disable all actions in the dashboard')
-    .option('--name <name>', 'shown in the dashboard, such as production')
-    .option('--n8n <url>', 'address of the n8n editor, for links (env: N8N_EDITOR_BASE_URL)')
+    .option('--name <name>', 'environment name shown in the dashboard, such as production')
+    .option('--n8n <url>', 'URL of the n8n editor, for links (env: N8N_EDITOR_BASE_URL)')
     .option(
       '--user-header <name>',
-      'header in which a proxy names the person that it has signed in, such as X-Forwarded-User',
+      'header in which a reverse proxy passes the authenticated user, such as X-Forwarded-User',
     )
     .option(
       '--proxy <address...>',
-      'IP addresses or networks of this proxy, such as 10.0.0.2',
+      'IP addresses or networks of the trusted proxy, such as 10.0.0.2',
       parseList,
     )
     .addOption(priceOption());

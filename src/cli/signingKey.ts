@@ -38,18 +38,18 @@ const LONGEST_MS = 30 * DAY_MS;
 export function addSigningKeyCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('signing-key')
-    .description('Manage the key that signs messages. Redis stores it.');
+    .description('Manage the message signing key, which is stored in Redis.');
   withServerFlags(command.command('rotate'))
     .description('Sign with a new key. No restart is needed.')
     .addOption(
       new Option(
         '--accept <time>',
-        'how long to accept the old key, at least 2m; if triggers keep payloads of dead letters for longer than the default, as long as they do',
+        'how long to accept the old key, at least 2m; the default is extended to the longest dead-letter payload retention of any trigger',
       )
         .argParser(parseDuration)
         .default(ACCEPT_MS, '90d'),
     )
-    .option('--yes', 'do not ask when --accept cuts off work')
+    .option('--yes', 'rotate even if unfinished work may outlast --accept')
     .action(async ({ accept: given, yes, ...flags }: Flags, command: Command) => {
       const isChosen = command.getOptionValueSource('accept') !== 'default';
       const { env } = terminal;
@@ -65,15 +65,19 @@ export function addSigningKeyCommand(program: Command, terminal: Terminal): void
         if (work.length > 0) {
           const table = formatTable(HEAD, work);
           terminal.out(
-            formatLines([`What has not ended by ${end} is cut off:`, ...table, ...EFFECTS]),
+            formatLines([
+              `Work that has not finished by ${end} will have invalid signatures:`,
+              ...table,
+              ...EFFECTS,
+            ]),
           );
         }
         // A script that was written for version 1.0 has nobody to ask.
         if (work.length > 0 && !yes && terminal.draw) {
           throw new ValidationError(
             '--accept',
-            'may end before this work does',
-            'Choose a longer time. If others may have the old key, add --yes.',
+            'may expire before this work finishes',
+            'Choose a longer period. If the old key may be compromised, add --yes.',
           );
         }
         await signerOf(redis).rotate(accept);
@@ -82,10 +86,10 @@ export function addSigningKeyCommand(program: Command, terminal: Terminal): void
     });
 }
 
-const HEAD = ['QUEUE', 'WAITING', 'RUNNING', 'RETRIES AND WAITS', 'GROUPS', 'DEAD LETTERS'];
+const HEAD = ['QUEUE', 'QUEUED', 'RUNNING', 'RETRYING OR WAITING', 'GROUPS', 'DEAD LETTERS'];
 const EFFECTS = [
-  'Its payloads cannot be loaded, not even by a replay. Its groups join at their deadline.',
-  'Nodes cannot complete its tasks, and API clients cannot ask for them.',
+  'Affected payloads cannot be loaded, even by a replay, and groups join only at their deadline.',
+  'Nodes cannot complete the affected tasks, and API clients cannot query their status.',
 ];
 
 /** A line for each queue that has work with a signature. Only RabbitMQ knows what waits and what is dead-lettered. */

@@ -48,7 +48,7 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
   const command = program
     .command('task')
     .description(
-      'Show the history of a task: dispatch, attempts, waits, children and outcome. Or cancel it.',
+      'Show the history of a task (dispatch, attempts, waits, subtasks and outcome), or cancel the task.',
     )
     .argument('<key>', 'the key, task ID or ref of a task, or a chat ID')
     .option('--queue <queue>', 'only in this queue')
@@ -61,19 +61,19 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
         'ref',
       ]),
     )
-    .option('--tenant <tenant>', 'the tenant of a chat ID that several use; "" for none')
-    .option('--client <client>', 'the API client of a chat ID that several use; "" for none')
+    .option('--tenant <tenant>', 'tenant, if several use the same chat ID; "" for none')
+    .option('--client <client>', 'API client, if several use the same chat ID; "" for none')
     .option('--json', 'print JSON')
-    .option('--cancel', 'cancel it first; an execution that works on it continues')
-    .option('--stop', 'cancel it first, and stop its execution at the calls of models')
-    .option('--by <name>', 'your name for the audit log, instead of your login name');
+    .option('--cancel', 'cancel the task; a running execution continues')
+    .option('--stop', 'cancel the task and abort its LLM requests')
+    .option('--by <name>', 'name to record in the audit log (default: your login name)');
   withRedisFlags(command).action(async (key: string, flags: Flags) => {
     const tasks = await findTasks(key, flags, terminal);
     if (flags.json) terminal.out(formatJson(tasks, 2));
     else if (tasks.length > 0) terminal.out(tasks.map(formatTask).join('\n'));
     else {
       terminal.out(
-        `Task "${key}" not found. Check the key. A task is also unknown before its first delivery, and may be after its Deduplication Window.\n`,
+        `Task "${key}" not found. Check the key. A task has no record before its first delivery, and the record may expire after the Deduplication Window.\n`,
       );
     }
     if (tasks.length === 0) exit(1);
@@ -205,7 +205,7 @@ function formatEvent(event: HistoryEvent): string {
       unpublished,
       open,
     });
-    parts.push(`group ${id} (${state}): ${total} children`);
+    parts.push(`group ${id} (${state}): ${total} subtasks`);
     parts.push(...counts.flatMap(([name, count]) => (count > 0 ? [`${count} ${name}`] : [])));
   }
   if (error !== undefined) parts.push(error);
@@ -217,7 +217,7 @@ function formatEvent(event: HistoryEvent): string {
 function nextStep(task: TaskReport): string[] {
   const { state, due_at: due, lease_until: until, outcome, waits_for: wait } = task;
   if (outcome !== undefined) return [`  outcome reported, not settled yet: ${outcome}`];
-  if (wait !== undefined) return [`  waits for ${WAITS[wait]}`];
+  if (wait !== undefined) return [`  waiting for ${WAITS[wait]}`];
   if (state === 'running') return [`  running, lease expires at ${until ?? 'an unknown time'}`];
   if (due === undefined) return [];
   if (state === 'waiting') return [`  waiting for an outcome until ${due}`];

@@ -45,10 +45,10 @@ export function addTopologyCommand(program: Command, terminal: Terminal): void {
       new Option('--format <format>').choices(['definitions', 'terraform']).default('definitions'),
     )
     .option('--vhost <vhost>', 'virtual host of the queues', '/')
-    .option('--fair-queues <count>', 'number of fair queues of the named queues', parseCount)
+    .option('--fair-queues <count>', 'number of fair queues for each named queue', parseCount)
     .option(
       '--spill-lanes <count>',
-      `number of spill lanes, 0 to ${MAX_SPILL_LANES}; by default that of the trigger`,
+      `number of spill lanes, 0 to ${MAX_SPILL_LANES} (default: the trigger's setting)`,
       parseSpillLanes,
     );
   withRedisFlags(command).action(async (queues: readonly string[], flags: Flags) => {

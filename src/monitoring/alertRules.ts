@@ -62,7 +62,7 @@ export function isWatched(id: string, settings: MonitorSettings): boolean {
 export function deletedCheck(id: string): AlertCheck {
   const subject = parseAlertId(id);
   if (subject.of === 'budget') {
-    const text = `${nameOfBudget(subject)} has money again: a new ${subject.period ?? 'day'} began, or its limit was raised.`;
+    const text = `${nameOfBudget(subject)} is available again: a new ${subject.period ?? 'day'} has started, or its limit was raised.`;
     return { ...subject, condition: 'ok', text, hint: '' };
   }
   const isQueue = subject.of === 'queue';
@@ -88,7 +88,7 @@ function serverChecks({ sources }: Snapshot): AlertCheck[] {
       ...subjectOf(`${name}_unavailable`, name),
       condition: source.ok ? 'ok' : 'problem',
       text: source.ok ? `${label} is available.` : `${label} is unavailable: ${source.error}`,
-      hint: 'Check that the server runs and can be reached. Tasks wait until then; none is lost.',
+      hint: 'Check that the server is running and reachable. Queued tasks are kept until it is back.',
     };
   });
 }
@@ -145,12 +145,12 @@ function queueChecks(queue: QueueSnapshot, context: RuleContext): AlertCheck[] {
   });
 }
 
-const MORE_CAPACITY = 'Add workers, raise Prefetch or the rate limit, or send fewer tasks.';
+const MORE_CAPACITY = 'Add workers, raise Parallel Tasks or the rate limit, or send fewer tasks.';
 const BACKLOG =
-  'Tasks wait for their tenant or key, which more workers do not change: raise the tenant limits, or look for a task that keeps its key.';
+  'Tasks are waiting for a tenant limit or an idempotency key, so more workers will not help: raise the tenant limits, or look for a long-running task that holds the key.';
 
 function capacityHint({ queue, paused, spilled, now }: QueueSnapshot): string {
-  if (paused) return `${pausedSince(queue, paused)} ${howToResume(queue)}`;
+  if (paused) return `Queue "${queue}" is paused. ${howToResume(queue)}`;
   return spilled || now?.backlogSince !== undefined
     ? `${BACKLOG} For other tasks: ${MORE_CAPACITY}`
     : MORE_CAPACITY;
@@ -164,7 +164,7 @@ function depth(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
     value: waiting,
     limit,
     hint: capacityHint(seen),
-    text: `Tasks waiting in queue "${seen.queue}": ${waiting ?? 0}. The limit is ${limit}.`,
+    text: `Tasks queued in "${seen.queue}": ${waiting ?? 0}. The threshold is ${limit}.`,
   };
 }
 
@@ -176,7 +176,7 @@ function age(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
     value: oldest,
     limit,
     hint: capacityHint(seen),
-    text: `Tasks in queue "${queue}" have waited up to ${Math.round(oldest ?? 0)} s. The limit is ${limit} s.`,
+    text: `Tasks in queue "${queue}" have waited up to ${Math.round(oldest ?? 0)} s. The threshold is ${limit} s.`,
   };
 }
 
@@ -193,8 +193,8 @@ function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext)
     limit: 1,
     hint:
       replacedBy === undefined
-        ? 'Check that n8n runs and that the workflow is published. agent-swarm doctor finds more causes.'
-        : `Its trigger consumes "${replacedBy}" now. ${howToMove(queue, replacedBy)}`,
+        ? 'Check that n8n is running and the workflow is published. Run agent-swarm doctor for other causes.'
+        : `Its trigger now consumes "${replacedBy}". ${howToMove(queue, replacedBy)}`,
   };
   if (consumers === undefined) {
     const condition = exists !== false ? 'unknown' : isNamed ? 'problem' : 'ok';
@@ -205,7 +205,7 @@ function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext)
   return {
     ...common,
     condition: consumers === 0 && (isNamed || waiting > 0) ? 'problem' : 'ok',
-    text: `Consumers of queue "${queue}": ${consumers}. Tasks waiting: ${waiting}.`,
+    text: `Consumers of queue "${queue}": ${consumers}. Tasks queued: ${waiting}.`,
   };
 }
 
@@ -217,9 +217,9 @@ function missingTopology({ queue, missing }: QueueSnapshot, { snapshot }: RuleCo
     limit: 0,
     beginMs: 0,
     text: missing
-      ? `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`
+      ? `The trigger of queue "${queue}" is missing ${listNames(missing.names)}. ${missing.reason}`
       : `No trigger of queue "${queue}" reports a missing queue or exchange.`,
-    hint: 'Create it: import the output of agent-swarm topology export, and exempt these queues from expiry policies. Tasks that need it wait until then.',
+    hint: 'Import the output of agent-swarm topology export, and exempt these queues from expiry policies. Affected tasks wait until then.',
   };
 }
 
@@ -229,7 +229,7 @@ function exhaustedLanes(seen: QueueSnapshot, { snapshot }: RuleContext): RuleRes
   return {
     condition: !snapshot.sources.redis.ok ? 'unknown' : laneShortage ? 'problem' : 'ok',
     text: laneShortage
-      ? `A backlog of queue "${queue}" finds no spill lane: tasks of a tenant lose their order, and updates of a key hold up the queue.${missing}`
+      ? `Queue "${queue}" has no spill lane available for a backlog: a tenant's tasks may run out of order, and tasks that reuse a key block the queue.${missing}`
       : `Queue "${queue}" has enough spill lanes.`,
     hint: laneShortage ? SHORTAGE_REMEDIES[laneShortage] : '',
   };
@@ -242,9 +242,9 @@ function outageOf({ queue, outage }: QueueSnapshot, { snapshot }: RuleContext): 
     condition: !isKnown ? 'unknown' : outage ? 'problem' : 'ok',
     beginMs: 0,
     text: outage
-      ? `Executions of queue "${queue}" have failed in a row since ${outage.since}: ${outage.error}.`
-      : `Executions of queue "${queue}" do not fail in a row.`,
-    hint: 'Check the server that the node calls, and its credential and URL. The trigger tries single tasks, and goes on by itself when one succeeds. Until then failures use up no attempts, for 24 hours. After a fix, Retry Now skips the wait.',
+      ? `Executions of queue "${queue}" keep failing: ${outage.error}.`
+      : `Executions of queue "${queue}" are no longer failing repeatedly.`,
+    hint: 'Check the upstream API of the failing node, and its credential and URL. The trigger runs one task at a time and resumes automatically when one succeeds. For up to 24 hours, these failures do not count toward Max Attempts. After a fix, Retry Now skips the wait.',
   };
 }
 
@@ -324,7 +324,7 @@ function failedCallbacks(
     value: expired + gone + dropped,
     beginMs: 0,
     text: `Undelivered callbacks of queue "${queue}" so far: ${expired} expired, ${gone} rejected with status 410, ${dropped} dropped at a limit.`,
-    hint: "n8n's log names each URL and task under callback_failed. Repair the receiver, and have its owner fetch the missing results.",
+    hint: "n8n's log lists each URL and task under callback_failed. Fix the receiver, and have its owner fetch the missing results.",
   };
 }
 
@@ -347,8 +347,8 @@ function stalled(seen: QueueSnapshot, { snapshot, settings, earlier }: RuleConte
     value: ready,
     limit: 0,
     beginMs: settings.stalledMs,
-    text: `Tasks waiting in queue "${queue}": ${ready ?? 0}. Consumers: ${consumers ?? 0}.`,
-    hint: "The consumers take no tasks. Either running executions fill every slot or their tenant's limit (see Executions in n8n), or the process hangs. agent-swarm doctor compares Prefetch with the slots of the workers.",
+    text: `Tasks queued in "${queue}": ${ready ?? 0}. Consumers: ${consumers ?? 0}.`,
+    hint: "The consumers are not starting tasks. Either running executions occupy all concurrency slots or their tenant's limit (see Executions in n8n), or the process is hung. agent-swarm doctor compares Parallel Tasks with worker concurrency.",
   };
   if (seen.paused) return { ...common, condition: 'ok', text: pausedSince(queue, seen.paused) };
   if (ready === 0 || consumers === 0) return { ...common, condition: 'ok' };

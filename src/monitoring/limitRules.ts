@@ -28,7 +28,7 @@ export function missingRateLimit(name: string, isKnown: boolean): AlertCheck {
   return {
     ...subjectOf('rate_limit_blocked', name),
     condition: isKnown ? 'problem' : 'unknown',
-    text: `Rate limit "${name}" does not exist. Calls that use it wait.`,
+    text: `Rate limit "${name}" does not exist. LLM requests that use it are waiting.`,
     hint: 'Create it with Rate Limit: Create or Update, or correct the name in Rate Limits.',
   };
 }
@@ -54,13 +54,13 @@ function blocked(
   const isBlocked = blockedMs > 0;
   const isInStreak = !isBlocked && lastBlock !== undefined && lastBlock.endedMs <= STREAK_GAP_MS;
   const isChosen = isBlocked && beginMs !== DEFAULT_BEGIN_MS;
-  const found = isBlocked ? `is blocked for ${seconds} s` : 'is open';
+  const found = isBlocked ? `is blocked for ${seconds} s` : 'is not blocked';
   return {
     ...common,
     condition: isBlocked || isInStreak ? 'problem' : 'ok',
     ...(blockedMs <= SHORT_BLOCK_MS && !isChosen && { beginMs: Math.max(beginMs, LONG_STREAK_MS) }),
-    text: `Rate limit "${title}" ${isInStreak ? 'was blocked, and no call has succeeded since' : found}.`,
-    hint: `The provider refused a call: ${blockedReason ?? lastBlock?.reason ?? 'it gave no reason'}. Lower the limits to what the provider grants, find out what else uses the same key, or add credit. During a long block single calls try, and the first success ends it.`,
+    text: `Rate limit "${title}" ${isInStreak ? 'was blocked, and no request has succeeded since' : found}.`,
+    hint: `The provider rejected a request: ${blockedReason ?? lastBlock?.reason ?? 'no reason given'}. Lower the limits to the provider's quota, check what else uses the same API key, or add credit. During a long block, single requests probe the provider, and the first success lifts the block.`,
   };
 }
 
@@ -87,7 +87,7 @@ function usedUp(
   const common = {
     ...subjectOf('rate_limit_used_up', name, span),
     value: percent,
-    text: `Rate limit "${title}" has used ${percent} % of its ${LABELS[amount]} per ${span}. Calls waiting: ${state.waiting}.`,
+    text: `Rate limit "${title}" has used ${percent}% of its ${LABELS[amount]} per ${span}. Requests waiting: ${state.waiting}.`,
     hint: 'Raise the limit at the provider and in the rate limit, or send fewer tasks.',
   };
   if (span === 'day') {
@@ -115,12 +115,12 @@ export function budgetChecks(use: BudgetUse): AlertCheck[] {
   const name = tenant === undefined ? budget : `${budget}\n${tenant}`;
   const part = isMonthly ? workflowId + MONTHLY : workflowId;
   const usedUp = subjectOf('budget_used_up', name, part);
-  const state = isUsedUp ? 'refuses calls' : 'is almost used up';
+  const state = isUsedUp ? 'is exhausted' : 'is almost exhausted';
   const amounts = `${formatDollars(use.spent_usd)} of ${formatDollars(use.limit_usd)}`;
   const common = {
     value: Math.floor(share * 100),
     beginMs: 0,
-    text: `${nameOfBudget(usedUp)} ${state}: ${amounts} are spent ${isMonthly ? 'this month' : 'today'} (${timeZone}).`,
+    text: `${nameOfBudget(usedUp)} ${state}: ${amounts} spent ${isMonthly ? 'this month' : 'today'} (${timeZone}).`,
   };
   return [
     {
@@ -129,14 +129,14 @@ export function budgetChecks(use: BudgetUse): AlertCheck[] {
       // The other alert says it then.
       condition: isUsedUp ? 'between' : 'problem',
       limit: BUDGET_SHARE * 100,
-      hint: 'Find out what costs so much, or raise its limit in the trigger or in Rate-Limited Chat Model before requests are refused.',
+      hint: 'Review Costs in the dashboard, or raise the budget in the trigger or in Rate-Limited Chat Model before LLM requests are rejected.',
     },
     {
       ...usedUp,
       ...common,
       condition: isUsedUp ? 'problem' : 'ok',
       limit: 100,
-      hint: `Tasks that need it wait for the next ${isMonthly ? 'month' : 'day'}, or become dead letters, as When Budget Is Exhausted of its Budget says. To go on now, raise its limit there, and replay them.`,
+      hint: `Affected tasks wait for the next ${isMonthly ? 'month' : 'day'} or are dead-lettered, depending on When Budget Is Exhausted. To continue now, raise the budget and replay the dead letters.`,
     },
   ];
 }

@@ -34,11 +34,11 @@ export function metricsText(
   const page = new MetricsPage();
   for (const [source, result] of Object.entries(snapshot.sources)) {
     const up = result && +result.ok;
-    page.gauge('source_up', 'Whether this source answered: 1 or 0', { source }, up);
+    page.gauge('source_up', 'Whether the data source is reachable: 1 or 0', { source }, up);
   }
   page.gauge(
     'resume_failed',
-    'Whether executions that wait at Run in Parallel are not being resumed: 1 or 0',
+    'Whether executions waiting at Run in Parallel fail to resume: 1 or 0',
     {},
     snapshot.sources.redis.ok ? +(snapshot.resumeProblem !== undefined) : undefined,
   );
@@ -72,7 +72,7 @@ function writeQueue(
   const labels = { queue, vhost };
   const gauge = (name: string, help: string, value: number | undefined) =>
     page.gauge(name, help, labels, value);
-  const waitingHelp = 'Waiting tasks: ready, held by a trigger, deferred, or in a mailbox';
+  const waitingHelp = 'Queued tasks: ready, held by a trigger, deferred, or in a mailbox';
   gauge('queue_waiting', waitingHelp, waitingIn(seen));
   gauge('queue_ready', 'Ready messages of the queue and its lanes', seen.ready);
   gauge(
@@ -85,28 +85,29 @@ function writeQueue(
     'Tasks at a Wait node or awaiting a retry',
     seen.now && (seen.now.suspended ?? 0) + seen.now.retrying,
   );
-  const lanesHelp = 'Whether a backlog found no spill lane in the last two minutes: 1 or 0';
+  const lanesHelp = 'Whether spill lanes were exhausted in the last two minutes: 1 or 0';
   gauge(
     'queue_lanes_exhausted',
     lanesHelp,
     isKnown ? +(seen.laneShortage !== undefined) : undefined,
   );
-  gauge('queue_in_flight', 'Tasks delivered to consumers and not acked', seen.inFlight);
+  gauge('queue_in_flight', 'Tasks delivered to consumers and not yet acknowledged', seen.inFlight);
   gauge('queue_consumers', 'Consumers', seen.consumers);
   gauge('queue_dead_letters', 'Tasks in the dead-letter queue', seen.deadLetters);
-  const outageHelp = 'Whether executions fail in a row, so that single tasks are tried: 1 or 0';
+  const outageHelp = 'Whether the circuit breaker is open after consecutive failures: 1 or 0';
   gauge('queue_outage', outageHelp, isKnown ? +(seen.outage !== undefined) : undefined);
   const pausedHelp = 'Whether the queue is paused: 1 or 0';
   gauge('queue_paused', pausedHelp, isKnown ? +(seen.paused !== undefined) : undefined);
   const limitHelp = 'Whether a rate limit that its tasks use is blocked or paused: 1 or 0';
   gauge('queue_rate_limited', limitHelp, isKnown ? +(seen.isRateLimited === true) : undefined);
-  const missingHelp = 'Queues and exchanges that the trigger needs and may not declare';
+  const missingHelp = 'Queues and exchanges that are missing and that the trigger cannot declare';
   gauge(
     'queue_topology_missing',
     missingHelp,
     isKnown ? (seen.missing?.names.length ?? 0) : undefined,
   );
-  const ageHelp = 'Age of the task started last, or of the oldest in a backlog. Needs a consumer';
+  const ageHelp =
+    'Age of the most recently started task, or of the oldest task in a backlog. Requires a consumer';
   gauge('queue_oldest_seconds', ageHelp, seen.oldest);
 
   // From 0 on, because Prometheus sees an increase only from an earlier value: else the first crash raises no alert.
@@ -114,24 +115,41 @@ function writeQueue(
     page.counter(name, help, labels, isKnown ? (counts[from] ?? 0) : undefined);
   count('tasks_received_total', 'Deliveries, including duplicates and retries', 'received');
   count('tasks_runs_total', 'Executions started', 'runs');
-  count('tasks_done_total', 'Tasks done', 'done');
+  count('tasks_done_total', 'Tasks completed', 'done');
   count('tasks_duplicates_total', 'Duplicates dropped', 'duplicates');
   count('tasks_retried_total', 'Failed executions that are retried', 'retried');
   count('tasks_snoozed_total', 'Retries that do not count as an attempt', 'snoozed');
   count('tasks_waiting_total', 'Executions that reached a Wait node', 'waiting');
-  count('tasks_replayed_total', 'Dead letters that ran again', 'replayed');
+  count('tasks_replayed_total', 'Dead letters replayed', 'replayed');
   count('tasks_crashes_total', 'Leases that expired because their process crashed', 'crashes');
   // Alerts leave them out, so they need an earlier value, too.
   const stopped: Counts = isKnown ? { 'dead:canceled_by_user': 0 } : {};
   for (const [reason, dead] of withPrefix({ ...stopped, ...counts }, 'dead:')) {
-    page.counter('tasks_dead_lettered_total', 'Dead letters', { ...labels, reason }, dead);
+    page.counter('tasks_dead_lettered_total', 'Tasks dead-lettered', { ...labels, reason }, dead);
   }
   for (const reason of isKnown ? ['expired', 'gone', 'dropped'] : []) {
     const failed = counts[`callbacks_failed:${reason}`] ?? 0;
-    page.counter('callbacks_failed_total', 'Callbacks given up', { ...labels, reason }, failed);
+    page.counter(
+      'callbacks_failed_total',
+      'Callbacks that could not be delivered',
+      { ...labels, reason },
+      failed,
+    );
   }
-  page.histogram('wait_seconds', 'From dispatch to the first execution', labels, counts, 'wait');
-  page.histogram('run_seconds', 'From start of an execution to its outcome', labels, counts, 'run');
+  page.histogram(
+    'wait_seconds',
+    'Time from dispatch to the first execution',
+    labels,
+    counts,
+    'wait',
+  );
+  page.histogram(
+    'run_seconds',
+    'Time from the start of an execution to its outcome',
+    labels,
+    counts,
+    'run',
+  );
 }
 
 const DIRECTIONS = [
@@ -148,10 +166,14 @@ function writeRateLimit(
   if (state) writeRateLimitState(page, labels, state);
   const count = (metric: string, help: string, from: string, more: Labels = {}) =>
     page.counter(metric, help, { ...labels, ...more }, counts[from] ?? 0);
-  count('rate_limit_granted_total', 'Calls allowed to start', 'granted');
-  count('rate_limit_calls_ended_total', 'Calls whose usage was reported', 'calls');
-  count('rate_limit_refused_total', 'Calls that the provider answered with 429', 'pushed_back');
-  count('rate_limit_blocks_total', 'Times that the rate limit was blocked', 'blocks');
+  count('rate_limit_granted_total', 'LLM requests admitted', 'granted');
+  count('rate_limit_calls_ended_total', 'LLM requests whose usage was reported', 'calls');
+  count(
+    'rate_limit_refused_total',
+    'LLM requests that the provider rejected with HTTP 429',
+    'pushed_back',
+  );
+  count('rate_limit_blocks_total', 'Number of times the rate limit was blocked', 'blocks');
   for (const [constraint] of withPrefix(counts, 'waits:')) {
     const help = 'Reservations that had to wait, by the limit that was reached';
     count('rate_limit_delayed_total', help, `waits:${constraint}`, { constraint });
@@ -170,20 +192,30 @@ function writeRateLimit(
 function writeRateLimitState(page: MetricsPage, labels: Labels, state: RateLimitFigures): void {
   const gauge = (name: string, help: string, value: number, more: Labels = {}) =>
     page.gauge(name, help, { ...labels, ...more }, value);
-  gauge('rate_limit_blocked', 'Whether the provider answered 429: 1 or 0', +(state.blockedMs > 0));
-  gauge('rate_limit_blocked_seconds', 'Time until calls may start again', state.blockedMs / 1000);
-  gauge('rate_limit_paused', 'Whether a person paused it: 1 or 0', +state.paused);
-  gauge('rate_limit_calls', 'Running calls', state.calls);
-  gauge('rate_limit_waiting', 'Waiting calls', state.waiting);
+  gauge(
+    'rate_limit_blocked',
+    'Whether the rate limit is blocked after HTTP 429: 1 or 0',
+    +(state.blockedMs > 0),
+  );
+  gauge(
+    'rate_limit_blocked_seconds',
+    'Time until LLM requests are admitted again',
+    state.blockedMs / 1000,
+  );
+  gauge('rate_limit_paused', 'Whether the rate limit is paused: 1 or 0', +state.paused);
+  gauge('rate_limit_calls', 'LLM requests in flight', state.calls);
+  gauge('rate_limit_waiting', 'LLM requests waiting for capacity', state.waiting);
   for (const direction of ['input', 'output'] as const) {
     const tokens = state.reserved[direction];
-    gauge('rate_limit_reserved_tokens', 'Tokens reserved by running calls', tokens, { direction });
+    gauge('rate_limit_reserved_tokens', 'Tokens reserved by LLM requests in flight', tokens, {
+      direction,
+    });
   }
   for (const span of ['minute', 'day'] as const) {
     for (const { amount, limit, used } of usedLimits(state, span)) {
       const constraint = { constraint: `${amount}_${span}` };
-      gauge('rate_limit_limit', 'Limit of requests or tokens', limit, constraint);
-      gauge('rate_limit_used', 'Requests or tokens that count now', used, constraint);
+      gauge('rate_limit_limit', 'Configured request or token limit', limit, constraint);
+      gauge('rate_limit_used', 'Requests or tokens used in the current window', used, constraint);
     }
   }
 }
@@ -193,16 +225,16 @@ const MILLION = 1_000_000;
 function writeCosts(page: MetricsPage, labels: Labels, counts: Counts, price?: Price): void {
   const cost = (input = 0, output = 0) =>
     price && (input * price.input + output * price.output) / MILLION;
-  const help = 'Cost of the tokens, at the given prices';
+  const help = 'Token cost at the prices given with --price';
   page.counter('rate_limit_cost_total', help, labels, cost(counts['used:i'], counts['used:o']));
   for (const [name, calls] of withPrefix(counts, 'tenant:')) {
     const [, tenant] = /^(.*):calls$/s.exec(name) ?? [];
     if (tenant === undefined) continue;
     const own = { ...labels, tenant };
-    page.counter('tenant_calls_total', 'Calls of a tenant', own, calls);
+    page.counter('tenant_calls_total', 'LLM requests per tenant', own, calls);
     const [input, output] = DIRECTIONS.map(([direction, key]) => {
       const used = counts[`tenant:${tenant}:${key}`] ?? 0;
-      page.counter('tenant_tokens_total', 'Tokens used by a tenant', { ...own, direction }, used);
+      page.counter('tenant_tokens_total', 'Tokens used per tenant', { ...own, direction }, used);
       return used;
     });
     page.counter('tenant_cost_total', help, own, cost(input, output));
@@ -212,15 +244,15 @@ function writeCosts(page: MetricsPage, labels: Labels, counts: Counts, price?: P
 function writeModel(page: MetricsPage, { usage, ...labels }: ModelSnapshot): void {
   const count = (name: string, help: string, value: number | undefined, more: Labels = {}) =>
     page.counter(name, help, { ...labels, ...more }, value);
-  count('model_calls_total', 'Calls of a model', usage.calls);
-  count('model_unpriced_calls_total', 'Calls whose price is not known', usage.unpriced);
-  count('model_estimated_calls_total', 'Requests whose cost is an estimate', usage.estimated);
+  count('model_calls_total', 'LLM requests per model', usage.calls);
+  count('model_unpriced_calls_total', 'LLM requests without a known price', usage.unpriced);
+  count('model_estimated_calls_total', 'LLM requests with an estimated cost', usage.estimated);
   for (const direction of ['input', 'output'] as const) {
-    count('model_tokens_total', 'Tokens used by a model', usage[direction], { direction });
+    count('model_tokens_total', 'Tokens used per model', usage[direction], { direction });
   }
-  count('model_cached_tokens_total', 'Input tokens that were cached', usage.cached);
+  count('model_cached_tokens_total', 'Cached input tokens', usage.cached);
   const cost = usage.unpriced < usage.calls ? usage.cost / DOLLAR : undefined;
-  count('model_cost_dollars_total', 'Cost of the calls whose price is known', cost);
+  count('model_cost_dollars_total', 'Cost of LLM requests with a known price, in USD', cost);
 }
 
 /** Counts whose names start with the prefix, by the rest of the name. */

@@ -30,8 +30,8 @@ const TTL_MS = 7 * DAY_MS;
 
 const NO_TRIGGER: ResumeCause = {
   message:
-    'No Agent Swarm Trigger with this Redis is running in the n8n installation of the executions',
-  hint: 'Check that its main process runs, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
+    'No Agent Swarm Trigger with this Redis is running in the n8n instance that owns the executions',
+  hint: 'Check that its main process is running, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
 };
 
 const KEY_PARTS = ['resumers', 'unattended', 'failures', 'cause'] as const;
@@ -120,4 +120,4 @@ async function hasOverdueExecution(
 
 /** A problem as a sentence, for the alert, the doctor and `top`. */
 export const describeResumeProblem = ({ message }: ResumeProblem): string =>
-  `Executions that wait at Run in Parallel are not resumed when their tasks end, but only later by n8n's timer. ${message.replace(/\.?$/, '.')}`;
+  `Executions waiting at Run in Parallel are not resumed when their tasks finish, but only later by n8n's timer. ${message.replace(/\.?$/, '.')}`;

@@ -277,8 +277,8 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
   const timeout = () =>
     new UnavailableError(
       'timeout',
-      `${server} did not answer within ${DEADLINE_MS / 1000} s.`,
-      'Check that it runs and can be reached.',
+      `${server} did not respond within ${DEADLINE_MS / 1000} s.`,
+      'Check that the server is running and reachable.',
     );
   return await withTimeout(DEADLINE_MS, reading, timeout);
 }

@@ -10,7 +10,7 @@ import type { BrokerSettings } from '../domain/settings';
 import { explain, explainSocketError, type KnownError, type Matcher } from '../core/socketErrors';
 import { shellCommand } from '../core/commands';
 
-const PORTS = 'RabbitMQ takes AMQP on 5672, or on 5671 with TLS; 15672 is its management page.';
+const PORTS = 'RabbitMQ listens for AMQP on 5672, or on 5671 with TLS; 15672 is its management UI.';
 const RETRIED = 'The connection is retried automatically.';
 const CREATED =
   'Publishing creates the queue, unless Topology is Verify Only. The Virtual Host of the credential may also be another one.';
@@ -72,10 +72,10 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     seen: /^Handshake terminated by server: 403/,
     code: 'authentication_failed',
     problem: ({ where, username }) =>
-      `RabbitMQ at ${where} refused the login of user "${username}".`,
+      `RabbitMQ at ${where} rejected the login of user "${username}".`,
     hint: ({ username }) =>
       username === 'guest'
-        ? 'Check Username and Password. The user "guest" can only log in from the same machine: use another user elsewhere.'
+        ? 'Check Username and Password. The user "guest" can only log in from localhost, so remote connections need another user.'
         : 'Check Username and Password.',
   },
   {
@@ -103,7 +103,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     seen: closedWith('530', /connection limit/),
     code: 'unreachable',
     problem: ({ where, username, vhost }, reason) =>
-      `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}", because a limit of connections is reached: ${reason}`,
+      `RabbitMQ at ${where} accepts user "${username}", but not in virtual host "${vhost}", because a connection limit has been reached: ${reason}`,
     hint: 'Close other connections, or raise the limit: max-connections of the virtual host or user (rabbitmqctl set_vhost_limits, set_user_limits), or connection_max in rabbitmq.conf.',
   },
   {
@@ -125,8 +125,8 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
   {
     seen: closedWith('530'),
     code: 'disconnected',
-    problem: ({ where }, reason) => `RabbitMQ at ${where} does not allow this: ${reason}`,
-    hint: `Look for this reason in RabbitMQ's log and limits. ${RETRIED}`,
+    problem: ({ where }, reason) => `RabbitMQ at ${where} rejected the operation: ${reason}`,
+    hint: `Check RabbitMQ's log and limits. ${RETRIED}`,
   },
   {
     seen: closedWith('403', /internal exchange/),
@@ -154,7 +154,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     code: 'not_found',
     problem: ({ vhost }, exchange) =>
       `There is no exchange "${exchange}" in virtual host "${vhost}".`,
-    hint: 'Create it (publishing a workflow that binds its queue to it does), or correct the name.',
+    hint: 'Create the exchange, or correct the name. A trigger that binds its queue to the exchange creates it on start.',
   },
   {
     seen: closedWith('404'),
@@ -192,7 +192,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     code: 'disconnected',
     problem: ({ where }) => `RabbitMQ at ${where} closed the connection during the handshake.`,
     hint: ({ tls }) =>
-      `It may be starting or stopping.${tls ? '' : ' If this port uses TLS, switch TLS on.'}`,
+      `It may be starting or stopping.${tls ? '' : ' If this port uses TLS, enable TLS.'}`,
   },
 ];
 
@@ -214,8 +214,8 @@ export function unroutable(message: Outgoing, reply: string): RejectedError {
 export function missingOnPath(queue: string): RejectedError {
   return new RejectedError(
     'not_found',
-    `There is no queue "${queue}", which the message needs.`,
-    'A trigger declares it again if its Topology and permissions allow that. Otherwise import the output of agent-swarm topology export.',
+    `Queue "${queue}", which the message must pass through, does not exist.`,
+    'A trigger redeclares the queue if its Topology and permissions allow it. Otherwise import the output of agent-swarm topology export.',
   );
 }
 
@@ -228,7 +228,7 @@ export function notAccepted(message: Outgoing, { code, message: why, hint, cause
   return new RejectedError(
     code,
     `RabbitMQ did not accept the message sent to ${target(message)}: ${why}`,
-    code === 'conflict' ? 'Change the message: RabbitMQ accepts none like it.' : hint,
+    code === 'conflict' ? 'Change the message: RabbitMQ would reject it again.' : hint,
     { cause },
   );
 }
@@ -243,10 +243,11 @@ export function notEncodable(error: unknown): RejectedError {
 }
 
 export function nacked(message: Outgoing): RejectedError {
-  const others = message.exchange === '' ? '' : ' Other queues of the exchange may have it.';
+  const others =
+    message.exchange === '' ? '' : ' Other queues bound to the exchange may have received it.';
   return new RejectedError(
     'nacked',
-    `RabbitMQ refused the message sent to ${target(message)}.${others}`,
+    `RabbitMQ rejected the message sent to ${target(message)}.${others}`,
     'The queue is full or unavailable: check its length limit, its policies and the state of its node.',
   );
 }
@@ -257,8 +258,8 @@ const SEE_ALARMS = 'rabbitmq-diagnostics alarms';
 export function blocked(reason: string): UnavailableError {
   return new UnavailableError(
     'blocked',
-    `RabbitMQ accepts no messages at the moment: ${reason}.`,
-    `Free what is short on the server, or raise its limit (see ${SEE_ALARMS}). This message was not sent.`,
+    `RabbitMQ is blocking publishers: ${reason}.`,
+    `Free memory or disk space on the server, or adjust the alarm threshold (see ${SEE_ALARMS}). This message was not sent.`,
   );
 }
 
@@ -281,7 +282,7 @@ export function unconfirmed(message: Outgoing, why: string): UnavailableError {
   return new UnavailableError(
     'unconfirmed',
     `RabbitMQ did not confirm message ${message.messageId}: ${why}. It may or may not be in the queue.`,
-    `Send it again under the same key: a second copy is dropped as a duplicate. Look for a memory or disk alarm on the server (${SEE_ALARMS}).`,
+    `Resend it with the same idempotency key: a second copy is dropped as a duplicate. Look for a memory or disk alarm on the server (${SEE_ALARMS}).`,
   );
 }
 

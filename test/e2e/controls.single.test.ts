@@ -34,7 +34,7 @@ test('after an API key has failed, workflows pause the queue, release its retrie
   const ids = Array.from({ length: TASKS }, (_, at) => `task-${at}`);
   for (const id of ids)
     await plain.publish(QUEUE, { task_id: id, intent: 'ask' }, { messageId: id });
-  const outage = `executions of queue "${QUEUE}" fail in a row`;
+  const outage = `executions of queue "${QUEUE}" keep failing`;
   await until('the outage', async () => (await n8n.logs()).includes(outage), 60_000);
 
   await operate('pause');

@@ -5,7 +5,7 @@ import { type Finding, Findings } from './findings';
 
 /** What n8n processes report: missing internals that the package relies on, and executions that are not resumed. */
 export async function internalsFindings(redis: RedisClient): Promise<Finding[]> {
-  const found = new Findings('Redis: reports of n8n processes');
+  const found = new Findings('Redis: reports from n8n processes');
   for (const { message, hint } of await readMissingInternals(redis)) {
     found.add('problem', 'n8n_internals', message, { hint });
   }

@@ -15,22 +15,22 @@ export async function lackingQueueFindings(
   redis: RedisClient,
   queues: readonly RegisteredQueue[],
 ): Promise<Finding[]> {
-  const found = new Findings('Redis: reports of the triggers; RabbitMQ: AMQP');
+  const found = new Findings('Redis: trigger reports; RabbitMQ: AMQP');
   for (const registered of queues.filter(({ replacedBy }) => replacedBy === undefined)) {
     const { queueId, queue } = registered;
     const missing = await readMissingTopology(redis, queueId);
     if (missing) {
-      const text = `The trigger of queue "${queue}" lacks ${listNames(missing.names)}. ${missing.reason}`;
+      const text = `The trigger of queue "${queue}" is missing ${listNames(missing.names)}. ${missing.reason}`;
       found.add('problem', 'topology_missing', text, { hint: IMPORT });
     }
     const { shortage } = await readSpillLanes(redis, queueId);
     if (shortage) {
-      const text = `A backlog of queue "${queue}" has found no spill lane.`;
+      const text = `Queue "${queue}" has no spill lane available for a backlog.`;
       found.add('warning', 'spill_lanes', text, { hint: SHORTAGE_REMEDIES[shortage] });
     }
     const lanes = await missingSpillLanes(broker, registered);
     if (lanes.length > 0) {
-      const text = `Queue "${queue}" has tenant limits and Verify Only, and lacks the spill lanes ${listNames(lanes)}. A backlog without a lane loses its order.`;
+      const text = `Queue "${queue}" uses tenant limits and Verify Only, but is missing the spill lanes ${listNames(lanes)}. A backlog without a lane may run out of order.`;
       found.add('warning', 'spill_lanes', text, { hint: IMPORT });
     }
   }

@@ -49,9 +49,9 @@ export async function lostTaskFindings(
     const waiting = ready.reduce((sum, count) => sum + count, heldBack);
     if (overdue.length <= waiting) continue;
     const some = overdue.slice(0, MAX_NAMED).map((key) => `"${key.slice(start.length)}"`);
-    const text = `${overdue.length - waiting} tasks of queue "${queue}" have not ended, and RabbitMQ has no message of them, such as ${some.join(', ')}. It may have been restored from a backup that is older than Redis.`;
+    const text = `${overdue.length - waiting} tasks of queue "${queue}" are unfinished but have no message in RabbitMQ, such as ${some.join(', ')}. RabbitMQ may have been restored from a backup that is older than the data in Redis.`;
     found.add('problem', 'lost_tasks', text, {
-      hint: 'Send them again. They run five minutes after their last attempt was due.',
+      hint: 'Dispatch the tasks again. They run five minutes after their last attempt was due.',
     });
   }
   return found.all;

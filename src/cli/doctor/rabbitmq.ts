@@ -44,7 +44,7 @@ export async function brokerFindings(
   if (lost > 0) {
     const text = `${lost} messages in ${UNDELIVERABLE}: their queue was missing when they were due.`;
     found.add('warning', 'undeliverable', text, {
-      hint: 'Publish the workflow of their queue: its trigger moves them back if it may read this queue. Or purge them.',
+      hint: 'The trigger of their queue moves them back when it starts, if it has read permission on this queue. Otherwise purge them.',
     });
   }
   for (const queue of queues) {
@@ -52,9 +52,9 @@ export async function brokerFindings(
   }
   if (queues.length > 0) {
     const text =
-      'AMQP does not say how soon RabbitMQ repeats retries that fell due while it started.';
+      'AMQP does not report how soon RabbitMQ delivers retries that became due during a restart.';
     found.add('unknown', 'late_retries', text, {
-      hint: 'See rabbitmqctl environment | grep confirm_timeout (ms). By default they come three minutes late: set dead_letter_worker_publisher_confirm_timeout to 5000 in advanced.config.',
+      hint: 'See rabbitmqctl environment | grep confirm_timeout (ms). By default they arrive three minutes late: set dead_letter_worker_publisher_confirm_timeout to 5000 in advanced.config.',
     });
   }
   return [...found.all, ...(await managementFindings(settings, queues, snapshot, foreign))];
@@ -82,17 +82,17 @@ function checkQueue(
   const ready = work.reduce((sum, name) => sum + (queues.get(name)?.ready ?? 0), 0);
   if (hidden.has(queue)) {
     found.add('unknown', 'queue_consumers', `The user has no permission for queue "${queue}".`, {
-      hint: 'Allow it to read, configure or write the queue.',
+      hint: 'Grant the user read, configure or write permission on the queue.',
     });
   } else if (replacedBy !== undefined && !consumers) {
     // A person may have deleted it, because nothing needs it.
     if (consumers === undefined) return;
-    const text = `The trigger of queue "${queue}" consumes "${replacedBy}" now. Tasks waiting: ${ready}.`;
+    const text = `The trigger of queue "${queue}" now consumes "${replacedBy}". Tasks waiting: ${ready}.`;
     const hint = ready > 0 ? howToMove(queue, replacedBy) : 'Delete the queue if it is not needed.';
     found.add(ready > 0 ? 'warning' : 'ok', 'queue_left', text, { hint });
   } else if (consumers === undefined) {
     found.add('warning', 'queue_missing', `Queue "${queue}" no longer exists.`, {
-      hint: 'If it is still needed, publish the workflow that consumes it.',
+      hint: 'If the queue is still needed, check that its workflow is published and its trigger has started.',
     });
   } else if (pause) {
     const text = `${pausedSince(queue, pause)} ${describePause(pause, consumers)} Tasks waiting: ${ready}.`;
@@ -100,7 +100,7 @@ function checkQueue(
   } else if (consumers === 0) {
     const text = `Queue "${queue}" has no consumer. Tasks waiting: ${ready}.`;
     found.add('warning', 'queue_consumers', text, {
-      hint: 'Check that n8n runs and that the workflow is published.',
+      hint: 'Check that n8n is running and the workflow is published.',
     });
   } else {
     const text = `Queue "${queue}" has consumers. Tasks waiting: ${ready}.`;
@@ -123,10 +123,10 @@ function checkTimeout(
   { broker: { version } }: BrokerSnapshot,
   found: Findings,
 ): void {
-  const source = 'Redis: settings of the trigger';
+  const source = 'Redis: trigger settings';
   if (!consumer) {
     found.add('unknown', 'consumer_timeout', `The Task Timeout of "${queue}" is unknown.`, {
-      hint: 'Publish its workflow again with this version of the pack.',
+      hint: 'Publish its workflow again with this version of the package.',
       source,
     });
     return;
@@ -159,8 +159,8 @@ async function managementFindings(
 ): Promise<Finding[]> {
   const found = new Findings('RabbitMQ: management API');
   if (settings.managementUrl === '') {
-    found.add('unknown', 'queue_settings', 'AMQP does not report limits and policies of queues.', {
-      hint: 'Pass the address of the management API with --management.',
+    found.add('unknown', 'queue_settings', 'AMQP does not report queue limits and policies.', {
+      hint: 'Pass the URL of the management API with --management.',
       source: 'RabbitMQ: AMQP',
     });
     return found.all;
@@ -207,14 +207,14 @@ export function checkLimits(
     settings.arguments[`x-${setting}`] ?? settings.policy[setting];
   const level = isDead ? 'problem' : 'warning';
   if (settings.type !== 'quorum') {
-    const text = `is a ${settings.type} queue. Its messages are lost with its node.`;
+    const text = `is a ${settings.type} queue. It is not replicated, so its messages are lost if its node is lost.`;
     add('problem', 'queue_type', text, 'Delete it when it is empty, and publish its workflow.');
   }
   const limit = deliveryLimit(settings, version);
   if (limit !== undefined) {
     const effect = isDead
-      ? 'Reading dead letters counts too. At the limit they are deleted.'
-      : 'Restarts count too, so RabbitMQ can dead-letter tasks that never ran.';
+      ? 'Each read counts as a delivery, and dead letters are deleted at the limit.'
+      : 'Redeliveries after a restart count toward it, so RabbitMQ can dead-letter tasks that never ran.';
     const hint =
       'Remove delivery-limit from the policy. The argument x-delivery-limit cannot be changed: delete the queue when it is empty, and publish its workflow.';
     add('problem', 'delivery_limit', `has a delivery limit of ${limit}. ${effect}`, hint);
@@ -224,7 +224,8 @@ export function checkLimits(
     const isSafe = hasMaxLength && String(valueOf('overflow')).startsWith('reject-publish');
     const hint =
       'Set max-length and overflow reject-publish in a policy, and max_message_size in rabbitmq.conf.';
-    const text = 'gets tasks from other programs without a limit. They can fill the disk.';
+    const text =
+      'receives tasks from external publishers and has no length limit, so they can fill the disk.';
     if (!isSafe) add('warning', 'foreign_tasks', text, hint);
   } else if (hasMaxLength) {
     const effect = isDead ? 'dead letters are lost' : 'its retries and replays wait';
@@ -234,14 +235,14 @@ export function checkLimits(
     add(level, 'queue_length', `has a length limit. When it is full, ${effect}.`, hint);
   }
   if (valueOf('expires') !== undefined) {
-    const text = 'is deleted with its messages when it is not used.';
+    const text = 'expires when unused, which deletes its messages.';
     add('problem', 'queue_expires', text, 'Remove expires from the policy.');
   }
   const ttl = valueOf('message-ttl');
   if (ttl !== undefined) {
     const effect = isDead ? 'are deleted' : 'are dead-lettered';
     const text = `has a time to live of ${formatDuration(Number(ttl))}. Older messages ${effect}.`;
-    add(level, 'queue_ttl', text, 'Remove message-ttl unless you want that.');
+    add(level, 'queue_ttl', text, 'Remove message-ttl unless this is intended.');
   }
   if (found.all.length === before) {
     found.add('ok', 'queue_settings', `The settings of queue "${name}" are correct.`);
@@ -304,11 +305,15 @@ function checkTopology(
     if (own.has(name) || !wanted.queues.some((one) => one.name === name)) continue;
     const harmful = Object.keys(policy).filter((setting) => HARMFUL.test(setting));
     if (harmful.length === 0) continue;
-    const text = `A policy sets ${harmful.join(', ')} for "${name}", which delays and retries need.`;
+    const text = `A policy sets ${harmful.join(', ')} for "${name}", a queue that delays and retries depend on.`;
     found.add('problem', 'topology', text, { hint: 'Exclude ^swarm\\. from its pattern.' });
   }
   if (found.all.length > before) return;
-  found.add('ok', 'topology', 'RabbitMQ has everything that the triggers declare.');
+  found.add(
+    'ok',
+    'topology',
+    'All queues, exchanges and bindings that the triggers declare exist.',
+  );
 }
 
 type Binding = Partial<Record<keyof Definitions['bindings'][number], unknown>>;
@@ -326,8 +331,8 @@ function addMissing(what: string, found: Findings): void {
 }
 
 const REPLACE = {
-  Queue: `RabbitMQ cannot change it. Unpublish the workflow, delete the queue when it is empty, and publish again. ${IMPORT}`,
-  Exchange: `RabbitMQ cannot change it. Delete the exchange and publish the workflow again immediately: messages to it are rejected until then. ${IMPORT}`,
+  Queue: `This setting is immutable. Unpublish the workflow, delete the queue when it is empty, and publish again. ${IMPORT}`,
+  Exchange: `This setting is immutable. Delete the exchange and publish the workflow again immediately: messages to it are rejected until then. ${IMPORT}`,
 };
 
 function compare(

@@ -30,7 +30,7 @@ export async function redisFindings(
       await checkPersistence(redis, info, found);
     } else {
       found.add('unknown', 'redis_settings', 'The user has no permission for INFO.', {
-        hint: 'Allow it while the doctor runs: ACL SETUSER <user> +info.',
+        hint: 'Grant it for this check: ACL SETUSER <user> +info.',
       });
     }
   }
@@ -46,8 +46,9 @@ export async function redisFindings(
   for (const { queueId, queue } of queues) {
     const outage = await readOutage(redis, queueId);
     if (!outage) continue;
-    const text = `Executions of queue "${queue}" have failed in a row since ${outage.since}: ${outage.error}.`;
-    const hint = 'Check the server that the node calls. The trigger then goes on by itself.';
+    const text = `Executions of queue "${queue}" have been failing since ${outage.since}: ${outage.error}.`;
+    const hint =
+      'Check the upstream API of the failing node. The trigger resumes automatically once a task succeeds.';
     found.add('warning', 'queue_outage', text, { hint, source: 'Redis' });
   }
   // The servers of a Cluster usually have the same settings.
@@ -84,7 +85,7 @@ function checkEviction(info: ServerInfo, found: Findings): void {
     found.add('ok', 'redis_eviction', 'maxmemory-policy is noeviction.');
   } else {
     const hasLimit = info.get('maxmemory') !== '0';
-    const text = `maxmemory-policy is ${policy}. When memory reaches maxmemory${hasLimit ? '' : ' (not set yet)'}, Redis deletes leases and outcomes, and tasks run twice.`;
+    const text = `maxmemory-policy is ${policy}. When memory reaches maxmemory${hasLimit ? '' : ' (not set yet)'}, Redis evicts leases and outcomes, and tasks run twice.`;
     found.add(hasLimit ? 'problem' : 'warning', 'redis_eviction', text, {
       hint: 'Set maxmemory-policy noeviction.',
     });
@@ -94,10 +95,10 @@ function checkEviction(info: ServerInfo, found: Findings): void {
 function checkMemory(info: ServerInfo, found: Findings): void {
   const [used, max] = [Number(info.get('used_memory')), Number(info.get('maxmemory'))];
   if (!(max > 0)) return;
-  const text = `${Math.round((used / max) * 100)} % of maxmemory is used.`;
+  const text = `${Math.round((used / max) * 100)}% of maxmemory is used.`;
   if (used <= max * MAX_SHARE) found.add('ok', 'redis_memory', text);
   else {
-    const effect = 'Payloads can no longer be stored. At 100 % no task can start or end.';
+    const effect = 'Payloads can no longer be stored. At 100%, no task can start or finish.';
     found.add('warning', 'redis_memory', `${text} ${effect}`, {
       hint: 'Raise maxmemory, or shorten the Deduplication Window or the Time to Live of payloads.',
     });
@@ -112,11 +113,11 @@ async function checkPersistence(
   const check = 'redis_persistence';
   if (info.get('rdb_last_bgsave_status') === 'err') {
     found.add('problem', check, 'The last snapshot (RDB) failed.', {
-      hint: 'Read the log of the server. Usually its disk is full, or it has no memory to fork.',
+      hint: 'Check the Redis log. Usually the disk is full, or there is not enough memory to fork.',
     });
   }
   if (info.get('aof_enabled') === '1') {
-    found.add('ok', check, 'The append-only file is on.');
+    found.add('ok', check, 'The append-only file is enabled.');
     return;
   }
   const save = await readSavePoints(redis);
@@ -125,11 +126,12 @@ async function checkPersistence(
     source: 'Redis: CONFIG GET save',
   };
   if (save === undefined) {
-    const text = 'The append-only file is off. The user has no permission for CONFIG GET save.';
+    const text =
+      'The append-only file is disabled. The user has no permission for CONFIG GET save.';
     found.add('unknown', check, text, more);
   } else if (save === '') {
     const text =
-      'Redis writes nothing to disk. After a restart it has lost which tasks are done, so duplicates run again; the groups that have not ended, so their joins never come; stored payloads; and how much of each rate limit is used.';
+      'Redis persistence is disabled. A restart loses task records (so duplicates run again), open groups (so they never join), stored payloads and rate limit usage.';
     found.add('problem', check, text, more);
   } else {
     const text = `Redis only writes snapshots ("${save}"). A crash loses everything since the last one.`;
@@ -156,7 +158,7 @@ async function checkTasks(
     const text = `No trigger has used the key prefix "${redis.keys.prefix}" in this database.`;
     found.add('problem', 'redis_prefix', text, {
       hint: 'Use the Key Prefix and the database of the credential that the triggers use.',
-      source: 'Redis: its keys',
+      source: 'Redis: keys',
     });
     return;
   }
@@ -203,14 +205,14 @@ export async function claimFindings(
     const gone = claims.length - ttls.filter((ms) => ms !== -2).length;
     const soon = ttls.filter((ms) => ms >= 0 && ms < DAY_MS).length;
     const hint =
-      'Replay or discard them in time. Raise Dead Letter Payload Retention of the trigger, or Time to Live where the payload is stored.';
+      'Replay or discard dead letters before their payloads expire. Raise Dead Letter Payload Retention of the trigger, or Time to Live where the payload is stored.';
     if (gone > 0) {
-      const text = `${gone} payloads of dead letters of "${queue}" no longer exist. A replay fails with payload_not_found.`;
+      const text = `${gone} dead-letter payloads of "${queue}" no longer exist. A replay fails with payload_not_found.`;
       found.add('problem', 'claim_ttl', text, { hint });
     } else if (soon > 0) {
-      const text = `${soon} payloads of dead letters of "${queue}" expire within a day.`;
+      const text = `${soon} dead-letter payloads of "${queue}" expire within a day.`;
       found.add('warning', 'claim_ttl', text, { hint });
-    } else found.add('ok', 'claim_ttl', `All payloads of dead letters of "${queue}" exist.`);
+    } else found.add('ok', 'claim_ttl', `All dead-letter payloads of "${queue}" exist.`);
   }
   return found.all;
 }

@@ -24,9 +24,9 @@ export async function sharedQueueFindings(
     if (now.length + others.length < 2) continue;
     const consumers = (await readQueueSnapshots(broker, [queue])).queues.get(queue)?.consumers ?? 0;
     if (consumers < 2) continue;
-    const text = `Queue "${queue}" has ${consumers} consumers. They may be of several workflows: ${others.join(', ')} consumed it, too.`;
+    const text = `Queue "${queue}" has ${consumers} consumers. They may belong to different workflows: it has also been consumed by ${others.join(', ')}.`;
     found.add('unknown', 'shared_queue', text, {
-      hint: 'Check whether these workflows are published. Triggers of version 1.0.0 do not report it.',
+      hint: 'Check whether these workflows are published. Triggers of version 1.0.0 do not report their workflow.',
     });
   }
   return found.all;

@@ -41,7 +41,7 @@ test('the list names each dead letter and counts the reasons, without control ch
   const { code, out } = await program('list', '--limit', '2');
   expect(code).toBe(0);
   const [head, first, , more, reasons] = out.split('\n');
-  expect(head?.split(/ {2,}/)).toEqual(['FAILED', 'ID', 'KEY OF TASK', 'REASON', 'MESSAGE']);
+  expect(head?.split(/ {2,}/)).toEqual(['FAILED', 'ID', 'TASK KEY', 'REASON', 'MESSAGE']);
   const [{ failed_at: failedAt, id } = {}] = deadLetters;
   expect(first?.split(/ {2,}/)).toEqual([
     failedAt,
@@ -108,7 +108,7 @@ test('replay sends the selected dead letters with their edit, and no others', as
   const failed = await program('replay', '--all', '--to', 'nowhere', '--yes');
   expect(failed.code).toBe(1);
   expect(failed.out).toMatch(
-    /^2 failed and stay in the queue\. First error: Publish the workflow /m,
+    /^2 failed and remain in the queue\. First error: Publish the workflow /m,
   );
 });
 

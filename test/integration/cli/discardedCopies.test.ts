@@ -151,5 +151,5 @@ test('the copy has the stored payload of a signed message, and a warning names a
     { [claim]: { content_type: 'application/json', value } },
     { [claim]: null },
   ]);
-  expect(error).toContain(`The copy of plain lacks the payload ${claim}`);
+  expect(error).toContain(`The copy of plain is missing the payload ${claim}`);
 });

@@ -167,7 +167,7 @@ describe('the doctor', () => {
       {
         level: 'warning',
         source: file,
-        message: expect.stringContaining('The workers run 20 at once'),
+        message: expect.stringContaining('Total worker concurrency is 20'),
       },
     ]);
     expect(level('unverified_packages')).toEqual(['warning']);

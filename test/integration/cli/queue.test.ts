@@ -49,7 +49,7 @@ test('a paused queue is called paused by top, doctor, metrics and alerts, and th
   expect(findings).toMatch(/queue_paused: .*\n.*agent-swarm queue resume work/);
   expect(findings).not.toContain('no consumer');
 
-  expect((await program('queue', 'resume', 'work')).out).toContain('is resumed');
+  expect((await program('queue', 'resume', 'work')).out).toContain('"work" resumed');
   expect((await program('queue', 'resume', 'work')).out).toContain('was not paused');
   await untilSettled(trigger, 'done');
   expect(await acts()).toEqual(

@@ -74,7 +74,9 @@ async function differencesOnce(hasPolicy: boolean): ReturnType<typeof difference
   }
 }
 
-const NONE = [{ level: 'ok', message: 'RabbitMQ has everything that the triggers declare.' }];
+const NONE = [
+  { level: 'ok', message: 'All queues, exchanges and bindings that the triggers declare exist.' },
+];
 
 /** Imports definitions into an empty virtual host. */
 async function importDefinitions(definitions: string): Promise<void> {
@@ -172,7 +174,7 @@ it('the doctor finds missing and different parts of the topology, and a policy t
     'Exchange "swarm.undeliverable" is missing.',
     'The binding from "swarm.undeliverable" to "swarm.undeliverable" by {} is missing.',
     'The binding from "events" to "documents" by "document.#" is missing.',
-    'A policy sets max-length for "swarm.wait.00", which delays and retries need.',
+    'A policy sets max-length for "swarm.wait.00", a queue that delays and retries depend on.',
   ]);
   await channel.deleteQueue('documents.dead');
   await rabbit.ctl('clear_policy', '-p', VHOST, 'short');

@@ -115,11 +115,11 @@ test('the daily and the monthly budget of a tenant have alerts of their own', as
   expect(problems.map(({ id, text }) => [id, text])).toEqual([
     [
       'budget_used_up:w1/month:Agents <b>\nacme',
-      `Monthly budget "Agents <b>" of tenant "acme" refuses calls: $0.90 of $0.50 are spent this month (${timeZone}).`,
+      `Monthly budget "Agents <b>" of tenant "acme" is exhausted: $0.90 of $0.50 spent this month (${timeZone}).`,
     ],
     [
       'budget_almost_used:w1:Agents <b>\nacme',
-      `Budget "Agents <b>" of tenant "acme" is almost used up: $0.90 of $1.00 are spent today (${timeZone}).`,
+      `Budget "Agents <b>" of tenant "acme" is almost exhausted: $0.90 of $1.00 spent today (${timeZone}).`,
     ],
   ]);
   expect(problems.map(({ id }) => toEvent(deletedCheck(id), 0))).toMatchObject([

@@ -85,7 +85,7 @@ test('the page shows the costs of a day and the budgets that are almost used up,
         ' ',
       );
     const [overview, costs] = [await read(''), await read('costs')];
-    expect(overview).toContain('is almost used up: $0.90 of $1.00 are spent today (UTC).');
+    expect(overview).toContain('is almost exhausted: $0.90 of $1.00 spent today (UTC).');
     expect(overview).toContain('<small>at least </small>$1.15');
     expect(costs).toContain('1 without a price');
     expect(costs).toContain('<b>&lt;img src=x&gt; red &quot;1&quot;');

@@ -97,7 +97,7 @@ describe.each(KINDS)('the test of the credential for %s', (kind) => {
     [
       'the port of another kind of server',
       (all) => [all[otherThan(kind)].plain],
-      /another service.*RabbitMQ takes AMQP on 5672/,
+      /another service.*RabbitMQ listens for AMQP on 5672/,
       /is not Redis.*Check Host and the port: the default is 6379/,
     ],
     [
@@ -171,7 +171,7 @@ describe('the test of the credential for RabbitMQ', () => {
     await ctl('add_user', 'homeless', 'pw');
     const port = world.RabbitMQ.plain;
     expect((await press('RabbitMQ', port, { vhost: 'full' })).message).toMatch(
-      /accepts user "guest", but not in virtual host "full".*limit of connections/,
+      /accepts user "guest", but not in virtual host "full".*connection limit/,
     );
     const login = { username: 'homeless', password: 'pw' };
     expect((await press('RabbitMQ', port, login)).message).toMatch(

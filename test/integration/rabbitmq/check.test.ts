@@ -45,13 +45,13 @@ test.each<[string, Given, string, RegExp]>([
     'a wrong password',
     { password: 'wrong' },
     'authentication_failed',
-    /refused the login of user "guest".*Check Username and Password.*same machine/,
+    /rejected the login of user "guest".*Check Username and Password.*from localhost/,
   ],
   [
     'an unknown user',
     { username: 'nobody' },
     'authentication_failed',
-    /refused the login of user "nobody"(?!.*same machine)/,
+    /rejected the login of user "nobody"(?!.*from localhost)/,
   ],
   [
     'a missing virtual host',

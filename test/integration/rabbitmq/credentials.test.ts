@@ -51,7 +51,7 @@ test('a trigger reads a changed password again while tasks run, and each task ru
   await publishTasks(world.plain, 'work', 200);
   await host.started(40);
   await changePassword();
-  await running.event('unavailable', ({ error }) => error.includes('refused the login'));
+  await running.event('unavailable', ({ error }) => error.includes('rejected the login'));
   password = 'new';
   expect(new Set(Object.values(await runsOf(running, 200)))).toEqual(new Set([1]));
   await running.close();

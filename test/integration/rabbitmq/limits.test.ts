@@ -35,7 +35,7 @@ test('a connection limit is named, and counts as temporary', async () => {
   await limit({ 'max-connections': 0 });
   await expect(checkBroker(broker)).rejects.toMatchObject({
     name: 'UnavailableError',
-    message: expect.stringMatching(/limit of connections is reached: .*connection limit \(0\)/),
+    message: expect.stringMatching(/connection limit has been reached: .*connection limit \(0\)/),
   });
 });
 
