@@ -19,7 +19,7 @@ export const LEVELS = {
   nodes: [
     ['shared'],
     ['internals', 'legacy'],
-    ['executions'],
+    ['activation', 'executions'],
     ['metering'],
     ['AgentSwarm', 'AgentSwarmTrigger', 'AgentSwarmMonitorTrigger', 'RateLimitedChatModel'],
     ['RunInParallel'],

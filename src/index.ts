@@ -181,6 +181,14 @@ export {
 export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';
 export { checkPayloadSize, deletePayload, loadPayload, storePayload } from './payloads/payloads';
 export type * from './payloads/payloads';
+export {
+  describeStartFailure,
+  missingQueueExplainer,
+  recordStartFailure,
+  type StartFailure,
+  startFailureOf,
+} from './queues/startFailures';
+export { Sweeper } from './core/sweeper';
 export { checkBroker, checkManagement } from './rabbitmq/check';
 export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
 export { publisherOf, withPublisher } from './rabbitmq/publisher';

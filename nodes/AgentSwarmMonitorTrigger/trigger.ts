@@ -9,13 +9,14 @@ import {
   monitorSchema,
   type MonitorSettings,
   type OutageState,
-  registerTrigger,
   sleep,
   splitList,
 } from '../../src';
+import { readServers } from '../activation/servers';
+import { triggerIdOf } from '../activation/startReport';
+import { startTrigger } from '../activation/startTrigger';
 import { refuseEngine2 } from '../internals/engine';
 import { isCancellation } from '../internals/execution';
-import { brokerOf, redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { isVersion3 } from '../shared/versions';
 import { propertiesOf, toSettings } from '../shared/fields';
@@ -38,11 +39,6 @@ const NO_ALERT = {
   hint: '',
   page: null,
 };
-
-const readServers = async (context: ITriggerFunctions) => ({
-  broker: await brokerOf(context),
-  redis: await redisOf(context),
-});
 
 /** A test execution: one item for each current problem. n8n accepts items only after `trigger()` has returned. */
 export function testMonitor(context: ITriggerFunctions): ITriggerResponse {
@@ -68,18 +64,25 @@ export function testMonitor(context: ITriggerFunctions): ITriggerResponse {
  */
 export async function startMonitor(context: ITriggerFunctions): Promise<ITriggerResponse> {
   refuseEngine2(context);
-  const settings = readMonitorSettings(context);
-  const id = `${context.getWorkflow().id ?? ''}/${context.getNode().id}`;
-  // With an empty RabbitMQ part, every check would fail without an alert.
-  if (isVersion3(context)) await brokerOf(context);
-  if (context.getActivationMode() === 'activate') {
-    const { broker, redis } = await readServers(context);
-    await Promise.all([checkBroker(broker), checkRedis(redis)]);
-  }
+  return await startTrigger(context, undefined, () => {
+    const settings = readMonitorSettings(context);
+    return async (servers, connect) => {
+      // With an empty RabbitMQ part, every check would fail without an alert.
+      if (isVersion3(context)) await servers();
+      if (connect === 'fail_fast') {
+        const { broker, redis } = await servers();
+        await Promise.all([checkBroker(broker), checkRedis(redis)]);
+      }
+      return openMonitor(context, settings);
+    };
+  });
+}
+
+function openMonitor(context: ITriggerFunctions, settings: MonitorSettings) {
   const closing = new AbortController();
   const monitor = new Monitor({
     settings,
-    id,
+    id: triggerIdOf(context),
     host: context.getInstanceBaseUrl(),
     servers: () => readServers(context),
     redisOutage: redisOutageOf(context),
@@ -90,7 +93,7 @@ export async function startMonitor(context: ITriggerFunctions): Promise<ITrigger
     closing.abort();
     await monitor.close();
   };
-  return { closeFunction: await registerTrigger(id, { close }) };
+  return { close };
 }
 
 /** Each with the address of the screen that shows the problem, if the page's own address is known. */

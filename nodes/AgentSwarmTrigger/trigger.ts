@@ -16,69 +16,77 @@ import {
   formatError,
   howToMove,
   listDeadLettersCommand,
+  missingQueueExplainer,
   previewJson,
   previewMessage,
   rateLimiterFor,
   readCallbackSettings,
-  registerTrigger,
   RejectedError,
   type UnmatchedPath,
   SHORTAGE_REMEDIES,
   watchForShutdown,
+  withRedis,
 } from '../../src';
+import type { OpenTrigger } from '../activation/backgroundStart';
+import { triggerIdOf } from '../activation/startReport';
+import { startTrigger } from '../activation/startTrigger';
 import { brokerOf, redisOf } from '../shared/credentials';
 import { n8nRuns, toNodeItems } from '../executions/runHost';
 import { checkActivation } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
-import { triggerErrorOf } from '../shared/errors';
+import { nameIn } from '../shared/queueFields';
 import { noRateLimit } from '../shared/rateLimitErrors';
 import { describeLongSilence, describeUnmatched, throttledUnmatched } from './conversationWarnings';
 import { checkMeteringForm } from './metering';
 import { readConsumerSettings, readStoreInput, readTestJson } from './settings';
 
-/**
- * Consumes the queue of a published workflow. When a person publishes, errors are thrown at once. When n8n itself
- * starts the trigger, it would give up after a few errors, so the engine retries forever instead.
- */
+/** Consumes the queue of a published workflow. */
 export async function consumeQueue(context: ITriggerFunctions): Promise<ITriggerResponse> {
   refuseEngine2(context);
   checkActivation(context);
+  const queue = nameIn(context.getNodeParameter('queue', '')) || undefined;
+  return await startTrigger(context, queue, () => prepareConsumer(context));
+}
+
+function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
   const { conversation, spillLanes, ...settings } = readConsumerSettings(context);
   checkMeteringForm(context);
   const workflow = context.getWorkflow();
-  const name = `${workflow.id ?? ''}/${context.getNode().id}`;
-  const redis = await redisOf(context);
-  const connect = context.getActivationMode() === 'activate' ? 'fail_fast' : 'retry_forever';
-  const { rateLimit } = settings;
-  if (connect === 'fail_fast' && rateLimit && !rateLimit.initialLimits) {
-    const known = await rateLimiterFor(redis).rateLimits.state(rateLimit.name);
-    if (!known) throw noRateLimit(rateLimit.name);
-  }
   const longSilence = conversation && describeLongSilence(conversation);
   if (longSilence) {
     context.logger.warn(`Agent Swarm: queue "${settings.topology.queue}": ${longSilence}`);
   }
   watchForShutdown();
-  const consumer = await Consumer.start({
+  const log = logEvents(context, settings.topology.queue);
+  const options = {
     settings,
     conversation,
     spillLanes,
     storesInput: readStoreInput(context),
-    broker: await brokerOf(context),
-    redis,
     reloadCredentials: {
       broker: () => brokerOf(context),
       redis: () => redisOf(context),
     },
     host: n8nRuns(context),
     workflow: { name: workflow.name ?? '', id: workflow.id },
-    trigger: name,
+    trigger: triggerIdOf(context),
     instance: context.getInstanceId(),
     callbacks: callbackSettings(context),
-    emit: reportFailedStart(context, logEvents(context, settings.topology.queue)),
-    connect,
-  });
-  return { closeFunction: await registerTrigger(name, consumer) };
+  };
+  return async (readServers, connect, start) => {
+    const servers = await readServers();
+    const { rateLimit } = settings;
+    if (connect === 'fail_fast' && rateLimit && !rateLimit.initialLimits) {
+      const known = await rateLimiterFor(servers.redis).rateLimits.state(rateLimit.name);
+      if (!known) throw noRateLimit(rateLimit.name);
+    }
+    const emit: EmitEvent = (name, event) => {
+      log(name, event);
+      if (name === 'ready') start.ready();
+      if (name === 'unavailable') start.unavailable((event as ConsumerEvents['unavailable']).error);
+    };
+    return await Consumer.start({ ...options, ...servers, emit, connect });
+  };
 }
 
 /** A mistake in the settings must not keep tasks from running. */
@@ -94,29 +102,6 @@ function callbackSettings({ logger }: ITriggerFunctions): CallbackSettings | und
     logger.error(`Agent Swarm: callbacks are disabled. ${formatError(error)}`);
     return undefined;
   }
-}
-
-/** A trigger that does not consume after this time is shown as a failed execution, ms. */
-const START_LIMIT_MS = 10_000;
-
-/**
- * Saves one failed execution when the consumer cannot start. n8n shows nothing else when a workflow is published again
- * or restarted, because the consumer keeps trying.
- */
-function reportFailedStart(context: ITriggerFunctions, emit: EmitEvent): EmitEvent {
-  // n8n before 2.7 does not have it.
-  const { saveFailedExecution }: Partial<ITriggerFunctions> = context;
-  const startedAt = performance.now();
-  let starting = true;
-  return (name, event) => {
-    emit(name, event);
-    if (name === 'ready') starting = false;
-    if (!starting || name !== 'unavailable' || performance.now() - startedAt < START_LIMIT_MS)
-      return;
-    starting = false;
-    const { error } = event as ConsumerEvents['unavailable'];
-    saveFailedExecution?.(triggerErrorOf(context, error));
-  };
 }
 
 /** Further events that are logged as warnings. */
@@ -227,7 +212,10 @@ export async function readTestItem(context: IExecuteFunctions): Promise<INodeExe
     return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
   } catch (error) {
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
-    const step = `Publish once to create the queue "${settings.topology.queue}", or set Test Data to Custom JSON.`;
-    throw new RejectedError(error.code, step, error.hint, { cause: error });
+    const explain = missingQueueExplainer((operation) => withRedis(redis, operation), broker.vhost);
+    const explained = await explain(error);
+    if (explained !== error) throw explained;
+    const problem = `Queue "${settings.topology.queue}" does not exist until the published trigger has started. To test without it, set Test Data to Custom JSON.`;
+    throw new RejectedError(error.code, problem, error.hint, { cause: error });
   }
 }

@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import type { ChildRequest } from '../../src';
+import { type ChildRequest, describeStartFailure, type StartFailure } from '../../src';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { nodeError } from '../shared/errors';
@@ -68,10 +68,13 @@ export function samples(
   context: IExecuteFunctions,
   items: readonly number[],
   children: readonly ChildRequest[],
+  failure: StartFailure | undefined,
 ): INodeExecutionData[] {
+  const why = failure
+    ? `${describeStartFailure(failure)} ${failure.reason} ${failure.hint}`
+    : 'The workflow with its Agent Swarm Trigger is not published, or the trigger has not started.';
   context.addExecutionHints?.({
-    message:
-      'Nothing was sent, because no published workflow takes these tasks: the items have no results. Publish the workflow with the Agent Swarm Trigger of this queue, and test again.',
+    message: `Nothing was sent, because no trigger consumes the queue, so the items have no results. ${why}`,
     location: 'outputPane',
     type: 'warning',
   });

@@ -1,6 +1,6 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
-import { fanOutAndContinue, isConsumed, publisherOf, sha256 } from '../../src';
+import { fanOutAndContinue, isConsumed, publisherOf, sha256, startFailureOf } from '../../src';
 import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOut.operation';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, placeOf } from '../executions/origin';
@@ -27,7 +27,11 @@ export function sender(
     const { queue, destination } = values(items[0] ?? 0);
     const consumed = destination === 'queue' ? queue : undefined;
     if (isTest(context) && !(await work.withRedis((redis) => isConsumed(redis, consumed)))) {
-      return samples(context, items, children);
+      const failure =
+        consumed === undefined
+          ? undefined
+          : await work.withRedis((redis) => startFailureOf(redis, consumed));
+      return samples(context, items, children, failure);
     }
     const content = children.map(({ traceparent: _ofAttempt, ...request }) => request);
     const asked = [origin.name, sha256(JSON.stringify(content))];

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 
 /*
  * Services from n8n's dependency injection container, for facts that no context of a node has: the workflows and records of
- * other executions, and the number of workers. They are only read.
+ * other executions, and the number of workers. They are only read, except by `restartTriggers`.
  */
 
 /**

@@ -9,18 +9,20 @@ import { withRedis } from '../redis/client';
 import { type KnownClusters, knownClusters } from '../queues/clusters';
 import { type QueuePause, readPause } from '../queues/controls';
 import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues/queues';
+import { readStartFailures } from '../queues/startFailures';
+import { activityFindings } from './doctor/activity';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
 import { claimFindings, findForeignQueues, redisFindings } from './doctor/redis';
-import { internalsFindings } from './doctor/internals';
+import { internalsFindings, startFindings } from './doctor/internals';
 import { lackingQueueFindings } from './doctor/lackingQueues';
 import { lostTaskFindings } from './doctor/lostTasks';
+import { formatFindings } from './doctor/report';
 import { sharedQueueFindings } from './doctor/sharedQueues';
 import {
   type Environment,
   type Exit,
   formatJson,
-  formatLines,
   parseCount,
   type ServerFlags,
   serverSettings,
@@ -86,8 +88,12 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
       clusters = await knownClusters(redis);
       for (const { queueId } of queues) pauses.set(queueId, await readPause(redis, queueId));
       foreign = await findForeignQueues(redis, queues);
+      const failures = await readStartFailures(redis, broker.vhost);
+      const ofRedis = await redisFindings(redis, currentQueues(queues));
       return [
-        ...(await redisFindings(redis, currentQueues(queues))),
+        ...startFindings(failures),
+        // A failed trigger has used the prefix, so the prefix is not the mistake.
+        ...ofRedis.filter(({ check }) => check !== 'redis_prefix' || failures.length === 0),
         ...(await internalsFindings(redis)),
       ];
     }),
@@ -95,6 +101,7 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   const own = queues.filter(({ vhost }) => vhost === broker.vhost);
   await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, clusters, foreign, pauses));
   if (own.length > 0) {
+    await run('queue_tasks', 'Redis', () => activityFindings(broker, settings));
     await run('lost_tasks', 'RabbitMQ', () =>
       withRedis(settings, (redis) => lostTaskFindings(broker, redis, own)),
     );
@@ -111,19 +118,6 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   const { n8nEnv = { env, source: 'environment variables' }, workers } = flags;
   findings.push(...n8nFindings(n8nEnv.env, n8nEnv.source, currentQueues(queues), workers));
   return findings.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
-}
-
-const WIDTH = 8;
-
-function formatFindings(findings: readonly Finding[]): string {
-  const lines = findings.flatMap(({ level, check, message, hint, source }) => [
-    `${level.toUpperCase().padEnd(WIDTH)} ${check}: ${message} (${source})`,
-    ...(hint === undefined ? [] : [`${' '.repeat(WIDTH)} -> ${hint}`]),
-  ]);
-  const counts = LEVELS.map(
-    (level) => `${findings.filter((one) => one.level === level).length} ${level}`,
-  );
-  return formatLines([...lines, counts.join(', ')]);
 }
 
 /** n8n's own default of `--concurrency`. */

@@ -4,16 +4,21 @@ import { sleep } from '../core/retryWhileUnavailable';
 import { durationIn, numberIn } from '../core/values/numbers';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { describeResumeProblem } from '../monitoring/resumeHealth';
-import {
-  collectSnapshot,
-  type QueueSnapshot,
-  type RateLimitSnapshot,
-  type Snapshot,
-  waitingIn,
-} from '../monitoring/snapshot';
+import type { QueueSnapshot, RateLimitSnapshot, Snapshot } from '../monitoring/snapshot';
 import { describePause, pausedSince } from '../queues/controls';
 import { listNames } from '../queues/missingTopology';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
+import { observeQueues } from '../server/dashboard/observation';
+import { ProblemFinder } from '../server/dashboard/problems';
+import {
+  QUEUE_COLUMN_ORDER,
+  QUEUE_COLUMNS,
+  queueCounts,
+  queueStatus,
+  rateLimitStatus,
+} from '../server/dashboard/statusLabels';
+import { duration, sentence } from '../server/dashboard/ui/format';
+import type { Status } from '../server/dashboard/watcher';
 import {
   type Cell,
   formatJson,
@@ -44,12 +49,14 @@ export function addTopCommand(program: Command, terminal: Terminal): void {
     const print = (!flags.once && terminal.draw) || terminal.out;
     const stopped = flags.once ? undefined : terminal.stop?.();
     let before: Snapshot | undefined;
+    const finder = new ProblemFinder();
     do {
-      const snapshot = await collectSnapshot(redis, broker);
-      if (flags.json) terminal.out(formatJson(snapshot));
-      else print(formatSnapshot(snapshot, before));
+      const observation = await observeQueues(broker, redis);
+      const status = { ...observation, problems: finder.find(observation) };
+      if (flags.json) terminal.out(formatJson(toJson(status)));
+      else print(formatStatus(status, before));
       if (flags.once) return;
-      before = snapshot;
+      before = status.snapshot;
       await sleep(flags.every * 1000, stopped);
     } while (!stopped?.aborted);
   });
@@ -61,10 +68,18 @@ function parseInterval(text: string): number {
   throw new InvalidArgumentError('Use 0.2 to 3600 seconds.');
 }
 
-/** @param before the snapshot before this one, to calculate rates */
-function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
-  const { at, sources, queues, rateLimits, today, timeZone, resumeProblem } = snapshot;
-  const seconds = before ? (at.getTime() - before.at.getTime()) / 1000 : 0;
+function toJson(status: Status) {
+  const queues = status.snapshot.queues.map((queue) => ({
+    ...queue,
+    status: queueStatus(queue, status.problems).label,
+    tasks: queueCounts(queue, status),
+  }));
+  return { ...status.snapshot, queues };
+}
+
+/** @param before the previous snapshot, to calculate rates */
+function formatStatus(status: Status, before?: Snapshot): string {
+  const { at, sources, queues, rateLimits, today, timeZone, resumeProblem } = status.snapshot;
   const states = Object.entries(sources).map(([name, source]) =>
     source ? `${name} ${source.ok ? 'ok' : 'UNAVAILABLE'}` : `${name} not configured`,
   );
@@ -72,7 +87,7 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
   return formatLines([
     `agent-swarm top  ${at.toISOString()}  ${states.join(', ')}`,
     ...errors,
-    ...(today ? [`Models today (${timeZone}): ${formatUsage(today)}`] : []),
+    ...(today ? [`LLM usage today (${timeZone}): ${formatUsage(today)}`] : []),
     ...priceListWarning(today),
     ...(resumeProblem ? [`${describeResumeProblem(resumeProblem)} ${resumeProblem.hint}`] : []),
     ...queues.flatMap(({ queue, paused, consumers }) =>
@@ -87,75 +102,88 @@ function formatSnapshot(snapshot: Snapshot, before?: Snapshot): string {
     ...queues.flatMap(({ queue, laneShortage }) =>
       laneShortage ? [`NO SPILL LANE for "${queue}". ${SHORTAGE_REMEDIES[laneShortage]}`] : [],
     ),
-    '',
-    ...(queues.length === 0
-      ? ['No trigger has consumed a queue of this virtual host with this Redis and --prefix.']
-      : formatTable(
-          [
-            'QUEUE',
-            'WAITING',
-            'IN FLIGHT',
-            'CONSUMERS',
-            'IN/s',
-            'DONE/s',
-            'RETRIED/s',
-            'DEAD',
-            'OLDEST',
-            'RUNNING',
-            'RETRYING',
-          ],
-          queues.map((queue) => {
-            const earlier = before?.queues.find(
-              (one) => one.queue === queue.queue && one.vhost === queue.vhost,
-            );
-            return queueRow(queue, earlier, seconds);
-          }),
-        )),
-    '',
-    ...(rateLimits.length === 0
-      ? ['No rate limits.']
-      : formatTable(
-          [
-            'RATE LIMIT',
-            'CALLS',
-            'WAITING',
-            'REQUESTS/min',
-            'TOKENS/min',
-            'PARALLEL TASKS',
-            'STATE',
-          ],
-          rateLimits.map((rateLimit) => rateLimitRow(rateLimit, queues)),
-        )),
+    ...status.problems.flatMap(({ alert, text, hint, cause }) => {
+      const reason = sentence(cause?.cause ?? '');
+      if (alert === 'trigger_failed') return `${text} ${reason} ${hint}`;
+      return alert === 'failing' ? `${text} Last error: ${reason}` : [];
+    }),
+    // Without Redis, neither queues nor rate limits are known.
+    ...(sources.redis.ok
+      ? ['', ...queueTable(status, before), '', ...rateLimitTable(rateLimits, queues)]
+      : []),
   ]);
 }
 
-function queueRow(now: QueueSnapshot, before: QueueSnapshot | undefined, seconds: number): Cell[] {
-  const rate = (name: string) => {
-    if (!before || seconds <= 0) return undefined;
-    const passed = (now.counts[name] ?? 0) - (before.counts[name] ?? 0);
-    return (Math.max(0, passed) / seconds).toFixed(1);
-  };
-  const { queue, inFlight, consumers, deadLetters, oldest } = now;
-  const rates = ['received', 'done', 'retried'].map(rate);
-  const age = oldest === undefined ? undefined : `${Math.round(oldest)}s`;
-  const { running, retrying } = now.now ?? {};
-  const consuming = now.paused && !consumers ? 'paused' : consumers;
-  return [
-    queue,
-    waitingIn(now),
-    inFlight,
-    consuming,
-    ...rates,
-    deadLetters,
-    age,
-    running,
-    retrying,
+type Column = readonly [title: string, cell: (queue: QueueSnapshot) => Cell];
+
+/** The dashboard's columns, then details. Columns that cannot have a value are left out. */
+function queueTable(status: Status, before: Snapshot | undefined): string[] {
+  const { queues, sources, at } = status.snapshot;
+  if (queues.length === 0) {
+    return ['No trigger has consumed a queue in this virtual host with this Redis and --prefix.'];
+  }
+  const columns: Column[] = [
+    ['QUEUE', ({ queue }) => queue],
+    ['STATUS', (queue) => queueStatus(queue, status.problems).label],
+    ...QUEUE_COLUMN_ORDER.map((column): Column => [
+      QUEUE_COLUMNS[column].toUpperCase(),
+      (queue) => queueCounts(queue, status)[column],
+    ]),
+    ['CONSUMERS', ({ consumers }) => consumers],
+    ['OLDEST', ({ oldest }) => (oldest === undefined ? undefined : `${Math.round(oldest)}s`)],
+    ...(before ? rateColumns(before, at) : []),
   ];
+  if (sources.management) columns.push(['UNACKED', ({ inFlight }) => inFlight]);
+  const rows = queues
+    .toSorted((one, other) => one.queue.localeCompare(other.queue))
+    .map((queue) => columns.map(([, cell]) => cell(queue)));
+  return formatTable(
+    columns.map(([title]) => title),
+    rows,
+    2,
+  );
+}
+
+function rateColumns(before: Snapshot, at: Date): Column[] {
+  const seconds = (at.getTime() - before.at.getTime()) / 1000;
+  const rateOf =
+    (name: string) =>
+    ({ queueId, counts }: QueueSnapshot) => {
+      const earlier = before.queues.find((one) => one.queueId === queueId);
+      if (!earlier || seconds <= 0) return undefined;
+      return (Math.max(0, (counts[name] ?? 0) - (earlier.counts[name] ?? 0)) / seconds).toFixed(1);
+    };
+  return [
+    ['IN/s', rateOf('received')],
+    ['DONE/s', rateOf('done')],
+    ['RETRIED/s', rateOf('retried')],
+  ];
+}
+
+function rateLimitTable(
+  rateLimits: readonly RateLimitSnapshot[],
+  queues: readonly QueueSnapshot[],
+): string[] {
+  if (rateLimits.length === 0) return ['No rate limits.'];
+  return formatTable(
+    [
+      'RATE LIMIT',
+      'STATUS',
+      'IN FLIGHT',
+      'WAITING',
+      'REQUESTS/min',
+      'TOKENS/min',
+      'PARALLEL TASKS',
+    ],
+    rateLimits.map((rateLimit) => rateLimitRow(rateLimit, queues)),
+    2,
+  );
 }
 
 function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {
   const { name, state } = rateLimit;
-  if (!state) return [name, ...Array<undefined>(5).fill(undefined), 'deleted'];
+  const { label } = rateLimitStatus(rateLimit);
+  if (!state) return [name, label, ...Array<undefined>(5).fill(undefined)];
   const { calls, waiting, minute, limits } = state;
   const { input, output, requests, total } = limits.minute;
   const sum = input === undefined || output === undefined ? undefined : input + output;
@@ -163,21 +191,12 @@ function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapsh
   const tokenUse = formatUse(minute.input + minute.output, total ?? sum);
   const tasks = parallelTasks(rateLimit, queues);
   const parallel = tasks === undefined ? undefined : Number(tasks.toPrecision(2));
-  return [name, calls, waiting, requestUse, tokenUse, parallel, formatState(state)];
+  const status = state.warmUpMs > 0 ? `${label} (warm-up ${duration(state.warmUpMs)})` : label;
+  return [name, status, calls, waiting, requestUse, tokenUse, parallel];
 }
 
 const formatUse = (used: number, limit: number | undefined): Cell =>
   limit === undefined ? used : `${used}/${limit}`;
-
-function formatState({
-  paused,
-  blockedMs,
-  warmUpMs,
-}: NonNullable<RateLimitSnapshot['state']>): string {
-  if (paused) return 'paused';
-  if (blockedMs > 0) return `blocked ${Math.ceil(blockedMs / 1000)}s`;
-  return warmUpMs > 0 ? `warm-up ${Math.ceil(warmUpMs / 1000)}s` : 'open';
-}
 
 const SPANS = [
   ['minute', 60_000],

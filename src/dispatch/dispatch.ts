@@ -15,6 +15,7 @@ import {
   QueueLengthLimit,
   Window,
 } from '../rabbitmq/bulkPublishing';
+import { missingQueueExplainer } from '../queues/startFailures';
 import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import type { PassOn } from '../messages/grants';
@@ -164,6 +165,10 @@ class Dispatch {
         (error: unknown) => error as Error,
       );
     }
+    const explain = missingQueueExplainer(
+      this.signer instanceof Error ? undefined : withRedis,
+      this.work.publisher.vhost,
+    );
     const results = new Array<DispatchResult>(count);
     const window = new Window(this.settings.window);
     for (let index = 0; index < count; index += 1) {
@@ -173,8 +178,8 @@ class Dispatch {
         results[index] = task;
         continue;
       }
-      const sending = this.send(task).then((result) => {
-        results[index] = result;
+      const sending = this.send(task).then(async (result) => {
+        results[index] = result.ok ? result : { ok: false, error: await explain(result.error) };
       });
       window.add(task.body.length, sending);
     }

@@ -15,6 +15,7 @@ import {
   KnownExchanges,
   Window,
 } from '../rabbitmq/bulkPublishing';
+import { missingQueueExplainer } from '../queues/startFailures';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
@@ -235,6 +236,7 @@ export async function publishChildren(
     await redis.ask((client) => client.hdel(unpublished, ...indexes.map(String)));
     return indexes.map(() => undefined);
   }, PAGE);
+  const explain = missingQueueExplainer((operation) => operation(redis), publisher.vhost);
   const publish = async (index: number, message: Outgoing) => {
     try {
       await broker.use(() => exchanges.check(message.exchange));
@@ -243,7 +245,8 @@ export async function publishChildren(
       result.published += 1;
     } catch (error) {
       if (!(error instanceof RejectedError) || !OF_ONE_MESSAGE.has(error.code)) throw error;
-      const end = { end: 'unpublished', reason: error.code, message: messageOf(error) } as const;
+      const why = messageOf(await explain(error));
+      const end = { end: 'unpublished', reason: error.code, message: why } as const;
       const child = parseMembership(message.headers[HEADER.child]);
       if (child) await progress.count(child, end);
       result.failed += 1;

@@ -8,6 +8,7 @@ import { truncate } from '../core/text';
 import type { CheckingPublisher } from '../rabbitmq/bulkPublishing';
 import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare, sendTask } from '../dispatch/sendTask';
+import { missingQueueExplainer } from '../queues/startFailures';
 import type { WithRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import type { PassOn } from '../messages/grants';
@@ -94,7 +95,9 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
       },
       { settings, publisher, withRedis: (operation) => operation(redis), passOn: work.passOn },
       await signerOf(redis).ready(),
-    );
+    ).catch(async (error: unknown) => {
+      throw await missingQueueExplainer(withRedis, publisher.vhost)(error);
+    });
     // Not before the message is sent: until then this run ends the task in its group.
     const successor = isSuccessor ? { key, callbacks } : undefined;
     if (membership || callbacks.length > 0) await delegate(redis, task, HANDED_OFF, '', successor);

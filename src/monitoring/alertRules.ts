@@ -2,6 +2,7 @@ import { howToResume, pausedSince } from '../queues/controls';
 import { listNames } from '../queues/missingTopology';
 import { howToMove, listDeadLettersCommand } from '../queues/queues';
 import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
+import { describeStartFailure } from '../queues/startFailures';
 import {
   type AlertCheck,
   alertIdOf,
@@ -184,10 +185,14 @@ function age(seen: QueueSnapshot, { settings }: RuleContext): RuleResult {
  * A queue named in the settings must have a consumer. Other queues may be out of use, so only waiting tasks make it a
  * problem.
  */
-function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext): RuleResult {
+function noConsumers(
+  seen: QueueSnapshot,
+  { settings: { queues }, snapshot }: RuleContext,
+): RuleResult {
   const { queue, consumers, exists, replacedBy } = seen;
   const waiting = waitingIn(seen) ?? 0;
   const isNamed = queues.includes(queue);
+  const failure = snapshot.startFailures?.findLast((one) => one.queue === queue);
   const common = {
     value: consumers,
     limit: 1,
@@ -195,6 +200,7 @@ function noConsumers(seen: QueueSnapshot, { settings: { queues } }: RuleContext)
       replacedBy === undefined
         ? 'Check that n8n is running and the workflow is published. Run agent-swarm doctor for other causes.'
         : `Its trigger now consumes "${replacedBy}". ${howToMove(queue, replacedBy)}`,
+    ...(failure && { hint: `${describeStartFailure(failure)} ${failure.reason} ${failure.hint}` }),
   };
   if (consumers === undefined) {
     const condition = exists !== false ? 'unknown' : isNamed ? 'problem' : 'ok';

@@ -27,6 +27,7 @@ import {
 } from '../queues/queues';
 import { type QueueState, readQueueState } from '../queues/queueState';
 import { readSpillLanes } from '../queues/spillLanes';
+import { readStartFailures, type StartFailure } from '../queues/startFailures';
 import { workflowsOf } from '../queues/queueWorkflows';
 import { readResumeProblem, type ResumeProblem } from './resumeHealth';
 
@@ -145,6 +146,8 @@ export interface Snapshot {
   readonly budgets: readonly BudgetUse[];
   /** Why executions that wait at Run in Parallel are not being resumed. */
   readonly resumeProblem?: ResumeProblem | undefined;
+  /** Triggers that have not started. Absent while Redis is unavailable. */
+  readonly startFailures?: readonly StartFailure[];
 }
 
 export interface ModelSnapshot extends Pick<QueueSnapshot, 'queue' | 'vhost'>, ModelName {
@@ -164,7 +167,7 @@ export async function collectSnapshot(
   { maxBudgets }: { readonly maxBudgets?: number } = {},
 ): Promise<Snapshot> {
   const at = new Date();
-  const reading = withRedis(redisSettings, (client) => readRedis(client, maxBudgets));
+  const reading = withRedis(redisSettings, (client) => readRedis(client, broker.vhost, maxBudgets));
   const redis = await sourceResultOf(withDeadline(reading, 'Redis'));
   const { queues, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const registered = queues.filter(({ vhost }) => vhost === broker.vhost);
@@ -297,6 +300,7 @@ interface RedisFigures {
   readonly totals: ReadonlyMap<string, StoredUsage>;
   readonly budgets: readonly BudgetUse[];
   readonly resumeProblem?: ResumeProblem | undefined;
+  readonly startFailures?: readonly StartFailure[];
   readonly timeZone?: string;
   readonly today?: UsageReport | undefined;
 }
@@ -309,7 +313,11 @@ const NO_FIGURES: RedisFigures = {
   budgets: [],
 };
 
-async function readRedis(redis: RedisClient, maxBudgets?: number): Promise<RedisFigures> {
+async function readRedis(
+  redis: RedisClient,
+  vhost: string,
+  maxBudgets?: number,
+): Promise<RedisFigures> {
   const { keys } = redis;
   const rateLimits = new RateLimits(redis);
   const queues = await registeredQueues(redis);
@@ -344,6 +352,7 @@ async function readRedis(redis: RedisClient, maxBudgets?: number): Promise<Redis
     totals: usagesIn(await redis.ask((client) => client.hgetall(keys.costTotals()))),
     budgets: await readCurrentBudgets(redis, BUDGET_SHARE, maxBudgets),
     resumeProblem: await readResumeProblem(redis),
+    startFailures: await readStartFailures(redis, vhost),
     timeZone,
     today: await readToday(redis, timeZone),
   };

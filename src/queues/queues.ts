@@ -5,6 +5,7 @@ import type { BrokerSettings, ConsumerSettings } from '../domain/settings';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { clusterOf, earlierName, type KnownClusters } from './clusters';
+import { startFailureOf } from './startFailures';
 
 type SharedSettings =
   | 'topology'
@@ -134,6 +135,11 @@ export async function registeredQueue(
   const [only, ...others] = consumedNow(named);
   if (only && others.length === 0) return only;
   if (!only) {
+    const failure = await startFailureOf(redis, queue, vhost);
+    if (failure) {
+      const problem = `"${queue}" is unknown, because its trigger failed to start: ${failure.reason}`;
+      throw new ValidationError('Queue', problem, failure.hint);
+    }
     throw new ValidationError(
       'Queue',
       `"${queue}" was never consumed by an Agent Swarm Trigger with this Redis`,

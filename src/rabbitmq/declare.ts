@@ -121,7 +121,7 @@ function explainRefusal(error: unknown, declaration: Declaration, broker: Broker
       'not_found',
       `The ${kind} "${name}" does not exist.`,
       'Create it, correct the name, or set Topology to Declare What Is Missing.',
-      { cause: error },
+      { cause },
     );
   }
   if (cause.code !== 'conflict') return cause;

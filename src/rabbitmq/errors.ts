@@ -12,11 +12,24 @@ import { shellCommand } from '../core/commands';
 
 const PORTS = 'RabbitMQ listens for AMQP on 5672, or on 5671 with TLS; 15672 is its management UI.';
 const RETRIED = 'The connection is retried automatically.';
-const CREATED =
-  'Publishing creates the queue, unless Topology is Verify Only. The Virtual Host of the credential may also be another one.';
-/** The missing step comes first, because n8n shows only the message until a person opens the node. */
-const publishFirst = (queue: string) =>
-  `Publish the workflow that consumes queue "${queue}", or correct its name`;
+
+/** The message lists the causes, because n8n shows the hint only when the node is opened. */
+export class MissingQueueError extends RejectedError {
+  constructor(
+    code: 'not_found' | 'unroutable',
+    readonly queue: string,
+    vhost?: string,
+    options?: ErrorOptions,
+  ) {
+    const where = vhost === undefined ? '' : ` in virtual host "${vhost}"`;
+    super(
+      code,
+      `Queue "${queue}" does not exist${where}: its workflow is not published, its trigger failed to start, or the name is wrong.`,
+      "Agent Swarm Trigger creates the queue when it starts, unless Topology is Verify Only. If its workflow is published, look for the reason in that workflow's executions or run agent-swarm doctor. Also check Virtual Host in the credential.",
+      options,
+    );
+  }
+}
 
 /** Names of the errors that sockets and amqplib have. Faults in a program are a TypeError, a RangeError and so on. */
 const CONNECTION_ERRORS = ['Error', 'AggregateError', 'IllegalOperationError'];
@@ -43,6 +56,10 @@ export function lossCause(error: unknown, settings: BrokerSettings): AgentSwarmE
   const where = settings.hosts.map(({ host, port }) => `${host}:${port}`).join(', ');
   const text = messageOf(error);
   const tls = settings.tls !== undefined;
+  const queue = NO_QUEUE.exec(text)?.at(-1);
+  if (queue !== undefined) {
+    return new MissingQueueError('not_found', queue, settings.vhost, { cause: error });
+  }
   return (
     explain(BROKER_ERRORS, text, { ...settings, where }, error) ??
     explainSocketError(error, { name: 'RabbitMQ', where, tls, hostField: 'Hosts', ports: PORTS }) ??
@@ -66,6 +83,7 @@ function closedWith(codes: string, wanted = /^/): Matcher {
 }
 
 const CLOSED = /^[^"]*\b(\d{3}) \([^"(]* with message "(?:[A-Z_]+ - )?(.*)"$/s;
+const NO_QUEUE = closedWith('404', /^no queue '(.*?)(?:\.dead)?' in vhost '/s);
 
 const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: string }>[] = [
   {
@@ -143,13 +161,6 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     hint: 'Grant configure, write and read on the names shown.',
   },
   {
-    seen: closedWith('404', /^no queue '(.*?)(?:\.dead)?' in vhost '/s),
-    code: 'not_found',
-    problem: ({ vhost }, queue) =>
-      `${publishFirst(queue)}: there is no such queue in virtual host "${vhost}".`,
-    hint: CREATED,
-  },
-  {
     seen: closedWith('404', /^no exchange '(.*)' in vhost '/s),
     code: 'not_found',
     problem: ({ vhost }, exchange) =>
@@ -199,10 +210,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
 /** No queue is bound for the message, or there is no such queue. */
 export function unroutable(message: Outgoing, reply: string): RejectedError {
   const { exchange, routingKey } = message;
-  if (exchange === '') {
-    const problem = `${publishFirst(routingKey)}: there is no such queue (${reply}).`;
-    return new RejectedError('unroutable', problem, CREATED);
-  }
+  if (exchange === '') return new MissingQueueError('unroutable', routingKey);
   return new RejectedError(
     'unroutable',
     `No queue received the message sent to ${target(message)} (${reply}).`,

@@ -307,6 +307,8 @@ export class Keys {
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set: internals that running n8n processes lack, by the expiry of the report. */
   readonly missingInternals = () => `${this.base}:missing-internals`;
+  /** Hash: why triggers have not started, by trigger. */
+  readonly startFailures = () => `${this.base}:start-failures`;
   /** Whether executions at Run in Parallel are being resumed. `resumeHealth.lua` describes the keys. */
   readonly resumeHealth = (part: 'resumers' | 'unattended' | 'failures' | 'cause') =>
     `${this.base}:{resumes}:${part}`;

@@ -35,6 +35,7 @@ import {
 import { claimsNamed } from '../messages/claims';
 import { BrokerConnection } from '../rabbitmq/connection';
 import { ConfirmingPublisher } from '../rabbitmq/publisher';
+import { missingQueueExplainer } from '../queues/startFailures';
 import { RedisClient } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
 import { queueIdOfQueue } from '../queues/queues';
@@ -233,7 +234,12 @@ export class Intake {
         ),
       );
     }
-    await this.checkLength(queue, settings.max_length, tasks.length);
+    const explain = missingQueueExplainer((operation) => operation(redis), publisher.vhost);
+    await this.checkLength(queue, settings.max_length, tasks.length).catch(
+      async (error: unknown) => {
+        throw await explain(error);
+      },
+    );
     const context: SendingContext = {
       settings: DISPATCH,
       publisher,
@@ -250,7 +256,7 @@ export class Intake {
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
-          return error as AgentSwarmError;
+          return await explain(error as AgentSwarmError);
         }
       }),
     );

@@ -130,7 +130,7 @@ test('a test by hand sends nothing that nobody would work on, and says so', asyn
   await world.plain.declare('nobody');
   const { found, hints } = await testByHand('nobody');
   expect(found).toEqual(['a', 'b', 'c'].map((ref) => [ref, 'open', undefined]));
-  expect(hints).toEqual([expect.stringMatching(/^Nothing was sent, .* Publish the workflow/)]);
+  expect(hints).toEqual([expect.stringMatching(/^Nothing was sent, .* is not published/)]);
   expect((await world.plain.depth('nobody')).ready).toBe(0);
 });
 

@@ -56,17 +56,17 @@ test('a workflow that cannot be published names the cause, and no password', asy
     errorOf({}, {}, { rateLimit: { mode: 'list', value: 'missing' } }),
   ]);
   expect(errors).toEqual([
-    expect.stringMatching(/No RabbitMQ answers/),
+    expect.stringMatching(/Cannot connect to RabbitMQ/),
     expect.stringMatching(/virtual host "nowhere"/),
-    expect.stringMatching(/refused the login/),
-    expect.stringMatching(/No Redis answers/),
+    expect.stringMatching(/rejected the login/),
+    expect.stringMatching(/Cannot connect to Redis/),
     expect.stringMatching(/Batch Size.*Prefetch/),
     expect.stringMatching(/Rate Limit ".*" does not exist/),
   ]);
   expectNoPassword([...errors, await world.n8n.logs()]);
 });
 
-test('before a workflow is published, its trigger and Dispatch say that this is the next step', async () => {
+test('before a workflow is published, its trigger and Dispatch say why the queue is missing', async () => {
   const { n8n, credentials } = world;
   const send = {
     ...{ name: 'Send', type: ACTION, typeVersion: NEWEST_VERSION, credentials },
@@ -80,10 +80,10 @@ test('before a workflow is published, its trigger and Dispatch say that this is 
     return data?.resultData.error?.message;
   };
   expect(await errorOf(triggerNode(credentials, 'unborn'), noOp)).toBe(
-    'Publish once to create the queue "unborn", or set Test Data to Custom JSON.',
+    'Queue "unborn" does not exist until the published trigger has started. To test without it, set Test Data to Custom JSON.',
   );
   expect(await errorOf(start, send)).toMatch(
-    /^Publish the workflow that consumes queue "unborn", or correct its name/,
+    /^Queue "unborn" does not exist.*: its workflow is not published/,
   );
 });
 
@@ -112,7 +112,7 @@ describe('a published workflow that is published again', () => {
     const { n8n } = world;
     const { id, change } = await published('again');
     await change({ password: PASSWORD });
-    const cause = /refused the login.*\. \w/;
+    const cause = /rejected the login.*\. \w/;
     await until('The log has the cause', async () => cause.test(await n8n.logs()), 60_000);
     // n8n before 2.7 cannot save a failed execution: there only the log has the error.
     const [major = 0, minor = 0] = n8nVersion().split('.').map(Number);
@@ -177,7 +177,7 @@ test('the editor gets the cause of a wrong password, and lists queues and rate l
   const { id, name } = await api.createCredential(wrong);
   expect(await api.testCredential(id, wrong)).toMatchObject({
     status: 'Error',
-    message: expect.stringMatching(/refused the login of user "guest"\. Check Username/),
+    message: expect.stringMatching(/rejected the login of user "guest"\. Check Username/),
   });
   const search = (path: string, methodName: string, more: object) =>
     api.rest('POST', '/dynamic-node-parameters/resource-locator-results', {

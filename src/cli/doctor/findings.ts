@@ -14,6 +14,8 @@ export interface Finding {
   readonly hint?: string | undefined;
   /** Where the setting was read. */
   readonly source: string;
+  /** The queue that the message quotes, if the text output may list several queues in its place. */
+  readonly queue?: string;
 }
 
 /** Collects the findings of one source. */
@@ -26,8 +28,8 @@ export class Findings {
     level: Level,
     check: string,
     text: string,
-    { hint, source = this.source }: { readonly hint?: string; readonly source?: string } = {},
+    { source = this.source, ...more }: Partial<Pick<Finding, 'hint' | 'source' | 'queue'>> = {},
   ): void {
-    this.all.push({ level, check, message: text, ...(hint !== undefined && { hint }), source });
+    this.all.push({ level, check, message: text, ...more, source });
   }
 }

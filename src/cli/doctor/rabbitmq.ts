@@ -87,7 +87,7 @@ function checkQueue(
   } else if (replacedBy !== undefined && !consumers) {
     // A person may have deleted it, because nothing needs it.
     if (consumers === undefined) return;
-    const text = `The trigger of queue "${queue}" now consumes "${replacedBy}". Tasks waiting: ${ready}.`;
+    const text = `The trigger of queue "${queue}" now consumes "${replacedBy}". Ready messages: ${ready}.`;
     const hint = ready > 0 ? howToMove(queue, replacedBy) : 'Delete the queue if it is not needed.';
     found.add(ready > 0 ? 'warning' : 'ok', 'queue_left', text, { hint });
   } else if (consumers === undefined) {
@@ -95,16 +95,16 @@ function checkQueue(
       hint: 'If the queue is still needed, check that its workflow is published and its trigger has started.',
     });
   } else if (pause) {
-    const text = `${pausedSince(queue, pause)} ${describePause(pause, consumers)} Tasks waiting: ${ready}.`;
+    const text = `${pausedSince(queue, pause)} ${describePause(pause, consumers)} Ready messages: ${ready}.`;
     found.add('warning', 'queue_paused', text, { hint: howToResume(queue) });
   } else if (consumers === 0) {
-    const text = `Queue "${queue}" has no consumer. Tasks waiting: ${ready}.`;
+    const text = `Queue "${queue}" has no consumer. Ready messages: ${ready}.`;
     found.add('warning', 'queue_consumers', text, {
       hint: 'Check that n8n is running and the workflow is published.',
     });
   } else {
-    const text = `Queue "${queue}" has consumers. Tasks waiting: ${ready}.`;
-    found.add('ok', 'queue_consumers', text);
+    const text = `Consumers are connected to "${queue}".`;
+    found.add('ok', 'queue_consumers', text, { queue });
   }
   const deadLetters = queues.get(dead)?.ready ?? 0;
   if (consumers !== undefined && deadLetters > 0) {
@@ -128,6 +128,7 @@ function checkTimeout(
     found.add('unknown', 'consumer_timeout', `The Task Timeout of "${queue}" is unknown.`, {
       hint: 'Publish its workflow again with this version of the package.',
       source,
+      queue,
     });
     return;
   }
@@ -144,10 +145,11 @@ function checkTimeout(
     found.add('problem', 'consumer_timeout', `"${queue}": ${formatError(error)}`);
     return;
   }
-  const text = `"${queue}" has a Task Timeout of ${formatDuration(taskTimeoutMs)} and needs a consumer_timeout of at least ${formatDuration(brokerTimeoutMs)}.`;
+  const text = `AMQP does not report consumer_timeout. It must be at least ${formatDuration(brokerTimeoutMs)} for the Task Timeout of ${formatDuration(taskTimeoutMs)} in "${queue}".`;
   found.add('unknown', 'consumer_timeout', text, {
     hint: 'Compare: rabbitmqctl environment | grep consumer_timeout (ms).',
     source,
+    queue,
   });
 }
 

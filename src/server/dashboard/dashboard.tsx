@@ -117,7 +117,7 @@ export class Dashboard {
     throw new RejectedError(
       'not_found',
       `No Agent Swarm Trigger with the Key Prefix "${this.redis.prefix}" has consumed "${name}".`,
-      'Publish the workflow that consumes it, or open the dashboard of its environment.',
+      'Check that its workflow is published and its trigger has started, or open the dashboard of its environment.',
     );
   }
 }

@@ -54,13 +54,16 @@ export const MAX_BUDGETS = 20;
 /** The causes of more dead letters are only counted on their own screen. */
 const MAX_COUNTED = 10_000;
 
-/** A server that does not answer is reported in the snapshot's `sources`. */
-export async function observe(
+/**
+ * Everything but the causes of dead letters, which may take a scan of their queues. An unavailable server is reported in
+ * the snapshot's `sources`.
+ */
+export async function observeQueues(
   broker: BrokerSettings,
   redis: RedisSettings,
-  previous: Observation | undefined,
+  limits?: { readonly maxBudgets: number },
 ): Promise<Observation> {
-  const snapshot = await collectSnapshot(redis, broker, { maxBudgets: MAX_BUDGETS });
+  const snapshot = await collectSnapshot(redis, broker, limits);
   const { queues, sources } = snapshot;
   const details = sources.redis.ok
     ? await sourceResultOf(withRedis(redis, (client) => readDetails(client, queues, broker.vhost)))
@@ -72,6 +75,17 @@ export async function observe(
       snapshot: { ...snapshot, sources: { ...sources, redis: details } },
     };
   }
+  return { snapshot, deadLetters: new Map(), ...details.value };
+}
+
+export async function observe(
+  broker: BrokerSettings,
+  redis: RedisSettings,
+  previous: Observation | undefined,
+): Promise<Observation> {
+  const observation = await observeQueues(broker, redis, { maxBudgets: MAX_BUDGETS });
+  const { queues, sources } = observation.snapshot;
+  if (!sources.redis.ok) return observation;
   const countCauses = async ({ queueId, deadQueue, deadLetters = 0, counts }: QueueSnapshot) => {
     const version = JSON.stringify([
       deadLetters,
@@ -92,7 +106,7 @@ export async function observe(
     queues.filter((queue) => queue.deadLetters),
     countCauses,
   );
-  return { snapshot, deadLetters, ...details.value };
+  return { ...observation, deadLetters };
 }
 
 const LAST_RETRY = { state: 'retrying', order: 'desc', limit: 1, mayReadInput: false } as const;

@@ -2,6 +2,7 @@ import type { CauseCount } from '../../deadLetters/browse';
 import { type AlertCheck, checkRules } from '../../monitoring/alertRules';
 import { ALERT_TYPES, monitorSchema } from '../../monitoring/settings';
 import type { QueueSnapshot, Snapshot } from '../../monitoring/snapshot';
+import { describeStartFailure, type StartFailure } from '../../queues/startFailures';
 import type { Observation } from './observation';
 
 /** Something that needs attention. */
@@ -11,9 +12,11 @@ export interface Problem extends Pick<
 > {
   /**
    * `failing`: the last executions failed, and their tasks are retried. `missing_internal`: a feature is off in this n8n
-   * version.
+   * version. `trigger_failed`: a trigger has not started.
    */
-  readonly alert: AlertCheck['alert'] | 'failing' | 'missing_internal';
+  readonly alert: AlertCheck['alert'] | 'failing' | 'missing_internal' | 'trigger_failed';
+  /** The workflow of a trigger that has not started. */
+  readonly workflowId?: string | undefined;
   /** When it began, or else when this server first saw it. */
   readonly since: Date;
   /** The most frequent cause of dead letters, or the last error. */
@@ -28,6 +31,7 @@ const SEVERE: readonly Problem['alert'][] = [
   'rabbitmq_unavailable',
   'missing_internal',
   'topology_missing',
+  'trigger_failed',
   'no_consumers',
   'resume_failed',
   'outage',
@@ -77,14 +81,33 @@ export class ProblemFinder {
       isSevere(problem) ? SEVERE.indexOf(problem.alert) : SEVERE.length;
     return [
       ...lasting.flatMap((problem) => withCause(problem, observation)),
+      ...(snapshot.startFailures ?? []).map(triggerFailed),
       ...queues.flatMap((queue) => failing(queue, observation)),
     ].sort((one, other) => rank(one) - rank(other));
   }
 }
 
-/** Nothing for dead letters that users have all stopped themselves. */
+function triggerFailed(failure: StartFailure): Problem {
+  const { workflow, node, queue, reason, hint, since } = failure;
+  return {
+    id: `trigger_failed:${workflow.id}:${node}`,
+    alert: 'trigger_failed',
+    of: queue === undefined ? 'server' : 'queue',
+    name: queue ?? 'n8n',
+    workflowId: workflow.id,
+    text: describeStartFailure(failure),
+    hint,
+    since: new Date(since),
+    value: 1,
+    cause: { cause: reason, count: 1 },
+  };
+}
+
+/** Nothing for dead letters that users have all stopped themselves, or for a missing consumer that `trigger_failed` explains. */
 function withCause(problem: Problem, { snapshot, deadLetters }: Observation): Problem[] {
   const queue = snapshot.queues.find((one) => one.queue === problem.name);
+  const hasFailedTrigger = snapshot.startFailures?.some((one) => one.queue === problem.name);
+  if (problem.alert === 'no_consumers' && hasFailedTrigger) return [];
   if (problem.alert === 'outage' && queue?.outage) {
     const { since, error } = queue.outage;
     return [

@@ -5,10 +5,11 @@ import type { App, Dashboard } from './dashboard';
 import { type RateLimitMinutes, readRateLimitMinutes } from './minutes';
 import { HourPicker, hoursOf, refreshFor, UsageChart } from './overview/charts';
 import { Problems } from './overview/problemList';
+import { rateLimitStatus, recentRequests } from './statusLabels';
 import { Empty, Note } from './ui/cards';
 import { Meter } from './ui/charts';
 import { PauseButton } from './ui/controls';
-import { compact, duration, figure, sum } from './ui/format';
+import { compact, figure, sum } from './ui/format';
 import { withParams } from './ui/links';
 import { type Look, State, STATES } from './ui/state';
 import { Table } from './ui/table';
@@ -67,9 +68,6 @@ const NONE = (
   </div>
 );
 
-const recentRequests = ({ state }: RateLimitSnapshot) =>
-  state ? state.minute.requests + state.calls + state.waiting : 0;
-
 export const busiestFirst = (one: RateLimitSnapshot, other: RateLimitSnapshot): number =>
   recentRequests(other) - recentRequests(one) ||
   (other.counts.granted ?? 0) - (one.counts.granted ?? 0);
@@ -109,17 +107,18 @@ export const TokenChart: FC<
   );
 };
 
-/** An open rate limit says nothing about whether its requests succeed, so it is never shown as healthy. */
+const LOOKS = {
+  unknown: STATES.unknown,
+  paused: { tone: 'paused', icon: 'paused' },
+  blocked: { tone: 'warn', icon: 'alert' },
+  throttling: { tone: 'warn', icon: 'gauge' },
+  busy: STATES.running,
+  idle: STATES.queued,
+} as const;
+
 function lookOf(rateLimit: RateLimitSnapshot): Look {
-  const { state } = rateLimit;
-  if (!state) return STATES.unknown;
-  if (state.paused) return { label: 'Paused', tone: 'paused', icon: 'paused' };
-  if (state.blockedMs > 0)
-    return { label: `Blocked for ${duration(state.blockedMs)}`, tone: 'warn', icon: 'alert' };
-  if (state.waiting > 0) return { label: 'Throttling', tone: 'warn', icon: 'gauge' };
-  return recentRequests(rateLimit) > 0
-    ? { ...STATES.running, label: 'In use' }
-    : { ...STATES.queued, label: 'Idle' };
+  const { kind, label } = rateLimitStatus(rateLimit);
+  return { ...LOOKS[kind], label };
 }
 
 const UNITS = {

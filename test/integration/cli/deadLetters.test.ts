@@ -108,7 +108,7 @@ test('replay sends the selected dead letters with their edit, and no others', as
   const failed = await program('replay', '--all', '--to', 'nowhere', '--yes');
   expect(failed.code).toBe(1);
   expect(failed.out).toMatch(
-    /^2 failed and remain in the queue\. First error: Publish the workflow /m,
+    /^2 failed and remain in the queue\. First error: Queue ".*" does not exist/m,
   );
 });
 
@@ -159,7 +159,7 @@ test.each([
   [['list', '--older-than', '5'], 2, "'5' is invalid. Use a number with a unit, such as 90s, 15m"],
   [['list', '--limit', '1.5'], 2, "'1.5' is invalid. Use a whole number."],
   [['replay', '--all', '--edit', '{x'], 2, "'{x' is invalid. Use JSON such as"],
-  [['list', '--dead-queue', 'nowhere'], 1, 'Publish the workflow that consumes queue "nowhere"'],
+  [['list', '--dead-queue', 'nowhere'], 1, 'Queue "nowhere" does not exist'],
 ])(
   '%j has exit code %i and a helpful error',
   async ([command = '', ...args], expected, message) => {

@@ -111,7 +111,20 @@ describe('the doctor', () => {
     expect(out).toMatch(
       /^OK {7}redis_eviction: maxmemory-policy is noeviction\. \(Redis: INFO\)$/m,
     );
-    expect(out).toMatch(/^0 problem, 0 warning, \d+ unknown, \d+ ok$/m);
+    expect(out).toMatch(/^0 problems, 0 warnings, \d+ unknown, \d+ ok$/m);
+  });
+
+  it('prints a finding once for all queues, and an unavailable server once', async () => {
+    world = await newWorld();
+    for (const queue of ['a', 'b', 'c']) await world.consume({ queue });
+    const { out } = await program({ world });
+    expect(out.match(/queue_consumers.*/g)).toEqual([expect.stringContaining('"a", "b", "c"')]);
+    const unknown = out.match(/^UNKNOWN +\w+/gm) ?? [];
+    expect(unknown).toEqual([...new Set(unknown)]);
+    expect((await examined({ world })).of('consumer_timeout')).toHaveLength(3);
+    const url = `amqp://127.0.0.1:${await freePort()}/${encodeURIComponent(world.broker.vhost)}`;
+    const down = await program({ world, flags: ['--rabbitmq', url] });
+    expect(down.out.match(/ECONNREFUSED/g)).toHaveLength(1);
   });
 
   it('finds queues that several workflows consume, and tasks whose message is lost', async () => {

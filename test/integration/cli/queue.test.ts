@@ -43,7 +43,7 @@ test('a paused queue is called paused by top, doctor, metrics and alerts, and th
   }
   const print = async (...args: string[]) =>
     (await program(...args, '--rabbitmq', world.vhostUrl)).out;
-  expect(await print('top', '--once')).toMatch(/RUNNING +RETRYING\nwork .* paused .* 0 +0$/m);
+  expect(await print('top', '--once')).toMatch(/^work +Paused +\d+ +0 +0 /m);
   expect(await print('metrics')).toMatch(/^agent_swarm_queue_paused\{.*\} 1$/m);
   const findings = await print('doctor');
   expect(findings).toMatch(/queue_paused: .*\n.*agent-swarm queue resume work/);

@@ -2,9 +2,13 @@ import type { agentSwarm } from '../../../src/cli/program';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import type { Snapshot } from '../../../src/monitoring/snapshot';
 import { withRedis } from '../../../src/redis/client';
+import { startServer } from '../../../src/server/server';
 import { redisOf, runCli } from '../../support/cli';
+import { failure } from '../../support/failingRuns';
 import { freePort } from '../../support/freePort';
-import { worldForEachTest } from '../../support/world';
+import { until } from '../../support/until';
+import { TestHost, worldForEachTest } from '../../support/world';
+import { ENV, login } from '../server/dashboardVisitor';
 
 const world = worldForEachTest();
 
@@ -17,6 +21,9 @@ const row = (screen: string, name: string): string[] =>
     .find((line) => line.startsWith(name))
     ?.trim()
     .split(/ {2,}/) ?? [];
+
+const cells = (screen: string, queue: string) =>
+  Object.fromEntries(row(screen, 'QUEUE').map((title, at) => [title, row(screen, queue)[at]]));
 
 test('--once prints one snapshot, as text or as JSON', async () => {
   const { settled } = await world.consume({ queue: 'documents' });
@@ -33,20 +40,12 @@ test('--once prints one snapshot, as text or as JSON', async () => {
   expect(out).toMatch(
     /^agent-swarm top {2}\S+Z {2}redis ok, rabbitmq ok, management not configured$/m,
   );
-  expect(row(out, 'documents')).toEqual([
-    'documents',
-    '0',
-    '-',
-    '1',
-    '-',
-    '-',
-    '-',
-    '0',
-    '0s',
-    expect.stringMatching(/^[01]$/),
-    '0',
-  ]);
-  expect(row(out, 'gpt')).toEqual(['gpt', '0', '0', '0/500', '0/90000', '-', 'paused']);
+  expect(cells(out, 'documents')).toMatchObject({
+    STATUS: 'Healthy',
+    CONSUMERS: '1',
+    OLDEST: '0s',
+  });
+  expect(row(out, 'gpt')).toEqual(['gpt', 'Paused', '0', '0', '0/500', '0/90000', '-']);
   const look = async () => JSON.parse((await top(['--once', '--json'])).out) as Snapshot;
   // Counts are written once a second.
   let json = await look();
@@ -71,26 +70,66 @@ test('the screen shows rates, and names a server that is unavailable', async () 
       if (screens.length === 1) {
         void world.plain.publish('documents', { task_id: 'a', intent: 'x' });
       }
-      if (Number(row(screen, 'documents')[5]) > 0) stop.abort();
+      if (Number(cells(screen, 'documents')['DONE/s']) > 0) stop.abort();
     },
   });
-  expect(row(screens[0] ?? '', 'documents')[5]).toBe('-');
+  expect(screens[0]).not.toContain('DONE/s');
   const address = `127.0.0.1:${await freePort()}`;
   const vhost = encodeURIComponent(world.broker.vhost);
   const away = await top(['--once', '--rabbitmq', `amqp://${address}/${vhost}`]);
   expect(away.out).toContain('rabbitmq UNAVAILABLE');
   expect(away.out).toContain(address);
-  expect(row(away.out, 'documents')).toEqual([
-    'documents',
-    '-',
-    '-',
-    '-',
-    '-',
-    '-',
-    '-',
-    '-',
-    '-',
-    expect.stringMatching(/^\d+$/),
-    '0',
-  ]);
+  expect(cells(away.out, 'documents')).toMatchObject({
+    STATUS: 'Unknown',
+    QUEUED: '-',
+    RETRYING: '0',
+    'DEAD LETTERS': '-',
+  });
+});
+
+test('top, doctor and the dashboard agree on a busy, failing queue without the management API', async () => {
+  const failed = failure({ message: 'no such field', retryAfterMs: 600_000 });
+  const host = new TestHost(([item]) => (item?.intent === 'fail' ? failed : undefined));
+  const { settled } = await world.consume({ prefetch: 2, retry: { baseMs: 600_000 } }, host);
+  const send = async (intent: string, count: number) => {
+    for (let at = 0; at < count; at += 1)
+      await world.plain.publish('work', { task_id: intent + at, intent });
+  };
+  await send('fail', 3);
+  await settled(3);
+  await send('run', 7);
+  const failing = 'The last 3 attempts in "work" failed. Last error: no such field.';
+  const [head, values] = [
+    'Status Queued Running Retrying Waiting Dead letters Done (last hour)',
+    'Failing 5 2 3 0 0 0',
+  ];
+  const screen = await until(
+    'the counts',
+    async () => {
+      const { out } = await top(['--once']);
+      return out.includes(failing) && row(out, 'work').join(' ').includes(values) && out;
+    },
+    30_000,
+  );
+  expect(row(screen, 'QUEUE').join(' ')).toContain(head.toUpperCase());
+  expect(JSON.parse((await top(['--once', '--json'])).out)).toMatchObject({
+    queues: [{ status: 'Failing', tasks: { queued: 5, running: 2, retrying: 3 } }],
+  });
+
+  const { out } = await runCli(['doctor', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
+  expect(out).toContain(`WARNING  queue_failing: ${failing}`);
+  expect(out).toContain(
+    'Queued 5, Running 2, Retrying 3, Waiting 0, Dead letters 0, Done (last hour) 0.',
+  );
+
+  const server = await startServer({
+    ...{ broker: world.broker, redis: world.redis, env: ENV, log: () => undefined },
+    listen: { host: '127.0.0.1', port: 0 },
+    page: { name: '', editorUrl: '', readOnly: false, logAct: () => undefined },
+  });
+  const overview = await login(server.url)
+    .then(({ read }) => read(''))
+    .finally(() => server.close());
+  expect(overview).toContain(head);
+  expect(overview).toContain(values);
 });

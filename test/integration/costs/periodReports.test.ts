@@ -96,7 +96,7 @@ test('Cost: Get warns about an old price list, and says when nothing was recorde
 
 test("top and the dashboard show today in the workflows' time zone, and the dashboard shows a month", async () => {
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
-  expect(out).toContain(`Models today (${timeZone}): cost $0.90`);
+  expect(out).toContain(`LLM usage today (${timeZone}): cost $0.90`);
   expect(out).toContain(`The price list dated ${listDate} is more than`);
   const { read } = await openDashboard();
   const day = await read('costs?day=today');

@@ -111,7 +111,7 @@ test('metrics count calls, tokens and dollars by queue and model, and a monitor 
   expect(out).not.toMatch(/model_cost_dollars_total{.*"llama3:8b"}/);
   expect(out).not.toContain('img');
   const { out: top } = await runCli(['top', '--once', ...servers]);
-  expect(top).toContain('Models today (UTC): cost at least $1.15, 3 requests (1 without');
+  expect(top).toContain('LLM usage today (UTC): cost at least $1.15, 3 requests (1 without');
 
   const watched = async (watch?: (typeof ALERT_TYPES)[number][]) =>
     (await checkAlertsNow(monitorSchema.parse({ watch }), world)).alerts;

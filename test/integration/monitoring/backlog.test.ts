@@ -63,7 +63,7 @@ test('deferred tasks count as waiting, and an alert says that the spill lanes do
   await send('small', 1);
   expect(metricsText(await snapshotWith(19))).toMatch(/queue_lanes_exhausted\{.*\} 1\n/);
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
-  expect(out).toMatch(/NO SPILL LANE for "work".*^work +(1[5-9]|2[0-3]) /ms);
+  expect(out).toMatch(/NO SPILL LANE for "work".*^work +Problem +(1[5-9]|2[0-3]) /ms);
   expect(await alertsFor(['lanes_exhausted'])).toMatchObject([
     { name: 'work', hint: expect.stringContaining('raise Spill Lanes') },
   ]);

@@ -139,7 +139,7 @@ describe('Dead Letter', () => {
     ['Dead Letters per Second is ', 'replay', { deadLetters: 'all', options: { perSecond: 0 } }],
     ['Edit is not JSON', 'replay', { deadLetters: 'all', options: { edit: '{x' } }],
     ['Edit is ', 'replay', { deadLetters: 'all', options: { edit: '[1]' } }],
-    ['Publish the workflow that consumes queue "nowhere"', 'getMany', { queue: 'nowhere' }],
+    ['Queue "nowhere" does not exist', 'getMany', { queue: 'nowhere' }],
   ])('an invalid value is an error: %s', async (problem, operation, parameters) => {
     const { error } = await act(operation, parameters);
     expect(error?.message.slice(0, problem.length)).toBe(problem);

@@ -197,7 +197,7 @@ describe('Dispatch', () => {
     const { status, error } = await dispatch({ queue: 'nowhere' });
     expect(status).toBe('error');
     expect(error).toMatchObject({
-      message: expect.stringMatching(/^Publish the workflow that consumes queue "nowhere"/),
+      message: expect.stringMatching(/^Queue "nowhere" does not exist/),
       description: expect.stringContaining('creates the queue'),
       itemIndex: 0,
     });

@@ -21,6 +21,7 @@ const KEYS_LEFT_OUT: Readonly<Record<string, string>> = {
   '{*}:callbacks-due': CHANNEL,
   '{*}:outage':
     'a status that expires after three minutes; a new trigger detects the outage itself',
+  'start-failures': 'a status that expires a minute after its process has stopped',
   '{*}:dead-letters:reader': 'a lock that exists only while a dead-letter queue is read',
   '{group|*}:group:unpublished': 'exists only while a fan-out publishes its children',
   '{rate-limit|*}:rate-limit:waiters': 'the requests that wait in a process, which end with it',

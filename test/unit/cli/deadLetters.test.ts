@@ -41,7 +41,9 @@ test.each(['replay', 'discard'])(
 test('a discard that has only RabbitMQ says once that it is not in the audit log', async () => {
   const env = { RABBITMQ_URL: 'amqp://rabbit.invalid' };
   const { code, error } = await runCli(['dead-letters', 'discard', 'work', '--all'], { env });
-  expect([code, error.match(/not in the audit log: --redis is missing/g)?.length]).toEqual([0, 1]);
+  expect([code, error.match(/write to the audit log: --redis is missing/g)?.length]).toEqual([
+    0, 1,
+  ]);
   expect(logAct).not.toHaveBeenCalled();
 });
 

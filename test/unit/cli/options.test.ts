@@ -87,7 +87,7 @@ test.each(['http://one', 'amqp://', 'amqp:///x', 'amqp://one:x', 'amqp://a:s3cre
   'the invalid URL %s is refused without repeating it',
   (url) => {
     expect(() => brokerSettings({ rabbitmq: url }, {})).toThrow(
-      /^--rabbitmq:? is not a valid address\.?$/,
+      /^--rabbitmq:? is not a valid URL\.?$/,
     );
   },
 );

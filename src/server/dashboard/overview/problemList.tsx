@@ -244,6 +244,12 @@ const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
         )}
       </>
     );
+  if (alert === 'trigger_failed')
+    return (
+      <WorkflowLink workflowId={problem.workflowId} isButton>
+        Open workflow
+      </WorkflowLink>
+    );
   if (alert === 'resume_failed') return <LinkButton href="swarms">View swarms</LinkButton>;
   const queue = status.snapshot.queues.find((one) => of === 'queue' && one.queue === name);
   if (!queue) return <LinkButton href={here}>Check again</LinkButton>;

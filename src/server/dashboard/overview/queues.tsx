@@ -1,12 +1,13 @@
 import type { FC } from 'hono/jsx';
 
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
-import { isSevere, type Problem } from '../problems';
+import { isSevere } from '../problems';
+import { QUEUE_COLUMNS, type QueueCondition, queueCounts, queueStatus } from '../statusLabels';
 import type { TaskCounts } from '../taskCounts';
 import { Card, Empty } from '../ui/cards';
 import { Sparkline } from '../ui/charts';
 import { PauseButton } from '../ui/controls';
-import { counted, figure, sum } from '../ui/format';
+import { counted, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { type Look, State, STATES } from '../ui/state';
@@ -14,34 +15,19 @@ import { type Column, Table } from '../ui/table';
 import { useView } from '../ui/view';
 import type { Status } from '../watcher';
 
-const LABELS: Partial<Record<Problem['alert'], string>> = {
-  no_consumers: 'No trigger',
-  outage: 'Outage',
-  failing: 'Failing',
-  stalled: 'Stalled',
-  dead_letters: 'Dead letters',
-  too_many_tasks: 'Backlog',
-  tasks_too_old: 'Backlog',
+const LOOKS: Record<QueueCondition, Omit<Look, 'label'>> = {
+  Paused: { tone: 'paused', icon: 'paused' },
+  Deleted: STATES.canceled,
+  Unknown: STATES.unknown,
+  'No trigger': STATES.queued,
+  Throttled: { tone: 'warn', icon: 'gauge' },
+  Healthy: STATES.done,
 };
 
-export function healthOf(
-  { queue, paused, consumers, exists, isRateLimited }: QueueSnapshot,
-  { problems }: Status,
-): Look {
-  if (paused) return { label: 'Paused', tone: 'paused', icon: 'paused' };
-  const problem = problems.find(({ of, name }) => of === 'queue' && name === queue);
-  if (problem)
-    return {
-      label: LABELS[problem.alert] ?? 'Problem',
-      tone: isSevere(problem) ? 'bad' : 'warn',
-      icon: 'alert',
-    };
-  if (exists === false) return { ...STATES.canceled, label: 'Deleted' };
-  if (consumers === undefined) return STATES.unknown;
-  if (consumers === 0) return { ...STATES.queued, label: 'No trigger' };
-  return isRateLimited
-    ? { label: 'Throttled', tone: 'warn', icon: 'gauge' }
-    : { ...STATES.done, label: 'Healthy' };
+export function healthOf(queue: QueueSnapshot, { problems }: Status): Look {
+  const { label, problem } = queueStatus(queue, problems);
+  if (problem) return { label, tone: isSevere(problem) ? 'bad' : 'warn', icon: 'alert' };
+  return { ...LOOKS[label], label };
 }
 
 const Count: FC<{ value: number | undefined; href: string; tone?: string | false }> = ({
@@ -75,14 +61,14 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
     return (
       <div class="card">
         <Empty icon="inbox" title="No queues yet">
-          Publish a workflow with an Agent Swarm Trigger. If you have, compare the Key Prefix of its
-          Redis credential with <code>--prefix</code>.
+          A queue appears when the Agent Swarm Trigger of a published workflow has started. If one
+          is running, compare the key prefix in its credential with <code>--prefix</code>.
         </Empty>
       </div>
     );
   }
   const countColumn = (state: keyof TaskCounts): Column<QueueSnapshot> => ({
-    title: STATES[state].label,
+    title: QUEUE_COLUMNS[state],
     kind: 'number',
     cell: ({ queueId, queue }) => (
       <Count
@@ -107,7 +93,7 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
           { title: 'Status', cell: (queue) => <State {...healthOf(queue, status)} pill /> },
           ...(['queued', 'running', 'retrying', 'waiting'] as const).map(countColumn),
           {
-            title: 'Dead letters',
+            title: QUEUE_COLUMNS.deadLetters,
             kind: 'number',
             cell: ({ queueId, queue, deadLetters: count }) => {
               const stopped = deadLetters.get(queueId)?.stopped ?? 0;
@@ -124,12 +110,12 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
             },
           },
           {
-            title: 'Done (last hour)',
+            title: QUEUE_COLUMNS.doneLastHour,
             kind: 'number',
-            cell: ({ queueId, queue }) => (
+            cell: (row) => (
               <Count
-                value={sum(lastHour.get(queueId)?.done)}
-                href={link('tasks', { state: 'done', queue })}
+                value={queueCounts(row, status).doneLastHour}
+                href={link('tasks', { state: 'done', queue: row.queue })}
               />
             ),
           },

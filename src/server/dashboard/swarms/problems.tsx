@@ -258,7 +258,7 @@ function stalledQueue({ name, isPaused, workflowId }: StalledQueue) {
       tone="bad"
       title={`No trigger consumes the queue "${name}".`}
       detail="Tasks of this swarm are waiting for it."
-      next="Publish a workflow with Agent Swarm Trigger on this queue."
+      next="Check that the workflow of this queue is published and its trigger has started."
     >
       <WorkflowLink isButton workflowId={workflowId}>
         Open workflow

@@ -1,0 +1,98 @@
+import { isDeepStrictEqual } from 'node:util';
+
+import type { ITriggerFunctions } from 'n8n-workflow';
+
+import { formatError, Sweeper } from '../../src';
+import { isVersion3 } from '../shared/versions';
+import { readServers, type Servers } from './servers';
+import { StartReport, STARTS_AUTOMATICALLY } from './startReport';
+
+interface Closable {
+  close(): Promise<void>;
+}
+
+/** How a trigger that connects in the background reports its progress. */
+export interface StartEvents {
+  unavailable(reason: string): void;
+  ready(): void;
+}
+
+/** @param servers a function, because a monitor starts in the background even if its credential cannot be read */
+export type OpenTrigger = (
+  servers: () => Promise<Servers>,
+  connect: 'fail_fast' | 'retry_forever',
+  events: StartEvents,
+) => Promise<Closable>;
+
+/** A shorter wait is normal while n8n and its servers start together. */
+const GRACE_MS = 10_000;
+const CHECK_MS = 3000;
+
+const LEGACY_HINT =
+  'The trigger keeps trying. After changing a host or virtual host, unpublish the workflow and publish it again.';
+
+/**
+ * A trigger that n8n considers started, but that may still be connecting. Until it is ready for the first time, the reason
+ * is reported, and version 3 follows changes of its credential. Afterwards another host would hold other tasks.
+ */
+export class BackgroundStart implements StartEvents {
+  /** The servers that the trigger connects to. */
+  servers: Servers | undefined;
+  private readonly startedAt = performance.now();
+  private isStarting = true;
+  private trigger: Closable | undefined;
+  private report: StartReport | undefined;
+  private checks: Sweeper | undefined;
+  private checking: Promise<void> | undefined;
+
+  constructor(
+    private readonly context: ITriggerFunctions,
+    private readonly queue: string | undefined,
+    private readonly open: OpenTrigger,
+  ) {}
+
+  async start(connect: 'fail_fast' | 'retry_forever'): Promise<void> {
+    // With `fail_fast` the trigger is either ready or throws.
+    this.isStarting = connect === 'retry_forever';
+    const servers = async () => (this.servers = await readServers(this.context));
+    this.trigger = await this.open(servers, connect, this);
+  }
+
+  unavailable(reason: string): void {
+    if (!this.isStarting || performance.now() - this.startedAt < GRACE_MS) return;
+    const { context, queue } = this;
+    const hint = isVersion3(context) ? STARTS_AUTOMATICALLY : LEGACY_HINT;
+    const details = { queue, vhost: this.servers?.broker.vhost, reason: formatError(reason), hint };
+    this.report ??= new StartReport(context, details);
+    this.report.update(context, details);
+    this.report.saveExecution();
+    if (!isVersion3(context)) return;
+    const check = () => (this.checking = this.followCredential());
+    this.checks ??= new Sweeper(CHECK_MS, check, () => undefined);
+  }
+
+  ready(): void {
+    this.stopWatching();
+  }
+
+  async close(): Promise<void> {
+    this.stopWatching();
+    await this.checking?.catch(() => undefined);
+    await this.trigger?.close();
+  }
+
+  private stopWatching(): void {
+    if (!this.isStarting) return;
+    this.isStarting = false;
+    this.checks?.stop();
+    this.report?.end();
+  }
+
+  private async followCredential(): Promise<void> {
+    const servers = await readServers(this.context);
+    if (!this.isStarting || isDeepStrictEqual(servers, this.servers)) return;
+    await this.trigger?.close();
+    this.trigger = await this.open(() => Promise.resolve(servers), 'retry_forever', this);
+    this.servers = servers;
+  }
+}

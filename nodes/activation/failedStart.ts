@@ -1,0 +1,106 @@
+import { isDeepStrictEqual } from 'node:util';
+
+import type { ITriggerFunctions } from 'n8n-workflow';
+
+import { formatError, Sweeper } from '../../src';
+import { canRestartTriggers, readFailedTrigger, restartTriggers } from '../internals/publication';
+import { isVersion3 } from '../shared/versions';
+import { isConnectionError, probe, readServers, type Servers } from './servers';
+import { PUBLISH_AGAIN, StartReport, STARTS_AUTOMATICALLY } from './startReport';
+
+export interface FailedAttempt {
+  readonly context: ITriggerFunctions;
+  readonly queue: string | undefined;
+  /** Undefined when the credentials could not be read. */
+  readonly servers: Servers | undefined;
+  readonly error: unknown;
+}
+
+const CHECK_MS = 3000;
+/** Servers may accept connections and still fail the start, as with a queue that has no leader. */
+const RESTART_PAUSE_MS = 60_000;
+/** How long a failure is reported when n8n does not say what became of the workflow. */
+const UNKNOWN_MS = 600_000;
+
+export const canRecover = (context: ITriggerFunctions): boolean =>
+  isVersion3(context) && canRestartTriggers();
+
+export const nextStep = ({ context, error }: FailedAttempt): string =>
+  canRecover(context) && isConnectionError(error) ? STARTS_AUTOMATICALLY : PUBLISH_AGAIN;
+
+function detailsOf(attempt: FailedAttempt, error = attempt.error) {
+  const vhost = attempt.servers?.broker.vhost;
+  return { queue: attempt.queue, vhost, reason: formatError(error), hint: nextStep(attempt) };
+}
+
+/**
+ * Follows a trigger whose start has thrown, for as long as n8n lists it as failed. A version 3 trigger is restarted when
+ * its servers accept connections again, or its credential was changed.
+ */
+export class FailedStart {
+  private readonly report: StartReport;
+  /** Times are ms of the monotonic clock. */
+  private failedAt = performance.now();
+  private restartedAt = -Infinity;
+  private isEnded = false;
+  private readonly checks = new Sweeper(
+    CHECK_MS,
+    () => this.check(),
+    () => undefined,
+  );
+
+  constructor(
+    private attempt: FailedAttempt,
+    private readonly onEnd: () => void,
+  ) {
+    this.report = new StartReport(attempt.context, detailsOf(attempt));
+  }
+
+  failedAgain(attempt: FailedAttempt): void {
+    this.attempt = attempt;
+    this.failedAt = performance.now();
+    this.report.update(attempt.context, detailsOf(attempt));
+  }
+
+  end(): void {
+    this.isEnded = true;
+    this.checks.stop();
+    this.report.end();
+    this.onEnd();
+  }
+
+  private isCurrent(attempt: FailedAttempt): boolean {
+    return !this.isEnded && attempt === this.attempt;
+  }
+
+  private async check(): Promise<void> {
+    const { attempt } = this;
+    const { context } = attempt;
+    const { id = '' } = context.getWorkflow();
+    const state = await readFailedTrigger(id, context.getNode().id);
+    if (!this.isCurrent(attempt)) return;
+    const isOutdated = state === 'unknown' && performance.now() - this.failedAt > UNKNOWN_MS;
+    if (state === 'over' || isOutdated) return this.end();
+    if (state !== 'failed') return;
+    this.report.saveExecution();
+    if (!canRecover(context) || !(await this.mayStartNow(attempt))) return;
+    await restartTriggers(id);
+    this.restartedAt = performance.now();
+  }
+
+  private async mayStartNow(attempt: FailedAttempt): Promise<boolean> {
+    const servers = await readServers(attempt.context);
+    const isDue = performance.now() - this.restartedAt > RESTART_PAUSE_MS;
+    const isChanged = !isDeepStrictEqual(servers, attempt.servers);
+    if (!isChanged && !(isDue && isConnectionError(attempt.error))) return false;
+    try {
+      await probe(servers);
+      return this.isCurrent(attempt);
+    } catch (error) {
+      // The reason may have changed, as when Redis is back and RabbitMQ is not.
+      const details = detailsOf({ ...attempt, servers }, error);
+      if (this.isCurrent(attempt)) this.report.update(attempt.context, details);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,35 @@
+import type { ITriggerFunctions } from 'n8n-workflow';
+
+import {
+  type BrokerSettings,
+  checkBroker,
+  type RedisSettings,
+  RejectedError,
+  UnavailableError,
+  withRedis,
+} from '../../src';
+import { brokerOf, redisOf } from '../shared/credentials';
+
+export interface Servers {
+  readonly broker: BrokerSettings;
+  readonly redis: RedisSettings;
+}
+
+/** Reads the credentials as they are now. */
+export const readServers = async (context: ITriggerFunctions): Promise<Servers> => ({
+  redis: await redisOf(context),
+  broker: await brokerOf(context),
+});
+
+/** @throws AgentSwarmError unless both servers accept a connection */
+export async function probe({ broker, redis }: Servers): Promise<void> {
+  await withRedis(redis, (client) => client.ask((connection) => connection.time()));
+  await checkBroker(broker);
+}
+
+const LOGIN_CODES = ['authentication_failed', 'vhost_not_found', 'tls'];
+
+/** Whether `probe` can tell when the cause of an error is gone. */
+export const isConnectionError = (error: unknown): boolean =>
+  error instanceof UnavailableError ||
+  (error instanceof RejectedError && LOGIN_CODES.includes(error.code));

@@ -1,0 +1,68 @@
+import type { ITriggerFunctions } from 'n8n-workflow';
+
+import { recordStartFailure, type StartFailure, Sweeper, withRedis } from '../../src';
+import { redisOf } from '../shared/credentials';
+import { triggerErrorOf } from '../shared/errors';
+
+export const STARTS_AUTOMATICALLY = 'The trigger starts automatically once the cause is fixed.';
+export const PUBLISH_AGAIN = 'Once the cause is fixed, publish the workflow again.';
+
+const RENEW_MS = 10_000;
+
+export const triggerIdOf = (context: ITriggerFunctions): string =>
+  `${context.getWorkflow().id ?? ''}/${context.getNode().id}`;
+
+type Details = Pick<StartFailure, 'queue' | 'vhost' | 'reason' | 'hint'>;
+
+/** Keeps the reason why a trigger has not started in Redis, until `end`. If Redis is unavailable, a renewal writes it. */
+export class StartReport {
+  private readonly since = new Date().toISOString();
+  private isSaved = false;
+  private isEnded = false;
+  /** Writes never overlap, so a slow renewal cannot restore a record that `end` has removed. */
+  private readonly writer = new Sweeper(
+    RENEW_MS,
+    () => this.write(),
+    () => undefined,
+  );
+
+  constructor(
+    private context: ITriggerFunctions,
+    private details: Details,
+  ) {
+    this.writer.request();
+  }
+
+  update(context: ITriggerFunctions, details: Details): void {
+    const isChanged = details.reason !== this.details.reason;
+    this.context = context;
+    this.details = details;
+    if (isChanged) this.writer.request();
+  }
+
+  /** Saves a failed execution, once: it outlasts the editor's notification, and starts the error workflow. */
+  saveExecution(): void {
+    if (this.isSaved) return;
+    this.isSaved = true;
+    const { reason, hint } = this.details;
+    // n8n before 2.7 does not have it.
+    const { saveFailedExecution }: Partial<ITriggerFunctions> = this.context;
+    saveFailedExecution?.(triggerErrorOf(this.context, `${reason} ${hint}`));
+  }
+
+  end(): void {
+    this.isEnded = true;
+    this.writer.stop();
+    this.writer.request();
+  }
+
+  private async write(): Promise<void> {
+    const { context, details, since } = this;
+    const { id, name = '' } = context.getWorkflow();
+    const failure = { ...details, workflow: { id, name }, node: context.getNode().name, since };
+    const trigger = `${context.getInstanceId()}/${triggerIdOf(context)}`;
+    await withRedis(await redisOf(context), (redis) =>
+      recordStartFailure(redis, trigger, this.isEnded ? undefined : failure),
+    );
+  }
+}

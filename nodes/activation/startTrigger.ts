@@ -1,0 +1,51 @@
+import type { ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
+
+import { formatError, registerTrigger } from '../../src';
+import { BackgroundStart, type OpenTrigger } from './backgroundStart';
+import { canRecover, type FailedAttempt, FailedStart, nextStep } from './failedStart';
+import { isConnectionError, readServers } from './servers';
+import { triggerIdOf } from './startReport';
+
+/** By trigger ID. */
+const failedStarts = new Map<string, FailedStart>();
+
+/**
+ * Starts the trigger of a published workflow.
+ *
+ * | activation | when a server is unavailable or rejects the login |
+ * |---|---|
+ * | the first publish; in version 3 also the next ones until one succeeds | throws, and `FailedStart` takes over |
+ * | any other, such as a restart of n8n | keeps connecting: see `BackgroundStart` |
+ *
+ * A mistyped host cannot be told from a server that is down, so a first publish never succeeds without a connection.
+ *
+ * @param prepare reads the form, which n8n evaluates only during the activation
+ */
+export async function startTrigger(
+  context: ITriggerFunctions,
+  queue: string | undefined,
+  prepare: () => OpenTrigger,
+): Promise<ITriggerResponse> {
+  const id = triggerIdOf(context);
+  const mode = context.getActivationMode();
+  const isRetry = mode === 'update' && failedStarts.has(id) && canRecover(context);
+  let trigger: BackgroundStart | undefined;
+  try {
+    trigger = new BackgroundStart(context, queue, prepare());
+    await trigger.start(mode === 'activate' || isRetry ? 'fail_fast' : 'retry_forever');
+    failedStarts.get(id)?.end();
+    return { closeFunction: await registerTrigger(id, trigger) };
+  } catch (error) {
+    const servers = trigger?.servers ?? (await readServers(context).catch(() => undefined));
+    const attempt = { context, queue, servers, error };
+    follow(id, attempt);
+    if (!isConnectionError(error)) throw error;
+    throw new Error(`${formatError(error)} ${nextStep(attempt)}`, { cause: error });
+  }
+}
+
+function follow(id: string, attempt: FailedAttempt): void {
+  const known = failedStarts.get(id);
+  if (known) known.failedAgain(attempt);
+  else failedStarts.set(id, new FailedStart(attempt, () => failedStarts.delete(id)));
+}

@@ -1,0 +1,62 @@
+import { n8nService } from './services';
+
+/*
+ * n8n's publication service keeps a workflow published when one of its triggers fails, and neither retries nor closes that
+ * trigger. Versions without the service reject the publication instead, which leaves the workflow unpublished.
+ */
+
+interface StatusService {
+  getStatus(workflowId: string): Promise<{
+    status: string;
+    triggers: { nodeId: string; status: string }[];
+  }>;
+}
+
+interface Outbox {
+  enqueueByWorkflowIds(workflowIds: string[], reason: 'reconcile'): Promise<void>;
+}
+
+const SERVICES = '../dist/workflows/publication/workflow-publication';
+
+function statusService(): Partial<StatusService> | undefined {
+  const config = n8nService<{ useWorkflowPublicationService: boolean }>(
+    '@n8n/config',
+    'WorkflowsConfig',
+  );
+  if (!config?.useWorkflowPublicationService) return undefined;
+  return n8nService(`${SERVICES}-status.service`, 'WorkflowPublicationStatusService');
+}
+
+const outbox = () => n8nService<Outbox>('@n8n/db', 'WorkflowPublicationOutboxRepository');
+
+/**
+ * `starting`: n8n is still trying. `over`: the trigger runs, was removed, or its workflow was unpublished.
+ *
+ * @throws when n8n's database is unavailable
+ */
+export async function readFailedTrigger(
+  workflowId: string,
+  nodeId: string,
+): Promise<'starting' | 'failed' | 'over' | 'unknown'> {
+  const publication = await statusService()?.getStatus?.(workflowId);
+  if (!publication?.triggers) return 'unknown';
+  if (publication.status === 'in_progress') return 'starting';
+  const trigger = publication.triggers.find((one) => one.nodeId === nodeId);
+  return trigger?.status === 'failed' ? 'failed' : 'over';
+}
+
+export const canRestartTriggers = (): boolean =>
+  statusService()?.getStatus !== undefined && outbox()?.enqueueByWorkflowIds !== undefined;
+
+/**
+ * Has n8n start the triggers that the published version of a workflow lacks, as its own reconciler does. This publishes
+ * neither a draft nor a workflow that was unpublished meanwhile.
+ */
+export async function restartTriggers(workflowId: string): Promise<void> {
+  await outbox()?.enqueueByWorkflowIds?.([workflowId], 'reconcile');
+  // Otherwise n8n finds the request at its next poll.
+  n8nService<{ requestDrain(): void }>(
+    `${SERVICES}-notifier`,
+    'WorkflowPublicationNotifier',
+  )?.requestDrain?.();
+}
