@@ -60,7 +60,7 @@ test('a workflow that cannot be published names the cause, and no password', asy
     expect.stringMatching(/virtual host "nowhere"/),
     expect.stringMatching(/rejected the login/),
     expect.stringMatching(/Cannot connect to Redis/),
-    expect.stringMatching(/Batch Size.*Prefetch/),
+    expect.stringMatching(/Batch Size.*Parallel Tasks/),
     expect.stringMatching(/Rate Limit ".*" does not exist/),
   ]);
   expectNoPassword([...errors, await world.n8n.logs()]);

@@ -212,7 +212,7 @@ describe('the test of the credential for Redis', () => {
 
   it('names all missing permissions at once', async () => {
     const { message } = await test(await user('~*', '&*', '+@all', '-zrank', '-hset', '-unlink'));
-    expect(message).toMatch(/may not run HSET, UNLINK, ZRANK\. Grant/);
+    expect(message).toMatch(/may not run HSET, UNLINK, ZRANK\. To allow/);
   });
 
   it.each([
