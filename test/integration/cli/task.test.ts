@@ -49,7 +49,7 @@ test('the history of a task has its failure, its group and its end', async () =>
   const { out } = await program('task', 'm');
   expect(out).toMatch(/^m in queue parents of \S+: done \(failed 1, snoozed 0, crashed 0\)$/m);
   expect(out).toMatch(/^ {2}\S+Z +\S+ {2}failed, no model, until \S+Z$/m);
-  expect(out).toContain(`fanned out, group ${id} (closed): 2 children, 2 done`);
+  expect(out).toContain(`fanned out, group ${id} (closed): 2 subtasks, 2 done`);
   expect(out).toMatch(/done\n$/);
 });
 

@@ -123,8 +123,8 @@ test('the daily and the monthly budget of a tenant have alerts of their own', as
     ],
   ]);
   expect(problems.map(({ id }) => toEvent(deletedCheck(id), 0))).toMatchObject([
-    { period: 'month', text: expect.stringContaining('a new month began') },
-    { text: expect.stringContaining('a new day began') },
+    { period: 'month', text: expect.stringContaining('a new month has started') },
+    { text: expect.stringContaining('a new day has started') },
   ]);
 });
 

@@ -60,7 +60,7 @@ test('Cost: Get returns what each customer, queue, workflow or model did cost, a
   for (const date of ['2026-02-30', '01/02/2026']) {
     expect(await get({ day: 'date', date })).toContain(`Date is "${date}"`);
   }
-  expect(await get({}, true)).toContain('is not for agents');
+  expect(await get({}, true)).toContain('cannot be used as a tool');
 });
 
 test('the page shows the costs of a day and the budgets that are almost used up, whatever customers are called', async () => {

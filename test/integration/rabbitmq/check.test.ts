@@ -77,6 +77,6 @@ test('one working host is enough, but its refusal is an error wherever it is in 
   await expectError(at(closed), 'unreachable', refused);
   await expect(check(at(closed, port))).resolves.toMatchObject({});
   for (const hosts of [at(closed, port), at(port, closed)]) {
-    await expectError({ ...hosts, password: 'wrong' }, 'authentication_failed', /refused/);
+    await expectError({ ...hosts, password: 'wrong' }, 'authentication_failed', /rejected/);
   }
 });
