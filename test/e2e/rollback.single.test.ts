@@ -1,17 +1,39 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+
 import { openEditor } from '../support/editor';
+import { installPack } from '../support/n8nPack';
+import { type Resources, startOwning } from '../support/owned';
 import { unpackRelease } from '../support/release';
 import { startN8nWorld } from '../support/sharedWorld';
-import type { SwarmWorld } from '../support/swarmWorld';
+import { REPOSITORY, type SwarmWorld } from '../support/swarmWorld';
+import { temporaryFolder } from '../support/temporaryFolder';
 import { draft, inTurn, nodesOf, publish, type NodeDraft } from '../support/workflowNodes';
 import { closeForm, ndvOf, openNode } from './editorSteps';
 
 let world: SwarmWorld;
 let node: ReturnType<typeof nodesOf>;
+let resources: Resources;
+// The credential of version 3 must be created before the rollback, because release 1.1.0 does not have its type.
 beforeAll(async () => {
-  world = await startN8nWorld({ mode: 'single', packDist: await unpackRelease('1.1.0') });
+  resources = await startOwning(async (all) => {
+    const folder = await temporaryFolder('n8n');
+    all.onStop(() => folder.remove());
+    const main = join(folder.path, 'main');
+    const installed = await installPack(REPOSITORY, main);
+    const own = await all.own(
+      startN8nWorld({ mode: 'single', userFolder: folder.path, packDist: undefined }),
+    );
+    await own.n8n.stopProcess('main');
+    await rm(installed, { recursive: true });
+    await installPack(await unpackRelease('1.1.0'), main);
+    await own.n8n.restartMain();
+    world = own;
+    return all;
+  });
   node = nodesOf(world.credentials, world.witness.url);
 });
-afterAll(() => world?.stop());
+afterAll(() => resources?.stop());
 
 const dispatch = (name: string, typeVersion: number): NodeDraft => ({
   ...node.task(name, 'dispatch', { queue: 'work', intent: 'book', data: '{}' }),
@@ -19,18 +41,26 @@ const dispatch = (name: string, typeVersion: number): NodeDraft => ({
   credentials: world.credentials,
 });
 
-test('release 1.1.0 runs nodes of version 3, with the options of version 2.1', async () => {
-  const { n8n, plain, witness } = world;
-  // The trigger's `options` collection exists from node version 2.1 on.
-  const trigger = { ...node.trigger('work', { options: { maxAttempts: 2 } }), typeVersion: 3 };
-  const consumer = [trigger, node.effect('work'), node.stop()];
-  await publish(n8n, draft('consumer', consumer, inTurn('Trigger', 'Effect', 'Break')));
-  const producer = [node.webhook('work'), dispatch('Dispatch', 3)];
-  await publish(n8n, draft('producer', producer, inTurn('Webhook', 'Dispatch')));
+test('with release 1.1.0, a trigger of version 3 cannot be published, and Dispatch of version 3 fails', async () => {
+  const { n8n, plain } = world;
+  await expect(publish(n8n, draft('consumer', [node.trigger('new')], []))).rejects.toThrow(
+    /credential/i,
+  );
 
-  expect((await fetch(`${n8n.url}/webhook/work`, { method: 'POST' })).status).toBe(200);
-  await plain.take('work.dead', 1, 60_000);
-  expect(witness.counts().get('work')).toBe(2);
+  await plain.declare('work');
+  const producer = draft(
+    'producer',
+    [node.start(), dispatch('Dispatch', 3)],
+    inTurn('Start', 'Dispatch'),
+  );
+  const { id } = await n8n.api.createWorkflow(producer);
+  const { executionId } = await n8n.api.runManually(id, 'Start');
+  const { status, data } = await n8n.api.executionEnd(String(executionId));
+  expect([status, data?.resultData.error?.message]).toEqual([
+    'error',
+    expect.stringMatching(/does not have any credentials set/),
+  ]);
+  expect(await plain.depth('work')).toMatchObject({ ready: 0 });
 });
 
 test('with release 1.1.0, the editor shows a node of version 3 as not installed, and the form of version 2.1', async () => {
