@@ -14,6 +14,7 @@ import { drawDashboard } from './pictures/dashboard';
 import { drawForms } from './pictures/forms';
 import { openEditor } from './support/editor';
 import type { WorkflowDraft } from './support/n8nRecords';
+import { NEWEST_VERSION } from './support/nodeVersions';
 import { startOwning } from './support/owned';
 import { startProvider } from './support/provider';
 import { startSwarmWorld, type SwarmWorld } from './support/swarmWorld';
@@ -69,7 +70,10 @@ async function drawWorkflow(page: Page, { n8n }: SwarmWorld, made: WorkflowDraft
 /** The form of Fan Out, and what Group: Get gave in a run of the join. */
 async function drawResearch(page: Page, world: SwarmWorld, made: WorkflowDraft): Promise<void> {
   const { n8n, keys, plain } = world;
-  const workflow = await n8n.api.createWorkflow(made);
+  // The picture must show the current form.
+  const newest = { typeVersion: NEWEST_VERSION, credentials: world.credentials };
+  const nodes = made.nodes.map((node) => (node.name === 'Fan Out' ? { ...node, ...newest } : node));
+  const workflow = await n8n.api.createWorkflow({ ...made, nodes });
   await n8n.api.activate(workflow);
   const tasks = await watchTasks(keys);
   const data = { question: 'Which grew faster?', sources: SOURCES };

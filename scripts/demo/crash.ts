@@ -41,6 +41,6 @@ export async function crashInTheMiddle(
   heldAnswer.release();
   await n8n.restart('main');
   const seconds = Math.round((performance.now() - began) / 1000);
-  progress.say(`n8n is running again after ${seconds} s. It repeats the interrupted tasks.`);
+  progress.say(`n8n is running again after ${seconds} s. The interrupted tasks are retried.`);
   return silentAt;
 }

@@ -36,7 +36,7 @@ export async function countFigures(world: World, work: Work): Promise<Figure[]> 
   const asPlanned = failed.length === refusals;
   return [
     {
-      promise: 'Every document has a summary, or is a dead letter with its reason',
+      promise: 'Every document is summarised, or dead-lettered with a reason',
       value: summarised + failed.length,
       expected: documents.length,
       of: documents.length,
@@ -45,7 +45,7 @@ export async function countFigures(world: World, work: Work): Promise<Figure[]> 
         : `expected ${refusals} dead letters`,
       details:
         standIn && asPlanned
-          ? [`${summarised} have a summary. The provider refused ${refusals} on purpose.`]
+          ? [`${summarised} were summarised. The provider rejected ${refusals} on purpose.`]
           : byReason(failed),
     },
     ...(standIn ? ofProvider(standIn, work, stored.flat()) : []),
@@ -56,7 +56,7 @@ export async function countFigures(world: World, work: Work): Promise<Figure[]> 
       of: copies,
     },
     {
-      promise: 'An invalid message is a dead letter too, and stops nothing',
+      promise: 'Invalid messages are dead-lettered and block nothing',
       value: invalid.length,
       expected: POISON.length,
       of: POISON.length,
@@ -85,14 +85,14 @@ function ofProvider({ calls, reports }: StandIn, work: Work, stored: Summary[]):
   const found = reports[0]?.filter(({ state }) => state === 'done').length ?? 0;
   return [
     {
-      promise: "No LLM call is rejected by the provider's rate limit",
+      promise: "No LLM request is rejected by the provider's rate limit",
       value: calls.filter(({ status }) => status === 429).length,
       expected: 0,
       of: calls.length,
       details: ofLimit(calls, work),
     },
     {
-      promise: 'An LLM call that fails is repeated',
+      promise: 'Failed LLM requests are retried',
       value: failed.filter(({ taskId }) => done.has(taskId ?? '')).length,
       expected: FAILURES,
       of: FAILURES,
@@ -111,7 +111,7 @@ function ofProvider({ calls, reports }: StandIn, work: Work, stored: Summary[]):
 function ofLimit(calls: StandIn['calls'], { load, silentAt }: Work): string[] | undefined {
   if (!load || !silentAt) return undefined;
   return [
-    `${usedOf(calls, silentAt)} % of its ${REQUESTS_PER_MINUTE} calls per minute were used. Without Agent Swarm, n8n made ${load}.`,
+    `${usedOf(calls, silentAt)} % of its ${REQUESTS_PER_MINUTE} requests per minute were used. Without Agent Swarm, n8n made ${load}.`,
   ];
 }
 

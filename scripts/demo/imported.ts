@@ -12,10 +12,9 @@ export const SUMMARISE_DOCUMENTS = resolve(__dirname, 'summarise-documents.json'
 
 /** Names of nodes in the examples. */
 export const TRIGGER = 'Agent Swarm Trigger';
-export const START = 'When You Say So';
+export const START = 'Manual Trigger';
 export const DISPATCH = 'Dispatch';
 const MODEL = 'OpenAI Chat Model';
-const GATE = 'Rate-Limited Chat Model';
 const SUMMARISE = 'Summarise';
 const NOTE = 'About';
 
@@ -57,7 +56,7 @@ export async function dispatchDocuments(
     await readExample(resolve(__dirname, 'dispatch-documents.json')),
     credentials,
     {
-      'List of References': { url: listUrl },
+      'Get References': { url: listUrl },
       [DISPATCH]: { queue: byName(queues.documents) },
       [NOTE]: { content: ABOUT_DISPATCH },
     },
@@ -84,14 +83,14 @@ export async function summariseWithoutLimit(
   credentials: Credentials,
 ): Promise<WorkflowDraft> {
   const example = personalise(await readExample(SUMMARISE_DOCUMENTS), credentials, {
-    [TRIGGER]: { queue: byName(unlimited), maxSnoozes: 0 },
+    [TRIGGER]: { queue: byName(unlimited), maxSnoozes: 0, meterRequests: false },
     ...ONE_ATTEMPT,
   });
   const kept = [TRIGGER, 'Load Document', SUMMARISE, MODEL];
   const {
     [TRIGGER]: fromTrigger,
     'Load Document': fromLoad,
-    [GATE]: toChain,
+    [MODEL]: toChain,
   } = example.connections;
   return {
     ...example,

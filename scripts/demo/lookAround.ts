@@ -35,10 +35,10 @@ export async function placesToLook(
     `  email ${OWNER.email}, password ${OWNER.password}`,
     'Executions to look at first:',
     ...(await look(documents, 'success', 'a summarised document')),
-    ...(await look(documents, 'error', 'a failed call, retried later')),
+    ...(await look(documents, 'error', 'a failed LLM request')),
     // The run for the question started before those of its agents.
     ...(await look(research, 'success', 'the report of the swarm', -1)),
-    `The queues in another terminal, in this folder: ${topCommand(world, places)}`,
+    `To watch the queues, run this in another terminal in this folder: ${topCommand(world, places)}`,
     '',
     `Open the dashboard to see ${research ? 'the swarm, ' : ''}the tasks and their cost:`,
     `  ${dashboardUrl}`,

@@ -41,7 +41,7 @@ async function runDemo(closing: Closing, signal: AbortSignal): Promise<number> {
     const figures = await countFigures(world, work);
     const wrong = work.stuck !== undefined || figures.some(isWrong);
     say(`\n${formatTable(figures)}\n`);
-    say(wrong ? 'Some promises were broken: see ✗ above.' : 'All promises were kept.');
+    say(wrong ? 'Some checks failed: see ✗ above.' : 'All checks passed.');
     if (settings.stayOpen) {
       for (const workflow of published) await api.activate(workflow);
       const dashboardUrl = await openDashboard(world, closing);

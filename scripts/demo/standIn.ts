@@ -52,7 +52,7 @@ export interface StandIn extends Provider {
 export interface Finding {
   readonly ref: string;
   readonly state: string;
-  readonly result: string;
+  readonly result?: { readonly text: string };
 }
 
 /** A provider with the same limit and no faults. */
@@ -69,7 +69,7 @@ export async function startStandIn(): Promise<StandIn> {
     if (findings && text.startsWith('Write a report')) {
       const found = JSON.parse(findings) as Finding[];
       reports.push(found);
-      return found.map(({ result }) => `- ${result}`).join('\n');
+      return found.map(({ result }) => `- ${result?.text}`).join('\n');
     }
     if (text.startsWith('Find out')) begin();
     return summarise(text);

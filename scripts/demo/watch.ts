@@ -67,7 +67,7 @@ async function readProgress(world: World): Promise<{ line: string; ended: boolea
   const dead = await total(queues.map((queue) => broker.ready(`${queue}.dead`)));
   const counts = [
     `${witness.distinct} of ${documents.length} documents summarised`,
-    ...(standIn ? [counted(standIn.calls.length, 'LLM call')] : []),
+    ...(standIn ? [counted(standIn.calls.length, 'LLM request')] : []),
     counted(dead, 'dead letter'),
     `${counted(waiting, 'task')} waiting`,
   ];

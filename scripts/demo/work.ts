@@ -36,7 +36,7 @@ export async function doTheWork(
   const load = standIn && (await measureLoad(world, credentials));
   if (load) {
     progress.say(
-      `First without Agent Swarm: n8n made ${load} LLM calls per minute. The provider allows only ${REQUESTS_PER_MINUTE}.`,
+      `Baseline without rate limiting: n8n made ${load} LLM requests per minute. The provider allows only ${REQUESTS_PER_MINUTE}.`,
     );
   }
   signal.throwIfAborted();
@@ -66,11 +66,11 @@ export async function doTheWork(
   for (const { body } of POISON) await broker.publish(names.queues.documents, body);
   const dispatched = new Set(await runDispatch(api, dispatcher.id, START, DISPATCH));
   progress.say(
-    `Now with Agent Swarm: sent ${documents.length} documents, ${references.length - documents.length} of them twice, and ${POISON.length} invalid messages.`,
+    `With Agent Swarm: dispatched ${documents.length} documents, ${references.length - documents.length} of them twice, and ${POISON.length} invalid messages.`,
   );
   if (standIn) {
     progress.say(
-      `The provider refuses ${REFUSALS} documents and fails ${FAILURES} other calls, on purpose.`,
+      `The provider rejects ${REFUSALS} documents and fails ${FAILURES} other requests, on purpose.`,
     );
   }
   const isDocument = ({ taskId }: Call) => dispatched.has(taskId ?? '');

@@ -53,14 +53,17 @@ export function personalise(
   const nodes = example.nodes.map((node) => ({
     ...node,
     ...credentialsOf(node, credentials),
-    parameters: soon(node.type, { ...node.parameters, ...changes[node.name] }),
+    parameters: soon(node, { ...node.parameters, ...changes[node.name] }),
   }));
   return { ...example, nodes };
 }
 
-function soon(type: string, parameters: Record<string, unknown>): Node['parameters'] {
+function soon(
+  { type, typeVersion }: Node,
+  parameters: Record<string, unknown>,
+): Node['parameters'] {
   return type === TRIGGER
-    ? triggerParameters(retrySoon(parameters))
+    ? triggerParameters(retrySoon(parameters), typeVersion)
     : (parameters as Node['parameters']);
 }
 

@@ -98,13 +98,13 @@ test('tasks of Dispatch that succeed, fail for good and are canceled each call t
   };
   const sender = await n8n.api.createWorkflow(
     chain('sender', [
-      base('When You Say So', 'manualTrigger', 1),
+      base('Manual Trigger', 'manualTrigger', 1),
       base('Rows', 'set', 3.4, { mode: 'raw', jsonOutput: rows, options: {} }),
       base('Split', 'splitOut', 1, { fieldToSplitOut: 'rows', options: {} }),
       dispatch,
     ]),
   );
-  const { executionId } = await n8n.api.runManually(sender.id, 'When You Say So');
+  const { executionId } = await n8n.api.runManually(sender.id, 'Manual Trigger');
   const { data } = await n8n.api.executionEnd(String(executionId), 60_000);
   expect(data?.resultData.error?.message).toBeUndefined();
   await witness.waitFor(({ counts }) => counts().has('held'));
@@ -200,7 +200,7 @@ test('call-back.json: a sender over HTTP is called with the result, also when n8
   });
   const { id } = await publish(n8n, example);
   const clicked = receiver.calls.length + 1;
-  await n8n.api.runManually(id, 'When You Say So');
+  await n8n.api.runManually(id, 'Manual Trigger');
   await receiver.waitFor(clicked);
   const result = { report: 'A report about wind' };
   expect(receiver.calls.at(-1)).toMatchObject({

@@ -70,12 +70,12 @@ async function follow(link: string): Promise<string> {
 
 /** The figures of the table. The demo compares them itself, and its exit code says whether they are right. */
 const PROMISES = {
-  'Every document has a summary, or is a dead letter with its reason': 60,
-  "No LLM call is rejected by the provider's rate limit": 0,
-  'An LLM call that fails is repeated': 5,
+  'Every document is summarised, or dead-lettered with a reason': 60,
+  "No LLM request is rejected by the provider's rate limit": 0,
+  'Failed LLM requests are retried': 5,
   'A swarm writes one report, with the findings of all its agents': 8,
   'A document that is sent twice runs once': 15,
-  'An invalid message is a dead letter too, and stops nothing': 7,
+  'Invalid messages are dead-lettered and block nothing': 7,
   'No task is left in the queues': 0,
   'No summary is stored twice, unless n8n is killed at that moment': 1,
 };

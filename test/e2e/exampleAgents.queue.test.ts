@@ -19,7 +19,7 @@ test('first-swarm.json returns the result and the cost of each of five texts', a
   world.provider.configure({ answer: ({ text }) => `About: ${text.split('\n').at(-1)}` });
   const workflow = await world.publish('first-swarm.json');
   const { api } = world.n8n;
-  const { executionId } = await api.runManually(workflow.id, 'When You Say So');
+  const { executionId } = await api.runManually(workflow.id, 'Manual Trigger');
   const succeeded = async () => {
     const { status, data } = await api.execution(String(executionId));
     return status === 'success' && data?.resultData.runData;
@@ -28,7 +28,7 @@ test('first-swarm.json returns the result and the cost of each of five texts', a
   const outputOf = (node: string) => runData[node]?.[0]?.data?.main?.[0]?.map(({ json }) => json);
   expect(outputOf('Run in Parallel')).toHaveLength(5);
   expect(outputOf('Run in Parallel')).toMatchObject(
-    (outputOf('Five Texts') ?? []).map((data) => ({
+    (outputOf('Sample Reviews') ?? []).map((data) => ({
       data,
       state: 'done',
       result: { text: `About: ${data.text as string}` },
@@ -49,7 +49,7 @@ test('first-agent.json answers each of five texts once', async () => {
   const runs = await n8n.api.recorded(6, { workflowId: workflow.id, status: 'success' });
   const itemsOf = (node: string) =>
     runs.flatMap(({ data }) => data?.resultData.runData[node]?.[0]?.data?.main?.[0] ?? []);
-  const texts = itemsOf('Five Texts').map(({ json }) => json.text);
+  const texts = itemsOf('Sample Reviews').map(({ json }) => json.text);
   expect(asked.sort()).toEqual(texts.sort());
   const answers = itemsOf('Basic LLM Chain').map(({ json }) => json.text);
   expect(answers.sort()).toEqual(['1', '2', '3', '4', '5']);
@@ -80,7 +80,7 @@ describe('chat.json', () => {
     const { provider, plain } = world;
     const queue = byName('interrupted');
     const conversations = { ifMessageComes: 'start_again', silenceSeconds: 1 };
-    await world.publish('chat.json', { 'Agent Swarm Trigger': { queue, conversations } });
+    await world.publish('chat.json', { 'Agent Swarm Trigger': { queue, ...conversations } });
     const type = (text: string) =>
       plain.publish('interrupted', {
         task_id: text,
@@ -135,9 +135,9 @@ test('research-swarm.json splits a question among agents, and writes one report 
   const report = (await world.resultOf(String(asked?.key))) as string;
   const [sun, rain] = sources;
   expect(JSON.parse(report.replace('The report of ', ''))).toEqual([
-    { ...entryFor(sun, 'facts'), state: 'done', result: 'facts of ["sun"]' },
-    { ...entryFor(rain, 'facts'), state: 'done', result: 'facts of ["rain"]' },
-    { ...entryFor(sun, 'figures'), state: 'done', result: 'figures of ["sun"]' },
+    { ...entryFor(sun, 'facts'), state: 'done', result: { text: 'facts of ["sun"]' } },
+    { ...entryFor(rain, 'facts'), state: 'done', result: { text: 'facts of ["rain"]' } },
+    { ...entryFor(sun, 'figures'), state: 'done', result: { text: 'figures of ["sun"]' } },
   ]);
 
   // A test execution of the trigger asks the question in its Test JSON.
@@ -208,14 +208,15 @@ describe('document-pipeline.json', () => {
     const [[id] = []] = await world.sql("SELECT id FROM documents WHERE title = 'Old'");
     const ref = `pg:documents/${id}`;
     await world.plain.publish('documents', { task_id: 'again', intent: 'summarise', ref });
-    expect(await world.resultOf(':task:again')).toEqual({ ref });
+    expect(await world.resultOf(':task:again')).toMatchObject({ title: 'Old', status: 'done' });
     expect(callsOf('again')).toEqual([]);
   });
 
   test('stores a document that is too large for a message, and summarises it', async () => {
     const { json } = await world.post('documents', { title: 'Large', body: 'x'.repeat(100_000) });
     expect(await world.resultOf(json.key)).toEqual({
-      ref: expect.stringMatching(/^pg:documents\/\d+$/),
+      id: expect.any(Number),
+      summary: 'Summary of Large',
     });
     const stored = "SELECT length(body), summary, status FROM documents WHERE title = 'Large'";
     expect(await world.sql(stored)).toEqual([['100000', 'Summary of Large', 'done']]);
@@ -247,8 +248,8 @@ describe('s3-files.json', () => {
     for (const [name, object] of Object.entries(before)) objects.set(name, object);
     const sent = await world.send(await world.publish('s3-files.json'), 'Dispatch');
     expect(await Promise.all(sent.map(({ key }) => world.resultOf(key)))).toEqual([
-      { ref: 's3://documents/inbox/one.txt.summary.txt' },
-      { ref: 's3://documents/inbox/two.txt.summary.txt' },
+      { success: true },
+      { success: true },
     ]);
     expect(Object.fromEntries(objects)).toEqual({
       ...before,
@@ -264,7 +265,7 @@ describe('s3-files.json', () => {
     form.set('data', new File([text], 'large.txt', { type: 'text/plain' }));
     const { json } = await world.post('files', form);
     const name = 'documents/inbox/large.txt';
-    expect(await world.resultOf(json.key)).toEqual({ ref: `s3://${name}.summary.txt` });
+    expect(await world.resultOf(json.key)).toEqual({ success: true });
     expect(world.objects.objects.get(name)?.text).toBe(text);
     expect(world.objects.objects.get(`${name}.summary.txt`)?.text).toBe('100000 letters');
   });
@@ -285,12 +286,12 @@ test('two-providers.json asks the second provider while the first one is full', 
   const before = provider.calls.length;
   // Without a name it would be the rate limit of the other examples.
   const workflow = await world.publish('two-providers.json', {
-    'First Choice': { rateLimit: byName('first choice'), limits: { requestsPerMinute: 1 } },
+    'Primary Model': { rateLimit: byName('first choice'), limits: { requestsPerMinute: 1 } },
   });
   const sent = [];
   for (let click = 0; click < 3; click += 1) sent.push(...(await world.send(workflow, 'Dispatch')));
   const results = await Promise.all(sent.map(({ key }) => world.resultOf(key)));
-  expect(results).toEqual(Array(3).fill('Because air scatters blue light.'));
+  expect(results).toEqual(Array(3).fill({ output: 'Because air scatters blue light.' }));
   const models = provider.calls.slice(before).map(({ model }) => model);
   expect(models).toHaveLength(3);
   expect(models.filter((model) => model?.startsWith('gpt')).length).toBeLessThanOrEqual(1);
@@ -309,7 +310,7 @@ describe('agent-batches.json', () => {
       faults: [{ kind: 'status', status: 500, tasks: [failing], times: 1 }],
     });
     const workflow = await world.publish(FILE, {
-      Messages: await world.optionsOf(FILE, 'Messages', { batchWaitMs: 2000 }, 'batching'),
+      Messages: { batchWaitMs: 2000 },
       // Otherwise the model repeats the request.
       'OpenAI Chat Model': { options: { maxRetries: 0 } },
     });
@@ -351,7 +352,7 @@ test('nightly-bulk.json answers live requests while its bulk tasks wait', async 
   const before = provider.calls.length;
   const items = `Array.from({ length: ${BULK} }, (_, index) => ({ json: { product: index } }))`;
   const workflow = await world.publish('nightly-bulk.json', {
-    Bulk: { jsCode: `return ${items};` },
+    'List Products': { jsCode: `return ${items};` },
   });
   const sent = await world.send(workflow, 'Dispatch Bulk');
   expect(sent).toHaveLength(BULK);
@@ -363,7 +364,7 @@ test('nightly-bulk.json answers live requests while its bulk tasks wait', async 
   expect(answers.map(({ status }) => status)).toEqual(refs.map(() => 202));
   const live = answers.map(({ json }) => json);
   const results = await Promise.all(live.map(({ key }) => world.resultOf(key)));
-  expect(results).toEqual(refs.map((ref) => `About ${ref}`));
+  expect(results).toEqual(refs.map((ref) => ({ text: `About ${ref}` })));
   for (const { key } of sent) await tasks.named(key, 'done', 120_000);
 
   const endsOf = (which: typeof sent) =>
@@ -387,7 +388,8 @@ test('customer-budgets.json answers customers until their budget is used up, and
   });
   const sent = await world.send(workflow, 'Dispatch');
   const [oak, elm, ash] = [sent.slice(0, 2), sent.slice(2, 4), sent.slice(4)];
-  for (const { key } of [...oak, ...elm]) expect(await world.resultOf(key)).toBe('Yes.');
+  for (const { key } of [...oak, ...elm])
+    expect(await world.resultOf(key)).toEqual({ output: 'Yes.' });
   expect(ash).toHaveLength(2);
   for (const _task of ash) {
     expect(await world.failureIn('customers')).toMatchObject({ reason: 'budget_exceeded' });

@@ -65,7 +65,7 @@ test('webhook-to-queue.json answers 202 for a task in the queue, and otherwise s
     {
       Dispatch: { options: { maxQueueLength: LIMIT } },
       // So that the tasks stay in their queue.
-      'Do the Work': { queue: byName('elsewhere') },
+      Worker: { queue: byName('elsewhere') },
     },
     { agentSwarmApi },
   );
@@ -108,8 +108,7 @@ test('signup.json sends a signup to three systems, and retries only the one that
   world.answerWith('crm', (count) => (count <= 2 ? 503 : 200));
   const changes: Record<string, Record<string, unknown>> = {};
   for (const name of Object.values(systems)) {
-    const soon = { initialBackoffSeconds: 0.1 };
-    changes[name] = await world.optionsOf('signup.json', name, soon, 'retries');
+    changes[name] = { initialBackoffSeconds: 0.1 };
   }
   for (const [system, name] of Object.entries(calls)) {
     changes[name] = { url: `${witness.url}/effects/${system}` };
@@ -136,7 +135,7 @@ describe('approval.json', () => {
     const id = "{{ $('Drafts').first().json.task_id }}";
     workflow = await world.publish('approval.json', {
       Drafts: { prefetch: 1 },
-      'Ask a Person': { url: `=${witness.url}/effects/ask-${id}` },
+      'Request Approval': { url: `=${witness.url}/effects/ask-${id}` },
       Send: { url: `=${witness.url}/effects/send-${id}` },
     });
   });
@@ -186,7 +185,7 @@ describe('approval.json', () => {
     expect(await open(second.no)).toBe(200);
     expect(await world.failureIn('drafts')).toMatchObject({
       reason: 'dead_lettered_by_workflow',
-      message: 'a person said no',
+      message: 'rejected by the approver',
     });
     expect(bodiesOf('send-d1')).toEqual([{ to: 'd1@example.com', text: 'Draft of d1' }]);
     expect(bodiesOf('send-d2')).toEqual([]);
@@ -197,7 +196,7 @@ describe('approval.json', () => {
     const [sent] = await world.send(workflow, 'Dispatch');
     const { no } = await questionAbout(String(sent?.task_id), sent?.key);
     expect(await open(no)).toBe(200);
-    expect(await world.failureIn('drafts')).toMatchObject({ message: 'a person said no' });
+    expect(await world.failureIn('drafts')).toMatchObject({ message: 'rejected by the approver' });
   });
 
   test('makes a dead letter of an approved draft that cannot be sent, and does not ask again', async () => {

@@ -28,12 +28,7 @@ export interface ExamplesWorld extends AgentWorld {
   /** Imports an example with credentials and changes, and publishes it. */
   publish(file: string, changes?: Changes, more?: Credentials): Promise<SavedWorkflow>;
   /** The options that a node of an example has, with further ones. */
-  optionsOf(
-    file: string,
-    node: string,
-    more: object,
-    collection?: string,
-  ): Promise<Record<string, object>>;
+  optionsOf(file: string, node: string, more: object): Promise<Record<string, object>>;
   /** Runs a published workflow by hand, and returns the tasks that one of its nodes dispatched. */
   send(workflow: SavedWorkflow, dispatcher: string): Promise<Sent[]>;
   /** Waits until the task with this text in its key in Redis is done, and returns its result. */
@@ -83,13 +78,13 @@ export function startExamplesWorld(): Promise<ExamplesWorld> {
       sql: (query) => psql(server, database, query),
       publish: async (file, changes = {}, more = {}) =>
         await publish(n8n, personalise(await readExample(file), { ...known, ...more }, changes)),
-      async optionsOf(file, name, more, collection = 'options') {
+      async optionsOf(file, name, more) {
         const { nodes } = await readExample(file);
-        const found = nodes.find((node) => node.name === name)?.parameters[collection] as object;
-        return { [collection]: { ...found, ...more } };
+        const found = nodes.find((node) => node.name === name)?.parameters.options as object;
+        return { options: { ...found, ...more } };
       },
       async send({ id }, dispatcher) {
-        const { executionId } = await n8n.api.runManually(id, 'When You Say So');
+        const { executionId } = await n8n.api.runManually(id, 'Manual Trigger');
         const { data } = await n8n.api.executionEnd(String(executionId), PATIENCE_MS);
         expect(data?.resultData.error?.message).toBeUndefined();
         const [run] = data?.resultData.runData[dispatcher] ?? [];

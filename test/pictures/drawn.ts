@@ -69,9 +69,9 @@ export function agentWithTools(known: Credentials): WorkflowDraft {
     credentials,
   });
   const tools = [
-    tool('Split Among Agents', 'fanOut', 'pages'),
-    tool('Hand Out', 'dispatch', 'notes'),
-    tool('Look Up', 'get', 'notes'),
+    tool('Fan Out', 'fanOut', 'pages'),
+    tool('Dispatch', 'dispatch', 'notes'),
+    tool('Get Task', 'get', 'notes'),
   ];
   const made = draft(
     'An agent with tools',
@@ -79,20 +79,17 @@ export function agentWithTools(known: Credentials): WorkflowDraft {
       { ...node.trigger('research'), name: 'Research' },
       { ...node.agent(), name: AGENT },
       { ...node.model(openAiApi), name: MODEL },
-      node.limitedModel('gpt-5-mini', {}, LIMITED_MODEL),
       ...tools,
     ],
     [
       ...inTurn('Research', AGENT),
-      { from: MODEL, to: LIMITED_MODEL, as: 'ai_languageModel' },
-      { from: LIMITED_MODEL, to: AGENT, as: 'ai_languageModel' },
+      { from: MODEL, to: AGENT, as: 'ai_languageModel' },
       ...tools.map(({ name }) => ({ from: name, to: AGENT, as: 'ai_tool' }) as const),
     ],
   );
   const places: [number, number][] = [
     [0, 0],
     [240, 0],
-    [120, 400],
     [120, 220],
     [440, 220],
     [620, 220],

@@ -49,8 +49,7 @@ describe.each(readdirSync(FOLDER).filter((file) => file.endsWith('.json')))('%s'
     const [, text = ''] = /^## .+\n\n([^]+)$/.exec(notes[0]?.parameters.content as string) ?? [];
     const prose = text.replace(/`[^`]*`/g, 'code');
     expect(prose.match(/[.!?](?=\s|$)/g)).toHaveLength(3);
-    // n8n fills in one credential of a new node. The other one is easily overlooked.
-    expect(text).toContain('**Agent Swarm RabbitMQ** and **Agent Swarm Redis**');
+    expect(text).toContain('**Agent Swarm** credential');
     expect(text).toContain('click **Execute workflow**');
     if (nodes.some(({ type }) => type === OPENAI)) expect(text).toContain('OpenAI');
   });
