@@ -21,7 +21,7 @@ export async function resultsOf(
   if (options.failUnlessAllDone && failed[0]) {
     throw nodeError(context.getNode(), {
       message: `${failed.length} of ${results.length} tasks are not done. The first, ${failed[0].index}, is ${describeEnd(failed[0])}`,
-      description: `To continue with the others, switch off the option Require All Tasks to Succeed. Group: Get returns their results for the group ID ${id}.`,
+      description: `To continue with the others, turn off Require All Tasks to Succeed. Group: Get returns their results for the group ID ${id}.`,
     });
   }
   const [omission, ...more] = results.flatMap(({ result_omitted }) => result_omitted ?? []);
@@ -34,7 +34,7 @@ export async function resultsOf(
   } else if (results.every(({ state, result }) => state === 'done' && result === undefined)) {
     context.addExecutionHints?.({
       message:
-        'The tasks are done, but returned nothing: their last node returned no items, or Task: Complete has an empty Result. An Agent Swarm Trigger before version 3 needs Task: Complete for a result.',
+        'The tasks are done, but returned nothing: their last node returned no items, or Task: Complete has an empty Result. To set a result explicitly, end the worker with Task: Complete.',
       location: 'outputPane',
     });
   }

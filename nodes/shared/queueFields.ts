@@ -25,7 +25,7 @@ export const queueField = (
     ...more,
   });
 
-/** For a queue that exists before the node needs it. */
+/** For a queue or rate limit that exists before the node needs it. */
 export const FROM_LIST = { default: { mode: 'list', value: '' } };
 
 /**

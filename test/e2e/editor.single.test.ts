@@ -139,6 +139,33 @@ test('a new node gets the newest version, and the next node offers its output fi
   await closeForm(page);
 });
 
+test('Get task, added after a Dispatch that has run, finds the task with Execute step', async () => {
+  const { n8n, credentials, witness, plain } = world;
+  const node = nodesOf(credentials, witness.url);
+  const queue = 'stepwise';
+  await n8n.api.activate(await n8n.api.createWorkflow(draft(queue, [node.trigger(queue)], [])));
+  await plain.waitForConsumers(queue, 1, 60_000);
+  const parameters = {
+    queue: { __rl: true, mode: 'name', value: queue },
+    options: { delaySeconds: 3600 },
+  };
+  const nodes = [node.start(), node.task('Send', 'dispatch', parameters)];
+  const { id } = await n8n.api.createWorkflow(
+    draft('sender', nodes, [{ from: 'Start', to: 'Send' }]),
+  );
+  await page.goto(`/workflow/${id}`);
+  await openNode(page, 'Send');
+  await execute(page);
+  const [sent] = await rows(page);
+  await closeForm(page);
+  await goOnFrom(page, 'Send');
+  await add(page, 'Get task');
+  await chooseCredentials(page, credentials);
+  await execute(page);
+  expect(await rows(page)).toMatchObject([{ key: sent?.key, state: 'queued', queue }]);
+  await closeForm(page);
+});
+
 test('a line of five nodes that plans, runs five agents in parallel and reports is built on an empty canvas', async () => {
   const provider = await startProvider({ answer: answerAboutBees });
   try {

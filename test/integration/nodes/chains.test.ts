@@ -101,6 +101,13 @@ describe('Task: From Previous Node', () => {
     );
   });
 
+  it('does not use the input of a Dispatch that failed', async () => {
+    const [item] = await output([dispatch('missing'), CANCEL], [{ key: 'own', queue: 'worker' }], {
+      onError: 'continueRegularOutput',
+    });
+    expect(item?.error).toMatchObject({ message: expect.stringContaining('returned no task') });
+  });
+
   it('follows the bindings of an exchange, and names the queues if several match', async () => {
     await idle('orders', { name: 'events', bindings: [{ routingKey: 'order.*' }] });
     await idle('refunds', { name: 'events', bindings: [{ routingKey: '#.refund' }] });

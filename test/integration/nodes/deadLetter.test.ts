@@ -37,7 +37,7 @@ describe('Dead Letter', () => {
       { task_id: 'b', intent: 'extract' },
       { task_id: null, reason: 'not_json' },
     ]);
-    expect(Object.keys(all[0] ?? {})).toHaveLength(10);
+    expect(Object.keys(all[0] ?? {})).toHaveLength(11);
     const filters = { reasons: ['execution_failed'], newerThanMinutes: 5 };
     const [first, ...others] = await jsons('getMany', { filters, simple: false, limit: 1 });
     expect(others).toEqual([]);

@@ -43,7 +43,7 @@ const form = {
   ),
   day: field.choice('Day', 'Day to return', {
     choices: { date: 'Date', today: 'Today', yesterday: 'Yesterday' },
-    default: 'yesterday',
+    default: 'today',
     show: { period: ['day'] },
   }),
   date: field.text('Date', 'One of the last 35 days', {

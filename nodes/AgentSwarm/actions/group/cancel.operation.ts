@@ -17,7 +17,7 @@ export const cancelGroupOperation = passThroughOperation({
       ...groupIdField,
       description:
         'The group_id that Task: Fan Out or Run in Parallel returned, or swarm.group in the item of one of its tasks',
-      default: '={{ $json.group_id ?? $json.swarm?.group }}',
+      default: '={{ $json.group_id ?? $json.swarm?.group ?? $json.data?.group?.id }}',
     },
     stopExecution: field.flag(
       'Stop Executions',

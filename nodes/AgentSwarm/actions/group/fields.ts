@@ -7,7 +7,7 @@ export const groupIdField = field.text(
   'The group_id that Task: Fan Out or Run in Parallel returned, or data.group.id of a join task',
   {
     required: true,
-    default: '={{ $json.group_id ?? $json.data?.group?.id ?? null }}',
+    default: '={{ $json.group_id ?? $json.data?.group?.id }}',
     toolDefault: fromAi('group_id', 'The ID of the group'),
   },
 );

@@ -23,13 +23,14 @@ const FOR_AGENTS = [
 ];
 
 const form = {
-  groupId: { ...groupIdField, hint: 'A group is returned once, however many items name it' },
+  groupId: groupIdField,
   output: field.choice('Output', 'What to return', {
     choices: {
       children: ['Tasks', 'One item per task, in order, with its state and result'],
       counts: ['Counts', 'One item with the state of the group'],
     },
     default: 'children',
+    hint: 'A group is returned once, however many items name it',
   }),
   ...limitFields({ output: ['children'] }),
   offset: field.number('Offset', 'Number of tasks to skip', {

@@ -1,8 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
 import type { RateLimitLimits, RateLimitState } from '../../../../src';
-import { rateLimitField } from '../../../shared/rateLimitFields';
-import { rateLimitOperation } from './rateLimitOperation';
+import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 /** One that does not exist is `{exists: false}`. */
 export const getRateLimitOperation = rateLimitOperation({
@@ -12,7 +11,7 @@ export const getRateLimitOperation = rateLimitOperation({
   toolDescription:
     'Read how much of the limits of a model is used, and how many calls are waiting.',
   done: 'looked up',
-  fields: { rateLimit: rateLimitField },
+  fields: { rateLimit: existingRateLimit },
   prepare: (_run, rateLimits) => async (_index, name) => {
     const state = await rateLimits.state(name);
     return { json: { rate_limit: name, exists: state !== undefined, ...(state && toJson(state)) } };

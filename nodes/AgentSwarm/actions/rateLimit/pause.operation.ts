@@ -1,6 +1,5 @@
 import { noRateLimit } from '../../../shared/rateLimitErrors';
-import { rateLimitField } from '../../../shared/rateLimitFields';
-import { rateLimitOperation } from './rateLimitOperation';
+import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 /** Calls that have started continue. */
 export const pauseOperation = rateLimitOperation({
@@ -10,7 +9,7 @@ export const pauseOperation = rateLimitOperation({
   toolDescription: 'Pause new calls of a model until it is resumed.',
   done: 'paused',
   act: 'pause rate limit',
-  fields: { rateLimit: rateLimitField },
+  fields: { rateLimit: existingRateLimit },
   prepare: (_run, rateLimits) => async (_index, rateLimit) => {
     if (!(await rateLimits.setPaused(rateLimit, 'pause'))) throw noRateLimit(rateLimit);
     return { json: { rate_limit: rateLimit, paused: true } };

@@ -1,10 +1,13 @@
 import { type RateLimiter, rateLimiterFor } from '../../../../src';
 import type { Form } from '../../../shared/fields';
-import { readRateLimitName } from '../../../shared/rateLimitFields';
+import { FROM_LIST } from '../../../shared/queueFields';
+import { rateLimitField, readRateLimitName } from '../../../shared/rateLimitFields';
 import { audit } from '../../audit';
 import { redisSettings } from '../../credentials';
 import type { Output } from '../../itemResults';
 import { itemOperation, type Operation, type OperationTexts, type Run } from '../../operation';
+
+export const existingRateLimit = { ...rateLimitField, ...FROM_LIST };
 
 /** An operation on the rate limit that the form names, item by item. */
 export function rateLimitOperation<F extends Form>(

@@ -81,7 +81,6 @@ const fields = {
     'The reservation that Rate Limit: Wait for Capacity returned for this request. Without one, the reservation of Agent Swarm Trigger for the task is used, if there is one.',
     {
       default: '={{ $json.rate_limit?.reservation ?? null }}',
-      hint: 'Found automatically after Wait for Capacity',
     },
   ),
   options: field.collection(

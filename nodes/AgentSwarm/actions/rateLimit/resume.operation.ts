@@ -1,7 +1,6 @@
 import { field } from '../../../shared/fields';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
-import { rateLimitField } from '../../../shared/rateLimitFields';
-import { rateLimitOperation } from './rateLimitOperation';
+import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 export const resumeOperation = rateLimitOperation({
   name: 'Resume',
@@ -11,7 +10,7 @@ export const resumeOperation = rateLimitOperation({
   done: 'resumed',
   act: 'resume rate limit',
   fields: {
-    rateLimit: rateLimitField,
+    rateLimit: existingRateLimit,
     clearBlock: field.flag(
       'Ignore Retry-After',
       'Whether to admit requests even though the provider asked to wait. The provider may reject them.',

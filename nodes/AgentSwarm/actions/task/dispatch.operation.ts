@@ -158,7 +158,7 @@ const form = {
     },
   ),
   contentNotice: field.notice(
-    "Items that a webhook or app event repeats are skipped within the trigger's Deduplication Window (24 hours by default). Each manual, scheduled, form or chat execution runs them again.",
+    "If a webhook or app event repeats with identical content, its tasks are skipped within the trigger's Deduplication Window (24 hours by default). Each manual, scheduled, form or chat execution runs them again.",
     '',
     { show: { '@tool': [false], ...BY_CONTENT } },
   ),

@@ -20,6 +20,7 @@ export const failOperation = outcomeOperation({
   fields: {
     message: field.text('Message', 'The error message. Defaults to the error of the input item.', {
       placeholder: 'e.g. {{ $json.error.message }}',
+      hint: 'Leave empty to use the error of the input item',
       toolDefault: fromAi('message', 'What went wrong, in one sentence'),
     }),
     httpStatus: field.text(

@@ -58,10 +58,10 @@ export const REPEATS =
 
 const joinQueue = field.text(
   'Join Queue',
-  'The queue that receives the join task. Defaults to the queue of the current task, and is required if no Agent Swarm Trigger started this execution.',
+  "The queue that receives the join task if no Agent Swarm Trigger started this execution. Otherwise the join task always goes to that trigger's queue.",
   {
     placeholder: 'e.g. research',
-    hint: 'Required unless Agent Swarm Trigger starts this workflow',
+    hint: 'Required outside a task. Inside a task, its own queue is used.',
   },
 );
 
@@ -122,13 +122,13 @@ export const fanOutForm = {
     },
     default: 'items',
     toolDefault: 'list',
+    hint: 'The worker receives an object as "data", and a string as "data.text"',
   }),
   children: field.json(
     'Task List',
     'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string becomes the ref.',
     {
       hasOwnReader: true,
-      hint: 'The worker receives an object as data, and a string as data.text',
       required: true,
       default: '[]',
       toolDefault: fromAi(

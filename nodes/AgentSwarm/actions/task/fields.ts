@@ -25,6 +25,7 @@ export const destinationFields = (description: string, queue: string, exchange: 
   exchange: field.text('Exchange', exchange, {
     required: true,
     placeholder: 'e.g. agents',
+    hint: 'The default routing key is the Intent',
     show: { destination: ['exchange'] },
   }),
 });

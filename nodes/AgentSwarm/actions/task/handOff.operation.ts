@@ -36,6 +36,7 @@ export const handOffOperation = taskOperation({
       'A JSON object to merge into the task data. Fields with the same name are overwritten.',
       {
         placeholder: 'e.g. {"draft": "claim:..."}',
+        hint: 'Merged into the existing task data',
         toolDefault: fromAi('data', 'What you have found out: a small JSON object', {
           fallback: '{}',
         }),

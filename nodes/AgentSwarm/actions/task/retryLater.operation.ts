@@ -17,6 +17,10 @@ export const retryLaterOperation = outcomeOperation({
     'Stop working on the task and start it again later. Use this when something it needs does not exist yet.',
   result: 'retry_scheduled',
   fields: {
+    delayNotice: field.notice(
+      "The task runs again after the trigger's backoff delay. For a fixed time, add the Delay option.",
+      '',
+    ),
     reason: reasonField,
     countsAsAttempt: field.flag(
       'Counts as an Attempt',
