@@ -16,7 +16,7 @@ import {
   Window,
 } from '../rabbitmq/bulkPublishing';
 import { missingQueueExplainer } from '../queues/startFailures';
-import type { WithRedis } from '../redis/client';
+import { type RedisClient, type WithRedis, withRedisIfFast } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import type { PassOn } from '../messages/grants';
 import { countWaitingTasks } from './queueLength';
@@ -71,6 +71,11 @@ export interface DispatchWork {
    * data is rejected.
    */
   readonly withRedis?: WithRedis | undefined;
+  /**
+   * How long tasks that can be sent without Redis wait for it, ms. After that they are sent without the duplicate lookup,
+   * and unsigned unless the signing keys are known. By default they wait for the client's own timeouts.
+   */
+  readonly redisWaitMs?: number | undefined;
   readonly passOn?: PassOn | undefined;
   readonly settings?: DispatchOptions | undefined;
 }
@@ -133,6 +138,10 @@ class Dispatch {
   private readonly declaring = new Semaphore(1);
   /** Or the reason why there is none. Tasks that name no stored payload are then sent unsigned. */
   private signer: Signer | Error = noRedis('Ref', 'references a stored payload');
+  /** Resolves when `signer` has its final value. */
+  private signerRead: Promise<unknown> | undefined;
+  /** Redis has not responded within `redisWaitMs`, nor since then, so optional lookups are skipped. */
+  private isRedisDown = false;
   /** The earliest time of sending that the next task may get, ms since 1970. */
   private earliestSentAt = 0;
   private readonly ownOrigin: Origin = { name: randomUUID() };
@@ -145,9 +154,7 @@ class Dispatch {
     const { publisher, withRedis, passOn } = work;
     this.settings = readSettings(dispatchSchema, work.settings ?? {});
     this.exchanges = new KnownExchanges(publisher);
-    // A Redis that has just failed to give the signing keys is not waited for again.
-    const depth = (queue: string) =>
-      countWaitingTasks(publisher, this.signer instanceof Error ? undefined : withRedis, queue);
+    const depth = (queue: string) => countWaitingTasks(publisher, this.redisIfUp(), queue);
     this.queueLengths = new QueueLengthLimit({ depth }, this.settings.maxQueueLength);
     const redis = new BrokerAvailability();
     this.context = {
@@ -160,15 +167,8 @@ class Dispatch {
 
   async run(): Promise<DispatchResult[]> {
     const { count, withRedis } = this.work;
-    if (withRedis) {
-      this.signer = await withRedis((redis) => signerOf(redis).ready()).catch(
-        (error: unknown) => error as Error,
-      );
-    }
-    const explain = missingQueueExplainer(
-      this.signer instanceof Error ? undefined : withRedis,
-      this.work.publisher.vhost,
-    );
+    if (withRedis) await this.connect(withRedis);
+    const explain = missingQueueExplainer(this.redisIfUp(), this.work.publisher.vhost);
     const results = new Array<DispatchResult>(count);
     const window = new Window(this.settings.window);
     for (let index = 0; index < count; index += 1) {
@@ -185,6 +185,29 @@ class Dispatch {
     }
     await window.waitUntilEmpty();
     return results;
+  }
+
+  /** For optional lookups, which do not wait again for a Redis that has just failed. */
+  private redisIfUp(): WithRedis | undefined {
+    return this.signer instanceof Error || this.isRedisDown ? undefined : this.work.withRedis;
+  }
+
+  private async connect(withRedis: WithRedis): Promise<void> {
+    this.signerRead = withRedis((redis) => signerOf(redis).ready())
+      .catch((error: unknown) => error as Error)
+      .then((signer) => (this.signer = signer));
+    const { redisWaitMs } = this.work;
+    if (redisWaitMs === undefined) return void (await this.signerRead);
+    this.isRedisDown = true;
+    const probe = async (redis: RedisClient) => {
+      // The signing keys are cached, so having them does not show that Redis is up.
+      await Promise.all([
+        this.signerRead,
+        redis.ask((client) => client.exists(redis.keys.signingKeys())),
+      ]);
+      this.isRedisDown = false;
+    };
+    await withRedisIfFast(withRedis, probe, redisWaitMs);
   }
 
   /** Finds everything that is wrong with an item before any of it is stored or sent. */
@@ -239,7 +262,6 @@ class Dispatch {
   private async send(task: PreparedTask): Promise<DispatchResult> {
     const { exchange, routingKey, reference, delayMs } = task.request;
     const { publisher } = this.work;
-    const { signer } = this;
     try {
       await this.broker.use(async () => {
         await this.exchanges.check(exchange);
@@ -251,6 +273,9 @@ class Dispatch {
       const { callbacks } = task;
       const needsSignature =
         task.offload || claimsNamed(reference).length > 0 || callbacks.length > 0;
+      // An await would let later tasks overtake this one, so it is avoided once the signer is known.
+      if (needsSignature && this.signer instanceof Error) await this.signerRead;
+      const { signer } = this;
       if (signer instanceof Error && needsSignature) throw signer;
       const { key, duplicate } = await this.recognise(task);
       const now = Math.max(currentTime(), this.earliestSentAt);
@@ -285,7 +310,7 @@ class Dispatch {
     const { request, fingerprint, key, formerKey } = task;
     const { exchange, routingKey } = request;
     const isKnown = async (one: string): Promise<boolean> => {
-      if (exchange !== '' || !this.work.isKnown) return false;
+      if (exchange !== '' || !this.work.isKnown || this.isRedisDown) return false;
       return await this.work.isKnown(routingKey, one, fingerprint).catch(() => false);
     };
     if (formerKey !== undefined && (await isKnown(formerKey))) {
@@ -299,7 +324,7 @@ class Dispatch {
 
   /** In a conversation, equal content alone makes no duplicate: a person may type "yes" twice. */
   private async countsAgain({ key, fingerprint, request }: PreparedTask): Promise<boolean> {
-    if (key !== fingerprint || request.exchange !== '') return false;
+    if (key !== fingerprint || request.exchange !== '' || this.isRedisDown) return false;
     const asking = this.work.withRedis?.((redis) => hasConversations(redis, request));
     return (await asking?.catch(() => false)) ?? false;
   }

@@ -143,7 +143,7 @@ export async function registeredQueue(
     throw new ValidationError(
       'Queue',
       `"${queue}" was never consumed by an Agent Swarm Trigger with this Redis`,
-      'Correct the name, or choose the Redis credential of the trigger.',
+      'Correct the name, or choose the credential of the trigger.',
     );
   }
   const all = [only, ...others];
@@ -158,7 +158,7 @@ export async function registeredQueue(
   throw new ValidationError(
     'Queue',
     `is consumed on several RabbitMQ servers: ${where}`,
-    'Give one of them a Key Prefix of its own: in the Redis credential of all its nodes.',
+    'Give one of them its own Redis Key Prefix, in the credential of all its nodes.',
   );
 }
 

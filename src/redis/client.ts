@@ -322,16 +322,17 @@ class Subscriber {
 /** Repeats a command until Redis accepts it. @throws ClosedError when the signal aborts */
 export type WaitForRedis = <T>(operation: () => Promise<T>, signal?: AbortSignal) => Promise<T>;
 
-/** Undefined when Redis has not answered within a second. */
+/** Undefined when Redis has not responded in time. */
 export async function withRedisIfFast<T>(
   withRedis: WithRedis,
   operation: (redis: RedisClient) => Promise<T>,
+  waitMs = 1000,
 ): Promise<T | undefined> {
   const late = () => new Error('Redis did not respond in time');
   const answer = withRedis(operation);
   // After a stall of this process, timers run before the sockets are read, where the answer may be waiting.
   const ifArrived = () => Promise.race([answer, setImmediate(undefined)]);
-  return await withTimeout(1000, answer, late)
+  return await withTimeout(waitMs, answer, late)
     .catch(ifArrived)
     .catch(() => undefined);
 }

@@ -1,5 +1,7 @@
 import type { IDataObject } from 'n8n-workflow';
 
+import { redisForm } from '../../support/redisAddress';
+import { credentialForms } from '../../support/credentials';
 import type { Ran, Task } from '../../support/engine';
 import { engineWorld } from '../../support/engineProcess';
 import { integrationServers } from '../../support/integrationServers';
@@ -314,8 +316,8 @@ describe('Dispatch', () => {
     expect(left).toBeGreaterThan(3_500_000);
   });
 
-  it('needs no Redis credential for small data, and names it for large data', async () => {
-    const withoutRedis = { credentials: { agentSwarmRabbitMqApi: broker } };
+  it('of version 2.1 needs no Redis credential for small data, and names it for large data', async () => {
+    const withoutRedis = { typeVersion: 2.1, credentials: { agentSwarmRabbitMqApi: broker } };
     const small = await dispatch({ data: '{"page": 3}' }, [{}], withoutRedis);
     expect(small.error).toBeUndefined();
     const large = await dispatch(
@@ -355,7 +357,7 @@ describe('Dispatch', () => {
 
   it('names the address when no RabbitMQ answers, and fails each item if it continues on errors', async () => {
     const hosts = `127.0.0.1:${await freePort()}`;
-    const credentials = { agentSwarmRabbitMqApi: { hosts } };
+    const credentials = credentialForms(redisForm(world.redis), { hosts });
     const { error } = await dispatch({}, [{}, {}], { credentials });
     // n8n replaces the messages of some errors.
     expect(error?.message).toContain(hosts);
@@ -372,7 +374,10 @@ describe('Dispatch', () => {
   it('shares one connection between executions, and opens a new one when it was lost', async () => {
     const proxy = await startFaultProxy({ port: integrationServers().broker.port });
     const through = {
-      credentials: { agentSwarmRabbitMqApi: { ...broker, hosts: `127.0.0.1:${proxy.port}` } },
+      credentials: credentialForms(redisForm(world.redis), {
+        ...broker,
+        hosts: `127.0.0.1:${proxy.port}`,
+      }),
     };
     try {
       await Promise.all([1, 2, 3].map(() => dispatch({}, [{}], through)));

@@ -192,6 +192,9 @@ const form = {
 
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
 
+/** Version 3 cannot opt out of Redis, so an outage must not hold up small tasks for long. */
+const REDIS_WAIT_MS = 2000;
+
 export const dispatchOperation: Operation = {
   name: 'Dispatch',
   action: 'Dispatch task',
@@ -259,6 +262,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       isKnown: withRedis && new KnownTasks(withRedis, broker.vhost).isKnown,
       publisher,
       withRedis,
+      redisWaitMs: isVersion3(context) ? REDIS_WAIT_MS : undefined,
       passOn: reach?.passOn,
       settings,
     }),

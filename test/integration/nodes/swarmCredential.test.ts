@@ -1,0 +1,114 @@
+import type { IDataObject, ILoadOptionsFunctions } from 'n8n-workflow';
+
+import { searchQueues } from '../../../nodes/shared/queueFields';
+import { closeIdleRedisClients } from '../../../src/redis/client';
+import { credentialForms, swarmForm } from '../../support/credentials';
+import { engineWorld } from '../../support/engineProcess';
+import { startFaultProxy } from '../../support/faultProxy';
+import { freePort } from '../../support/freePort';
+import { startRedis } from '../../support/redis';
+import { redisForm } from '../../support/redisAddress';
+import { type Form, pressSwarm } from './pressing';
+
+jest.setTimeout(60_000);
+
+const { world, n8n, broker } = engineWorld();
+afterAll(closeIdleRedisClients);
+
+const DISPATCH = { resource: 'task', operation: 'dispatch', queue: 'work', data: '={{ $json }}' };
+
+test.each([
+  ['up', 'up', 'OK', /^Connected to .* write access\..* Connected to RabbitMQ/],
+  ['up', 'empty', 'OK', /write access\..* RabbitMQ Hosts is empty/],
+  ['up', 'wrong', 'Error', /^Redis works\. RabbitMQ failed\. .*login/],
+  ['up', 'hostless', 'Error', /^Redis works\. RabbitMQ failed\. RabbitMQ Hosts is empty/],
+  ['up', 'unmanaged', 'Error', /^Redis works\. RabbitMQ partly works\. .*Management URL/],
+  ['down', 'up', 'Error', /^Redis failed\. RabbitMQ works\. .*Redis at/],
+  ['down', 'empty', 'Error', /^Redis failed\. RabbitMQ is not configured\./],
+  ['down', 'wrong', 'Error', /^Redis failed\. RabbitMQ failed\. .*Redis at.*login/],
+] as const)(
+  'the test with Redis %s and RabbitMQ %s reports on both',
+  async (redis, rabbit, status, message) => {
+    const port = await freePort();
+    const ofRedis = { up: redisForm(world.redis), down: { host: '127.0.0.1', port } };
+    const ofBroker = {
+      up: broker,
+      empty: {},
+      wrong: { ...broker, password: 'wrong' },
+      hostless: { password: 'guest' },
+      unmanaged: { ...broker, managementUrl: `http://127.0.0.1:${port}` },
+    };
+    const result = await pressSwarm(swarmForm(ofRedis[redis], ofBroker[rabbit]) as Form);
+    expect(result).toEqual({ status, message: expect.stringMatching(message) });
+  },
+);
+
+describe('with an empty RabbitMQ part', () => {
+  const run = (parameters: IDataObject, node?: 'runInParallel') =>
+    n8n.run({
+      node,
+      parameters,
+      items: [{ json: { page: 1 } }],
+      startedBy: 'test.webhook',
+      credentials: credentialForms(redisForm(world.redis)),
+    });
+
+  test('an operation that needs only Redis works', async () => {
+    const { items } = await run({ resource: 'payload', operation: 'store' });
+    expect(JSON.stringify(items)).toContain('claim:');
+  });
+
+  test.each([
+    ['Dispatch', DISPATCH, undefined],
+    ['Dead Letter', { resource: 'deadLetter', operation: 'getMany', queue: 'work' }, undefined],
+    ['Run in Parallel', { queue: 'work' }, 'runInParallel'],
+  ] as const)('%s names the field and the remedy', async (_name, parameters, node) => {
+    expect((await run(parameters, node)).error).toMatchObject({
+      message: expect.stringContaining('RabbitMQ Hosts is empty in the credential'),
+      description: expect.stringContaining('fill in RabbitMQ Hosts'),
+    });
+  });
+
+  test('the queue list is read from Redis', async () => {
+    const context = {
+      getCredentials: async () => swarmForm(redisForm(world.redis)),
+      getNode: () => ({ typeVersion: 3 }),
+    } as unknown as ILoadOptionsFunctions;
+    expect(await searchQueues.call(context)).toEqual({ results: [] });
+  });
+});
+
+test('Dispatch sends small tasks without waiting for the timeouts of a Redis that does not respond', async () => {
+  await world.plain.declare('work');
+  const redis = await startRedis();
+  const proxy = await startFaultProxy(redis);
+  const dispatch = async (prefix: string, json: IDataObject = { page: 1 }) => {
+    const form = { host: proxy.host, port: proxy.port, prefix, connectTimeoutSeconds: 120 };
+    const parameters = { ...DISPATCH, options: { maxQueueLength: 100 } };
+    const began = performance.now();
+    const { error } = await n8n.run({
+      parameters,
+      items: [{ json }],
+      startedBy: 'test.webhook',
+      credentials: credentialForms(form, broker),
+    });
+    return { error, ms: performance.now() - began };
+  };
+  try {
+    await dispatch('connected');
+    proxy.halfOpen();
+    for (const prefix of ['connected', 'unconnected']) {
+      const { error, ms } = await dispatch(prefix);
+      expect(error).toBeUndefined();
+      expect(ms).toBeLessThan(8000);
+    }
+    await proxy.close();
+    expect((await dispatch('refused')).error).toBeUndefined();
+    const large = await dispatch('refused', { text: 'x'.repeat(70_000) });
+    expect(large.error?.message).toContain(`Redis at 127.0.0.1:${proxy.port}`);
+    await world.plain.waitForDepth('work', 4);
+  } finally {
+    await proxy.stop();
+    await redis.stop();
+  }
+});
