@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { ALERT_TYPES, monitorSchema } from '../../src';
+import { monitorSchema } from '../../src';
 import { swarmCredential } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
@@ -9,11 +9,14 @@ import { CURRENT_VERSION } from '../shared/versions';
 
 const DEFAULTS = monitorSchema.parse({});
 
+export const ALL_ALERTS = '*';
+
 const watchFor = field.choices(
   'Watch For',
   'Alerts that start the workflow, once when they fire and once when they are resolved',
   {
     choices: {
+      [ALL_ALERTS]: ['All Alerts', 'Remove this entry to watch only the alerts that you select'],
       budget_almost_used: ['Budget Almost Exhausted', '80% of a budget is spent'],
       budget_used_up: ['Budget Exhausted', 'LLM requests are rejected until the budget resets'],
       callbacks_failed: ['Callbacks Failed', 'A callback ran out of retries or was dropped'],
@@ -52,7 +55,7 @@ const watchFor = field.choices(
         'A trigger needs a queue or exchange that is missing, and is not allowed to declare it',
       ],
     },
-    default: [...ALERT_TYPES].sort(),
+    default: [ALL_ALERTS],
   },
 );
 
@@ -70,7 +73,11 @@ const options = field.options({
   deadLettersResolvedAfterMinutes: field.number(
     'Dead Letters Resolved After (Minutes)',
     'The alert is resolved when no dead letter has arrived for this long, or when none is left',
-    { max: 24 * 60, default: DEFAULTS.quietMs / MINUTE_MS, show: { '/watch': ['dead_letters'] } },
+    {
+      max: 24 * 60,
+      default: DEFAULTS.quietMs / MINUTE_MS,
+      show: { '/watch': [ALL_ALERTS, 'dead_letters'] },
+    },
   ),
   maxTaskAgeMinutes: field.number(
     'Max Task Age (Minutes)',
@@ -79,13 +86,18 @@ const options = field.options({
       min: 1,
       max: 90 * 24 * 60,
       default: DEFAULTS.ageMs / MINUTE_MS,
-      show: { '/watch': ['tasks_too_old'] },
+      show: { '/watch': [ALL_ALERTS, 'tasks_too_old'] },
     },
   ),
   maxWaitingTasks: field.number(
     'Max Waiting Tasks',
     'Queue length above which the alert fires. Includes lanes and tasks that triggers hold back.',
-    { min: 1, max: 100_000_000, default: DEFAULTS.depth, show: { '/watch': ['too_many_tasks'] } },
+    {
+      min: 1,
+      max: 100_000_000,
+      default: DEFAULTS.depth,
+      show: { '/watch': [ALL_ALERTS, 'too_many_tasks'] },
+    },
   ),
   rateLimitUsedUpAfterMinutes: field.number(
     'Rate Limit Exhausted After (Minutes)',
@@ -93,7 +105,7 @@ const options = field.options({
     {
       max: 24 * 60,
       default: DEFAULTS.fullMs / MINUTE_MS,
-      show: { '/watch': ['rate_limit_used_up'] },
+      show: { '/watch': [ALL_ALERTS, 'rate_limit_used_up'] },
     },
   ),
   resolveAfterSeconds: field.number(
@@ -108,7 +120,7 @@ const options = field.options({
       min: 1,
       max: 24 * 60,
       default: DEFAULTS.stalledMs / MINUTE_MS,
-      show: { '/watch': ['stalled'] },
+      show: { '/watch': [ALL_ALERTS, 'stalled'] },
     },
   ),
 });
@@ -126,7 +138,7 @@ const monitorForm = {
     {
       placeholder: 'e.g. gpt-5-mini',
       hint: 'Leave empty to watch all rate limits',
-      show: { watch: ['rate_limit_blocked', 'rate_limit_used_up'] },
+      show: { watch: [ALL_ALERTS, 'rate_limit_blocked', 'rate_limit_used_up'] },
     },
   ),
   pageUrl: field.text(

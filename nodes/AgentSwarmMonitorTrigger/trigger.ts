@@ -1,6 +1,7 @@
 import type { IDataObject, IRun, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
 import {
+  ALERT_TYPES,
   checkAlertsNow,
   checkBroker,
   checkRedis,
@@ -22,7 +23,7 @@ import { isVersion3 } from '../shared/versions';
 import { propertiesOf, toSettings } from '../shared/fields';
 import { MINUTE_MS, toFraction } from '../shared/parameters';
 import { retiredFields } from '../shared/retiredFields';
-import { monitorTriggerDescription } from './description';
+import { ALL_ALERTS, monitorTriggerDescription } from './description';
 
 /** All fields of an item, so that a workflow can be built while there are no problems. */
 const NO_ALERT = {
@@ -176,7 +177,7 @@ export function readMonitorSettings(context: ITriggerFunctions): MonitorSettings
   };
   const fields = [...propertiesOf(retiredFields), ...monitorTriggerDescription.properties];
   return toSettings(monitorSchema, fields, values, (take) => ({
-    watch: take('watch'),
+    watch: take('watch', (chosen) => ([chosen].flat().includes(ALL_ALERTS) ? ALERT_TYPES : chosen)),
     queues: take('queues', toNames),
     rateLimits: take('rateLimits', toNames),
     depth: take('maxWaitingTasks'),

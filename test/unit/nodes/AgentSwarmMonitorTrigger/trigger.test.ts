@@ -26,8 +26,8 @@ test('a new monitor watches every alert, and one of version 1 gets no other aler
   ].map(({ properties }) => properties.find(({ name }) => name === 'watch'));
   expect(before?.displayOptions?.show).toEqual({ '@version': [1] });
   expect(before?.default).toEqual(monitorSchema.parse({}).watch);
-  expect(now?.default).toEqual([...ALERT_TYPES].sort());
-  expect(read({ watch: now?.default }).watch).toEqual(now?.default);
+  expect(read({ watch: now?.default }).watch).toEqual(ALERT_TYPES);
+  expect(read({ watch: ['stalled'] }).watch).toEqual(['stalled']);
 });
 
 // Version 3 has a subset of these options.
