@@ -1,0 +1,69 @@
+import type { INodeProperties } from 'n8n-workflow';
+
+import { flattenFields } from '../../../nodes/shared/fields';
+import { NODE_TYPES } from '../../support/nodeTypes';
+
+/* n8n's lint rules read only object literals, so they do not see forms that are built with `field`. */
+
+const MINOR_WORDS = /^(a|an|and|as|at|by|for|in|of|on|or|per|the|to)$/;
+
+/** By the end of a parameter's name. */
+const UNITS = {
+  Ms: 'Ms',
+  Seconds: 'Seconds',
+  Minutes: 'Minutes',
+  Hours: 'Hours',
+  Days: 'Days',
+  Kib: 'KiB',
+  Percent: 'Percent',
+};
+
+const labelsOf = (fields: readonly INodeProperties[]) =>
+  fields.map(({ displayName }) => displayName);
+
+describe.each(NODE_TYPES.map((node) => node.getNodeType().description))(
+  'the current form of $displayName',
+  ({ properties, credentials }) => {
+    const fields = flattenFields(properties).filter(({ type }) => type !== 'notice');
+    const where = (isWrong: (field: INodeProperties) => unknown) =>
+      labelsOf(fields.filter(isWrong));
+
+    test('has one credential, and nothing on the Settings tab', () => {
+      expect(credentials).toHaveLength(1);
+      expect(where(({ isNodeSetting }) => isNodeSetting)).toEqual([]);
+    });
+
+    test('has labels in title case, with their units', () => {
+      const isLowerCase = (word: string) => /^[a-z]/.test(word) && !MINOR_WORDS.test(word);
+      expect(where(({ displayName }) => displayName.split(' ').some(isLowerCase))).toEqual([]);
+      for (const [suffix, unit] of Object.entries(UNITS)) {
+        expect(
+          where(
+            ({ name, displayName }) => name.endsWith(suffix) && !displayName.endsWith(`(${unit})`),
+          ),
+        ).toEqual([]);
+      }
+      expect(where(({ displayName }) => /\b(Cost|Price)\b(?!.*\(USD)/.test(displayName))).toEqual(
+        [],
+      );
+    });
+
+    test('describes switches with "Whether", and ends only multi-sentence descriptions with a period', () => {
+      expect(
+        where(({ type, description }) => type === 'boolean' && !description?.startsWith('Whether')),
+      ).toEqual([]);
+      expect(
+        where(
+          ({ description = '' }) => description.endsWith('.') !== /(?<!e\.g)\. /.test(description),
+        ),
+      ).toEqual([]);
+    });
+
+    test('sorts Options by label', () => {
+      for (const { options } of properties.filter(({ name }) => name === 'options')) {
+        const labels = labelsOf(options as INodeProperties[]);
+        expect(labels).toEqual(labels.toSorted((a, b) => a.localeCompare(b, 'en')));
+      }
+    });
+  },
+);
