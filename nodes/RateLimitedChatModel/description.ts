@@ -10,17 +10,17 @@ import { pricesField } from '../metering/priceFields';
 import { DEFAULTS, inRange } from '../metering/settings';
 import { TENANT_OF_ITEM } from '../metering/tenant';
 
-export const rateLimitedChatModelForm = {
+const rateLimitedChatModelForm = {
+  wiring: field.notice(
+    "Connect this node between an agent or chain and its chat model. It follows the provider's rate limits without further settings.",
+    '',
+  ),
   rateLimit: {
     ...rateLimitField,
     // Without a name the rate limit belongs to the provider, the model and the key.
     required: false,
     hint: 'Leave empty to use one rate limit per model and API key',
   },
-  limits: limitsField(
-    'Limits',
-    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit.',
-  ),
   ifFull: field.choice(
     'When Rate Limit Is Reached',
     'What to do with an LLM request while the rate limit has no capacity',
@@ -40,16 +40,20 @@ export const rateLimitedChatModelForm = {
     'How long a request may wait for the rate limit and the budget, including after a 429. The node then fails, and Agent Swarm Trigger retries the task later without counting an attempt. Keep it below the Task Timeout of the trigger.',
     { ...inRange('maxWaitMinutes'), show: { ifFull: ['wait'] } },
   ),
-  reuseAnswers: field.flag(
-    'Reuse Responses',
-    'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends.',
-    { default: true },
+  limits: limitsField(
+    'Limits',
+    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit.',
   ),
   budget: budgetField(
     'Spending limits. A request that would exceed one is not sent. They also apply to the other Rate-Limited Chat Model nodes of this workflow that do not set the same limit.',
   ),
-  prices: pricesField,
   options: field.options({
+    prices: pricesField,
+    reuseAnswers: field.flag(
+      'Reuse Responses',
+      'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends.',
+      { default: true },
+    ),
     maxOutputTokens: field.number(
       'Max Output Tokens',
       'Response length to reserve when the model has no Maximum Number of Tokens. If not set, the rate limit reserves 4,096 tokens and a budget 16,384.',
@@ -77,9 +81,11 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   group: ['transform'],
   version: CURRENT_VERSION,
   defaultVersion: CURRENT_VERSION,
-  subtitle: '={{ $parameter["rateLimit"].value || "Automatic" }}',
+  subtitle: '={{ ($parameter["rateLimit"]?.value ?? $parameter["rateLimit"]) || "Automatic" }}',
   description: 'Adds shared rate limits, budgets and cost tracking to any chat model',
   defaults: { name: 'Rate-Limited Chat Model' },
+  // In the narrow pane, n8n cuts off the labels of budgets and prices before their units.
+  parameterPane: 'wide',
   inputs: [
     {
       type: NodeConnectionTypes.AiLanguageModel,

@@ -68,7 +68,9 @@ async function openMeter(
   const settings = readGateSettings(context, itemIndex);
   const tasks = await tasksOfCall(context);
   const ofTrigger = meterOf(context);
-  const reuse: unknown = context.getNodeParameter('reuseAnswers', itemIndex, false);
+  const reuse: unknown = isVersion3(context)
+    ? context.getNodeParameter('options.reuseAnswers', itemIndex, true)
+    : context.getNodeParameter('reuseAnswers', itemIndex, false);
   return await NodeMeter.open({
     ...{ context, itemIndex, redis, settings, tasks },
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),

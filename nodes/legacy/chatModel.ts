@@ -20,6 +20,7 @@ export const CHAT_MODEL: FrozenForm = {
     },
   },
   prices: {
+    label: 'Prices',
     from21: 'settings',
     fields: { input: 0, cachedInput: 0, cacheWrite: 0, cacheWriteHour: 0, output: 0, webSearch: 0 },
   },

@@ -4,9 +4,11 @@ import { type OwnPrices, readDollars, ValidationError } from '../../src';
 import { fieldsOf } from '../internals/langchain';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
+import { isVersion3 } from '../shared/versions';
 
+/** Empty by default, because 0 is a price. */
 const tokenPrice = (label: string, description: string) =>
-  dollarsField(label, description, 0, 'USD per 1M Tokens');
+  dollarsField(label, description, null, 'USD per 1M Tokens');
 
 export const priceFields = {
   input: tokenPrice('Input Price', 'Price of prompt tokens'),
@@ -26,7 +28,7 @@ export const priceFields = {
   webSearch: dollarsField(
     'Web Search Price',
     "Price of the provider's web searches. If not set, they are estimated at the published price.",
-    0,
+    null,
     'USD per 1,000 Searches',
   ),
 };
@@ -35,8 +37,7 @@ export const priceFields = {
 const labelOf = (name: keyof typeof priceFields): string =>
   priceFields[name].displayName.split(' (', 1).join('');
 
-export const pricesField = field.collection('Prices', priceFields, {
-  placeholder: 'Add price',
+export const pricesField = field.group('Prices', priceFields, {
   description:
     'Only for negotiated prices, and for models without a published price, such as self-hosted ones',
 });
@@ -48,13 +49,14 @@ export const pricesField = field.collection('Prices', priceFields, {
  * missing
  */
 export function readPrices(
-  context: Pick<ISupplyDataFunctions, 'getNodeParameter'>,
+  context: Pick<ISupplyDataFunctions, 'getNode' | 'getNodeParameter'>,
   itemIndex: number,
 ): OwnPrices | undefined {
-  const raw: unknown = context.getNodeParameter('prices', itemIndex, null, {
+  const path = isVersion3(context) ? 'options.prices.values' : 'prices';
+  const raw: unknown = context.getNodeParameter(path, itemIndex, null, {
     rawExpressions: true,
   });
-  const given: unknown = context.getNodeParameter('prices', itemIndex, null);
+  const given: unknown = context.getNodeParameter(path, itemIndex, null);
   const form = fieldsOf(requireValue(raw, given, pricesField.displayName));
   const read = (name: keyof typeof priceFields) => {
     const label = labelOf(name);

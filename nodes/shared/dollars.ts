@@ -3,7 +3,12 @@ import { field } from './fields';
 
 /* Form fields with an amount of money. */
 
-export const dollarsField = (label: string, description: string, suggested = 0, unit = 'USD') =>
+export const dollarsField = (
+  label: string,
+  description: string,
+  suggested: number | null,
+  unit = 'USD',
+) =>
   field.number(`${label} (${unit})`, description, {
     default: suggested,
     max: MAX_DOLLARS,

@@ -25,7 +25,7 @@ const { beside, json } = readOptions({ beside: '' });
 const COUNT_STEPS = `
   const on = (name, counts) =>
     addEventListener(name, (event) => event.isTrusted && counts(event) && countStep(), true);
-  on('mousedown', ({ detail, target }) => detail < 2 && !target.closest('[data-test-id="zoom-to-fit"]'));
+  on('mousedown', ({ detail, target }) => detail < 2 && !target.closest('[data-test-id^="zoom-"]'));
   on('keydown', () => true);
   on('beforeinput', () => true);
 `;

@@ -193,6 +193,8 @@ const modelInput = (page: Page, name: string): Locator =>
 /** Presses the plus below a node. */
 export async function openModelPanel(page: Page, to: string): Promise<void> {
   await page.getByTestId('zoom-to-fit').click();
+  // Otherwise the Execute workflow button may cover the plus of the lowest node.
+  await page.getByTestId('zoom-out-button').click();
   await modelInput(page, to).getByTestId('canvas-handle-plus').click();
 }
 

@@ -49,7 +49,6 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
   const items = [{ json: item }];
   const start = { all: () => items, pairedItem: () => items[0] };
   const given: Readonly<Record<string, unknown>> = {
-    reuseAnswers: true,
     // In a shared one, calls that are never answered would hold up those of other tasks.
     rateLimit: item.task_id,
   };

@@ -53,6 +53,18 @@ export const retrySoon = (fields: Values): Values => ({
   options: { initialBackoffSeconds: 1, ...(fields.options as object | undefined) },
 });
 
+/** The same for Rate-Limited Chat Model, whose `prices` and `reuseAnswers` are options from version 3 on. */
+export function modelParameters(fields: object, typeVersion = NEWEST_VERSION): INodeParameters {
+  const { options: given = {}, ...top } = fields as Values & { options?: Values };
+  const { prices: group, reuseAnswers: option, ...options } = given;
+  const { prices = (group as Values | undefined)?.values, reuseAnswers = option, ...others } = top;
+  const parameters =
+    typeVersion < 3
+      ? { ...others, prices, reuseAnswers, options }
+      : { ...others, options: { ...options, reuseAnswers, prices: prices && { values: prices } } };
+  return parameters as INodeParameters;
+}
+
 /** A node of the newest version as a node of another version. */
 export const atVersion = <N extends Pick<INode, 'type' | 'parameters'>>(
   node: N,
@@ -60,6 +72,9 @@ export const atVersion = <N extends Pick<INode, 'type' | 'parameters'>>(
 ): N => ({
   ...node,
   typeVersion,
+  ...(node.type.endsWith('.rateLimitedChatModel') && {
+    parameters: modelParameters(node.parameters, typeVersion),
+  }),
   ...(node.type.endsWith('.agentSwarmTrigger') && {
     parameters: triggerParameters(node.parameters, typeVersion),
   }),

@@ -5,6 +5,7 @@ import type { SavedWorkflow, WorkflowDraft } from './n8nRecords';
 import { newestAgent } from './newestAgent';
 import { NEWEST_VERSION } from './nodeVersions';
 import { ACTION, effectNode, placed, triggerNode, type Credentials } from './swarmWorld';
+import { modelParameters } from './triggerParameters';
 
 const LIMITED_MODEL = 'n8n-nodes-agent-swarm.rateLimitedChatModel';
 
@@ -164,7 +165,10 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
         name,
         LIMITED_MODEL,
         version,
-        { rateLimit: { __rl: true, mode: 'name', value: rateLimit }, ...parameters },
+        modelParameters(
+          { rateLimit: { __rl: true, mode: 'name', value: rateLimit }, ...parameters },
+          version,
+        ),
         { credentials },
       ),
     /** Answers with what the last node returns. */

@@ -1,7 +1,7 @@
-import { isExpression } from 'n8n-workflow';
+import { type INode, isExpression, Workflow } from 'n8n-workflow';
 
 import { flattenFields } from '../../../nodes/shared/fields';
-import { NODE_TYPES } from '../../support/nodeTypes';
+import { descriptionOf, NODE_TYPES } from '../../support/nodeTypes';
 
 const NODES = NODE_TYPES.flatMap(({ nodeVersions }) => [...new Set(Object.values(nodeVersions))]);
 
@@ -51,3 +51,24 @@ test.each(NODES)(
     expect(hidden?.name).toBeUndefined();
   },
 );
+
+test.each([
+  ['openai', 'openai'],
+  ['', 'Automatic'],
+])('the subtitle of a chat model with the rate limit "%s" is "%s"', (value, subtitle) => {
+  const parameters = { rateLimit: { __rl: true, mode: 'name', value } };
+  const node: INode = {
+    id: '1',
+    name: 'Model',
+    type: 'rateLimitedChatModel',
+    typeVersion: 3,
+    position: [0, 0],
+    parameters,
+  };
+  const description = descriptionOf(node);
+  const nodeTypes = { getByNameAndVersion: () => ({ description }) } as never;
+  const { expression } = new Workflow({ nodes: [node], connections: {}, active: false, nodeTypes });
+  expect(expression.getSimpleParameterValue(node, description.subtitle, 'internal', {})).toBe(
+    subtitle,
+  );
+});

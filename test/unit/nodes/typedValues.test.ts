@@ -100,7 +100,7 @@ const READERS: Reader[] = [
       const context = contextOf(values);
       return [readGateSettings(context, 0), readPrices(context, 0), readBudgets(context, 0, '')];
     },
-    { prices: { input: 1, output: 1 } },
+    { options: { prices: { values: { input: 1, output: 1 } } } },
   ],
   [
     'RabbitMQ',

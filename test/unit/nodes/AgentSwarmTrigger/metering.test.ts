@@ -1,6 +1,7 @@
 import { checkMeteringForm, readMeteringPlan } from '../../../../nodes/AgentSwarmTrigger/metering';
 import { storePlan } from '../../../../nodes/executions/meteringPlan';
 import { swarmLimitOf } from '../../../../nodes/executions/swarm';
+import { priceFields } from '../../../../nodes/metering/priceFields';
 import { atPath } from '../../../../nodes/shared/parameters';
 import { DOLLAR } from '../../../../src';
 import { triggerParameters } from '../../../support/triggerParameters';
@@ -85,6 +86,7 @@ test.each([
   [{ maxWaitMinutes: -1 }, 'Max Wait (Minutes) is out of range'],
   [{ prices: { models: [price(' ')] } }, 'Model is empty in Prices'],
   [{ prices: { models: [price('own', '')] } }, 'Input Price is missing for "own"'],
+  [{ prices: { models: [price('own', priceFields.input.default)] } }, 'Input Price is missing'],
   [{ prices: { models: [price('own'), price('OWN')] } }, 'Prices lists "own" twice'],
 ])('publishing rejects %j, unless metering is off', (parameters, message) => {
   expect(() => checkMeteringForm(trigger(parameters))).toThrow(message);

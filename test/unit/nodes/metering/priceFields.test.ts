@@ -6,6 +6,7 @@ const EXPRESSION = '={{ $json.price }}';
 const read = (raw: unknown, evaluated: unknown) =>
   readPrices(
     {
+      getNode: () => ({ typeVersion: 3 }) as never,
       getNodeParameter: ((_name: string, _index: number, _otherwise: unknown, options?: object) =>
         options ? raw : evaluated) as never,
     },

@@ -54,7 +54,13 @@ test.each([
 
 describe('own prices', () => {
   const prices = (given?: object) =>
-    readPrices({ getNodeParameter: (() => given ?? null) as never }, 0);
+    readPrices(
+      {
+        getNode: () => ({ typeVersion: 2.1 }) as never,
+        getNodeParameter: (() => given ?? null) as never,
+      },
+      0,
+    );
 
   test('are in dollars per million tokens, and may be 0', () => {
     expect([prices(), prices({})]).toEqual([undefined, undefined]);
