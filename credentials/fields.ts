@@ -24,7 +24,7 @@ export const tlsFields: INodeProperties[] = [
     displayOptions: shownWithTls,
     placeholder: '-----BEGIN CERTIFICATE-----',
     description:
-      'PEM of the authority that signed the server certificate. Leave empty for a public authority.',
+      'PEM certificate of the CA that signed the server certificate. Leave empty for a public CA.',
   }),
   field('Client Certificate', 'cert', '', {
     typeOptions: { rows: 4 },
@@ -44,7 +44,7 @@ export const tlsFields: INodeProperties[] = [
   }),
   field('Server Name', 'serverName', '', {
     displayOptions: shownWithTls,
-    description: 'Name in the server certificate, if it differs from the address',
+    description: 'Name in the server certificate, if it differs from the host name',
   }),
   field('Verify Certificate', 'verify', true, {
     displayOptions: shownWithTls,

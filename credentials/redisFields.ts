@@ -35,16 +35,16 @@ export const redisFields: INodeProperties[] = [
   field('Master Name', 'masterName', 'mymaster', {
     required: true,
     displayOptions: shownFor('sentinel'),
-    description: 'Name of the primary in the configuration of the Sentinels',
+    description: 'Name of the primary in the Sentinel configuration',
   }),
   field('Sentinel Username', 'sentinelUsername', '', {
     displayOptions: shownFor('sentinel'),
-    description: 'ACL user for the Sentinels. Leave empty if they need none.',
+    description: 'ACL user for the Sentinels. Leave empty if they do not require one.',
   }),
   field('Sentinel Password', 'sentinelPassword', '', {
     typeOptions: { password: true },
     displayOptions: shownFor('sentinel'),
-    description: 'Password for the Sentinels only. Leave empty if they need none.',
+    description: 'Password for the Sentinels only. Leave empty if they do not require one.',
   }),
   field('Nodes', 'nodes', 'localhost:6379', {
     required: true,
@@ -58,7 +58,7 @@ export const redisFields: INodeProperties[] = [
     description: 'Number of the logical database',
   }),
   field('Username', 'username', '', {
-    description: 'ACL user. Leave empty if there is only a password, or none.',
+    description: 'ACL user. Leave empty for the default user.',
   }),
   field('Password', 'password', '', { typeOptions: { password: true } }),
   ...tlsFields,

@@ -35,7 +35,7 @@ const current: INodeType = {
     if (!chosen) {
       throw new NodeOperationError(
         this.getNode(),
-        `This version of the node has no operation "${operation}" of "${resource}".`,
+        `This version of the node has no operation "${operation}" for resource "${resource}".`,
         { description: 'Choose another operation, or update n8n-nodes-agent-swarm.' },
       );
     }

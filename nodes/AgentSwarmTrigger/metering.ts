@@ -131,7 +131,11 @@ function readModelPrices(rows: readonly Fields[]): MeteringPlan['prices'] {
   const prices = rows.map((row) => {
     const name = textIn(row.model);
     if (name === undefined) {
-      throw new ValidationError('Model', 'is empty in Prices', 'Enter it, or remove the entry.');
+      throw new ValidationError(
+        'Model',
+        'is empty in Prices',
+        'Enter the model name, or remove the entry.',
+      );
     }
     const price = (value: unknown, label: string): number => {
       const dollars = readDollars(value, label);

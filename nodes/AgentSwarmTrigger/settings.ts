@@ -175,6 +175,10 @@ function readJson(given: unknown, field: string, parse: (text: string) => unknow
   try {
     return parse(given);
   } catch {
-    throw new ValidationError(field, 'is not JSON', 'Write an object, such as {"key": "value"}.');
+    throw new ValidationError(
+      field,
+      'is not JSON',
+      'Enter a JSON object, such as {"key": "value"}.',
+    );
   }
 }

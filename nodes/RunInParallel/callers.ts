@@ -109,7 +109,7 @@ function requestTo(
   const isForm = isType(node, 'formTrigger') || node.parameters.resume === 'form';
   const orNode = isWorker || isForm ? '' : " or Using 'Respond to Webhook' Node";
   const change = isChat
-    ? 'the option Response Mode to Using Response Nodes'
+    ? 'the Response Mode option to Using Response Nodes'
     : isForm
       ? 'Respond When to Form Is Submitted'
       : 'Respond to Immediately';

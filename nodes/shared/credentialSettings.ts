@@ -144,7 +144,7 @@ const readHosts = (defaultPort: number) => (hosts: unknown, label: string) =>
       `contains "${part}", which is not a host`,
       part.split(':').length > 2
         ? 'Put an IPv6 address in brackets: [::1]:5672.'
-        : 'Write host or host:port, several separated by commas.',
+        : 'Enter host or host:port. Separate multiple hosts with commas.',
     );
   });
 
@@ -155,7 +155,7 @@ const readHost = (port: number) => (given: unknown, label: string) => {
   const [one, other] = readHosts(port)(text, label);
   if (!other) return one;
   const hint = 'For several hosts, set Connection to Cluster or Sentinel.';
-  throw new ValidationError(label, 'names several hosts', hint);
+  throw new ValidationError(label, 'contains several hosts', hint);
 };
 
 /**
@@ -203,7 +203,7 @@ function readPem(value: unknown, label: string): string {
     throw new ValidationError(
       label,
       'is not PEM text',
-      `Paste the whole text into ${label}, from -----BEGIN to the last -----.`,
+      `Paste the whole PEM block into ${label}, from -----BEGIN to the last -----.`,
     );
   }
   return blocks

@@ -94,7 +94,7 @@ async function testRedis(settings: RedisSettings): Promise<ServerResult> {
   const redis = await checkRedis(settings);
   const connection = {
     standalone: 'standalone',
-    sentinel: 'the primary that the Sentinels name',
+    sentinel: 'the primary that the Sentinels report',
     cluster: `a Cluster of ${redis.primaries} primaries`,
   }[redis.connection];
   const server = `${redis.kind} ${redis.version}`.trim();

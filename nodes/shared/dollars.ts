@@ -26,7 +26,7 @@ export function requireValue(raw: unknown, value: unknown, label: string): unkno
   if (!isExpression || value === null || !isBlank(value)) return value;
   throw new ValidationError(
     label,
-    `has an expression without a value: ${raw.slice(1, 200).trim()}`,
+    `has an expression that returned no value: ${raw.slice(1, 200).trim()}`,
     "If a node before this one replaces the item, refer to the trigger, as in {{ $('Agent Swarm Trigger').first().json.data.budget }}. To leave the field unset, make the expression return null.",
   );
 }

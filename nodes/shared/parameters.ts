@@ -62,7 +62,7 @@ export function readFlagField(
     return readFlag(value, label) ?? false;
   } catch (error) {
     if (isVersion3(context)) throw error;
-    hintOnce(context, `${messageOf(error)}. It counts as off.`, 'warning');
+    hintOnce(context, `${messageOf(error)}. It is treated as off.`, 'warning');
     return false;
   }
 }

@@ -108,7 +108,11 @@ export function readLimits(given: unknown): RateLimitLimits | undefined {
   );
   if (unset) {
     const remedy = 'Correct the expression, or make it return null for no limit.';
-    throw new ValidationError(unset.displayName, 'has an expression without a value', remedy);
+    throw new ValidationError(
+      unset.displayName,
+      'has an expression that returned no value',
+      remedy,
+    );
   }
   return toSettings(rateLimitSchema, fields, form, (take) => {
     const amounts = (span: 'minute' | 'day') =>

@@ -334,6 +334,6 @@ function noRedis(field: string, use: string): ValidationError {
   return new ValidationError(
     field,
     `${use}, but this node has no Agent Swarm Redis credential`,
-    'Choose the credential that the trigger uses: the trigger accepts it only with a signature of this node.',
+    'Select the credential that the trigger uses. This node needs Redis to sign the message, or the trigger will not accept this field.',
   );
 }

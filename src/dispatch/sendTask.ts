@@ -80,7 +80,7 @@ export function encodeBody(
       `results in a message of ${length} bytes; ${hasRedis ? 'without Data' : 'without Redis'} the limit is ${MAX_REFERENCE_BYTES}`,
       hasRedis
         ? 'Shorten the other fields, or move long values into Data, which is stored in Redis.'
-        : 'Give the node an Agent Swarm Redis credential, so that it stores Data there, or dispatch where the data is as Ref.',
+        : 'Select an Agent Swarm Redis credential, so that Data is stored in Redis, or store the data elsewhere and dispatch its location as Ref.',
     );
   }
   if (length <= MAX_PAYLOAD_BYTES) return { body, offload: true };

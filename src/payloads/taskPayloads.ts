@@ -31,7 +31,7 @@ export async function loadClaims(
     return notFound(
       isMoved
         ? `the task references ${forbidden}, but its dead letter was moved directly in RabbitMQ, which does not restore access to stored payloads. Replay it instead.`
-        : `it names ${forbidden}, and only tasks that an Agent Swarm node dispatched with access to the same Redis may name a stored payload. Dispatch it again.`,
+        : `the task references ${forbidden}, but only tasks that an Agent Swarm node dispatched with access to the same Redis may reference a stored payload. Dispatch it again.`,
     );
   }
   const wanted = new Set([...named, ...claimsOfMessages(task)]);

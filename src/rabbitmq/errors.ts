@@ -164,7 +164,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     seen: closedWith('404', /^no exchange '(.*)' in vhost '/s),
     code: 'not_found',
     problem: ({ vhost }, exchange) =>
-      `There is no exchange "${exchange}" in virtual host "${vhost}".`,
+      `The exchange "${exchange}" does not exist in virtual host "${vhost}".`,
     hint: 'Create the exchange, or correct the name. A trigger that binds its queue to the exchange creates it on start.',
   },
   {

@@ -52,7 +52,7 @@ export async function checkToken(
   throw new ValidationError(
     'Delivery',
     'does not come from an Agent Swarm Trigger that uses this Redis',
-    'Use swarm.delivery from the item of the trigger, unchanged, and a credential with the same Redis and Key Prefix.',
+    'Use swarm.delivery from the trigger output, unchanged, and a credential with the same Redis and Key Prefix.',
   );
 }
 

@@ -151,7 +151,9 @@ describe("a tenant's budget", () => {
       { hints: [{ type: 'warning', message: expect.stringContaining('has no tenant') }] },
     ]);
     const { data } = await run({ tenant: '={{ $json.customer }}' });
-    expect(data?.resultData.error?.message).toMatch(/^Tenant has an expression without a value/);
+    expect(data?.resultData.error?.message).toMatch(
+      /^Tenant has an expression that returned no value/,
+    );
     expect(requestsTo('nobody')).toHaveLength(1);
   });
 });
@@ -167,7 +169,7 @@ test('a limit whose expression has no value fails its task once and names the fi
     data.map((each) => ({ data: each })),
   );
   expect(outcomes(tasks)).toEqual(['execution_failed', 'done', 'budget_exceeded']);
-  expect(tasks[0]?.error).toMatch(/^Max Cost per Day has an expression without a value/);
+  expect(tasks[0]?.error).toMatch(/^Max Cost per Day has an expression that returned no value/);
   expect(earlierAttempts(tasks[0]?.history)).toEqual([]);
   expect(requestsTo(name)).toHaveLength(1);
 });

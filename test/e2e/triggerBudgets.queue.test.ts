@@ -138,7 +138,7 @@ test.concurrent("a sub-workflow spends from its caller's budget of the tenant", 
 });
 
 test.concurrent.each([
-  ['no-limit', { data: {} }, 'Max Cost per Task has an expression without a value'],
+  ['no-limit', { data: {} }, 'Max Cost per Task has an expression that returned no value'],
   ['no-price', { intent: 'unpriced' }, 'Prices of "Trigger" does not list this model'],
 ])('a budget that cannot be enforced fails its task once: %s', async (id, more, message) => {
   expect(await run(id, 'dead_lettered', more)).toMatchObject({

@@ -93,7 +93,7 @@ describe('Payload', () => {
     const claim = stored.items[0]?.json.claim as string;
     await world.keys.clear();
     const { error } = await payload('load', { claim, options: { ifMissing: 'fail' } });
-    expect(error?.message).toBe(`Claim names a payload that is not stored: ${claim}`);
+    expect(error?.message).toBe(`Claim refers to a payload that does not exist: ${claim}`);
   });
 
   it.each<[string, string, IDataObject]>([

@@ -53,12 +53,18 @@ test.each<[IDataObject, string]>([
 test.each<[IDataObject, string]>([
   [{}, 'Rate Limit is empty'],
   [{ cost: '={{ $json.missing }}' }, 'Cost (USD) has an expression that returned nothing'],
-  [{ cost: '={{ null }}' }, 'Cost (USD) has an expression without a value'],
-  [{ model: '={{ "" }}' }, 'Model has an expression without a value'],
-  [{ model: 'o3', outputTokens: '={{ null }}' }, 'Output Tokens has an expression without a value'],
+  [{ cost: '={{ null }}' }, 'Cost (USD) has an expression that returned no value'],
+  [{ model: '={{ "" }}' }, 'Model has an expression that returned no value'],
+  [
+    { model: 'o3', outputTokens: '={{ null }}' },
+    'Output Tokens has an expression that returned no value',
+  ],
   [{ cost: '-1' }, 'Cost is not an amount of money'],
   [{ cost: '4 €' }, 'Cost is not an amount of money in US dollars'],
-  [{ model: 'o3', options: { cachedTokens: 5 } }, 'Cached Tokens is not a part of Input Tokens'],
+  [
+    { model: 'o3', options: { cachedTokens: 5 } },
+    'Cached Tokens is not a whole number from 0 to Input Tokens',
+  ],
 ])('Report Usage with %j fails, and books nothing', async (parameters, message) => {
   expect((await report(parameters)).error?.message).toContain(message);
   expect((await costs()).total).toBeUndefined();

@@ -45,7 +45,7 @@ test.each<[string, Prepare, object]>([
   [
     'that does not exist',
     () => Promise.resolve({}),
-    { code: 'not_found', message: expect.stringContaining('no exchange "closed"') },
+    { code: 'not_found', message: expect.stringContaining('exchange "closed" does not exist') },
   ],
   [
     'that is internal',

@@ -94,7 +94,7 @@ test('the test of the credential in n8n says what it is connected to, or what to
   });
   const passwords = { password: 'secret', sentinelPassword: 'hidden' };
   const sentinel = { type: 'sentinel', sentinels: list(set.sentinels), ...passwords };
-  expect(await press(sentinel)).toEqual(connected('the primary that the Sentinels name'));
+  expect(await press(sentinel)).toEqual(connected('the primary that the Sentinels report'));
   const all = { type: 'cluster', nodes: list(cluster.nodes) };
   expect(await press(all)).toEqual(connected('a Cluster of 3 primaries'));
   expect(await press({ ...(cluster.nodes[0] ?? CLOSED) })).toEqual({

@@ -158,7 +158,7 @@ test('the switches of a rate limit may be text, and a blank limit is not taken f
     adaptive: null,
   });
   expect(() => limitsOf({ requestsPerMinute: ' ' })).toThrow(
-    'Requests per Minute has an expression without a value',
+    'Requests per Minute has an expression that returned no value',
   );
 });
 

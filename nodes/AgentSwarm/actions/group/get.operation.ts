@@ -30,7 +30,7 @@ const form = {
       counts: ['Counts', 'One item with the state of the group'],
     },
     default: 'children',
-    hint: 'A group is returned once, however many items name it',
+    hint: 'A group is returned once, however many items refer to it',
   }),
   ...limitFields({ output: ['children'] }),
   offset: field.number('Offset', 'Number of tasks to skip', {

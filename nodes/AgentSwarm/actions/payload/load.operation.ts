@@ -71,7 +71,7 @@ async function toBinary(
 function notFound(claim: string): ValidationError {
   return new ValidationError(
     'Claim',
-    `names a payload that is not stored: ${claim}`,
+    `refers to a payload that does not exist: ${claim}`,
     'It was deleted, or it expired. Give payloads a Time to Live that outlasts their tasks.',
   );
 }

@@ -202,18 +202,23 @@ function reportOf(context: IExecuteFunctions, item: Values): CostReport | undefi
       (name) => isBlank(item[name]) && hasExpression(atPath(context.getNode().parameters, [name])),
     );
     if (missing) {
-      const remedy = 'Correct the expression. If the value may be missing and then is 0, add ?? 0.';
+      const remedy = 'Correct the expression. To treat a missing value as 0, add ?? 0.';
       throw new ValidationError(
         fields[missing].displayName,
-        'has an expression without a value',
+        'has an expression that returned no value',
         remedy,
       );
     }
     if (!model) return undefined;
   }
   if (!Number.isInteger(cached) || cached < 0 || cached > input) {
-    const remedy = 'Enter a whole number from 0 to Input Tokens, which include the cached tokens.';
-    throw invalidValue('Cached Tokens', 'is not a part of Input Tokens', cached, remedy);
+    const remedy = 'Input Tokens must include the cached tokens. Correct either value.';
+    throw invalidValue(
+      'Cached Tokens',
+      'is not a whole number from 0 to Input Tokens',
+      cached,
+      remedy,
+    );
   }
   const cost = dollars === undefined ? undefined : Math.round(dollars * DOLLAR);
   return { model, cost, requests: item.requests || 1, input, cached, output };

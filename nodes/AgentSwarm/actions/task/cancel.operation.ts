@@ -71,7 +71,7 @@ function hintOf(
     const reach = isAutomatic ? 'If that is its task ID, every' : 'Every';
     return (
       key &&
-      `"${name}" names the task with the key "${key}". ${reach} queued task that shares it is canceled too.`
+      `"${name}" matches the task with the key "${key}". ${reach} queued task that shares it is canceled too.`
     );
   }
   const unknown = `The queue has no task "${name}" yet.`;
@@ -92,5 +92,5 @@ async function warningForTaskId(
     (error: unknown) => error instanceof ValidationError,
   );
   if (!isTaskId) return undefined;
-  return `"${task.key}" is a task ID, not a key, so that task was not canceled. Set the option Key Type to Task ID.`;
+  return `"${task.key}" is a task ID, not a key, so that task was not canceled. Set the Key Type option to Task ID.`;
 }

@@ -139,7 +139,7 @@ function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unkno
   if (!isObject(json) || Object.keys(json).length === 0) return entry;
   if (decodesRecords || !hasOwnFields(json)) return json;
   notify(
-    'The plan has JSON objects as strings, and each is sent as a ref. To send their fields as data, parse them first, or use a node of version 3.',
+    'The plan has JSON objects as strings, and each is sent as a ref. To send their fields as data, parse them first, or use node version 3.',
   );
   return entry;
 }
@@ -213,13 +213,13 @@ function checkPermissions(
 
 function hasNoEffect(name: string): string {
   const option = name === 'queue' ? childQueues : childFields;
-  return `"${name}" in the plan is sent as data.${name} and does not set the task's ${name}. To allow that, use the option ${option.displayName}.`;
+  return `"${name}" in the plan is sent as data.${name} and does not set the task's ${name}. To allow that, use the ${option.displayName} option.`;
 }
 
 function notAllowed(at: number, does: string, option: string): ValidationError {
   return new ValidationError(
     LABEL,
     `${does} in entry ${at}, which is not allowed`,
-    `Move it into the entry's data, or allow it with the option ${option}.`,
+    `Move it into the entry's data, or allow it in ${option}.`,
   );
 }

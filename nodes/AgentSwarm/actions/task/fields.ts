@@ -139,7 +139,7 @@ export function warnOfLoop(
   maxRounds: number | undefined,
 ): void {
   if (maxRounds !== undefined || round <= MAX_ROUNDS) return;
-  const message = `This is round ${round} of tasks that send tasks. Check for an unintended loop, and add the Max Rounds option to limit it.`;
+  const message = `This is round ${round} in a chain of tasks that dispatch tasks. Check for an unintended loop, and add the Max Rounds option to limit it.`;
   context.addExecutionHints?.({ message, location: 'outputPane', type: 'warning' });
   if (round % MAX_ROUNDS !== 1) return;
   const { name, id } = context.getWorkflow();

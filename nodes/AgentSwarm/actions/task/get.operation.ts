@@ -44,7 +44,7 @@ export const getOperation = itemOperation({
           message:
             task.entered || isVersion3(context)
               ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
-              : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the option Key Type to Task ID.`,
+              : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the Key Type option to Task ID.`,
           location: 'outputPane',
         });
       }

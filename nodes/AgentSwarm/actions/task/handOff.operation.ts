@@ -69,7 +69,7 @@ export const handOffOperation = taskOperation({
       if (!task) {
         throw new ValidationError(
           'Delivery',
-          'names a task whose content this workflow does not have',
+          'refers to a task whose content is not available in this workflow',
           'Use Hand Off in the workflow of the trigger, or pass the whole item to this workflow.',
         );
       }

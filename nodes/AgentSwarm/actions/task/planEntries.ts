@@ -57,13 +57,13 @@ function entriesOfObject(plan: JsonObject, notify: Notify): readonly unknown[] {
     if (values.length === 1 || !values.every(isObject)) return [plan];
     throw invalidPlan(
       'is ambiguous: it may be one task, or a task for each of its fields',
-      'For one task put [ ] around the object.',
+      'For a single task, wrap the object in [ ].',
     );
   }
   if (lists.length === 1 && (isTask || mayBeDetail(list, plan))) {
     throw invalidPlan(
       `is ambiguous: it may be one task, or a task for each entry of "${nameOf(list)}"`,
-      `Select that list in the expression. For one task put [ ] around the object.`,
+      `Select that list in the expression. For a single task, wrap the object in [ ].`,
     );
   }
   return onlyList(lists, notify);
@@ -120,7 +120,7 @@ function onlyList(lists: readonly List[], notify: Notify): readonly unknown[] {
     const names = lists.slice(0, 5).map((one) => `"${nameOf(one)}"`);
     throw invalidPlan(
       `is ambiguous: it has ${lists.length} lists (${names.join(', ')})`,
-      'Select one of them in the expression. For one task put [ ] around the object.',
+      'Select one of them in the expression. For a single task, wrap the object in [ ].',
     );
   }
   if (list.hasSiblings) {

@@ -149,7 +149,7 @@ export function readTarget(
     const delivery = await finder.find(index, options.delivery).catch(() => {
       throw new ValidationError(
         'Task',
-        'is unknown: it is not clear which task this item came from',
+        'cannot be determined: this item cannot be traced back to a task',
         'Choose By Key and enter the queue and the key that Task: Dispatch returned, or add the Delivery option.',
       );
     });

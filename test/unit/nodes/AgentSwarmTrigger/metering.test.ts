@@ -62,7 +62,7 @@ test('each task of a batch gets the budget of its own item, under the name of th
 
 test('an expression without a value is an error, not the absence of a limit', () => {
   expect(() => planWith({ budget: { maxCostPerDay: '={{ missing }}' } })).toThrow(
-    'Max Cost per Day has an expression without a value',
+    'Max Cost per Day has an expression that returned no value',
   );
 });
 

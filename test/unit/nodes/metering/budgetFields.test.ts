@@ -63,7 +63,7 @@ test.each([undefined, '', ' ', '\u200b'])(
   'an expression that yields %j is an error that names the field',
   (value) => {
     expect(() => limitOf(value)).toThrow(
-      'Max Cost per Day has an expression without a value: {{ limit }}',
+      'Max Cost per Day has an expression that returned no value: {{ limit }}',
     );
   },
 );
@@ -82,7 +82,7 @@ test('one expression may yield the whole Budget, also for other nodes', () => {
   const run = (name: string, budget: unknown) =>
     execution({ A: '={{ budget }}', B: {} })(name, { budget });
   expect(run('B', { maxCostPerDay: 2 })[1]).toMatchObject({ perDay: 2 * DOLLAR });
-  expect(() => run('A', undefined)).toThrow('Budget has an expression without a value');
+  expect(() => run('A', undefined)).toThrow('Budget has an expression that returned no value');
   expect(() => run('A', { maxCostPerDay: undefined })).toThrow(
     'Max Cost per Day has an expression',
   );
@@ -125,7 +125,7 @@ describe('a node inherits', () => {
   });
 
   test.each([
-    [undefined, 'has an expression without a value'],
+    [undefined, 'has an expression that returned no value'],
     [
       new Error('no such node'),
       'also applies to this node, but its expression fails here: no such node',

@@ -31,7 +31,7 @@ test.each<[field: string, raw: unknown, evaluated: unknown]>([
   ['Prices', EXPRESSION, undefined],
   ['Input Price', EXPRESSION, { input: undefined, output: undefined }],
 ])('an expression without a value is an error that names %s', (field, raw, evaluated) => {
-  expect(() => read(raw, evaluated)).toThrow(`${field} has an expression without a value`);
+  expect(() => read(raw, evaluated)).toThrow(`${field} has an expression that returned no value`);
 });
 
 test('null and an empty field mean that a price is not set', () => {

@@ -47,7 +47,10 @@ test.each([
   ['Characters per Token', { 'options.charsPerToken': 0 }],
   ['Max Output Tokens', { 'options.maxOutputTokens': 'many' }],
   ['Requests per Minute', { limits: { requestsPerMinute: 0 } }],
-  ['Tokens per Day has an expression without a value', { limits: { tokensPerDay: undefined } }],
+  [
+    'Tokens per Day has an expression that returned no value',
+    { limits: { tokensPerDay: undefined } },
+  ],
 ])('an error about %s names the field', (field, form) => {
   expect(() => read(form)).toThrow(field);
 });

@@ -159,7 +159,7 @@ test('an unknown word in a switch is an error in version 3, and off with a warni
   expect(readFlagField(contextOf(1), 'yes', 'Dry Run')).toBe(true);
   expect(() => readFlagField(contextOf(3), 'maybe', 'Dry Run')).toThrow(message);
   expect(readFlagField(contextOf(2.1), 'maybe', 'Dry Run')).toBe(false);
-  expect(hints).toMatchObject([{ message: `${message}. It counts as off.`, type: 'warning' }]);
+  expect(hints).toMatchObject([{ message: `${message}. It is treated as off.`, type: 'warning' }]);
 });
 
 test('the name in a locator is trimmed, as the trigger trims it', () => {
