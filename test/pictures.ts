@@ -23,7 +23,7 @@ import { runMain } from './support/runMain';
 
 const SIZE = { width: 1240, height: 760 };
 /** High enough for a whole form, and wide enough for the columns of a table. */
-const LARGE = { width: 2200, height: 1100 };
+const LARGE = { width: 2200, height: 1400 };
 
 /** Each gets a picture of its whole canvas. */
 const EXAMPLES = [
