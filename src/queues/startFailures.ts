@@ -38,7 +38,10 @@ export async function recordStartFailure(
   ttlMs = TTL_MS,
 ): Promise<void> {
   const key = redis.keys.startFailures();
-  if (!failure) return void (await redis.ask((client) => client.hdel(key, trigger)));
+  if (!failure) {
+    await redis.ask((client) => client.hdel(key, trigger));
+    return;
+  }
   const record = JSON.stringify({ ...failure, reason: shorten(failure.reason, MAX_REASON) });
   await redis.run(script, [key], [trigger, record, ttlMs]);
 }

@@ -203,7 +203,7 @@ const BROKER_ERRORS: readonly KnownError<BrokerSettings & { readonly where: stri
     code: 'disconnected',
     problem: ({ where }) => `RabbitMQ at ${where} closed the connection during the handshake.`,
     hint: ({ tls }) =>
-      `It may be starting or stopping.${tls ? '' : ' If this port uses TLS, enable TLS.'}`,
+      `It may be starting or stopping.${tls ? '' : ' If this port uses TLS, switch TLS on.'}`,
   },
 ];
 

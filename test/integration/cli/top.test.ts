@@ -93,7 +93,7 @@ test('top, doctor and the dashboard agree on a busy, failing queue without the m
   const { settled } = await world.consume({ prefetch: 2, retry: { baseMs: 600_000 } }, host);
   const send = async (intent: string, count: number) => {
     for (let at = 0; at < count; at += 1)
-      await world.plain.publish('work', { task_id: intent + at, intent });
+      await world.plain.publish('work', { task_id: `${intent} ${at}`, intent });
   };
   await send('fail', 3);
   await settled(3);

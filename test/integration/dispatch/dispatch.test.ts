@@ -155,7 +155,7 @@ describe('dispatch', () => {
 
     it('names a missing queue, and rejects an exchange, which has no length', async () => {
       expect(await sendTo({ kind: 'queue', queue: 'nowhere' })).toMatchObject([
-        { code: 'not_found', message: expect.stringMatching(/consumes queue "nowhere"/) },
+        { code: 'not_found', message: expect.stringMatching(/Queue "nowhere" does not exist/) },
       ]);
       expect(await sendTo({ kind: 'exchange', exchange: 'amq.topic' })).toMatchObject([
         { message: expect.stringContaining('Max Queue Length') },

@@ -186,6 +186,14 @@ describe('with default parameters', () => {
     expect(await errorOf([fanOut, CANCEL])).toContain('returned a group');
   });
 
+  it('Fan Out to a missing queue warns with the reason', async () => {
+    await idle('joins');
+    const { hints } = await run([op('fanOut', { queue: 'absent', joinQueue: 'joins' })], TWO);
+    expect(JSON.stringify(hints)).toMatch(
+      /2 of 2 tasks could not be sent.*absent.* does not exist/,
+    );
+  });
+
   it('Store is followed by Load and Delete', async () => {
     const steps = ['store', 'load', 'delete'].map((name) => op(`payload.${name}`));
     expect(await output(steps)).toMatchObject([{ deleted: true }]);

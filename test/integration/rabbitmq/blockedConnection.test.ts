@@ -75,7 +75,7 @@ test('who waits patiently is told, waits far beyond the limit, and sends each me
   const later = [1, 2, 3].map(() => publisher.publish(to('work'), retryWhileUnavailable));
   await expect(publisher.publish(to('work'))).rejects.toMatchObject({
     code: 'blocked',
-    message: 'RabbitMQ accepts no messages at the moment: low on memory.',
+    message: 'RabbitMQ is blocking publishers: low on memory.',
     hint: expect.stringContaining('was not sent') as string,
   });
   expect(told).toHaveLength(4);
@@ -128,9 +128,7 @@ test('under an alarm tasks go on; what has to be published waits, and comes once
   }
   await memory('1');
   const running = await consume();
-  await running.event('unavailable', ({ error }) =>
-    error.includes('accepts no messages at the moment'),
-  );
+  await running.event('unavailable', ({ error }) => error.includes('is blocking publishers'));
   await running.event('settled', ({ messageId }) => messageId === 'a');
   await running.event('settled', ({ messageId }) => messageId === 'c');
   expect((await plain.depth('work.dead')).ready).toBe(0);

@@ -6,6 +6,7 @@ import {
   dispatchSchema,
   fanOut,
   type FanOutWork,
+  getChildren,
   groupSchema,
   queueIdOfQueue,
   splitList,
@@ -325,6 +326,16 @@ export function groupReader(run: GroupRun, form: Form) {
 }
 
 /** Fans out a group whose join goes to a queue. Returns undefined for an empty plan that is not an error. */
+/** The output only counts the tasks that no queue accepted. The reason is taken from the first 100 tasks. */
+async function describeUnsent(
+  { withRedis }: Pick<FanOutWork, 'withRedis'>,
+  { group_id, failed, children }: Awaited<ReturnType<typeof fanOut>>,
+): Promise<string> {
+  const first = await withRedis((redis) => getChildren(redis, group_id, 0, 100)).catch(() => []);
+  const reason = first.find(({ state }) => state === 'unpublished')?.message;
+  return `${failed} of ${children} tasks could not be sent. ${reason ?? 'Group: Get returns the reasons.'}`;
+}
+
 function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject | undefined> {
   const { context, values } = run;
   const read = groupReader(run, fanOutForm);
@@ -360,6 +371,7 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
       }),
     );
     warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
+    if (group.failed > 0) hintOnce(context, await describeUnsent(work, group), 'warning');
     // Without a task, a known group may be one of others that has the same Group ID.
     if (token || !group.known) {
       await reach.add([{ kind: 'group', name: group.group_id }]).catch(() => undefined);
