@@ -67,7 +67,7 @@ test('version 1 of the node only warns of a circle, and does not count rounds fr
   await host.started(2);
   const [foreign, ours] = host.runs.map(({ items: [item] }) => item);
   expect(await send(foreign, {}, VERSION_1)).toMatchObject({ status: 'success', hints: [] });
-  const hints = [expect.stringMatching(/^This is round 21 of .* Max Rounds/)];
+  const hints = [expect.stringMatching(/^This is round 21 in a chain .* Max Rounds/)];
   expect(await send(ours, {}, VERSION_1)).toMatchObject({ status: 'success', hints });
   const limited = await send(ours, { options: { maxRounds: 20 } }, VERSION_1);
   expect(limited.error?.message).toMatch(/^Max Rounds is 20/);
