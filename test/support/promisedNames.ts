@@ -191,6 +191,9 @@ function formFields(): Record<string, string[]> {
     ...forms.map(
       ({ title, frozen, current }) => [title, fieldsOf(withWording(frozen, current))] as const,
     ),
+    ...forms.map(
+      ({ title, current }) => [`${title}, version ${NEWEST_VERSION}`, fieldsOf(current)] as const,
+    ),
   ]);
 }
 
