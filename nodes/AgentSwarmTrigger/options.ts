@@ -189,8 +189,7 @@ const rateLimit = field.group('Rate Limit', {
   initialLimits: limitsIfNewField,
 });
 
-const RETRYING = { ifRunFails: ['retry'] };
-
+/** Attempts and backoff stay visible with Dead-Letter Immediately, because Task: Retry Later still uses them. */
 const retries = field.group('Retries', {
   ifRunFails: field.choice(
     'If the Execution Fails',
@@ -198,7 +197,7 @@ const retries = field.group('Retries', {
     {
       choices: {
         retry: ['Retry, Then Dead-Letter', 'Retries with exponential backoff, up to Max Attempts'],
-        dead_letter: ['Dead-Letter Immediately', 'Never retries'],
+        dead_letter: ['Dead-Letter Immediately', 'Retries only on request, with Task: Retry Later'],
       },
       default: DEFAULTS.retry.ifRunFails,
     },
@@ -206,28 +205,27 @@ const retries = field.group('Retries', {
   maxAttempts: field.number(
     'Max Attempts',
     'Number of failed attempts, including the first, after which a task is dead-lettered',
-    { min: 1, max: 1000, default: DEFAULTS.retry.attempts, show: RETRYING },
+    { min: 1, max: 1000, default: DEFAULTS.retry.attempts },
   ),
   initialBackoffSeconds: field.number(
     'Initial Backoff (Seconds)',
     'Maximum delay before the second attempt. Delays use full jitter, so that tasks that failed together are not retried together.',
-    { max: 86400, default: DEFAULTS.retry.baseMs / 1000, show: RETRYING },
+    { max: 86400, default: DEFAULTS.retry.baseMs / 1000 },
   ),
   backoffMultiplier: field.number(
     'Backoff Multiplier',
     'Factor by which the maximum delay grows with each attempt',
-    { min: 1, max: 10, default: DEFAULTS.retry.factor, show: RETRYING },
+    { min: 1, max: 10, default: DEFAULTS.retry.factor },
   ),
   maxBackoffMinutes: field.number('Max Backoff (Minutes)', 'Maximum delay between two attempts', {
     min: 0.002,
     max: 1440,
     default: DEFAULTS.retry.capMs / MINUTE_MS,
-    show: RETRYING,
   }),
   nonRetryableStatuses: field.text(
     'Non-Retryable HTTP Statuses',
     'Comma-separated HTTP status codes for which a task is dead-lettered without a retry',
-    { default: DEFAULTS.retry.nonRetryableStatuses.join(', '), show: RETRYING },
+    { default: DEFAULTS.retry.nonRetryableStatuses.join(', '), show: { ifRunFails: ['retry'] } },
   ),
   maxSnoozes: field.number(
     'Max Snoozes',
