@@ -5,7 +5,7 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
-import { legacyAgentSwarm } from '../legacy/descriptions';
+import { LEGACY_AGENT_SWARM, withLegacy } from '../legacy/descriptions';
 import { continueMetering } from '../metering/meterExecution';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';
@@ -13,19 +13,18 @@ import { checkNode } from '../internals/checks';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { credentialTest } from '../shared/credentialTest';
 import { searchConsumedQueues, searchQueues } from '../shared/queueFields';
-import { VersionedNode } from '../shared/versionedNode';
 import { redisIfChosen, redisSettingsIfChosen } from './credentials';
 import { agentSwarmDescription } from './description';
 import type { Operation } from './operation';
 import { OPERATIONS } from './operations';
 
-const current: INodeType = {
-  description: agentSwarmDescription,
+export class AgentSwarm implements INodeType {
+  description = withLegacy(agentSwarmDescription, LEGACY_AGENT_SWARM);
 
-  methods: {
+  methods = {
     credentialTest,
     listSearch: { searchRateLimits, searchConsumedQueues, searchQueues },
-  },
+  };
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     const resource = this.getNodeParameter('resource', 0);
@@ -44,11 +43,5 @@ const current: INodeType = {
     await continueMetering(this, () => redisSettingsIfChosen(this));
     await watchPaidNodes(this);
     return [await chosen.execute(this)];
-  },
-};
-
-export class AgentSwarm extends VersionedNode {
-  constructor() {
-    super(current, legacyAgentSwarm);
   }
 }

@@ -65,7 +65,6 @@ export const agentSwarmDescription: INodeTypeDescription = {
   icon: { light: 'file:agentSwarm.svg', dark: 'file:agentSwarm.dark.svg' },
   group: ['transform'],
   version: CURRENT_VERSION,
-  defaultVersion: CURRENT_VERSION,
   subtitle,
   description: 'Queue tasks for AI agents, and manage their retries, rate limits and costs',
   defaults: { name: 'Agent Swarm' },

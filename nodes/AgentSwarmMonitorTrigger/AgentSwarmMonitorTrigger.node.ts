@@ -1,16 +1,15 @@
 import type { INodeType, ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
-import { legacyMonitorTrigger } from '../legacy/descriptions';
+import { LEGACY_MONITOR_TRIGGER, withLegacy } from '../legacy/descriptions';
 import { credentialTest } from '../shared/credentialTest';
 import { triggerErrorOf } from '../shared/errors';
-import { VersionedNode } from '../shared/versionedNode';
 import { monitorTriggerDescription } from './description';
 import { startMonitor, testMonitor } from './trigger';
 
-const current: INodeType = {
-  description: monitorTriggerDescription,
+export class AgentSwarmMonitorTrigger implements INodeType {
+  description = withLegacy(monitorTriggerDescription, LEGACY_MONITOR_TRIGGER);
 
-  methods: { credentialTest },
+  methods = { credentialTest };
 
   async trigger(this: ITriggerFunctions): Promise<ITriggerResponse> {
     try {
@@ -18,11 +17,5 @@ const current: INodeType = {
     } catch (error) {
       throw triggerErrorOf(this, error);
     }
-  },
-};
-
-export class AgentSwarmMonitorTrigger extends VersionedNode {
-  constructor() {
-    super(current, legacyMonitorTrigger);
   }
 }

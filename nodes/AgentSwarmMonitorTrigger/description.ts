@@ -155,7 +155,6 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   icon: { light: 'file:agentSwarmMonitor.svg', dark: 'file:agentSwarmMonitor.dark.svg' },
   group: ['trigger'],
   version: CURRENT_VERSION,
-  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["queues"] || "all queues" }}',
   description:
     'Starts the workflow when a queue, a rate limit or a server has a problem, and when it is resolved',
@@ -173,6 +172,8 @@ export const monitorTriggerDescription: INodeTypeDescription = {
     activationHint:
       'Publish the workflow to start it when a problem begins and when it is resolved.',
   },
+  // In the narrow pane, n8n cuts off the labels of options before their units.
+  parameterPane: 'wide',
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   documentationUrl: manualPage('monitoring.md#alerts-in-a-workflow'),

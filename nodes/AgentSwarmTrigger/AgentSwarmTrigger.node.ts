@@ -6,23 +6,22 @@ import type {
   ITriggerResponse,
 } from 'n8n-workflow';
 
-import { legacyTrigger } from '../legacy/descriptions';
+import { LEGACY_TRIGGER, withLegacy } from '../legacy/descriptions';
 import { searchRateLimits } from '../shared/rateLimitFields';
 import { credentialTest } from '../shared/credentialTest';
 import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
-import { VersionedNode } from '../shared/versionedNode';
 import { triggerDescription } from './description';
 import { beginExecution } from './executionStart';
 import { consumeQueue, readTestItem } from './trigger';
 
-const current: INodeType = {
-  description: triggerDescription,
+export class AgentSwarmTrigger implements INodeType {
+  description = withLegacy(triggerDescription, LEGACY_TRIGGER);
 
-  methods: {
+  methods = {
     credentialTest,
     listSearch: { searchRateLimits, searchQueues },
-  },
+  };
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
@@ -30,7 +29,7 @@ const current: INodeType = {
     } catch (error) {
       throw nodeErrorOf(this.getNode(), error);
     }
-  },
+  }
 
   async trigger(this: ITriggerFunctions): Promise<ITriggerResponse> {
     try {
@@ -38,11 +37,5 @@ const current: INodeType = {
     } catch (error) {
       throw triggerErrorOf(this, error);
     }
-  },
-};
-
-export class AgentSwarmTrigger extends VersionedNode {
-  constructor() {
-    super(current, legacyTrigger);
   }
 }

@@ -82,7 +82,6 @@ export const triggerDescription: INodeTypeDescription = {
   icon: { light: 'file:agentSwarm.svg', dark: 'file:agentSwarm.dark.svg' },
   group: ['trigger'],
   version: CURRENT_VERSION,
-  defaultVersion: CURRENT_VERSION,
   // The editor passes the value of a resource locator, or the whole of one that was written by hand.
   subtitle: '={{ $parameter["queue"]?.value ?? $parameter["queue"] }}',
   // The node panel shows this node and the node Agent Swarm as one entry, with this description.

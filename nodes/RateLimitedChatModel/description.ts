@@ -80,7 +80,6 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   icon: { light: 'file:rateLimitedChatModel.svg', dark: 'file:rateLimitedChatModel.dark.svg' },
   group: ['transform'],
   version: CURRENT_VERSION,
-  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ ($parameter["rateLimit"]?.value ?? $parameter["rateLimit"]) || "Automatic" }}',
   description: 'Adds shared rate limits, budgets and cost tracking to any chat model',
   defaults: { name: 'Rate-Limited Chat Model' },

@@ -7,24 +7,23 @@ import {
   NodeOperationError,
 } from 'n8n-workflow';
 
-import { legacyRunInParallel } from '../legacy/descriptions';
+import { LEGACY_RUN_IN_PARALLEL, withLegacy } from '../legacy/descriptions';
 import { runAgain } from '../internals/resume';
 import { credentialTest } from '../shared/credentialTest';
 import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
-import { VersionedNode } from '../shared/versionedNode';
 import { runInParallelDescription } from './description';
 import { failedItems } from './failures';
 import { runInParallel } from './run';
 
 /** Not an operation of Agent Swarm: n8n takes each node that can be called for a trigger. */
-const current: INodeType = {
-  description: runInParallelDescription,
+export class RunInParallel implements INodeType {
+  description = withLegacy(runInParallelDescription, LEGACY_RUN_IN_PARALLEL);
 
-  methods: {
+  methods = {
     credentialTest,
     listSearch: { searchQueues },
-  },
+  };
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
@@ -34,15 +33,9 @@ const current: INodeType = {
       if (this.continueOnFail()) return [failedItems(this, error, [...this.getInputData().keys()])];
       throw error instanceof NodeOperationError ? error : nodeErrorOf(this.getNode(), error);
     }
-  },
+  }
 
   async webhook(this: IWebhookFunctions): Promise<IWebhookResponseData> {
     return runAgain(this);
-  },
-};
-
-export class RunInParallel extends VersionedNode {
-  constructor() {
-    super(current, legacyRunInParallel);
   }
 }

@@ -58,7 +58,6 @@ export const runInParallelDescription: INodeTypeDescription = {
   icon: { light: 'file:runInParallel.svg', dark: 'file:runInParallel.dark.svg' },
   group: ['transform'],
   version: CURRENT_VERSION,
-  defaultVersion: CURRENT_VERSION,
   subtitle: '={{ $parameter["queue"] || $parameter["exchange"] }}',
   description: 'Run items in parallel through a queue, and continue with their results and costs',
   defaults: { name: 'Run in Parallel' },

@@ -105,7 +105,7 @@ function wordingOf(field: INodeProperties): Partial<INodeProperties> & { display
   return { displayName, description, placeholder, typeOptions, modes };
 }
 
-export function choiceOf(field: INodeProperties | undefined, value: string): INodePropertyOptions {
+function choiceOf(field: INodeProperties | undefined, value: string): INodePropertyOptions {
   const choices = (field?.options ?? []) as INodePropertyOptions[];
   const found = choices.find((choice) => choice.value === value);
   if (!found)

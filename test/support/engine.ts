@@ -105,14 +105,11 @@ export async function startEngine(): Promise<Engine> {
   );
   await loader.loadAll();
   const trigger = passThrough('trigger', 'trigger');
-  const typeOf = (type: string, version?: number): INodeType =>
+  const typeOf = (type: string): INodeType =>
     type === 'test.webhook' || type.endsWith('Trigger')
       ? trigger
       : (betweenNodes[type as Between] ??
-        workflow.NodeHelpers.getVersionedNodeType(
-          loader.getNode(type.slice(PACK.length + 1).replace(/Tool$/, '')).type,
-          version,
-        ));
+        (loader.getNode(type.slice(PACK.length + 1).replace(/Tool$/, '')).type as INodeType));
   const nodeTypes: INodeTypes = {
     getByName: typeOf,
     getByNameAndVersion: typeOf,

@@ -34,7 +34,7 @@ import { Keys } from '../../src/redis/keys';
 import type { HistoryEvent, TaskReport } from '../../src/tasks/getTask';
 import { OWN } from '../../src/telemetry/attributes';
 import { descriptionOf, NODE_TYPES } from './nodeTypes';
-import { NEWEST_VERSION } from './nodeVersions';
+import { fieldsIn, NEWEST_VERSION } from './nodeVersions';
 import { textOf } from './pages';
 
 /** Names that exist only as types. */
@@ -177,14 +177,16 @@ function formFields(): Record<string, string[]> {
   }).map(([type, frozen]) => ({
     title: type,
     frozen,
-    current: descriptionOf({ type, typeVersion: NEWEST_VERSION }).properties,
+    current: fieldsIn(NEWEST_VERSION, descriptionOf(type).properties),
   }));
-  const operations = RESOURCES.flatMap(([resource, all]) =>
-    Object.entries<{ fields: Form }>(OPERATIONS[resource]).map(([name, { fields }]) => ({
-      title: `agentSwarm ${resource} ${name}`,
-      frozen: all[name] ?? {},
-      current: propertiesOf(fields),
-    })),
+  const operations = Object.entries(RESOURCES).flatMap(([resource, all]) =>
+    Object.entries<{ fields: Form }>(OPERATIONS[resource as keyof typeof OPERATIONS]).map(
+      ([name, { fields }]) => ({
+        title: `agentSwarm ${resource} ${name}`,
+        frozen: all[name] ?? {},
+        current: propertiesOf(fields),
+      }),
+    ),
   );
   const forms = [...nodes, ...operations];
   return Object.fromEntries([

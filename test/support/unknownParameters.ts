@@ -8,6 +8,8 @@ import type {
   INodeTypeDescription,
 } from 'n8n-workflow';
 
+import { fieldsIn } from './nodeVersions';
+
 let built: INodeTypeDescription[] | undefined;
 
 /** n8n silently removes a parameter that a form does not have, so the test would run with the default instead. */
@@ -20,11 +22,9 @@ export function rejectUnknownParameters(
     built ??= JSON.parse(
       readFileSync(join(__dirname, '../../dist/types/nodes.json'), 'utf8'),
     ) as INodeTypeDescription[];
-    const description = built.find(
-      (one) => one.name === own && [one.version].flat().includes(typeVersion),
-    );
+    const description = built.find((one) => one.name === own);
     if (!description) continue;
-    const fields = description.properties.filter(({ displayOptions }) =>
+    const fields = fieldsIn(typeVersion, description.properties).filter(({ displayOptions }) =>
       ['resource', 'operation'].every((selector) => {
         const chosen = parameters[selector] as string | undefined;
         return chosen === undefined || (displayOptions?.show?.[selector]?.includes(chosen) ?? true);

@@ -21,8 +21,7 @@ function linksWith(repository?: { url: string }): (string | undefined)[] {
         ? JSON.stringify({ ...manifest, version: '1.2.3', repository })
         : readFileSync(path, encoding),
   }));
-  const { NODE_TYPES } = jest.requireActual<typeof nodeTypes>('../../support/nodeTypes');
-  const nodes = NODE_TYPES.flatMap(({ nodeVersions }) => Object.values(nodeVersions));
+  const { NODE_TYPES: nodes } = jest.requireActual<typeof nodeTypes>('../../support/nodeTypes');
   const credentials = manifest.n8n.credentials.flatMap((file) => {
     const source = join(ROOT, file.replace(/^dist|\.js$/g, ''));
     return Object.values(jest.requireActual<Record<string, new () => ICredentialType>>(source));

@@ -2,6 +2,7 @@ import type { INodeProperties } from 'n8n-workflow';
 
 import { flattenFields } from '../../../nodes/shared/fields';
 import { NODE_TYPES } from '../../support/nodeTypes';
+import { fieldsIn, NEWEST_VERSION } from '../../support/nodeVersions';
 
 /* n8n's lint rules read only object literals, so they do not see forms that are built with `field`. */
 
@@ -21,15 +22,16 @@ const UNITS = {
 const labelsOf = (fields: readonly INodeProperties[]) =>
   fields.map(({ displayName }) => displayName);
 
-describe.each(NODE_TYPES.map((node) => node.getNodeType().description))(
+describe.each(NODE_TYPES.map((node) => node.description))(
   'the current form of $displayName',
-  ({ properties, credentials }) => {
+  (description) => {
+    const properties = fieldsIn(NEWEST_VERSION, description.properties);
     const fields = flattenFields(properties).filter(({ type }) => type !== 'notice');
     const where = (isWrong: (field: INodeProperties) => unknown) =>
       labelsOf(fields.filter(isWrong));
 
     test('has one credential, and nothing on the Settings tab', () => {
-      expect(credentials).toHaveLength(1);
+      expect(fieldsIn(NEWEST_VERSION, description.credentials)).toHaveLength(1);
       expect(where(({ isNodeSetting }) => isNodeSetting)).toEqual([]);
     });
 

@@ -3,10 +3,8 @@ import { type INode, isExpression, Workflow } from 'n8n-workflow';
 import { flattenFields } from '../../../nodes/shared/fields';
 import { descriptionOf, NODE_TYPES } from '../../support/nodeTypes';
 
-const NODES = NODE_TYPES.flatMap(({ nodeVersions }) => [...new Set(Object.values(nodeVersions))]);
-
-test.each(NODES)(
-  '$description.displayName $description.version can test its credentials',
+test.each(NODE_TYPES)(
+  '$description.displayName can test its credentials',
   ({ description, methods }) => {
     const named = (description.credentials ?? []).map(({ testedBy }) => testedBy);
     expect(named.length).toBeGreaterThan(0);
@@ -22,8 +20,8 @@ function isJson(text: unknown): boolean {
   }
 }
 
-test.each(NODES)(
-  'the JSON fields of $description.displayName $description.version begin with valid JSON',
+test.each(NODE_TYPES)(
+  'the JSON fields of $description.displayName begin with valid JSON',
   ({ description }) => {
     const fields = flattenFields(description.properties).filter(({ type }) => type === 'json');
     const invalid = fields.filter(({ default: text }) => !isJson(text));
@@ -35,8 +33,8 @@ test.each(NODES)(
  * The editor hides the first field that the conditions of credentials name with all its values, because it takes it for
  * the choice of a login (findAlternativeAuthField in n8n-editor-ui, n8n 2.0 to 2.41).
  */
-test.each(NODES)(
-  'the editor hides no field of $description.displayName $description.version',
+test.each(NODE_TYPES)(
+  'the editor hides no field of $description.displayName',
   ({ description }) => {
     const { credentials = [], properties } = description;
     const named: Record<string, unknown[]> = {};
@@ -65,7 +63,7 @@ test.each([
     position: [0, 0],
     parameters,
   };
-  const description = descriptionOf(node);
+  const description = descriptionOf(node.type);
   const nodeTypes = { getByNameAndVersion: () => ({ description }) } as never;
   const { expression } = new Workflow({ nodes: [node], connections: {}, active: false, nodeTypes });
   expect(expression.getSimpleParameterValue(node, description.subtitle, 'internal', {})).toBe(

@@ -54,7 +54,7 @@ test.each(RELEASES)(
       if (!name) continue;
       seen.add(name);
       const before = released.find((one) => one.name === name) as INodeTypeDescription;
-      const now = descriptionOf(node);
+      const now = descriptionOf(name);
       expect(formProblems(node, now)).toEqual([]);
       const [parametersBefore, parametersNow] = [before, now].map((one) => parametersOf(node, one));
       expect(parametersNow).toMatchObject(parametersBefore ?? {});
@@ -88,7 +88,7 @@ test.each(RELEASES)(
     ] as const) {
       const parameters: INodeParameters = shown;
       const added = { type: 'agentSwarm', typeVersion: 2.1, parameters } as INode;
-      const { options } = parametersOf(added, descriptionOf(added)) ?? {};
+      const { options } = parametersOf(added, descriptionOf(added.type)) ?? {};
       expect(options).toHaveProperty(name);
       const set = { ...shown, options: { ...(options as INodeParameters), [name]: value } };
       const saved = { ...added, parameters: set };

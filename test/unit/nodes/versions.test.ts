@@ -6,18 +6,14 @@ import { type INodeProperties, type INodeTypeDescription, NodeHelpers } from 'n8
 import { descriptionOf, NODE_TYPES } from '../../support/nodeTypes';
 import { RELEASES, unpackRelease } from '../../support/release';
 
-test.each(NODE_TYPES)('a new $description.displayName node gets version 3', (node) => {
-  expect(node.currentVersion).toBe(3);
-  // The editor reads `defaultVersion` from whichever description it finds first.
-  for (const { description } of Object.values(node.nodeVersions))
-    expect(description.defaultVersion).toBe(3);
+test.each(NODE_TYPES)('a new $description.displayName node gets version 3', ({ description }) => {
+  // The editor takes `defaultVersion`, or else the last entry.
+  expect(description.defaultVersion ?? [description.version].flat().at(-1)).toBe(3);
 });
 
-test('the released node versions remain available', () => {
-  const versions = NODE_TYPES.map(({ description, nodeVersions }) => [
-    description.name,
-    Object.keys(nodeVersions).map(Number).sort(),
-  ]);
+// n8n 2.0 gives every version of a tool the description that it loaded first.
+test('one description serves all released node versions', () => {
+  const versions = NODE_TYPES.map(({ description }) => [description.name, description.version]);
   expect(Object.fromEntries(versions)).toEqual({
     agentSwarm: [1, 2, 2.1, 3],
     agentSwarmTrigger: [1, 2, 2.1, 3],
@@ -58,7 +54,7 @@ test.each(RELEASES)(
     const released = JSON.parse(readFileSync(file, 'utf8')) as INodeTypeDescription[];
     const missing = released.flatMap(({ name: type, version, properties }) =>
       [version].flat().flatMap((typeVersion) => {
-        const now = new Set(linesOf(typeVersion, descriptionOf({ type, typeVersion }).properties));
+        const now = new Set(linesOf(typeVersion, descriptionOf(type).properties));
         const before = linesOf(typeVersion, properties);
         expect(before.length).toBeGreaterThan(10);
         return before

@@ -2,7 +2,7 @@ import type { IDataObject, INodeProperties, ITriggerFunctions } from 'n8n-workfl
 
 import { monitorTriggerDescription } from '../../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
-import { legacyMonitorTrigger } from '../../../../nodes/legacy/descriptions';
+import { LEGACY_MONITOR_TRIGGER } from '../../../../nodes/legacy/descriptions';
 import { ALERT_TYPES, monitorSchema } from '../../../../src';
 
 const read = (parameters: IDataObject = {}) =>
@@ -10,6 +10,9 @@ const read = (parameters: IDataObject = {}) =>
     getNodeParameter: (name: string, otherwise: unknown) => parameters[name] ?? otherwise,
   } as never as ITriggerFunctions);
 
+const legacy = {
+  properties: LEGACY_MONITOR_TRIGGER.properties(monitorTriggerDescription.properties),
+};
 const options = monitorTriggerDescription.properties.find(({ name }) => name === 'options')
   ?.options as INodeProperties[];
 
@@ -20,10 +23,9 @@ test('an unchanged form has the defaults of the engine, also when options were a
 });
 
 test('a new monitor watches every alert, and one of version 1 gets no other alerts than before', () => {
-  const [before, now] = [
-    legacyMonitorTrigger(monitorTriggerDescription),
-    monitorTriggerDescription,
-  ].map(({ properties }) => properties.find(({ name }) => name === 'watch'));
+  const [before, now] = [legacy, monitorTriggerDescription].map(({ properties }) =>
+    properties.find(({ name }) => name === 'watch'),
+  );
   expect(before?.displayOptions?.show).toEqual({ '@version': [1] });
   expect(before?.default).toEqual(monitorSchema.parse({}).watch);
   expect(read({ watch: now?.default }).watch).toEqual(ALERT_TYPES);
@@ -31,9 +33,8 @@ test('a new monitor watches every alert, and one of version 1 gets no other aler
 });
 
 // Version 3 has a subset of these options.
-const legacyOptions = legacyMonitorTrigger(monitorTriggerDescription).properties.find(
-  ({ name }) => name === 'options',
-)?.options as INodeProperties[];
+const legacyOptions = legacy.properties.find(({ name }) => name === 'options')
+  ?.options as INodeProperties[];
 const numbers = legacyOptions.filter(({ type }) => type === 'number');
 test.each(numbers.map((option) => [option.displayName, option] as const))(
   'the option %s changes the settings, and an error names it',

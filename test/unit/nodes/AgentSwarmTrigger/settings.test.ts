@@ -15,6 +15,7 @@ import {
   readStoreInput,
   readTestJson,
 } from '../../../../nodes/AgentSwarmTrigger/settings';
+import { LEGACY_TRIGGER } from '../../../../nodes/legacy/descriptions';
 import { flattenFields, propertiesOf } from '../../../../nodes/shared/fields';
 import { atPath } from '../../../../nodes/shared/parameters';
 import { descriptionOf } from '../../../support/nodeTypes';
@@ -31,7 +32,7 @@ const read = (parameters: IDataObject = {}) =>
 
 /** Saves and loads the parameters as n8n does, which removes hidden fields and fills in defaults. */
 function readSaved(typeVersion: number, parameters: INodeParameters) {
-  const description = descriptionOf({ type: 'agentSwarmTrigger', typeVersion });
+  const description = descriptionOf('agentSwarmTrigger');
   const pass = (values: INodeParameters, withDefaults: boolean) =>
     NodeHelpers.getNodeParameters(
       description.properties,
@@ -46,7 +47,7 @@ function readSaved(typeVersion: number, parameters: INodeParameters) {
   );
 }
 
-const collections = descriptionOf({ type: 'agentSwarmTrigger', typeVersion: 2 }).properties.filter(
+const collections = LEGACY_TRIGGER.properties(triggerDescription.properties).filter(
   ({ type, isNodeSetting }) => type === 'collection' && !isNodeSetting,
 );
 
@@ -152,7 +153,7 @@ test.each([
       ...SHOWN_BY[name],
       [name]: OTHER_VALUES[name] ?? typeOptions?.maxValue,
     })),
-  { ifRunFails: 'dead_letter' },
+  { ifRunFails: 'dead_letter', maxAttempts: 20, initialBackoffSeconds: 1 },
   { rateLimit: 'llm', mode: 'reserve', requests: 2, initialLimits: { requestsPerMinute: 5 } },
 ])('a saved trigger with %j has the same settings in every version', (fields) => {
   const [newest, ...earlier] = [3, 2.1, 2, 1].map((version) =>

@@ -9,8 +9,8 @@ import {
 
 import { descriptionOf, NODE_TYPES } from '../../../support/nodeTypes';
 
-const NODES = NODE_TYPES.map((node) => node.getNodeType(2.1).description);
-const agentSwarmDescription = descriptionOf({ type: 'agentSwarm', typeVersion: 2.1 });
+const NODES = NODE_TYPES.map((node) => node.description);
+const agentSwarmDescription = descriptionOf('agentSwarm');
 
 const SAMPLES: Record<string, IDataObject[string]> = {
   string: '',
