@@ -30,6 +30,8 @@ export interface OperationTexts {
 /** One operation: its texts, its form, and what it does with all items of an execution. */
 export interface Operation extends OperationTexts {
   readonly fields: Form;
+  /** Shown instead of the fields of the same name, under other conditions. */
+  readonly variants?: Form;
   execute(context: IExecuteFunctions): Promise<INodeExecutionData[]>;
 }
 

@@ -7,14 +7,14 @@ import { withToolDefaults } from '../shared/toolFields';
 import type { Operation } from './operation';
 
 /** The fields of an operation, both as a node and as a tool. */
-export function withToolFields({ toolDescription, fields }: Operation): Property[] {
+export function withToolFields({ toolDescription, fields, variants = {} }: Operation): Property[] {
   const description = field.text(
     'Tool Description',
     'Explains to the LLM what this tool does. Add when to use it in this workflow.',
     { typeOptions: { rows: 3 }, default: toolDescription },
   );
   const form = { toolDescription: shownIf({ '@tool': [true] }, description), ...fields };
-  return withToolDefaults(propertiesOf(form));
+  return withToolDefaults([...propertiesOf(form), ...propertiesOf(variants)]);
 }
 
 /** Characters of one result that a model gets to see: each of them costs tokens. */

@@ -23,6 +23,12 @@ export interface SentTask {
   readonly message_id?: string;
   readonly fingerprint?: string;
   readonly due_at?: string;
+  /** From Task: Get. */
+  readonly first_seen?: string;
+  /** From a dead letter. */
+  readonly id?: string;
+  readonly failed_at?: string | null;
+  readonly reason?: string | null;
   /** When it was sent, ms since 1970. */
   readonly sent?: { readonly from: number; readonly to: number } | undefined;
 }
@@ -44,7 +50,8 @@ export class SentTasks {
   async locate(redis: RedisClient, task: SentTask, vhost?: string): Promise<LocatedTask> {
     const { queueId, consumer } = await this.queueOf(redis, task, vhost);
     const { key, sent, fingerprint, due_at: dueAt, message_id: messageId } = task;
-    if (!sent) return { queueId, isRecent: false };
+    if (!sent)
+      return { queueId, isRecent: false, keyHolder: await holderSince(redis, queueId, task) };
     const windowMs = consumer?.deduplicationMs ?? DAY_MS;
     const isRecent = currentTime() < (dueAt ? Date.parse(dueAt) : sent.from) + windowMs;
     const record = await readTask(
@@ -97,6 +104,27 @@ export class SentTasks {
       'Set Task to By Key and select the queue.',
     );
   }
+}
+
+/** For a task that a trigger has already received. A replay counts as the same task. */
+async function holderSince(
+  redis: RedisClient,
+  queueId: string,
+  task: SentTask,
+): Promise<LocatedTask['keyHolder']> {
+  const seenAt = task.failed_at ?? task.first_seen;
+  if (!seenAt) return undefined;
+  const record = await readTask(
+    redis,
+    { queueId, key: task.key },
+    'deadLetterId',
+    'firstSeenAt',
+    'historyBeforeReplay',
+  );
+  if (task.id !== undefined && record.deadLetterId === task.id) return undefined;
+  if (task.reason === 'idempotency_key_conflict') return 'earlier';
+  const [beforeReplay] = JSON.parse(`[${record.historyBeforeReplay ?? ''}]`) as { at: number }[];
+  return (beforeReplay?.at ?? record.firstSeenAt ?? 0) > Date.parse(seenAt) ? 'later' : undefined;
 }
 
 function isBound(

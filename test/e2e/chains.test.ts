@@ -54,7 +54,7 @@ test('in a worker, Get and Cancel act on the dispatched tasks after a loop, Edit
     node.task('Before', 'get'),
     { ...node.effect('request'), name: 'Request' },
     builtIn('Wait', 'wait', 1.1, { amount: 0.1 }),
-    builtIn('Decoy', 'set', 3.4, { mode: 'raw', jsonOutput: '{"key": "own", "queue": "planner"}' }),
+    builtIn('Decoy', 'set', 3.4, { mode: 'raw', jsonOutput: '{"key": "own"}' }),
     node.task('Cancel', 'cancel'),
     node.task('After', 'get'),
     node.task('Own', 'get', { task: 'delivery' }),

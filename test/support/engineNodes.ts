@@ -36,6 +36,10 @@ export const betweenNodes = {
   'test.replace': node('replace', 'transform', (items) =>
     items.map((_item, item) => ({ json: { other: item }, pairedItem: { item } })),
   ),
+  /** Like a database row that names a task. */
+  'test.lookup': node('lookup', 'transform', (items) =>
+    items.map((_item, item) => ({ json: { key: 'own', queue: 'worker' }, pairedItem: { item } })),
+  ),
   /** Two items for each item, paired. */
   'test.split': node('split', 'transform', (items) =>
     items.flatMap((_item, item) =>

@@ -85,6 +85,9 @@ describe('Task: From Previous Node', () => {
     expect(await errorOf([CANCEL], [{ key: 'own', queue: 'worker' }])).toContain(
       'no previous node',
     );
+    expect(await errorOf([dispatch('sub'), 'test.lookup', CANCEL], items, IN_WORKER)).toContain(
+      'several tasks',
+    );
     expect(await output([own], items, IN_WORKER)).toMatchObject([{ key: 'own', state: 'running' }]);
     expect(await output([GET], items, { ...IN_WORKER, typeVersion: 2.1 })).toMatchObject([
       { key: 'own' },
@@ -131,6 +134,22 @@ describe('Task: From Previous Node', () => {
     expect(await output([send, GET])).toMatchObject([{ state: 'done' }]);
     expect(await output([send, GET], [{ page: 2 }])).toMatchObject([{ state: 'queued' }]);
     expect(await errorOf([send, CANCEL], [{ page: 2 }])).toContain('belongs to an earlier task');
+  });
+
+  it('does not mistake a later task with the same key for that of a dead letter', async () => {
+    const queue = 'superseded';
+    const host = new TestHost(() => undefined);
+    const running = await world.consume({ queue, retry: { attempts: 1 } }, host);
+    const send = dispatch(queue, { deduplicateBy: 'custom', customKey: 'customer-7' });
+    await output([send]);
+    await host.started(1);
+    host.runs[0]?.end({ kind: 'failed', error: { name: 'Error', message: 'Broken' } });
+    await running.settled(1);
+    await output([send], [{ page: 2 }]);
+    await host.started(2);
+    const many = op('deadLetter.getMany', { queue });
+    expect(await errorOf([many, CANCEL])).toContain('belongs to a later task');
+    expect(await output([many, GET])).toMatchObject([{ state: 'unknown' }]);
   });
 
   it('retries the task that Task: Get found by its key', async () => {
@@ -353,6 +372,15 @@ describe('fields that version 3 changed', () => {
         old,
       ),
     ).toContain('time zone');
+  });
+
+  it.each([
+    { delaySeconds: 60 },
+    { notBefore: '={{ $now.plus(1, "hour") }}' },
+    { maxQueueLength: 5 },
+  ])('%j is rejected for an exchange, not dropped', async (options) => {
+    const send = op('dispatch', { destination: 'exchange', exchange: 'amq.topic', options });
+    expect(await errorOf([send])).toMatch(/^(Delay|Max Queue Length) .*exchange/);
   });
 
   it('deduplication by an empty Task ID is rejected', async () => {

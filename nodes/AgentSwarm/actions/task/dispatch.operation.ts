@@ -47,7 +47,6 @@ import {
   warnOfLoop,
 } from './fields';
 
-const TO_QUEUE = { '/destination': ['queue'] };
 const BY_CONTENT = { deduplicateBy: ['content'] };
 
 /** Options of the whole node: of an expression the first item counts. */
@@ -56,7 +55,7 @@ const nodeOptions = {
   maxQueueLength: field.number(
     'Max Queue Length',
     'Items fail with queue_full once this many tasks are waiting. With Redis, tasks that triggers hold back count too. The length is read once per execution.',
-    { min: 1, default: 10000, show: TO_QUEUE },
+    { min: 1, default: 10000 },
   ),
   maxRounds: maxRoundsOption,
   ttlHours: timeToLiveField(
@@ -75,7 +74,7 @@ const optionFields = {
   delaySeconds: field.number(
     'Delay (Seconds)',
     'How long to wait before the task enters the queue, up to 777,600 (9 days)',
-    { default: 60, show: TO_QUEUE },
+    { default: 60 },
   ),
   callbackUrl: field.text(
     'Callback URL',
@@ -86,7 +85,7 @@ const optionFields = {
   notBefore: field.text(
     'Not Before',
     "When the task enters the queue, up to 9 days from now. Uses the workflow's time zone unless the value has an offset.",
-    { type: 'dateTime', show: TO_QUEUE },
+    { type: 'dateTime' },
   ),
   deadline: field.text(
     'Deadline',
@@ -187,7 +186,29 @@ const form = {
     '',
     { show: { deduplicateBy: ['custom', 'task_id'] } },
   ),
-  options: field.options(optionFields),
+  options: shownIf({ destination: ['queue'] }, field.options(optionFields)),
+};
+
+const ifSet = (name: keyof typeof optionFields) => ({
+  [name]: {
+    ...shownIf({ [name]: [{ _cnd: { exists: true } }] }, optionFields[name]),
+    hint: 'Not supported for an exchange',
+  },
+});
+
+/**
+ * Options that need a queue are not offered for an exchange, but stay if they are set, so that the node rejects them. n8n
+ * removes hidden values, which would silently send a delayed task at once.
+ */
+const exchangeOptions = {
+  ...field.options({
+    ...optionFields,
+    ...ifSet('delaySeconds'),
+    ...ifSet('notBefore'),
+    ...ifSet('maxQueueLength'),
+  }),
+  // `show` would also match an expression.
+  displayOptions: { hide: { destination: [{ _cnd: { not: 'exchange' } }] } },
 };
 
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
@@ -202,6 +223,7 @@ export const dispatchOperation: Operation = {
   toolDescription:
     'Send a piece of work to other agents, who do it later. Call this once for each piece. It returns the key of a task and not its result: do not wait for the result. The same work sent twice is done once.',
   fields: form,
+  variants: { options: exchangeOptions },
   execute: (context) => toOutput(context, 'dispatched', () => dispatchItems(context)),
 };
 

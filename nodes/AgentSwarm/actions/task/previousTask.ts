@@ -65,12 +65,12 @@ export function previousTaskReader(
 
 const keysByRun = new WeakMap<object, ReadonlySet<unknown>>();
 
-/** A sub-workflow may return a task that it dispatched, and a Code node may reorder items without pairing them. */
+/** A sub-workflow or a database may return another task, and a Code node may reorder items without pairing them. */
 function namesAnotherTask(item: IDataObject, { json, siblings }: Ancestor): boolean {
   if (item.key === undefined || item.key === json.key) return false;
   const keys = keysByRun.get(siblings) ?? new Set(siblings.map((one) => one.json.key));
   keysByRun.set(siblings, keys);
-  return 'task_id' in item || keys.has(item.key);
+  return 'task_id' in item || 'queue' in item || keys.has(item.key);
 }
 
 /** Task: Get returns a chat ID as the key if it was given one. */
