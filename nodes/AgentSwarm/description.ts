@@ -1,7 +1,7 @@
 import { type INodeProperties, type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredential } from '../shared/credentials';
+import { swarmCredentials } from '../shared/credentials';
 import { shownIf } from '../shared/fields';
 import { CURRENT_VERSION } from '../shared/versions';
 import type { Operation } from './operation';
@@ -72,7 +72,7 @@ export const agentSwarmDescription: INodeTypeDescription = {
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
   documentationUrl: manualPage('fields.md#agent-swarm'),
-  credentials: [swarmCredential],
+  credentials: swarmCredentials,
   properties: [
     ...selectors,
     ...all.flatMap((operation) => {

@@ -2,7 +2,7 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
 import { monitorSchema } from '../../src';
-import { swarmCredential } from '../shared/credentials';
+import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -177,6 +177,6 @@ export const monitorTriggerDescription: INodeTypeDescription = {
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   documentationUrl: manualPage('monitoring.md#alerts-in-a-workflow'),
-  credentials: [swarmCredential],
+  credentials: swarmCredentials,
   properties: propertiesOf(monitorForm),
 };

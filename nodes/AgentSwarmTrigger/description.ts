@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredential } from '../shared/credentials';
+import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -105,7 +105,7 @@ export const triggerDescription: INodeTypeDescription = {
   inputs: [],
   outputs: [NodeConnectionTypes.Main],
   documentationUrl: manualPage('fields.md#agent-swarm-trigger'),
-  credentials: [swarmCredential],
+  credentials: swarmCredentials,
   properties: [
     // The node picker takes the title of a trigger from this field. Otherwise it is "On new Agent Swarm event".
     {

@@ -1,7 +1,7 @@
 import { NodeConnectionTypes, type INodeTypeDescription } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { swarmCredential } from '../shared/credentials';
+import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { limitsField, rateLimitField } from '../shared/rateLimitFields';
 import { CURRENT_VERSION } from '../shared/versions';
@@ -96,6 +96,6 @@ export const rateLimitedChatModelDescription: INodeTypeDescription = {
   outputs: [NodeConnectionTypes.AiLanguageModel],
   outputNames: ['Model'],
   documentationUrl: manualPage('rate-limits.md'),
-  credentials: [swarmCredential],
+  credentials: swarmCredentials,
   properties: propertiesOf(rateLimitedChatModelForm),
 };

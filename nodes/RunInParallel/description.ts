@@ -3,7 +3,7 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 import { manualPage } from '../../credentials/manual';
 import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOut.operation';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
-import { swarmCredential } from '../shared/credentials';
+import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { CURRENT_VERSION } from '../shared/versions';
 
@@ -64,7 +64,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   inputs: [NodeConnectionTypes.Main],
   outputs: [NodeConnectionTypes.Main],
   documentationUrl: manualPage('swarms.md#run-in-parallel'),
-  credentials: [swarmCredential],
+  credentials: swarmCredentials,
   webhooks: [
     {
       name: 'default',

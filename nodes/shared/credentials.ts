@@ -14,11 +14,13 @@ import {
 import { isVersion3 } from './versions';
 
 /** The only credential of node version 3. */
-export const swarmCredential: INodeCredentialDescription = {
+const swarmCredential: INodeCredentialDescription = {
   name: 'agentSwarmApi',
   required: true,
   testedBy: 'testSwarmCredential',
 };
+
+export const swarmCredentials = [swarmCredential];
 
 /** For node versions 1 to 2.1. */
 export const rabbitMqCredential: INodeCredentialDescription = {

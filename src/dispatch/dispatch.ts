@@ -197,7 +197,10 @@ class Dispatch {
       .catch((error: unknown) => error as Error)
       .then((signer) => (this.signer = signer));
     const { redisWaitMs } = this.work;
-    if (redisWaitMs === undefined) return void (await this.signerRead);
+    if (redisWaitMs === undefined) {
+      await this.signerRead;
+      return;
+    }
     this.isRedisDown = true;
     const probe = async (redis: RedisClient) => {
       // The signing keys are cached, so having them does not show that Redis is up.

@@ -4,7 +4,7 @@
  *
  * - plain: amqplib alone, a confirm channel, everything published and then waited for
  * - engine: `dispatch` of src, without n8n
- * - node: the node, with Ref and Task ID as expressions that name a field of the item. It also looks up duplicates in Redis.
+ * - node: the node, with Ref and Task ID as expressions that name a field of the item. It also signs its messages.
  * - computed: the node, with a Ref that n8n's expression engine has to compute
  * - expression: n8n's expression engine alone, one such Ref an item; a part of `computed`, and nothing is sent
  *
