@@ -12,6 +12,7 @@ import {
   type OutageState,
   sleep,
   splitList,
+  ValidationError,
 } from '../../src';
 import { readServers } from '../activation/servers';
 import { triggerIdOf } from '../activation/startReport';
@@ -69,7 +70,9 @@ export async function startMonitor(context: ITriggerFunctions): Promise<ITrigger
     const settings = readMonitorSettings(context);
     return async (servers, connect) => {
       // With an empty RabbitMQ part, every check would fail without an alert.
-      if (isVersion3(context)) await servers();
+      await servers().catch((error: unknown) => {
+        if (isVersion3(context) && error instanceof ValidationError) throw error;
+      });
       if (connect === 'fail_fast') {
         const { broker, redis } = await servers();
         await Promise.all([checkBroker(broker), checkRedis(redis)]);

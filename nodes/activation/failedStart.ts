@@ -83,13 +83,16 @@ export class FailedStart {
     if (state === 'over' || isOutdated) return this.end();
     if (state !== 'failed') return;
     this.report.saveExecution();
-    if (!canRecover(context) || !(await this.mayStartNow(attempt))) return;
+    if (!canRecover(context)) return;
+    const servers = await readServers(context);
+    if (!(await this.mayStartNow(attempt, servers))) return;
     await restartTriggers(id);
     this.restartedAt = performance.now();
+    // After a leader change another process makes the attempt, and the credential would count as changed forever.
+    if (this.isCurrent(attempt)) this.attempt = { ...attempt, servers };
   }
 
-  private async mayStartNow(attempt: FailedAttempt): Promise<boolean> {
-    const servers = await readServers(attempt.context);
+  private async mayStartNow(attempt: FailedAttempt, servers: Servers): Promise<boolean> {
     const isDue = performance.now() - this.restartedAt > RESTART_PAUSE_MS;
     const isChanged = !isDeepStrictEqual(servers, attempt.servers);
     if (!isChanged && !(isDue && isConnectionError(attempt.error))) return false;
