@@ -197,6 +197,8 @@ export default defineConfig(
     rules: {
       // Off: expects the description in X.node.ts, which here is glue alone.
       'n8n-nodes-base/node-filename-against-convention': 'off',
+      // Off: crashes unless each credential is an object literal. cred-class-field-name-unsuffixed checks the same names.
+      'n8n-nodes-base/node-class-description-credentials-name-unsuffixed': 'off',
     },
   },
   {

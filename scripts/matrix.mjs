@@ -19,7 +19,8 @@ import { trixie, trixieNotice } from './setup/trixie.mjs';
 /** The oldest n8n that the pack supports, and the newest one when this was written. */
 const OLDEST_N8N = '2.0.0';
 const NEWEST_N8N = '2.41.1';
-const SMOKE = 'test/e2e/(trigger|outcomes|rateLimitedChatModel|metering)\\.single\\.test\\.ts$';
+const SMOKE =
+  'test/e2e/(chains|(trigger|outcomes|rateLimitedChatModel|metering|credential)\\.single)\\.test\\.ts$';
 
 /** Runs the integration tests with these servers; by default with RabbitMQ and Redis of this machine. */
 const onServers = (servers = () => ({}), notice = () => undefined) => ({

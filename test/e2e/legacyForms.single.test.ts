@@ -12,6 +12,8 @@ import { ACTION, type SwarmWorld, TRIGGER } from '../support/swarmWorld';
 import { draft, inTurn, type NodeDraft, nodesOf } from '../support/workflowNodes';
 import { closeForm, ndvOf, openNode, openTab, rename } from './editorSteps';
 
+type Stored = SavedWorkflow & WorkflowDraft;
+
 const PREFIX = 'n8n-nodes-agent-swarm.';
 const SPARE = { name: 'Spare', type: 'n8n-nodes-base.noOp', typeVersion: 1, parameters: {} };
 
@@ -53,7 +55,7 @@ async function openAndSave(
   opened: readonly string[],
 ): Promise<SavedWorkflow> {
   const { page } = editor;
-  const before = await world.n8n.api.createWorkflow(workflow);
+  const before = (await world.n8n.api.createWorkflow(workflow)) as Stored;
   await page.goto(`/workflow/${before.id}`);
   for (const name of opened) {
     await openNode(page, name);
@@ -68,7 +70,7 @@ async function openAndSave(
       !!response.request().postData()?.includes('"Renamed"'),
   );
   await rename(page, 'Renamed');
-  const { data: after } = (await (await saved).json()) as { data: SavedWorkflow };
+  const { data: after } = (await (await saved).json()) as { data: Stored };
   await closeForm(page);
   expect(asReleased(before.nodes).length).toBeGreaterThan(1);
   // The editor fills in a missing credential when a node is opened.

@@ -259,7 +259,9 @@ describe('an unavailable server is an alert', () => {
     await disconnect();
     const began = await running.event('firing rabbitmq_unavailable rabbitmq');
     // The cause is the lost connection until the first reconnect attempt is refused. The alert may fire in either state.
-    expect(began.text).toMatch(/^RabbitMQ is unavailable: (Cannot connect to RabbitMQ|RabbitMQ) at /);
+    expect(began.text).toMatch(
+      /^RabbitMQ is unavailable: (Cannot connect to RabbitMQ|RabbitMQ) at /,
+    );
     expect(began.text).toContain(`127.0.0.1:${proxy.port}`);
     await world.consume({});
     await running.checked(5);
