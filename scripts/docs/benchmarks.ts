@@ -89,6 +89,7 @@ interface Results {
     `${'tasks_first_50' | 'tasks_filtered' | 'search' | 'swarm_1000' | 'dead_letters_first_50'}_ms`,
     number
   > & { settings: Record<'tasks' | 'letters' | 'rounds', number> };
+  steps: Record<'current' | 'release', Record<'steps' | 'nodes', number>>;
   stop: Record<
     'cancel' | 'stop_button',
     Record<'last_request_ms' | 'requests_after' | 'aborted' | 'drained_ms', number>
@@ -120,6 +121,10 @@ const own = (label: string, value: number | undefined): Bar => ({
   own: true,
 });
 const other = (label: string, value: number | undefined): Bar => ({ label, value: value ?? NaN });
+
+function stepsText({ current, release }: Results['steps']): string {
+  return `Headless Chromium builds a workflow from an empty canvas in which an AI Agent processes a list under a daily budget, publishes it, runs it with a mock provider, and opens the results with their cost. This takes ${current.steps} steps and ${current.nodes} nodes; with release 1.1.0, ${release.steps} steps and ${release.nodes} nodes. A step is a click, a drag, a key press or a text entry. The credentials exist beforehand, and zooming is not counted.`;
+}
 
 function costText({ settings, ...cost }: Results['cost']): string {
   const overlap = (title: string, figures: typeof cost.overlapping) =>
@@ -325,6 +330,7 @@ function sections(all: AllMeasured): Section[] {
     { title: 'Tenant backlogs', bench: 'tenants', text: tenantsText(all.tenants.result) },
     { title: 'Stopping a swarm', bench: 'stop', text: stopText(all.stop.result) },
     { title: 'Dashboard', bench: 'page', text: dashboardText(all.page.result) },
+    { title: 'Building a first workflow', bench: 'steps', text: stepsText(all.steps.result) },
   ];
 }
 
