@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { credentialTypesOf } from '../../test/support/credentials';
 import type { CredentialReference, N8nApi, WorkflowDraft } from '../../test/support/n8nApi';
-import { retrySoon, triggerParameters } from '../../test/support/triggerParameters';
+import { retrySoon, triggerParameters } from '../../test/support/nodeParameters';
 
 type Node = WorkflowDraft['nodes'][number];
 

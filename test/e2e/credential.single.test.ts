@@ -1,7 +1,7 @@
 import { messageOf } from '../../src';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import { chain, type SwarmWorld } from '../support/swarmWorld';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { watchTasks } from '../support/watchTasks';
 import { nodesOf, publish } from '../support/workflowNodes';
 

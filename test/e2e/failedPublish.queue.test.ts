@@ -13,7 +13,7 @@ import {
   type SwarmWorld,
   triggerNode,
 } from '../support/swarmWorld';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { untilWithBackoff } from '../support/until';
 
 // The tests are concurrent, because n8n tries each trigger for about 15 s.

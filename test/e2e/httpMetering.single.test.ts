@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { reportUsageIn } from '../../src/domain/usage';
 import { listenOnLoopback, type Loopback, readBody, sendJson } from '../support/loopback';
 import type { ExecutionRecord } from '../support/n8nRecords';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
 

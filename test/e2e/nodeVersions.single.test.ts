@@ -1,5 +1,5 @@
 import { VERSIONS } from '../../nodes/shared/versions';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { draft, inTurn, publish, type NodeDraft } from '../support/workflowNodes';
 import {
   chainRoot,

@@ -5,7 +5,7 @@ import type { TaskReport } from '../../src/tasks/getTask';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import type { SharedMode } from '../support/sharedN8n';
 import { until } from '../support/until';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import {
   agentRoot,

@@ -1,5 +1,5 @@
 import { NEWEST_VERSION } from '../support/nodeVersions';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { draft, inTurn, type NodeDraft, publish } from '../support/workflowNodes';
 import { type AgentWorld, startAgentWorld } from './agentWorld';
 

@@ -1,7 +1,7 @@
 import { getTask, queueIdOfQueue, withRedis } from '../../src';
 import type { ExecutionRecord } from '../support/n8nRecords';
 import { until } from '../support/until';
-import { atVersion } from '../support/triggerParameters';
+import { atVersion } from '../support/nodeParameters';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { agentRoot, type AgentWorld, aiNode, startAgentWorld } from './agentWorld';
 

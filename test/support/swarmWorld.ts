@@ -12,7 +12,7 @@ import { connectPlainRedis, type PlainRedis } from './plainRedis';
 import { startRabbitMq, type RabbitMq } from './rabbitMq';
 import { startRedis, type RedisServer } from './redis';
 import { testFailed } from './testFailed';
-import { retrySoon, triggerParameters } from './triggerParameters';
+import { retrySoon, triggerParameters } from './nodeParameters';
 import { startWitness, type Witness, type WitnessOptions } from './witness';
 
 /** The pack in a real n8n with real servers, a witness that counts side effects, and plain clients. */

@@ -5,7 +5,7 @@ import type { SavedWorkflow, WorkflowDraft } from './n8nRecords';
 import { newestAgent } from './newestAgent';
 import { NEWEST_VERSION } from './nodeVersions';
 import { ACTION, effectNode, placed, triggerNode, type Credentials } from './swarmWorld';
-import { modelParameters } from './triggerParameters';
+import { modelParameters } from './nodeParameters';
 
 const LIMITED_MODEL = 'n8n-nodes-agent-swarm.rateLimitedChatModel';
 

@@ -19,7 +19,7 @@ import {
 } from '../../../nodes/shared/credentialSettings';
 import { type Form, propertiesOf, readFields } from '../../../nodes/shared/fields';
 import { atPath, Parameters } from '../../../nodes/shared/parameters';
-import { triggerParameters } from '../../support/triggerParameters';
+import { triggerParameters } from '../../support/nodeParameters';
 
 type Values = Record<string, unknown>;
 type Path = readonly string[];

@@ -3,7 +3,7 @@ import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
 import { throttledUnmatched } from '../../../../nodes/AgentSwarmTrigger/conversationWarnings';
 import { readTestItem } from '../../../../nodes/AgentSwarmTrigger/trigger';
 import { atPath } from '../../../../nodes/shared/parameters';
-import { triggerParameters } from '../../../support/triggerParameters';
+import { triggerParameters } from '../../../support/nodeParameters';
 
 /** What n8n makes of these expressions in a trigger. It evaluates all others to undefined. */
 const EVALUATED: Record<string, () => unknown> = {

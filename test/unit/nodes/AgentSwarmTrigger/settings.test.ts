@@ -19,7 +19,7 @@ import { LEGACY_TRIGGER } from '../../../../nodes/legacy/descriptions';
 import { flattenFields, propertiesOf } from '../../../../nodes/shared/fields';
 import { atPath } from '../../../../nodes/shared/parameters';
 import { descriptionOf } from '../../../support/nodeTypes';
-import { triggerParameters } from '../../../support/triggerParameters';
+import { triggerParameters } from '../../../support/nodeParameters';
 
 const form = (parameters: object, typeVersion = 2.1): ITriggerFunctions =>
   ({
