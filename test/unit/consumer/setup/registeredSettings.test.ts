@@ -30,5 +30,5 @@ test.each([
   ['4.3.0', 4],
 ])('a Task Timeout above what RabbitMQ %s allows with %i lanes is refused', (version, lanes) => {
   const tooLong = () => consumerTimeout(settingsOf(26, 30, lanes), version);
-  expect(tooLong).toThrow(/Task Timeout.*26 minutes.*after 30/);
+  expect(tooLong).toThrow(/Task Timeout.*26 minutes.*is 30 minutes/);
 });
