@@ -1,0 +1,28 @@
+import type { OpenTrigger } from '../../../../nodes/activation/backgroundStart';
+import { startTrigger } from '../../../../nodes/activation/startTrigger';
+import { startMonitor } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
+import { Monitor, ValidationError } from '../../../../src';
+
+jest.mock('../../../../nodes/activation/startTrigger');
+jest.mock('../../../../src/monitoring/monitor');
+
+/** Opens the monitor as a restart of n8n does, while reading its credential fails. */
+async function restartWith(error: Error) {
+  await startMonitor({
+    getNode: () => ({ typeVersion: 3 }),
+    getNodeParameter: () => undefined,
+    getWorkflow: () => ({}),
+    getWorkflowStaticData: () => ({}),
+    getInstanceBaseUrl: () => '',
+  } as never);
+  const open = jest.mocked(startTrigger).mock.lastCall?.[2]() as OpenTrigger;
+  return await open(() => Promise.reject(error), 'retry_forever', {} as never);
+}
+
+test('a monitor starts while its credential is briefly unreadable, but not with an invalid one', async () => {
+  const invalid = new ValidationError('RabbitMQ Hosts', 'is empty', 'Enter it.');
+  await expect(restartWith(invalid)).rejects.toBe(invalid);
+  expect(Monitor).not.toHaveBeenCalled();
+  await restartWith(new Error('The database is unavailable'));
+  expect(Monitor).toHaveBeenCalledTimes(1);
+});

@@ -1,0 +1,58 @@
+import { FailedStart } from '../../../../nodes/activation/failedStart';
+import { probe, readServers, type Servers } from '../../../../nodes/activation/servers';
+import {
+  canRestartTriggers,
+  readFailedTrigger,
+  restartTriggers,
+} from '../../../../nodes/internals/publication';
+
+jest.mock('../../../../nodes/activation/servers', () => ({
+  probe: jest.fn(),
+  readServers: jest.fn(),
+  isConnectionError: () => false,
+}));
+jest.mock('../../../../nodes/activation/startReport');
+jest.mock('../../../../nodes/internals/publication');
+
+const serversWith = (password: string) => ({ broker: { vhost: '/', password } }) as Servers;
+const context = {
+  getWorkflow: () => ({ id: 'w' }),
+  getNode: () => ({ id: 'n', typeVersion: 3 }),
+} as never;
+
+let start: FailedStart;
+beforeEach(() => {
+  jest.useFakeTimers();
+  jest.resetAllMocks();
+  jest.mocked(canRestartTriggers).mockReturnValue(true);
+  jest.mocked(readFailedTrigger).mockResolvedValue('failed');
+  const attempt = {
+    context,
+    queue: 'work',
+    servers: serversWith('old'),
+    error: new Error('failed'),
+  };
+  start = new FailedStart(attempt, () => undefined);
+});
+afterEach(() => {
+  start.end();
+  jest.useRealTimers();
+});
+
+async function restartsAfter(password: string): Promise<number> {
+  jest.mocked(readServers).mockResolvedValue(serversWith(password));
+  await jest.advanceTimersByTimeAsync(30_000);
+  return jest.mocked(restartTriggers).mock.calls.length;
+}
+
+test('a failed trigger is restarted once per credential change, even if another process makes the attempt', async () => {
+  expect(await restartsAfter('old')).toBe(0);
+  expect(await restartsAfter('new')).toBe(1);
+  expect(await restartsAfter('newer')).toBe(2);
+});
+
+test('a trigger that starts while its servers are being probed is not restarted', async () => {
+  jest.mocked(probe).mockImplementation(async () => start.end());
+  expect(await restartsAfter('new')).toBe(0);
+  expect(probe).toHaveBeenCalledTimes(1);
+});
