@@ -20,7 +20,7 @@ import { trixie, trixieNotice } from './setup/trixie.mjs';
 const OLDEST_N8N = '2.0.0';
 const NEWEST_N8N = '2.41.1';
 const SMOKE =
-  'test/e2e/(chains|(trigger|outcomes|rateLimitedChatModel|metering|credential)\\.single)\\.test\\.ts$';
+  'test/e2e/(chains|trigger|outcomes|rateLimitedChatModel|metering|credential)\\.single\\.test\\.ts$';
 
 /** Runs the integration tests with these servers; by default with RabbitMQ and Redis of this machine. */
 const onServers = (servers = () => ({}), notice = () => undefined) => ({

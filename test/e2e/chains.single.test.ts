@@ -1,0 +1,3 @@
+import { testChains } from './chains';
+
+testChains('single');

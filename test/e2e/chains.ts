@@ -1,0 +1,127 @@
+import type { SharedMode } from '../support/sharedN8n';
+import { joinSwarmWorld } from '../support/sharedWorld';
+import type { SwarmWorld } from '../support/swarmWorld';
+import { until } from '../support/until';
+import { draft, inTurn, type NodeDraft, publish } from '../support/workflowNodes';
+import { callerSteps } from './callerWorld';
+
+jest.setTimeout(240_000);
+
+let world: SwarmWorld;
+let steps: ReturnType<typeof callerSteps>;
+
+const builtIn = (
+  name: string,
+  type: string,
+  typeVersion: number,
+  parameters: NodeDraft['parameters'],
+): NodeDraft => ({ name, type: `n8n-nodes-base.${type}`, typeVersion, parameters });
+
+const dispatch = (): NodeDraft => ({
+  ...steps.node.task('Dispatch', 'dispatch', { queue: 'agents', options: { delaySeconds: 3600 } }),
+  credentials: world.credentials,
+});
+
+const sendTask = async (queue: string) => {
+  await world.plain.waitForConsumers(queue, 1, 60_000);
+  await world.plain.publish(queue, { task_id: 'own', intent: 'plan' });
+};
+
+const witnessed = (prefix: string, count: number) =>
+  until(
+    `${count} items have reached the witness`,
+    async () => {
+      const keys = [...world.witness.counts().keys()].filter((key) => key.startsWith(prefix));
+      return keys.length === count && keys.map((key) => key.slice(prefix.length)).sort();
+    },
+    120_000,
+  );
+
+/** Operations that use the output of an earlier node with their defaults. */
+export function testChains(mode: SharedMode): void {
+  beforeAll(async () => {
+    world = await joinSwarmWorld(mode);
+    steps = callerSteps(world);
+    await steps.agents('agents');
+    await world.plain.waitForConsumers('agents', 1, 60_000);
+  });
+  afterAll(() => world?.stop());
+
+  test('in a worker, Get and Cancel act on the dispatched tasks after a loop, Edit Fields, HTTP Request and Wait', async () => {
+    const { node } = steps;
+    const first = [
+      node.trigger('planner'),
+      ...steps.items(['a', 'b']),
+      builtIn('Loop', 'splitInBatches', 3, {}),
+    ];
+    const rest = [
+      node.task('Before', 'get'),
+      { ...node.effect('request'), name: 'Request' },
+      builtIn('Wait', 'wait', 1.1, { amount: 0.1 }),
+      builtIn('Decoy', 'set', 3.4, { mode: 'raw', jsonOutput: '{"key": "own"}' }),
+      node.task('Cancel', 'cancel'),
+      node.task('After', 'get'),
+      node.task('Own', 'get', { task: 'delivery' }),
+      node.effect(
+        "states:{{ $('Split').item.json.ref }}-{{ $('Before').item.json.state }}-{{ $('After').item.json.state }}-{{ $json.state }}",
+      ),
+    ];
+    const line = [...first, ...rest];
+    const links = [
+      ...inTurn(...line.map(({ name }) => name)),
+      { from: 'Loop', output: 1, to: 'Dispatch' },
+      ...inTurn('Dispatch', 'Loop'),
+    ];
+    await publish(world.n8n, draft('planner', [...line, dispatch()], links));
+    await sendTask('planner');
+    expect(await witnessed('states:', 2)).toEqual([
+      'a-queued-canceled-running',
+      'b-queued-canceled-running',
+    ]);
+  });
+
+  test('Task: Get and Group: Get follow Run in Parallel with their defaults', async () => {
+    const { node } = steps;
+    const parallel = steps.parallel(['c', 'd']);
+    const report = (name: string) => ({
+      ...node.effect(`got:${name}-{{ $itemIndex }}-{{ $json.result.slice(-1) }}`),
+      name,
+    });
+    const nodes = [
+      node.trigger('parent'),
+      parallel,
+      node.task('Get', 'get'),
+      report('task'),
+      node.task('Group', 'get', { resource: 'group' }),
+      report('group'),
+    ];
+    const links = [
+      ...inTurn('Trigger', 'Parallel', 'Get', 'task'),
+      ...inTurn('Parallel', 'Group', 'group'),
+    ];
+    await publish(world.n8n, draft('parent', nodes, links));
+    await sendTask('parent');
+    expect(await witnessed('got:', 4)).toEqual(['group-0-c', 'group-1-d', 'task-0-c', 'task-1-d']);
+  });
+
+  test('Get finds the dispatched task after the execution was suspended', async () => {
+    const { node } = steps;
+    const url = {
+      ...node.effect('url:{{ encodeURIComponent($execution.resumeUrl) }}'),
+      name: 'URL',
+    };
+    const { id } = await steps.line([
+      node.trigger('waiter'),
+      dispatch(),
+      url,
+      node.wait(),
+      node.task('Get', 'get'),
+      node.effect('resumed:{{ $json.queue }}-{{ $json.state }}'),
+    ]);
+    await sendTask('waiter');
+    await steps.execution(id, 'waiting');
+    const [resumeUrl = ''] = await witnessed('url:', 1);
+    await fetch(resumeUrl);
+    expect(await witnessed('resumed:', 1)).toEqual(['agents-queued']);
+  });
+}
