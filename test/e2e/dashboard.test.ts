@@ -90,7 +90,7 @@ const send = (queue: string, name: string, count: number) =>
   );
 
 test.each([
-  ['a few tasks wait for their retry', 4, /The last \d+ attempts of/],
+  ['a few tasks wait for their retry', 4, /The last \d+ attempts in/],
   ['the failures amount to an outage', 20, /Every task in/],
 ])(
   'after a wrong API key is fixed, Retry now finishes all tasks when %s',

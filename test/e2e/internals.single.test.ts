@@ -252,14 +252,18 @@ describe("n8n's Engine 2.0", () => {
   const REFUSAL = "This workflow is set to n8n's Engine 2.0, which Agent Swarm does not support";
   const withEngine = (engineType: 'v1' | 'v2') => ({ executionOrder: 'v1', engineType }) as const;
 
-  test.each(['agentSwarmTrigger', 'agentSwarmMonitorTrigger'])(
-    'a workflow with %s that is set to it cannot be published',
-    async (type) => {
-      const trigger = { ...node().trigger('engine'), type: `n8n-nodes-agent-swarm.${type}` };
-      const workflow = draft('engine', [trigger], [], withEngine('v2'));
-      await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
-    },
-  );
+  test.each([
+    ['agentSwarmTrigger', { queue: 'engine' }],
+    ['agentSwarmMonitorTrigger', {}],
+  ])('a workflow with %s that is set to it cannot be published', async (type, parameters) => {
+    const trigger = {
+      ...node().trigger('engine'),
+      parameters,
+      type: `n8n-nodes-agent-swarm.${type}`,
+    };
+    const workflow = draft('engine', [trigger], [], withEngine('v2'));
+    await expect(publish(world.n8n, workflow)).rejects.toThrow(REFUSAL);
+  });
 
   test('a published workflow that is switched to it stops, and its tasks wait without using an attempt', async () => {
     const { api } = world.n8n;

@@ -92,7 +92,7 @@ describe('after a Wait node', () => {
       { ...node.effect(`${queue}-${name}`, '={{ $json }}'), name: `Effect ${name}` },
       { ...node.wait(), name: `Wait ${name}` },
     ];
-    const end = node.task('End', operation, reason);
+    const end = node.task('End', operation, operation === 'deadLetter' ? reason : {});
     const resume = await waiting(queue, [...again('second'), ...again('third'), end]);
     await resume();
     await world.effectOf(`${queue}-second`);

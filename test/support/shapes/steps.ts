@@ -197,7 +197,7 @@ export function rateLimit(flow: Flow, operation: string, parameters: object): st
 
 /** Any node of the package starts the metering of a sub-workflow or of a resumed execution. */
 export function packageNode(flow: Flow): void {
-  flow.append(flow.node.task('Get Task', 'get'));
+  flow.append(flow.node.task('Get Task', 'get', { task: 'delivery' }));
 }
 
 /** The witness's key for the resume URLs of a shape. */
