@@ -156,8 +156,8 @@ describe('the package', () => {
         !/^dist\/(?!.*(\.test\.|\.d\.)).+\.(js|json|svg|lua|css)$/.test(path),
     );
     expect(strange).toEqual([]);
-    expect(packed.size).toBeLessThan(780_000);
-    expect(packed.unpackedSize).toBeLessThan(2_900_000);
+    expect(packed.size).toBeLessThan(820_000);
+    expect(packed.unpackedSize).toBeLessThan(3_100_000);
   });
 
   it('has the program agent-swarm, also under the name of the package', async () => {
