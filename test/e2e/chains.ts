@@ -110,7 +110,7 @@ export function testChains(mode: SharedMode): void {
       ...node.effect('url:{{ encodeURIComponent($execution.resumeUrl) }}'),
       name: 'URL',
     };
-    const { id } = await steps.line([
+    await steps.line([
       node.trigger('waiter'),
       dispatch(),
       url,
@@ -119,9 +119,15 @@ export function testChains(mode: SharedMode): void {
       node.effect('resumed:{{ $json.queue }}-{{ $json.state }}'),
     ]);
     await sendTask('waiter');
-    await steps.execution(id, 'waiting');
     const [resumeUrl = ''] = await witnessed('url:', 1);
-    await fetch(resumeUrl);
+    // The workers of the tests do not know the port of the main process.
+    const { pathname, search } = new URL(resumeUrl);
+    // n8n rejects the request until it has saved the execution as waiting.
+    await until(
+      'The execution continues',
+      async () => (await fetch(world.n8n.url + pathname + search)).ok,
+      120_000,
+    );
     expect(await witnessed('resumed:', 1)).toEqual(['agents-queued']);
   });
 }

@@ -85,9 +85,9 @@ test('a range that needs only some of the rolled-up days of a month is an error'
     await age(day);
   }
   await expect(readRange(`${month}-10`, daysAgo(0))).rejects.toThrow(
-    /^From is out of range: single/,
+    /^From is out of range: daily costs/,
   );
-  await expect(readRange(month, `${month}-10`)).rejects.toThrow(/^To is out of range: single/);
+  await expect(readRange(month, `${month}-10`)).rejects.toThrow(/^To is out of range: daily costs/);
   await expect(read({ kind: 'date', text: `${month}-05` })).rejects.toThrow(
     /^Date is out of range/,
   );
