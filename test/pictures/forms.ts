@@ -38,9 +38,11 @@ const SHEETS: Record<string, NodeDraft[]> = {
     own('Trigger with an option', 'agentSwarmTrigger', { options: { batching: { values: {} } } }),
     base('n8n: Kafka Trigger', 'kafkaTrigger', {}, 1.1),
   ],
-  agents: [
+  parallel: [
     base('n8n: Execute Sub-workflow', 'executeWorkflow', {}, 1.2),
     own('Run in Parallel', 'runInParallel'),
+  ],
+  model: [
     nodeOf('@n8n/n8n-nodes-langchain')('n8n: OpenAI Chat Model', 'lmChatOpenAi', {}, 1.3),
     own('Rate-Limited Chat Model', 'rateLimitedChatModel'),
   ],
