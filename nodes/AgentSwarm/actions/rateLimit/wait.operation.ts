@@ -48,7 +48,7 @@ const fields = {
     ),
     initialLimits: limitsIfNewField,
     maxCallSeconds: field.number(
-      'Max Request Duration (Seconds)',
+      'Max Duration (Seconds)',
       'If usage is not reported within this time, the whole reservation is charged',
       { min: 1, max: 600, default: DEFAULT_CALL_SECONDS },
     ),
