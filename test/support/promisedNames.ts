@@ -180,13 +180,13 @@ function formFields(): Record<string, string[]> {
     current: fieldsIn(NEWEST_VERSION, descriptionOf(type).properties),
   }));
   const operations = Object.entries(RESOURCES).flatMap(([resource, all]) =>
-    Object.entries<{ fields: Form }>(OPERATIONS[resource as keyof typeof OPERATIONS]).map(
-      ([name, { fields }]) => ({
+    Object.entries<{ fields: Form }>(OPERATIONS[resource as keyof typeof OPERATIONS])
+      .sort(([a], [b]) => a.localeCompare(b, 'en'))
+      .map(([name, { fields }]) => ({
         title: `agentSwarm ${resource} ${name}`,
         frozen: all[name] ?? {},
         current: propertiesOf(fields),
-      }),
-    ),
+      })),
   );
   const forms = [...nodes, ...operations];
   return Object.fromEntries([
