@@ -69,7 +69,7 @@ export async function startMonitor(context: ITriggerFunctions): Promise<ITrigger
   return await startTrigger(context, undefined, () => {
     const settings = readMonitorSettings(context);
     return async (servers, connect) => {
-      // With an empty RabbitMQ part, every check would fail without an alert.
+      // Reject an invalid credential, such as one without RabbitMQ Hosts: every check would fail without firing an alert.
       await servers().catch((error: unknown) => {
         if (isVersion3(context) && error instanceof ValidationError) throw error;
       });

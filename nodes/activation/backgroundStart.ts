@@ -24,7 +24,7 @@ export type OpenTrigger = (
   events: StartEvents,
 ) => Promise<Closable>;
 
-/** A shorter wait is normal while n8n and its servers start together. */
+/** How long a trigger may be connecting before that is reported. A brief delay is normal when n8n and its servers start together. */
 const GRACE_MS = 10_000;
 const CHECK_MS = 3000;
 

@@ -1,19 +1,21 @@
 import { type FrozenForm, ifSet, inSettings } from './frozenForm';
 
+const ALERTS_OF_VERSION_1 = [
+  'too_many_tasks',
+  'tasks_too_old',
+  'no_consumers',
+  'outage',
+  'dead_letters',
+  'stalled',
+  'rate_limit_blocked',
+  'rate_limit_used_up',
+  'redis_unavailable',
+  'rabbitmq_unavailable',
+];
+
 export const MONITOR_TRIGGER: FrozenForm = {
   watch: {
-    default: [
-      'too_many_tasks',
-      'tasks_too_old',
-      'no_consumers',
-      'outage',
-      'dead_letters',
-      'stalled',
-      'rate_limit_blocked',
-      'rate_limit_used_up',
-      'redis_unavailable',
-      'rabbitmq_unavailable',
-    ],
+    default: ALERTS_OF_VERSION_1,
     choices: [
       'budget_almost_used',
       'budget_used_up',
@@ -32,20 +34,7 @@ export const MONITOR_TRIGGER: FrozenForm = {
       'too_many_tasks',
       'topology_missing',
     ],
-    from2: [
-      'too_many_tasks',
-      'tasks_too_old',
-      'no_consumers',
-      'outage',
-      'dead_letters',
-      'stalled',
-      'rate_limit_blocked',
-      'rate_limit_used_up',
-      'redis_unavailable',
-      'rabbitmq_unavailable',
-      'budget_almost_used',
-      'budget_used_up',
-    ],
+    from2: [...ALERTS_OF_VERSION_1, 'budget_almost_used', 'budget_used_up'],
   },
   queues: '',
   rateLimits: '',
