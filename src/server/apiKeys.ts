@@ -1,6 +1,7 @@
 import { ValidationError } from '../core/errors';
 import { sha256 } from '../core/json';
-import { type IntakeSettings, keyPrefix } from './intake';
+import type { IntakeSettings } from './intakeSettings';
+import { keyPrefix } from './intakeTask';
 import { CREATE_KEY, KeyFile, MIN_KEY_LENGTH } from './keyFile';
 
 export interface Client {

@@ -4,7 +4,8 @@ import { HTTPException } from 'hono/http-exception';
 
 import { MetricsPage } from '../monitoring/metrics';
 import type { ApiKeys, Client } from './apiKeys';
-import type { Intake, IntakeSettings } from './intake';
+import type { Intake } from './intake';
+import type { IntakeSettings } from './intakeSettings';
 import type { LargeRequests } from './largeRequests';
 import { openApi } from './openApi';
 import {

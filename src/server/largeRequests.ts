@@ -9,7 +9,8 @@ import {
 } from 'node:worker_threads';
 
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
-import { Intake, type IntakeSettings } from './intake';
+import { Intake } from './intake';
+import type { IntakeSettings } from './intakeSettings';
 import { type IntakeResponse, respondToTasks, type TaskRequest, unavailable } from './taskRequests';
 
 interface ThreadSettings {

@@ -1,6 +1,7 @@
 import { checkData, type DataSchema } from '../domain/dataSchema';
 import { isObject, type JsonObject } from '../core/json';
-import { ignoredTenant, type IntakeSettings } from './intake';
+import type { IntakeSettings } from './intakeSettings';
+import { ignoredTenant } from './intakeTask';
 
 const text = (description: string, maxLength: number) => ({
   type: 'string',

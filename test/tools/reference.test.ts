@@ -11,7 +11,7 @@ import { AgentSwarmApi } from '../../credentials/AgentSwarmApi.credentials';
 import { agentSwarmDescription } from '../../nodes/AgentSwarm/description';
 import { NODE_PAGES } from '../../scripts/docs/nodes/nodePages';
 import { agentSwarm } from '../../src/cli/program';
-import { intakeSchema } from '../../src/server/intake';
+import { intakeSchema } from '../../src/server/intakeSettings';
 import { fencedBlocks, sectionOf } from '../support/markdown';
 import { NODE_TYPES } from '../support/nodeTypes';
 import { PAGES, textOf } from '../support/pages';

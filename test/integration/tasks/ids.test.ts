@@ -1,5 +1,6 @@
 import { UnavailableError } from '../../../src/core/errors';
-import { type AcceptedTask, Intake, intakeSchema } from '../../../src/server/intake';
+import { type AcceptedTask, Intake } from '../../../src/server/intake';
+import { intakeSchema } from '../../../src/server/intakeSettings';
 import { searchTasks } from '../../../src/tasks/ids/findTasks';
 import { IdWriter } from '../../../src/tasks/ids/idWriter';
 import { redisOf, runCli } from '../../support/cli';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { ApiKeys } from '../../../src/server/apiKeys';
-import { intakeSchema } from '../../../src/server/intake';
+import { intakeSchema } from '../../../src/server/intakeSettings';
 import { until } from '../../support/until';
 
 const [SHOP, NEXT, DESK, OLD] = ['s', 'n', 'd', 'o'].map((letter) => letter.repeat(32)) as [

@@ -1,6 +1,6 @@
 import { readFields } from '../../../src/core/validation';
 import { ApiKeys } from '../../../src/server/apiKeys';
-import { intakeSchema } from '../../../src/server/intake';
+import { intakeSchema } from '../../../src/server/intakeSettings';
 
 test.each([
   [
