@@ -36,7 +36,7 @@ const watchFor = field.choices(
       ],
       no_consumers: [
         'No Consumers',
-        'Tasks are waiting in a queue without a consumer. Queues listed in Queues must always have one.',
+        'Tasks are waiting in a queue without a consumer. A queue listed in Queues needs one even when empty. Paused queues are exempt.',
       ],
       outage: ['Outage', 'Consecutive executions fail because an upstream service is unavailable'],
       rabbitmq_unavailable: [

@@ -32,11 +32,11 @@ export const queueForm = {
   }),
   taskIdFrom: field.text(
     'Task ID Path',
-    'Path of the task ID, such as data.order.id, headers.id or message_id. Messages with the same ID run in sequence, and only once if their content is identical.',
+    'Path of the task ID, such as data.order.id, headers.id or message_id. Messages with the same ID run one at a time, and an identical repeat is skipped within the Deduplication Window.',
     {
       default: DEFAULTS.message.taskIdFrom,
       placeholder: 'e.g. data.order.id',
-      hint: 'Messages with the same ID and content run only once',
+      hint: 'A repeated message with the same ID and content is skipped',
       show: ANY,
     },
   ),
@@ -55,7 +55,7 @@ export const triggerForm = {
   ...queueForm,
   testData: field.choice(
     'Test Data',
-    'The item that a test in the editor returns. A test never changes a task.',
+    'The item that a test in the editor returns. A test does not record an outcome for this task.',
     {
       choices: {
         message: ['Next Queue Message', 'Reads the next message and requeues it'],

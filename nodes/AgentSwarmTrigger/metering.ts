@@ -40,7 +40,7 @@ export const meteringOptions = {
     {
       maxWaitMinutes: field.number(
         'Max Wait (Minutes)',
-        'How long a request may wait for the rate limit and the budget, including after a 429. The task is then retried later without using an attempt. Keep it below Task Timeout.',
+        'How long a request may wait for the rate limit and the budget, including after a 429. The node then fails, and by default the task is retried without using an attempt. Keep it below Task Timeout.',
         inRange('maxWaitMinutes'),
       ),
       maxOutputTokens: field.number(
@@ -55,7 +55,7 @@ export const meteringOptions = {
       ),
       reuseAnswers: field.flag(
         'Reuse Responses',
-        'Whether a retried task reuses the text responses and embeddings that its earlier attempts paid for. They are cached in Redis until the task ends.',
+        'Whether a retried task reuses the text responses and embeddings that its earlier attempts paid for. They are cached in Redis until the task ends. Requests that serve several tasks are not cached.',
         { default: true },
       ),
     },

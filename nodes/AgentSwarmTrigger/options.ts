@@ -13,7 +13,7 @@ export const DEFAULTS = triggerSchema.parse({ topology: { queue: 'any' } });
 const batching = field.group('Batching', {
   batchSize: field.number(
     'Batch Size',
-    'Number of tasks per execution, at most Parallel Tasks. Larger batches reduce the overhead of many short tasks.',
+    'Maximum number of tasks per execution, up to Parallel Tasks. Larger batches reduce the overhead of many short tasks.',
     { min: 1, max: 1000, default: DEFAULTS.batchSize },
   ),
   batchWaitMs: field.number('Batch Wait (Ms)', 'How long to wait for a batch to fill', {
@@ -41,17 +41,17 @@ const conversations = field.group('Conversations (Debounce)', {
   ),
   silenceSeconds: field.number(
     'Debounce (Seconds)',
-    'The execution starts when the conversation has had no new message for this long',
+    'Messages are collected until the conversation has had no new message for this long',
     { max: 600, default: CONVERSATION.quietMs / 1000 },
   ),
   longestWaitSeconds: field.number(
     'Max Wait (Seconds)',
-    'Maximum time from the first message to the execution, even if messages keep arriving. If Debounce is longer, the two are added.',
+    'Maximum debounce time from the first message, even if messages keep arriving. If Debounce is longer, the two are added.',
     { max: 600, default: CONVERSATION.maxWaitMs / 1000 },
   ),
   mostMessages: field.number(
     'Max Messages',
-    'The execution starts immediately when this many messages have arrived. Later messages go into the next execution.',
+    'The debounce ends as soon as this many messages have arrived. Later messages go into the next execution.',
     { min: 1, max: 200, default: CONVERSATION.maxMessages },
   ),
   ifMessageComes: field.choice(
@@ -61,7 +61,7 @@ const conversations = field.group('Conversations (Debounce)', {
       choices: {
         answer_next: [
           'Answer It Next',
-          'The next execution answers all messages that arrived in the meantime',
+          'The next execution answers the messages that arrived in the meantime, up to Max Messages',
         ],
         start_again: [
           'Restart With All Messages',
@@ -112,7 +112,10 @@ const deduplication = field.group('Deduplication', {
     'What to do with a message that has a known idempotency key but different content, such as the next update of a customer',
     {
       choices: {
-        run_after: ['Run It Next', 'Runs after the earlier tasks with this key, in the order sent'],
+        run_after: [
+          'Run It Next',
+          'Runs after the earlier tasks with this key, normally in the order sent',
+        ],
         dead_letter: ['Dead-Letter It', 'For senders that never reuse a key for different content'],
       },
       default: DEFAULTS.ifKeyReused,
@@ -159,7 +162,7 @@ const rateLimit = field.group('Rate Limit', {
       choices: {
         wait_while_blocked: [
           'Wait While Blocked',
-          'Starts no tasks while the rate limit is blocked after a 429, paused or warming up',
+          'Starts no tasks while the rate limit is blocked after a 429, is paused, is warming up or does not exist',
         ],
         reserve: [
           'Reserve per Task',
@@ -203,7 +206,10 @@ const retries = field.group('Retries', {
     {
       choices: {
         retry: ['Retry, Then Dead-Letter', 'Retries with exponential backoff, up to Max Attempts'],
-        dead_letter: ['Dead-Letter Immediately', 'Retries only on request, with Task: Retry Later'],
+        dead_letter: [
+          'Dead-Letter Immediately',
+          'Applies to every error, including HTTP 429 and outages. Task: Retry Later still retries.',
+        ],
       },
       default: DEFAULTS.retry.ifRunFails,
     },
@@ -234,12 +240,12 @@ const retries = field.group('Retries', {
   ),
   nonRetryableStatuses: field.text(
     'Non-Retryable HTTP Statuses',
-    'Comma-separated HTTP status codes for which a task is dead-lettered without a retry',
+    'Comma-separated HTTP status codes for which a task is dead-lettered without a retry. Errors that report a rate limit or exhausted credits are still retried.',
     { default: DEFAULTS.retry.nonRetryableStatuses.join(', '), show: { ifRunFails: ['retry'] } },
   ),
   maxSnoozes: field.number(
     'Max Snoozes',
-    'How many times a task may be postponed by HTTP 429 or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
+    'How many times a task may be postponed by HTTP 429, an overloaded provider or Retry Later before it is dead-lettered. A snooze does not count as an attempt.',
     { max: 100000, default: DEFAULTS.retry.snoozes },
   ),
   maxSnoozeHours: field.number(
@@ -297,12 +303,12 @@ const tenants = field.group('Tenants', {
 const timeouts = field.group('Timeouts', {
   taskTimeoutMinutes: field.number(
     'Task Timeout (Minutes)',
-    'Maximum time from delivery to the end of the execution, after which the attempt fails. The execution is not stopped. Above 25 minutes, also raise Broker Consumer Timeout.',
+    'Maximum time from delivery until the execution ends or is suspended, after which the attempt fails. The execution is not stopped. Above 25 minutes, also raise Broker Consumer Timeout.',
     { min: 0.02, max: 1440, default: DEFAULTS.taskTimeoutMs / MINUTE_MS },
   ),
   maxWaitHours: field.number(
     'Max Wait at a Wait Node (Hours)',
-    'How long a task may stay at a Wait node or at Run in Parallel before it is dead-lettered without a retry. A waiting task does not count toward Parallel Tasks.',
+    'How long a task may stay suspended at a Wait node or wait at Run in Parallel before it is dead-lettered without a retry. Such a task does not count toward Parallel Tasks.',
     { min: 0.001, max: 216, default: DEFAULTS.waitLimitMs / HOUR_MS },
   ),
   leaseDurationSeconds: field.number(
@@ -344,7 +350,7 @@ export const consumerOptions = {
   ),
   storeInput: field.flag(
     'Store Input',
-    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores the first 2 KiB, with secrets masked but not personal data. Messages that await a retry are stored either way.',
+    'Whether the dashboard shows the input of tasks and uses it as their title. Redis then stores the first 2 KiB, with secrets masked but not personal data. Retries, dead letters and conversation messages are stored either way.',
     { default: true },
   ),
   topology: field.choice(

@@ -37,21 +37,21 @@ const rateLimitedChatModelForm = {
   ),
   maxWaitMinutes: field.number(
     'Max Wait (Minutes)',
-    'How long a request may wait for the rate limit and the budget, including after a 429. The node then fails, and Agent Swarm Trigger retries the task later without counting an attempt. Keep it below the Task Timeout of the trigger.',
+    'How long a request may wait for the rate limit and the budget, including after a 429. The node then fails, and by default Agent Swarm Trigger retries the task without counting an attempt. Keep it below the Task Timeout of the trigger.',
     { ...inRange('maxWaitMinutes'), show: { ifFull: ['wait'] } },
   ),
   limits: limitsField(
     'Limits',
-    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit.',
+    'Only needed to stay below the limits that the provider reports, or if it reports none. They replace the stored limits for all nodes that use this rate limit.',
   ),
   budget: budgetField(
-    'Spending limits, checked before each request. Other Rate-Limited Chat Model nodes in this workflow inherit them if their Budget is empty. With the same Budget Name, they inherit the limits that they do not set.',
+    'Spending limits, checked before each request. Other Rate-Limited Chat Model nodes in this workflow inherit them if their Budget is empty. Otherwise they inherit the limits that they do not set: daily and monthly ones only with the same Budget Name.',
   ),
   options: field.options({
     prices: pricesField,
     reuseAnswers: field.flag(
       'Reuse Responses',
-      'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends.',
+      'Whether a retried task reuses the responses that its earlier attempts paid for. They are cached in Redis until the task ends. Requests that serve several tasks are not cached.',
       { default: true },
     ),
     maxOutputTokens: field.number(

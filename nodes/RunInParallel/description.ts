@@ -45,7 +45,7 @@ const shownForm = {
     },
     failUnlessAllDone: field.flag(
       'Require All Tasks to Succeed',
-      'Whether the node fails if any task does not succeed. If off, the output item of that task contains the reason.',
+      'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the output item of each task has its state.',
     ),
     ...shared,
   }),

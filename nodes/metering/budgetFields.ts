@@ -37,17 +37,17 @@ const limits = {
   ),
   maxCostPerSwarm: dollarsField(
     BUDGET_LABELS.perSwarm,
-    'Limit for a task or execution and all tasks that it fans out, at any depth and in any workflow',
+    'Limit for a task or execution and all tasks that it fans out, at any depth and in any metered workflow',
     5,
   ),
   maxCostPerTenant: dollarsField(
     BUDGET_LABELS.perTenant,
-    `Limit for each tenant. Resets ${AT_MIDNIGHT}.`,
+    `Limit for each tenant, per workflow or Budget Name. Resets ${AT_MIDNIGHT}.`,
     1,
   ),
   maxCostPerTenantMonth: dollarsField(
     BUDGET_LABELS.perTenantMonth,
-    `Limit for each tenant. Resets on the first of the month, ${AT_MIDNIGHT}.`,
+    `Limit for each tenant, per workflow or Budget Name. Resets on the first of the month, ${AT_MIDNIGHT}.`,
     20,
   ),
   ifUsedUp: field.choice(
@@ -58,7 +58,7 @@ const limits = {
         dead_letter: ['Dead-Letter the Task', 'You can replay it after raising the limit'],
         next_day: [
           'Wait Until the Next Day',
-          'Retries after each midnight until the budget allows it, without using an attempt. The task is still dead-lettered at Max Cost per Task or per Swarm, or if one request exceeds a whole budget.',
+          'Retries after each midnight until the budget allows it, without using an attempt. The task is still dead-lettered at Max Cost per Task or per Swarm, if one request exceeds a whole budget, or if it would miss its deadline.',
         ],
       },
       default: 'dead_letter',

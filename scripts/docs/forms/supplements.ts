@@ -9,6 +9,8 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   joinQueue: 'Required outside a task.',
   maxCostPerTask: 'See [Budgets in batches](../../guides/costs.md#budgets-in-batches).',
   maxQueueLength: QUEUE_ONLY,
+  meterRequests:
+    'Metering is [interrupted in sub-workflows and after long waits](../../guides/metering.md#sub-workflows-and-wait-nodes).',
   notBefore: QUEUE_ONLY,
   rabbitMqHosts: 'Leave it empty to [use Redis only](#use-redis-only).',
   rabbitMqPassword: 'Password of the RabbitMQ user.',
@@ -19,4 +21,5 @@ export const SUPPLEMENTS: Readonly<Record<string, string>> = {
   redisPassword: 'Password of the Redis user. Leave it empty if Redis requires none.',
   redisPort: 'TCP port of the server.',
   redisType: 'How Redis or Valkey is deployed.',
+  reuseAnswers: 'Task: Retry Later clears the cache, and Task: Fail usually does.',
 };

@@ -28,9 +28,9 @@ const LIKE_COMPLETE = `${PASSES_THROUGH} [Task: Complete](#task-complete) explai
 export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'task/dispatch': {
     usage:
-      'See [Send tasks](../../guides/send-tasks.md) and [Deduplication](../../guides/deduplication.md).',
+      'A dispatched task does not inherit the tenant of the current task. With **Deduplicate By** set to Content, each manual, scheduled, form or chat execution runs its tasks again. See [Send tasks](../../guides/send-tasks.md) and [Deduplication](../../guides/deduplication.md).',
     output:
-      'One item per task. `key` is its idempotency key. Where they apply, the item also has `duplicate: true` (Dispatch recognised a duplicate, which the trigger will skip), `due_at` (the end of a delay), `claim` (large data was stored in Redis) and `fingerprint` (a hash of the content, if you chose the key). For an exchange, `exchange` and `routing_key` replace `queue`.',
+      'One item per task. `key` is its idempotency key. Where they apply, the item also has `duplicate: true` (Dispatch recognised a duplicate, which the trigger will skip), `due_at` (the end of a delay), `claim` (large data was stored in Redis) and `fingerprint` (a hash of the content, if you chose the key). For an exchange, `exchange` and `routing_key` replace `queue`, and only duplicates among the input items are flagged.',
   },
   'task/get': {
     usage: MANAGE_TASKS,
@@ -43,7 +43,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
     sharesFieldsWith: 'task/get',
   },
   'task/complete': {
-    usage: `A successful execution completes its task anyway. Use this operation to complete it earlier, or to choose the result. It overrides an earlier Fail, Retry Later or Dead-Letter. ${RETRIES}`,
+    usage: `A successful execution completes its task anyway, unless a node has reported another outcome. Use this operation to complete it earlier, or to choose the result. It overrides an earlier Fail, Retry Later or Dead-Letter, but does not remove a dead letter that was already published. ${RETRIES}`,
     output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`test\` is true in a test in the editor, which records nothing.`,
   },
   'task/fail': {
@@ -51,9 +51,9 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
     output: LIKE_COMPLETE,
   },
   'task/fanOut': {
-    usage: FAN_OUT,
+    usage: `In an editor test that starts at Agent Swarm Trigger, it validates the tasks and sends nothing. ${FAN_OUT}`,
     output:
-      'One item per group. `children` is the number of tasks, `published` counts those that were sent, and `failed` those that no queue accepted. `known` is true if the group already existed, for example from an earlier attempt. An empty **Task List** sends no task and no join, and returns no item; in a tool, it is an error.',
+      'One item per group. `children` is the number of tasks, `published` counts those that this run of the node sent, and `failed` those that no queue accepted. `known` is true if the group already existed, for example from an earlier attempt. An empty **Task List** sends no task and no join, and returns no item; in a tool, it is an error.',
   },
   'task/handOff': {
     usage: `This completes the task in the current queue. The new task keeps its priority unless you set another. ${see('Agent tools and hand-off', 'agent-tools')}`,
@@ -86,14 +86,14 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/getMany': {
     usage: `The dead letters stay in their queue. **Return All** returns at most 100,000. ${DEAD_LETTERS}`,
     output:
-      'One item per dead letter. Get, Replay and Discard take its `id`. `execution` is the ID of the failed n8n execution. With **Simplify** off, items have the fields of [Dead Letter: Get](#dead-letter-get).',
+      'One item per dead letter. Get, Replay and Discard take its `id`. `execution` is the ID of the failed n8n execution, if it is known. With **Simplify** off, items have the fields of [Dead Letter: Get](#dead-letter-get).',
     counts:
       '`looked_at` counts the dead letters that were read, `matched` those that match the filters, and `groups` breaks the matches down.',
   },
   'deadLetter/replay': {
     usage: DEAD_LETTERS,
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `batch` is the ID of this replay. In a dry run, `replayed` is 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `batch` is the ID of this replay. A dry run only counts the matches, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {
@@ -105,7 +105,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/discard': {
     usage: DEAD_LETTERS,
     output:
-      '`dead_letters` has the deleted messages, so save it if you may need them. `original` is the unmasked message, including any tokens in callback URLs. The example shows only two of the headers.',
+      '`dead_letters` has the deleted messages, without their stored payloads, so save it if you may need them. `original` is the unmasked message, including any tokens in callback URLs. The example shows only two of the headers.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'rateLimit/waitForCapacity': {
@@ -124,7 +124,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
       '`open` is false while the rate limit is paused, blocked or warming up. `calls_under_way` counts requests in flight, and `waiting` those that wait for capacity. `limits` has the limits that you entered, and `provider` those that the provider reported. `used.day` is `null` without a daily limit. An unknown name returns `exists: false`.',
   },
   'rateLimit/createOrUpdate': {
-    usage: `An update replaces all stored limits, so a limit that you leave out is removed. ${RATE_LIMITS}`,
+    usage: `An update replaces all stored limits, so a limit that you leave out is removed. A Rate-Limited Chat Model with its own **Limits** overwrites them again after n8n restarts. ${RATE_LIMITS}`,
     output:
       '`result` is `created`, `updated`, or `exists` if the limits were kept. `warm_up_seconds` is how long a new rate limit waits before it admits requests.',
   },
@@ -144,7 +144,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
       '`state` is `opening`, `open`, `closed` or `unknown`, and `closed_by` says why the group closed. `late` counts tasks that ended afterwards.',
   },
   'group/cancel': {
-    usage: see('Swarms', 'swarms'),
+    usage: `The join task of this group is still sent, or Run in Parallel continues. ${see('Swarms', 'swarms')}`,
     output: `${PASSES_THROUGH} \`recorded\` says whether the group was still open.`,
   },
   'payload/store': {
@@ -170,6 +170,6 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'queue/retryNow': {
     usage: PAUSE,
     output:
-      '`released` counts the retries that skip their delay, and `verdicts` counts all retries by outcome. `trial_started` is true if the queue is in an outage and tries its next task at once.',
+      '`released` counts the retries that skip their delay, and `verdicts` counts all retries by outcome. Some retries keep their delay, such as those with a message over 64 KiB. `trial_started` is true if the queue is in an outage and tries its next task at once.',
   },
 };

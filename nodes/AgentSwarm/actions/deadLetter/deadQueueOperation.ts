@@ -31,7 +31,7 @@ const LABELS: FieldLabels = {
 const commonOptions = {
   deadQueue: field.text(
     'Dead-Letter Queue',
-    'Only needed if the trigger uses a custom dead-letter queue. Defaults to the queue name followed by ".dead".',
+    'Only needed if the trigger uses a custom dead-letter queue. Defaults to the queue name followed by ".dead". If several queues share it, the operation covers the dead letters of all of them.',
     { placeholder: 'e.g. documents.dead' },
   ),
   reach: reachOption,

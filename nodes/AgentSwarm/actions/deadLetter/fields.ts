@@ -86,7 +86,7 @@ export const idFromAi = fromAi(
 export const selectionFields = {
   deadLetters: field.choice('Dead Letters', 'Which dead letters to use', {
     choices: {
-      all: ['All', 'Every dead letter of the queue'],
+      all: ['All', 'Everything in the dead-letter queue'],
       ids: 'By ID',
       filters: 'Matching Filters',
     },

@@ -15,7 +15,10 @@ import { fromAi } from '../../../shared/toolFields';
 import { itemOperation } from '../../operation';
 import { timeToLiveField } from './fields';
 
-const ttlOption = timeToLiveField('Time to Live (Hours)', 'How long the payload is stored');
+const ttlOption = timeToLiveField(
+  'Time to Live (Hours)',
+  'How long the payload is stored. A trigger extends this time for a task that needs the payload.',
+);
 
 /** The binary field in which most n8n nodes output a file. */
 const DEFAULT_FIELD = 'data';

@@ -31,7 +31,7 @@ export const createOrUpdateOperation = rateLimitOperation({
     rateLimit: { ...rateLimitField, description: 'Name of a new or existing rate limit' },
     limits: limitsField(
       'Limits',
-      "The provider's limits for the API key and model. Only the limits that you add apply.",
+      "The provider's limits for the API key and model. Limits that the provider reports to metered requests are tracked separately.",
     ),
     options: field.options(options),
   },

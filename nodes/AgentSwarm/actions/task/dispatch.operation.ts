@@ -89,7 +89,7 @@ const optionFields = {
   ),
   deadline: field.text(
     'Deadline',
-    "A task that has not started by this time is dead-lettered. Uses the workflow's time zone unless the value has an offset.",
+    "A task is dead-lettered if its first attempt or a retry cannot start by this time. Uses the workflow's time zone unless the value has an offset.",
     { type: 'dateTime' },
   ),
   groupId: field.text(

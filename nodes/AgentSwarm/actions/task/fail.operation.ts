@@ -25,7 +25,7 @@ export const failOperation = outcomeOperation({
     }),
     httpStatus: field.text(
       'HTTP Status',
-      "Defaults to the status of the input item's error. A 429 is retried without using an attempt, and the trigger's Non-Retryable HTTP Statuses are dead-lettered.",
+      "Defaults to the status of the input item's error. By default, a 429 is retried without using an attempt, and the trigger's Non-Retryable HTTP Statuses are dead-lettered.",
       { placeholder: 'e.g. 429' },
     ),
   },

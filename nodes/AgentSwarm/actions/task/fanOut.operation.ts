@@ -127,7 +127,7 @@ export const fanOutForm = {
   }),
   children: field.json(
     'Task List',
-    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string becomes the ref.',
+    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string of up to 2,048 characters becomes the ref.',
     {
       hasOwnReader: true,
       required: true,

@@ -45,7 +45,7 @@ const DEFAULT_INTENT = 'process';
 export const taskField = {
   intent: field.text(
     'Intent',
-    'The type of task, for workers that handle several types. Also the routing key for an exchange.',
+    'The type of task, for workers that handle several types. Also the default routing key for an exchange.',
     { default: DEFAULT_INTENT, placeholder: 'e.g. extract' },
   ),
   ref: field.text(
