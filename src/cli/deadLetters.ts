@@ -130,7 +130,9 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     });
 
   withSelection(command.command('replay'))
-    .description('Resend dead letters as new tasks. Skips tasks that have succeeded since.')
+    .description(
+      'Resend dead letters as new tasks. Without --edit, skips tasks that are known to have succeeded since.',
+    )
     .option('--to <queue>', 'send to this queue instead of the original one')
     .option('--yes', 'confirm --to')
     .option('--edit <json>', 'JSON Merge Patch for each task, such as {"ref":"..."}', parseEdit)
@@ -246,7 +248,7 @@ const withSelection = (command: Command): Command =>
   withFilters(command)
     .option('--all', 'all dead letters of the queue')
     .option('--limit <count>', 'maximum number, oldest first', parseCount)
-    .option('--dry-run', 'only show what would happen')
+    .option('--dry-run', 'only count the matching dead letters')
     .option('--by <name>', 'name to record in the audit log (default: your login name)');
 
 function filterOf(flags: Flags): DeadLetterFilter {

@@ -87,9 +87,9 @@ export function withRedisFlags(command: Command): Command {
   return command
     .option(
       '--redis <url>',
-      'redis://[user:password@]host[:port][/database], rediss:// for TLS, several hosts separated by commas (env: REDIS_URL; default without RABBITMQ_URL: localhost)',
+      'redis://[user:password@]host[:port][/database], rediss:// for TLS; with --cluster or --sentinel, several hosts separated by commas (env: REDIS_URL; default without RABBITMQ_URL: localhost)',
     )
-    .option('--prefix <prefix>', 'Key Prefix of the credential in n8n')
+    .option('--prefix <prefix>', 'Redis Key Prefix of the credential in n8n')
     .option('--cluster', 'the hosts are nodes of a Redis Cluster')
     .option('--sentinel <name>', 'the hosts are Sentinels of the primary with this name');
 }
@@ -214,7 +214,7 @@ export type Prices = ReadonlyMap<string, Price>;
 export const priceOption = () =>
   new Option(
     '--price <rate limit=input/output...>',
-    'price per million tokens for a rate limit or model, such as gpt-5-mini=0.25/2',
+    'price per million tokens for a rate limit or model, such as gpt-5-mini=0.25/2; affects only the cost metrics of rate limits and tenants',
   ).argParser(parsePrice);
 
 /** Parses one `--price` argument and merges it into the prices from earlier arguments. */

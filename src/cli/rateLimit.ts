@@ -32,7 +32,7 @@ export function addRateLimitCommand(program: Command, terminal: Terminal): void 
         .option('--by <name>', 'name to record in the audit log (default: your login name)')
         .option('--json', 'print JSON'),
     ).action((name: string, flags: Flags) => change(action, name, flags, terminal));
-  add('pause', 'Hold new LLM requests until the rate limit is resumed.');
+  add('pause', 'Hold new LLM requests that use this rate limit until it is resumed.');
   add('resume', 'Allow LLM requests again.').option(
     '--ignore-wait',
     'also lift a block that the provider requested (Retry-After)',

@@ -37,7 +37,7 @@ interface Flags extends ServerFlags {
 export function addServeCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('serve')
-    .description('Serve the dashboard and accept tasks over HTTP, until Ctrl-C.')
+    .description('Serve the dashboard and, with --intake, accept tasks over HTTP, until Ctrl-C.')
     .addOption(
       new Option('--listen <host:port>', 'address to listen on')
         .argParser(parseListen)

@@ -64,8 +64,11 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
     .option('--tenant <tenant>', 'tenant, if several use the same chat ID; "" for none')
     .option('--client <client>', 'API client, if several use the same chat ID; "" for none')
     .option('--json', 'print JSON')
-    .option('--cancel', 'cancel the task; a running execution continues')
-    .option('--stop', 'cancel the task and abort its LLM requests')
+    .option(
+      '--cancel',
+      'cancel a task that a trigger has already received; a running execution continues',
+    )
+    .option('--stop', 'like --cancel, and also abort its metered LLM requests')
     .option('--by <name>', 'name to record in the audit log (default: your login name)');
   withRedisFlags(command).action(async (key: string, flags: Flags) => {
     const tasks = await findTasks(key, flags, terminal);
