@@ -22,7 +22,8 @@ export interface InPlace {
 }
 
 /**
- * Decides, before any task is sent, whether the execution waits in place, that is, blocks instead of suspending.
+ * Decides how the execution will wait for its child tasks: it either blocks ("waits in place") or is suspended. Call
+ * this before sending any task.
  *
  * @returns undefined if the execution should be suspended
  * @throws NodeOperationError if the execution must block, but would leave no concurrency slot for its child tasks (node

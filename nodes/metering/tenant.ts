@@ -11,7 +11,8 @@ export const TENANT_OF_ITEM = '{{ $json.tenant }}';
 
 export interface Tenants {
   /**
-   * The first item's tenant, whose share of the rate limit the requests count towards. Empty if the item has no tenant.
+   * The tenant of the first input item, or empty if that item has none. The node's LLM requests use this tenant's share
+   * of the rate limit.
    */
   readonly first: string;
   /** The tenant to charge. Empty if the items have several tenants, so that no tenant pays for another's requests. */
@@ -52,8 +53,8 @@ export function readTenants(
       ? [given(itemIndex) ?? textIn(tenantOfItem(context, itemIndex))]
       : items.map(({ json }, index) => given(index) ?? textIn(json.tenant)),
   );
-  // In a batch with several tenants, a request can be attributed to one tenant only through the Tenant option or the
-  // items' `tenant` field.
+  // A batch can contain tasks of several tenants. In that case the Tenant option or the items' `tenant` field must name
+  // the tenant. If neither does, no tenant is charged.
   const isNamed = items.length === 0 ? given(itemIndex) !== undefined : first !== '';
   const isUnclear = tasks.hasSeveralTenants === true && !isNamed;
   const areSeveral = others.length > 0 || isUnclear;

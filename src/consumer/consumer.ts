@@ -366,10 +366,11 @@ type Closable = Pick<Consumer, 'close'>;
 const registeredTriggers = new Map<string, Closable>();
 
 /**
- * Registers an active trigger of this process under its workflow and node, and closes any older trigger with that name.
- * When n8n recovers a workflow, it may start a trigger again without closing it first. Manual test runs are not
- * registered, so they never close an active trigger.
+ * Registers an active trigger in this process, and closes any older trigger with the same `name`. This is needed
+ * because n8n may start a trigger a second time, without closing it, when recovering a workflow. Manual test runs are
+ * not registered, so they never close an active trigger.
  *
+ * @param name identifies the trigger's workflow and node
  * @returns a function that unregisters and closes the trigger
  */
 export async function registerTrigger(

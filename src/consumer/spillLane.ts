@@ -5,7 +5,10 @@ import { sentAtOf } from '../messages/decode';
 import type { Backlog, OpenLane } from './admission/backlog';
 import type { LaneTurn } from './admission/ticket';
 
-/** An empty overflow queue is polled with exponential backoff, because another process may add or requeue messages. */
+/**
+ * An overflow queue is polled even when empty, because another process may add or requeue messages. The polling
+ * interval grows exponentially between these two values.
+ */
 const FIRST_POLL_MS = 500;
 const MAX_POLL_MS = 8000;
 
@@ -120,8 +123,8 @@ export class SpillLane implements OpenLane {
     // queue had another use, such as fair queuing, and goes back to the task queue.
     const group = groupIn(delivery);
     if (!mayRun || group === undefined) return await giveBack(delivery);
-    // Messages fetched from overflow queues count toward a shared limit until they run. Exempt redeliveries: they are
-    // read without pausing, so they could use up the limit and stall the other overflow queues.
+    // All overflow queues share a limit on messages that are fetched but not yet running. Redelivered messages do not
+    // count towards it. They are fetched without pausing, so they could use up the limit and stall the other queues.
     const release = delivery.redelivered ? undefined : backlog.pulledFrom(this.queue);
     await new Promise<void>((waits) => {
       const runs = () => {

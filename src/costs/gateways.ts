@@ -30,8 +30,8 @@ interface Observation {
 const weightOf = ({ input, output = 0 }: CallUsage) => Math.max(1, input + 4 * output);
 
 /**
- * Age in ms at which the stored cost data for a gateway's model becomes stale. The next response replaces stale data.
- * If the gateway had reported no cost for the model, the model is tried again.
+ * How long the cost data for a gateway's model stays fresh, in ms. After that, the next response replaces the data. A
+ * record that the gateway reports no cost for a model is also ignored after this time.
  */
 const RENEW_MS = HOUR_MS;
 const KEEP_MS = 90 * DAY_MS;

@@ -58,8 +58,8 @@ export const HEADER = {
   /** A space-separated list of the stored payloads that the body may reference in `ref` and `data_claim`. */
   claims: 'x-swarm-claims',
   /**
-   * The task's permissions: a JSON list of the stored payloads and fan-out groups that it may access, besides any it
-   * creates. Messages from version 1.0 lack this header, and may use any payload that they reference.
+   * A JSON list of the stored payloads and fan-out groups that the task may access. The task may also access anything
+   * that it creates itself. Messages from version 1.0 lack this header, and may use any payload that they reference.
    */
   rights: 'x-swarm-rights',
   /**
@@ -86,8 +86,8 @@ export const HEADER = {
    */
   conversation: 'x-swarm-conversation',
   /**
-   * Marks a backup copy of a chat message, kept in RabbitMQ in case Redis loses the original: see `Copy`. The value is
-   * an array, so that earlier versions of this package do not show the header to workflows.
+   * Marks a backup copy of a chat message (see `Copy`). RabbitMQ holds the copy in case Redis loses the original. The
+   * value is an array because older releases hide array headers from workflows, but expose unknown scalar headers.
    */
   message: 'x-swarm-message',
   /**
@@ -107,7 +107,7 @@ export const HEADER = {
    * - `[1]`: the HTTP API client's configuration
    * - `[0]`: the parent task
    *
-   * It is an array, so that earlier versions of this package do not show the header to workflows.
+   * The value is an array because older releases hide array headers from workflows, but expose unknown scalar headers.
    */
   fixedTenant: 'x-swarm-fixed-tenant',
   /**
@@ -115,8 +115,8 @@ export const HEADER = {
    */
   round: 'x-swarm-round',
   /**
-   * The callbacks to send when the task ends. The value is an array, so that earlier versions of this package do not
-   * show the header to workflows.
+   * The callbacks to send when the task ends. The value is an array because older releases hide array headers from
+   * workflows, but expose unknown scalar headers.
    */
   callbacks: 'x-swarm-callbacks',
   traceparent: 'traceparent',
@@ -155,7 +155,7 @@ export const CLAIM_PREFIX = 'claim:';
 export const DEAD_EXCHANGE = 'swarm.dead';
 /** The exchange that routes a delayed message back to its queue. */
 export const RETURN_EXCHANGE = 'swarm.return';
-/** Version 1.0's equivalent of `RETURN_EXCHANGE`, which routes by the `x-swarm-queue` header. */
+/** Version 1.0 used this exchange to return delayed messages. It routes by the `x-swarm-queue` header. */
 export const DELIVERY_EXCHANGE = 'swarm.delivery';
 export const UNDELIVERABLE = 'swarm.undeliverable';
 

@@ -9,8 +9,8 @@ export const MAX_SHARE = 0.8;
 /** How long a reading of Redis's memory usage is cached, in ms. */
 const READING_MS = 3000;
 /**
- * The cached reading is also refreshed once this process has written this fraction of the memory limit, because other
- * processes may be writing too.
+ * After writing this fraction of Redis's memory limit, a process reads the memory usage again. Its own estimate may be
+ * too low by then, because the estimate omits what other processes have written.
  */
 const READING_SHARE = 0.01;
 /** Allocator overhead: Redis rounds allocations up, so a large value can take up to 25 % more than its size. */

@@ -19,7 +19,7 @@ const signingKeysScript = luaScript(__dirname, 'signingKeys');
 
 /** Interval at which every process reloads the signing secrets, in ms. */
 const REFRESH_MS = 5000;
-/** The maximum time in ms until every process has written its cached signing secrets back after Redis lost them. */
+/** If Redis loses the signing secrets, every process writes its cached secrets back within this time, in ms. */
 const RESTORED_MS = 3 * REFRESH_MS;
 /** Minimum time for which a rotated secret stays valid, in ms. Other processes sign with it until their next reload. */
 export const MIN_OVERLAP_MS = 120_000;
@@ -38,7 +38,10 @@ export class Signer {
   private signing: SigningKey | undefined;
   /** When the Redis hash of secrets was created (Unix time in ms). A change means that Redis lost the secrets. */
   private made = '';
-  /** The last key ID not found in Redis. It avoids repeated lookups when many dead letters share an expired key. */
+  /**
+   * The ID of the secret that was most recently missing from Redis. Remembering it avoids repeated lookups when many
+   * dead letters were signed with the same expired secret.
+   */
   private unknown: string | undefined;
   private reading: Promise<void> | undefined;
 

@@ -11,8 +11,8 @@ export interface CreatedItem {
   readonly kind: 'task' | 'group' | 'claim';
   readonly name: string;
   /**
-   * The task's queue, because the same key can exist in several queues. Absent for a task that was routed through an
-   * exchange, which may be in any queue.
+   * The task's queue. It is needed because the same key can exist in several queues. Absent if the task was sent to an
+   * exchange, since the task could then be in any queue.
    */
   readonly queue?: string | undefined;
   /** The message ID of a task with a custom key. It distinguishes the task from other senders' tasks with that key. */
@@ -33,9 +33,11 @@ const CHILD_KEY = /^child-(.+)-[0-9a-f]+-\d+$/s;
 const toText = ({ kind, name }: CreatedItem): string => `${kind} ${name}`;
 
 /**
- * Each task that an agent creates has two entries in the agent's Redis set. The first holds only the task's key, which
- * is the format that version 1.0 reads. The second starts with this prefix, and also holds the queue (empty for any
- * queue) and, if the task has a custom key, its message ID.
+ * An agent's Redis set has two entries for each task that the agent created:
+ *
+ * 1. The task's key alone. Version 1.0 reads this format.
+ * 2. This prefix, followed by `[key, queue, message ID]`. An empty queue name matches every queue. The message ID is
+ *    set only if the task has a custom key.
  */
 const IN_QUEUE = 'in queue ';
 type Location = readonly [name: string, queue: string, message: string];
@@ -47,8 +49,8 @@ const textsOf = (item: CreatedItem): string[] =>
     : [toText(item)];
 
 /**
- * Returns the name under which a task owns the items it creates. The name includes the content hash, so that a
- * different task that reuses the key does not inherit them.
+ * Returns a task's owner ID, which is used to record the items that the task creates. The ID includes the content hash,
+ * so a different task with the same key does not inherit those items.
  */
 export const creatorOf = ({ queueId, key, fingerprint }: LiveToken): string =>
   `task ${queueId} ${key} ${fingerprint}`;
@@ -115,9 +117,9 @@ const MESSAGE_FIELDS = [
 ] as const;
 
 /**
- * Returns a predicate that checks whether an agent owns a task with a custom key. Other senders can use the same key,
- * so the agent's message ID must appear in the task record. A task that has not started has no record yet, so the agent
- * may only read it.
+ * Returns a predicate that checks whether an agent owns a task with a custom key. The key alone is no proof, because
+ * other senders can use it too. The task record must also contain the ID of the message that the agent sent. A task has
+ * no record until it starts, so until then the agent gets only read access.
  */
 async function chosenTasks(
   redis: RedisClient,

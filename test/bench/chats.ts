@@ -1,11 +1,11 @@
 /**
- * Simulates users who keep typing while an agent works: each chat gets five messages within ten seconds, and a run
- * takes eight seconds. Two triggers in separate processes share the queue. Uses real RabbitMQ and Redis, the engine
- * without n8n, and runs that only sleep.
+ * Simulates users who keep typing while an agent works. Each chat gets five messages within ten seconds. A run answers
+ * a batch of messages, and is simulated by an eight-second sleep. Two triggers in separate processes share the queue.
+ * The benchmark uses real RabbitMQ and Redis servers, but no n8n.
  *
- * `late_ms` is how long after its due time a run starts. A run is due when the debounce interval after its last message
- * has elapsed and the previous run of its chat has ended. The interval is timed from the Dispatch call, so the figure
- * includes the time a message takes to reach the conversation's mailbox in Redis. The target is one second.
+ * `late_ms` measures how late a run starts. The target is one second. A run should start once the debounce interval has
+ * elapsed and the chat's previous run has ended. The interval is timed from the Dispatch call for the run's last
+ * message, so `late_ms` includes the time that this message takes to reach Redis.
  *
  * Exits with 1 when a message is missing, answered twice or out of order, or when two runs of a chat overlap.
  *
@@ -30,9 +30,9 @@ const TYPING_MS = 10_000;
 /** How long to wait after the last message is sent before unanswered messages count as missing, in ms. */
 const PATIENCE_MS = 120_000;
 /**
- * Extra time to watch for duplicate answers, in ms. Each waiting chat message has a backup copy in RabbitMQ's delay
- * queues, which could cause a duplicate when it returns. This value covers a delay of 12.8 s, which a copy gets once
- * its message has waited 6.4 s.
+ * Extra time to watch for duplicate answers, in ms. Each waiting chat message has a backup copy in a delay queue. The
+ * copy could cause a duplicate when its delay ends. For a message that has waited 6.4 s, that delay is 12.8 s, so this
+ * value is slightly longer.
  */
 const COPIES_RETURN_MS = 13_000;
 const TARGET_MS = 1000;

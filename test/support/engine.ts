@@ -50,7 +50,7 @@ export interface Task {
   readonly asTool?: boolean;
   /** The type of the trigger node. Default: a mock of Agent Swarm Trigger. */
   readonly startedBy?: 'test.webhook' | `test.${string}Trigger`;
-  /** The execution's resume token. Test runs with the same value appear to the node as the same execution. */
+  /** The execution's resume token. If two runs use the same token, the node treats them as one execution. */
   readonly execution?: string;
   /** The ID of a suspended execution to resume, as n8n's wait timer would, instead of starting a new execution. */
   readonly wakes?: string;

@@ -118,7 +118,7 @@ export const readPercentage = reader(
   'Enter a number from 0 to 100, such as 45.',
 );
 
-/** The largest accepted amount. Money is counted in billionths of a dollar, which must remain a safe integer. */
+/** The largest accepted amount. It is small enough to be a safe integer when counted in billionths of a dollar. */
 export const MAX_DOLLARS = 1_000_000;
 
 const DOLLAR_BEFORE = /^(?:US ?\$|\$|USD)/i;

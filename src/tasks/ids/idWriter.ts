@@ -10,7 +10,7 @@ import { hasFingerprint, readTask } from '../../redis/taskRecord';
 import { cancelSwarm, REMEMBER_CANCELED_MS } from '../cancelSwarm';
 import { type IdEntry, type IdWrite, type PendingCancel, writeIds, writesOf } from './idIndex';
 
-/** A pending cancellation that applies to a delivery, with the task ID or ref under which it is stored. */
+/** A pending cancellation that applies to a delivery. `id` is the task ID or `ref` value that was cancelled. */
 export interface DueCancel extends IdWrite {
   readonly entry: PendingCancel;
 }
@@ -21,18 +21,18 @@ const AFTER_END_MS = 4 * DAY_MS;
 const isRun = ({ delivery }: Task): boolean => conversationHeaderOf(delivery) !== '';
 
 /**
- * Returns a task's index writes. A task that combines chat messages needs none, because it is found through its chat ID
- * and its messages.
+ * Returns the entries to write to the ID index for a task. A task that combines chat messages needs no entries, because
+ * it can be found through its chat ID or its messages.
  */
 const writesFor = (task: Task, entry: IdEntry = [task.key]): IdWrite[] =>
   isRun(task) ? [] : writesOf(entry, task.reference.task_id, task.reference.ref);
 
 /**
- * Maintains the task ID and ref index for a consumer, and applies pending cancellations. A delivery is neither run nor
- * acked before its IDs are indexed, so a crash loses no entry. All methods are idempotent.
+ * Maintains the Redis index that finds a task by its `task_id` or `ref`. Also applies pending cancellations. The
+ * consumer indexes each delivery before running or acking it, so a crash loses no entry. All methods are idempotent.
  */
 export class IdWriter {
-  /** Base TTL of index entries: long enough for one attempt plus the time that its record is kept afterwards. */
+  /** Base TTL of index entries. It covers one attempt of a task, plus the retention time of the task record. */
   private readonly ttlMs: number;
 
   constructor(

@@ -37,7 +37,7 @@ test.each([
   },
 );
 
-test('a request with a repeated Idempotency-Key is answered once, and both callback URLs get the result', async () => {
+test('two requests with the same Idempotency-Key share one run, whose result goes to both callback URLs', async () => {
   const { receiver, callbacks } = await chats.receiver();
   const { host } = await world.consume({ conversation: inRunsOf(1) }, chats.echo(), { callbacks });
   const post = await chats.server();
@@ -50,7 +50,7 @@ test('a request with a repeated Idempotency-Key is answered once, and both callb
   expect(callsOf(receiver)).toEqual(['m-7: done refund', 'm-7: done refund']);
 });
 
-test('Dispatch reports a repeated chat message key as a duplicate, but not repeated content', async () => {
+test('Dispatch detects duplicate chat messages by their key, not by their content', async () => {
   const trigger = await world.consume({ conversation: inRunsOf(3) });
   await chats.dispatch('a', 'one');
   await collected(1, trigger);

@@ -15,8 +15,9 @@ afterAll(() => world?.end());
 const IDS = ['too_many_tasks::a', 'too_many_tasks::b'] as const;
 
 /**
- * Generates one process's observation of an alert, which may contradict other processes. When an alert changes, a
- * process emits an event and then confirms it in Redis. `lives` is false if the process dies between those two steps.
+ * Generates the status that one process reports for an alert. Different processes may disagree. When the status
+ * changes, a process emits an event and then confirms the event in Redis. `lives` is false if the process dies before
+ * confirming.
  */
 const step = fc.record({
   id: fc.constantFrom(...IDS),
@@ -53,8 +54,8 @@ test('each alert event goes to only one process, even if the processes report co
           );
         }
         const { firing, toEmit } = await alerts.exchange(world.redis);
-        // Redis holds back an event while an earlier event is unconfirmed, so collect the held-back events too. The
-        // unconfirmed events are not returned again here, because their confirmation timeout has not passed.
+        // Add the events that no process has emitted yet. Some are stuck in the Redis hash behind an event that a dead
+        // process never confirmed. `toEmit` does not repeat that unconfirmed event, because its timeout has not passed.
         emitted.push(...toEmit.map(({ event }) => event));
         const hash = await world.keys.hash(`${world.keys.prefix}:1:{monitor|${monitorId}}:alerts`);
         for (const [field, text] of Object.entries(hash)) {
@@ -78,7 +79,7 @@ test('each alert event goes to only one process, even if the processes report co
   );
 });
 
-test('every process detects that Redis has lost the alerts, and restoring a stale alert does not undo its resolution', async () => {
+test('an alert that Redis has lost can be restored, unless it has since been resolved', async () => {
   const id = randomUUID();
   const alerts = new AlertStore(id);
   const restored: AlertChange = { id: 'too_many_tasks::a', status: 'restored', since: 5 };
@@ -97,7 +98,7 @@ test('every process detects that Redis has lost the alerts, and restoring a stal
   expect([...late.firing]).toEqual([]);
 });
 
-test('two n8n installations that share a workflow and Redis keep separate alerts, and the first adopts those of version 1.0', async () => {
+test('two n8n installations keep separate alerts even if they use the same workflow and the same Redis', async () => {
   const id = randomUUID();
   const exchange = (installation = 'production', changes: readonly AlertChange[] = []) =>
     new AlertStore(id).exchange(world.redis, changes, new Map(), installation);

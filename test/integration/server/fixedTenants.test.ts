@@ -15,7 +15,7 @@ const ROUTING_KEY = { tenantFrom: 'routing_key' } as const;
 const itemsOf = ({ runs }: TestHost) => runs.flatMap(({ items }) => items);
 const tenantsOf = (host: TestHost) => itemsOf(host).map(({ tenant }) => tenant);
 
-test('the tenant configured for an API client overrides any tenant it sends, in single tasks, JSON arrays and NDJSON', async () => {
+test("an API client's configured tenant overrides the tenant in the request body, in every body format", async () => {
   const { host } = await world.consume({ prefetch: 30 });
   const { post } = await startApi(CLIENTS);
   const tenants = ['shop', undefined, null, '', 7, { name: 'shop' }, 'x'.repeat(300)];
@@ -28,7 +28,7 @@ test('the tenant configured for an API client overrides any tenant it sends, in 
   expect(new Set(tenantsOf(host))).toEqual(new Set(['desk']));
 });
 
-test('a client is warned when its tenant field is overridden, and variants such as "Tenant" do not reach the workflow', async () => {
+test('an API client with a configured tenant gets a warning if it sends a different tenant', async () => {
   const { host } = await world.consume({});
   const { post } = await startApi(CLIENTS);
   const sent = [{ tenant: 'shop' }, { Tenant: 'shop', 'TENANT ': 'shop' }, { tenant: 'desk' }, {}];
@@ -72,7 +72,7 @@ test.each([
   ['Message Format: Any', { message: { format: 'any' } }, 'chosen'],
   ['Tenant Source: Routing Key', ROUTING_KEY, 'work'],
 ] as const)(
-  'with the trigger setting %s, the tenant configured for an API client still applies, and other clients are unaffected',
+  'an API client\'s tasks keep the client\'s configured tenant when the trigger is set to "%s"',
   async (_name, options, other) => {
     const { host } = await world.consume({ ...options, prefetch: 1 });
     const { post } = await startApi(CLIENTS);
@@ -83,7 +83,7 @@ test.each([
   },
 );
 
-test('the tenant configured for an API client overrides Tenant Source: Routing Key, even after a delay, retry and replay', async () => {
+test("a task keeps its API client's configured tenant through a delay, a retry and a replay", async () => {
   const host: TestHost = new TestHost(() => (host.runs.length < 2 ? failure() : SUCCEEDED));
   await world.consume({ ...ROUTING_KEY, queue: 'strict', retry: { attempts: 2 } }, host);
   const { post } = await startApi(CLIENTS);
@@ -94,7 +94,7 @@ test('the tenant configured for an API client overrides Tenant Source: Routing K
   expect(tenantsOf(host)).toEqual(['desk', 'desk', 'desk']);
 });
 
-test('an unsigned message cannot override Tenant Source: Routing Key with the x-swarm-fixed-tenant header', async () => {
+test('the x-swarm-fixed-tenant header is ignored in an unsigned message', async () => {
   const { host } = await world.consume(ROUTING_KEY);
   const headers = { [HEADER.fixedTenant]: [1] };
   await world.plain.publish('work', { task_id: 'a', intent: 'a', tenant: 'shop' }, { headers });

@@ -67,7 +67,7 @@ test("the swarm screen lists the swarm's problems and HTML-escapes task names", 
   ]);
 });
 
-test('the swarm screen shows that a queue is paused, and shows a task as queued after Retry Now', async () => {
+test('after Retry Now on a paused queue, the swarm screen shows the task as queued', async () => {
   const { id, nonce, read, visit } = await open();
   await visit('pause', { queue: 'work' });
   await until('the pause', async () => (await read('')).includes('Paused on 1 of 1'));
@@ -77,7 +77,7 @@ test('the swarm screen shows that a queue is paused, and shows a task as queued 
   expect(text).not.toContain('Retry now');
 });
 
-test('Cancel swarm asks for confirmation, cancels only the confirmed swarm, and writes one audit log entry', async () => {
+test('the dashboard cancels a swarm only after the user confirms', async () => {
   const { id, nonce, acts, cookie, read, visit } = await open();
   expect(await read(`cancel-swarm?id=${id}`)).toContain('and its 2 unfinished tasks?');
   expect((await visit('cancel-swarm', { id, nonce: '00000000' })).status).toBe(400);
@@ -100,7 +100,7 @@ test.each([
   ['a viewer', VIEWER, false, 403],
   ['a user of a read-only dashboard', undefined, true, 404],
 ])(
-  'a user without write access (%s) cannot cancel a swarm, and task names from input are hidden only from viewers',
+  'a user without write access (%s) cannot cancel a swarm',
   async (_who, secret, readOnly, status) => {
     const { id, nonce, html, visit, read } = await open(secret, readOnly);
     expect(html).not.toMatch(/Cancel swarm|Retry now/);

@@ -17,7 +17,7 @@ describe('identical items in Dispatch', () => {
     return results.map((result) => (result.ok ? result.key : undefined));
   };
 
-  test('each get their own idempotency key, and get the same keys when a retry reorders the items', async () => {
+  test('get distinct idempotency keys that stay the same when a retry reorders the items', async () => {
     const keys = await keysOf(rows);
     expect(new Set(keys).size).toBe(4);
     expect((await keysOf([...rows].reverse())).sort()).toEqual([...keys].sort());
@@ -37,7 +37,7 @@ describe('identical items in Dispatch', () => {
     expect(new Set(merged).size).toBe(2);
   });
 
-  test('keep the idempotency key that release 1.0 gave them if a task with that key already exists', async () => {
+  test('keep their idempotency key from release 1.0 if their task already exists', async () => {
     const named = (name: string, formerName?: string): Partial<DispatchWork> => ({
       mergeEqual: true,
       origin: () => Promise.resolve({ name, ...(formerName !== undefined && { formerName }) }),

@@ -72,7 +72,7 @@ describe('a request to dispatch a task', () => {
     expect(fieldOf(bad)).toBe(message);
   });
 
-  it('produces a message that consumers accept when every field has its maximum length', () => {
+  it('produces a valid message even when every field has its maximum length', () => {
     const { reference } = readRequest({
       ...good,
       taskId: 'x'.repeat(512),

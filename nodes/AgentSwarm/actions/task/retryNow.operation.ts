@@ -20,7 +20,7 @@ const fields = {
   options: field.options(targetOptions),
 };
 
-/** Retry requests by task key, so that two items for the same task do not start two attempts. */
+/** Maps each task key to its retry request, so that two items for the same task do not start two attempts. */
 type Requests = Map<string, Promise<RetryVerdict>>;
 
 export const retryNowOperation: Operation = {

@@ -8,7 +8,7 @@ import { idsOf, listParamsOf, queuesFor } from './filter';
 export interface SelectedTasks {
   readonly queues: readonly (RegisteredQueue & { readonly keys: readonly string[] })[];
   readonly count: number;
-  /** Whether a size limit was reached, so that more tasks may match the filters. */
+  /** Whether the search stopped at its size limit. If so, the selection may not include every matching task. */
   readonly isCapped: boolean;
 }
 

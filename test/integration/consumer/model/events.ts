@@ -197,8 +197,8 @@ const extend = event('extend a lease', ifRan, { run: index }, async (simulation,
 });
 
 /**
- * Records or revokes the estimated cost of an LLM request. Any process may do this for any run at any time, so it must
- * neither change the task's state nor create a task record.
+ * Records or revokes the estimated cost of an LLM request. Any process may make this write at any time, even for a run
+ * that has ended. The write must therefore never change the task's state or create a task record.
  */
 const bookEstimate = event(
   "book or revoke the estimate of a run's LLM request",
@@ -323,7 +323,7 @@ const requeue = event(
   },
 );
 
-/** The grace period after which a task whose retry message was lost may run again, in ms. */
+/** If a task's retry message is lost, the task may run again after this grace period, in ms. */
 const GRACE_MS = 6 * 60_000;
 const DURATIONS = {
   lease: () => LEASE_MS + 1000,
@@ -350,10 +350,11 @@ const fireTimers = event(
 );
 
 /**
- * Simulates an operator who purges the delay queues, notices later, and republishes every task.
+ * Simulates an operator who purges the delay queues by mistake, and later sends every task again.
  *
- * Only retries and Wait node timeout messages are purged. Purging a requeued message could lose its task: the
- * republished message is dropped as a duplicate while a process holds the lease, and that process may then crash.
+ * Only retries and Wait node timeout messages are purged. Other delayed messages are kept, because a process may still
+ * hold their task's lease. The operator's new message would then be dropped as a duplicate. If that process crashed
+ * afterwards, no message would be left and the task would be lost.
  */
 const purge = event(
   'purge the delay queues',
@@ -383,8 +384,8 @@ const restore = event(
     const lost = simulation.restoreBroker();
     await settled();
     if (lost.length === 0) return;
-    // Let a long time pass before republishing the lost tasks: while Redis shows a task as active, its new message
-    // would be dropped as a duplicate. First finish pending calls and let runs time out, as they would in that time.
+    // A republished task is dropped as a duplicate while Redis still shows it as active. So simulate a long wait first,
+    // during which pending calls finish and runs time out.
     await makeAllCalls(simulation);
     await jest.advanceTimersByTimeAsync(AFTER_TASK_TIMEOUT_MS);
     await makeAllCalls(simulation);
@@ -399,8 +400,11 @@ const restore = event(
 const emptyRedis = event('empty Redis', always, {}, (simulation) => simulation.emptyRedis());
 
 /**
- * A compound event: a run pauses at a Wait node, ends there, and its key is reused before the wait limit. Single random
- * events would rarely produce this sequence.
+ * Simulates a sequence that single random events would rarely produce:
+ *
+ * 1. A task pauses at a Wait node.
+ * 2. The task is completed or cancelled while it is paused.
+ * 3. A new task reuses the same key before the first task's wait would have timed out.
  */
 const reuseAfterWait = event(
   'a run waits at a Wait node and ends there; other content follows under its key',

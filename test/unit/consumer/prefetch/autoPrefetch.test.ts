@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { AutoPrefetch, nextPrefetch } from '../../../../src/consumer/prefetch/autoPrefetch';
 import type { RateLimitLimits, RateLimitState } from '../../../../src/domain/rateLimits';
 
-test('two consumers that share a rate limit converge on a total prefetch of 90 % to 200 % of its capacity', () => {
+test('the total prefetch of two consumers settles at 90 % to 200 % of what their shared rate limit allows', () => {
   const capacity = fc.integer({ min: 2, max: 300 });
   const start = fc.integer({ min: 1, max: 500 });
   fc.assert(
@@ -37,8 +37,8 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
     readonly used?: readonly (keyof typeof STATES)[];
     readonly waitedFor?: readonly (keyof typeof STATES)[];
     /**
-     * The rate limits recorded under the workflow ID, which other installations may share. Workers on release 1.0
-     * record their rate limits only in this form.
+     * The rate limits that are recorded under the workflow ID. Workers on release 1.0 record their limits only in this
+     * way. Another n8n installation may have a workflow with the same ID.
      */
     readonly ofWorkflow?: readonly (keyof typeof STATES)[];
     /** The maximum number of executions that finish in each 4 s step. */

@@ -48,7 +48,7 @@ const returning = (...values: unknown[]) =>
     (_raw, index) => values[index],
   ).parameters;
 
-test('a boolean parameter accepts "true" from an expression in any case and with surrounding spaces', () => {
+test('a boolean parameter accepts the string "true", ignoring letter case and surrounding spaces', () => {
   const flag = returning(true, 'true', 'TRUE', ' True ', false, 'FALSE', null).flag(
     'field',
     'Dry Run',
@@ -86,12 +86,12 @@ test.each([
   expect(parameters.text('ref', 'Ref')(0)).toBe('by n8n');
 });
 
-test("a tool's expressions are always evaluated by n8n, because its $json differs from its input item", () => {
+test('when a node runs as an AI tool, n8n evaluates even its simple expressions, because $json is not the input item', () => {
   const { parameters } = formOf({ ref: '={{ $json.ref }}' }, [{ ref: 'a' }], () => 'by n8n', true);
   expect(parameters.text('ref', 'Ref')(0)).toBe('by n8n');
 });
 
-test('a string parameter is undefined when empty, converts numbers to strings, and rejects objects', () => {
+test('a string parameter accepts numbers and booleans, but rejects objects', () => {
   const { parameters } = formOf({ tenant: '' }, [{}]);
   expect(parameters.text('tenant', 'Tenant')(0)).toBeUndefined();
   expect(parameters.text('options.notAdded', 'Not Added')(0)).toBeUndefined();
@@ -104,7 +104,7 @@ test('a string parameter is undefined when empty, converts numbers to strings, a
   }
 });
 
-test('a JSON parameter accepts a string or an expression result, and preserves long integers except in a schema', () => {
+test('a JSON parameter accepts a JSON string or an object from an expression', () => {
   const long = '{"order": 7091800003790954037, "count": 3}';
   const fenced = '```json\n["a", "```"]\n```\n';
   const form = {
@@ -145,7 +145,7 @@ test('from version 2.1, an expression in a Fixed field is an error instead of be
   expect(parameters.text('ref', 'Ref')(0)).toBe(form.ref);
 });
 
-test('a number parameter accepts numeric strings, and rejects other values with the field name', () => {
+test('a number parameter accepts numeric strings and rejects non-numeric values', () => {
   const read = returning(5, ' 7 ', ' ', 'many', [3]).number('field', 'Priority');
   expect([0, 1, 2].map(read)).toEqual([5, 7, undefined]);
   expect(() => read(3)).toThrow('Priority is not a number: "many"');

@@ -38,9 +38,11 @@ const LONGEST_RETRY_MS = 16_000;
 const PERMANENT_KEYS = ['counts', 'pending-outcomes', 'paused'];
 
 /**
- * Checks the guarantees of conversations from the outside, through execution items, RabbitMQ messages, Task: Get and
- * due callbacks. A run is the task that answers a batch of chat messages. It is sealed once that batch is fixed, and
- * withdrawn when Restart With All Messages replaces it.
+ * Checks the guarantees of conversations from the outside. It observes execution items, RabbitMQ messages, pending
+ * callbacks and the results of the Task: Get operation.
+ *
+ * A run is the task that answers a batch of chat messages. A run is "sealed" once its batch is fixed. It is "withdrawn"
+ * when the Restart With All Messages option replaces it with a new run.
  *
  * Always:
  * - An unfinished message is in RabbitMQ, as the original, as a backup copy or inside its run.
@@ -318,7 +320,7 @@ export class Guarantees {
   private async checkOrder(run: Run): Promise<void> {
     if (this.simulation.hasLostData || (await this.stateOf(run)) === 'withdrawn') return;
     const sealed = (await this.runsOf(run.conversation)).flatMap(({ messages }) => messages);
-    // The task's list of chat messages cannot have been finalised before the last of them was taken from the queue.
+    // The batch was open to new chat messages at least until its last message was taken from the queue.
     const sealedAfter = Math.max(...run.messages.map(({ takenAt }) => takenAt));
     for (const message of this.simulation.messages) {
       const isPassedOver =
@@ -348,9 +350,8 @@ export class Guarantees {
     if (!run && message.hasOwnKey) {
       this.expect((await this.statusOf(message)).state === 'canceled', `"${name}" is in no run`);
     }
-    // Collect the tasks that may have sent a callback for this message: its current task, and any task that was
-    // dead-lettered and replayed. The latter sent a callback before its replay, even if another task has since replaced
-    // it.
+    // A callback for this message may come from its current task, or from any replayed task that contained the message.
+    // A replayed task counts even if it was later replaced, because it sent a callback when it was dead-lettered.
     const hashes = [...this.runs.values()]
       .filter(
         ({ key, messages }) =>
