@@ -31,8 +31,8 @@ export function withdrawUnpricedWarning(context: object, node: string): void {
 const summaries = new WeakMap<object, Summary>();
 
 /**
- * Summarises a node run's LLM requests in a single hint above its output. Used for nodes outside this package, whose
- * runs and output must stay unchanged.
+ * Shows a summary of a node's LLM requests as a hint above the node's output. This view is for nodes from other
+ * packages, because it changes neither their run data nor their output.
  *
  * @param limitOf returns the label of an applicable spending limit, if there is one
  */

@@ -147,7 +147,7 @@ export const field = {
   /**
    * The standard Options collection, sorted by label as in n8n's built-in nodes.
    *
-   * @param first the options that are already added in a new node, with their values
+   * @param first the option values that a newly created node starts with
    */
   options: <F extends Form>(form: F, first?: Readonly<Record<string, string | boolean>>) =>
     field.collection('Options', form, {
@@ -213,10 +213,10 @@ function readField(parameters: Parameters, field: Property, path: string): Read<
 }
 
 /**
- * Reads the named form field and converts it to a settings value. A number field is parsed and then converted. A
- * Boolean field is parsed automatically only if no conversion function is given.
+ * Reads the named form field and converts it to a settings value. A conversion function receives the parsed value of a
+ * number field, but the raw value of a Boolean field. Without a conversion function, both types are parsed.
  *
- * @param convert a unit multiplier, such as 1000 to convert seconds to ms, or a conversion function
+ * @param convert a conversion function, or a multiplier such as 1000 to convert seconds to ms
  */
 export type Take<N extends string = string> = (
   name: N,
@@ -226,10 +226,12 @@ export type Take<N extends string = string> = (
 /**
  * Converts form values to validated engine settings.
  *
- * @param fields the definitions of all fields that `settings` reads, which may be nested in collections
+ * If validation fails, `settings` is called a second time to find out which field to blame. In that call, its argument
+ * `take` returns each field's label instead of the field's value.
+ *
+ * @param fields the definitions of all fields that `settings` reads. They may be nested in collections.
  * @param values the values by field name, flattened out of their collections
- * @param settings builds the settings object. After a validation error it is called again with a `take` that returns
- *   labels, to map the invalid setting to its field.
+ * @param settings builds the settings object, and calls `take` to read each field
  * @throws ValidationError with the label of the invalid field
  */
 export function toSettings<S extends z.ZodType, V extends object>(
@@ -238,8 +240,8 @@ export function toSettings<S extends z.ZodType, V extends object>(
   values: V,
   settings: (take: Take<keyof V & string>) => object,
 ): z.output<S> {
-  // An option group can have the same name as one of its fields. The nested field comes later, so it takes precedence
-  // in the map.
+  // An option group can have the same name as one of its fields. The field is listed after the group, so it overwrites
+  // the group in this map.
   const byName = new Map(flattenFields(fields).map((field) => [field.name, field]));
   const labelOf = (name: string) => byName.get(name)?.displayName ?? name;
   const take: Take<keyof V & string> = (name, convert) => {

@@ -37,8 +37,12 @@ const printedVersion = (name) => (folder) => {
 };
 
 /**
- * The servers and tools that do not come from npm. `files` lists the accepted executable names, `places` the folders to
- * search before the PATH, `oldest` the minimum version, and `packages` the package name for each package manager.
+ * The servers and tools that do not come from npm.
+ *
+ * - `files`: the accepted executable names
+ * - `places`: the folders to search before the PATH
+ * - `oldest`: the minimum version
+ * - `packages`: the package name for each package manager
  */
 export const PROGRAMS = {
   rabbitmq: {

@@ -17,7 +17,7 @@ export async function step(label, act) {
     say(`  ${label}: done in ${seconds(began)}`);
     return result;
   } catch (error) {
-    // The error itself is printed only after concurrent steps have ended.
+    // Report the failure at once. The error's details are printed later, after all concurrent steps have ended.
     say(`  ${label}: failed after ${seconds(began)}`);
     throw error;
   } finally {

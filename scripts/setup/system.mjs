@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 const INSTALL = { dnf: 'sudo dnf install -y', brew: 'brew install' };
 
 /**
- * The fix suggested on Debian and Ubuntu. Server packages are unpacked automatically there, so a server is missing only
- * if its package is too old, and then Docker is the alternative.
+ * The command that installs Docker. Setup suggests it when a server is missing on Debian or Ubuntu. Installing the
+ * server's own package would not help: setup unpacks that package itself, unless it is too old.
  */
 const DOCKER =
   'sudo apt-get install -y docker.io && sudo usermod -aG docker $USER && newgrp docker';

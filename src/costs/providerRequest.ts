@@ -1,7 +1,10 @@
 import type { BilledOptions, HostedTool, Modality } from '../domain/llmRequest';
 import { countIn, type Fields, fieldsIn, firstIn, listIn, textIn } from './fields';
 
-/** Identifies provider-hosted tools by the tool definition's `type`, or by its only key in Gemini's API. */
+/**
+ * Patterns for the names of tools that the LLM provider hosts. The name is normally the `type` of the tool definition.
+ * Gemini uses the name as a key instead, as in `{ googleSearch: {} }`.
+ */
 const TOOLS: readonly (readonly [RegExp, HostedTool])[] = [
   [/^(openrouter:)?(web_search|x_search|google_?search)/i, 'webSearch'],
   [/^file_?search/i, 'fileSearch'],
@@ -19,7 +22,7 @@ const SEARCH_MODELS = /-search-(preview|api)/;
 const REASONING_BEYOND_MAXIMUM = /(^|\/)grok-(?!2|3(?!-mini)|.{0,200}non-reasoning)/;
 
 /**
- * Extracts the options that affect cost from a request body for any of the common LLM APIs.
+ * Returns the options that affect the cost of an LLM request. Supports the request bodies of all common LLM APIs.
  *
  * @param parts the content blocks of the request's messages
  */

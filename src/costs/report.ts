@@ -208,9 +208,10 @@ function tenantRows(
 }
 
 /**
- * Reads the budgets of a day or month that have a limit, sorted by the fraction used, highest first.
+ * Reads the budgets of a day or month, sorted by the fraction used, highest first. Budgets without a limit are left
+ * out.
  *
- * @param min the minimum fraction used. Exhausted budgets are included regardless
+ * @param min the minimum fraction used. Exhausted budgets are always included.
  */
 export async function readBudgets(
   redis: RedisClient,

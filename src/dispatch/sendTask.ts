@@ -192,8 +192,8 @@ export async function sendTask(
   const { exchange, delayMs } = prepared.request;
   const message = await messageFor(prepared, details, context);
   const claims = claimsIn(message.headers);
-  // If this task's data was stored in Redis, it is the last payload in `claims`. Only that payload may be deleted on
-  // failure: an earlier entry comes from the task's `ref`, and other tasks may share it.
+  // Find the payload to delete if sending fails. If this task's data was stored in Redis, it is the last entry of
+  // `claims`. Any other entry comes from the task's `ref` and must be kept, because other tasks may share it.
   const claim = prepared.offload ? claims.at(-1) : undefined;
   try {
     if (delayMs > 0 && claims.length > 0) {
@@ -241,8 +241,10 @@ export async function messageFor(
 }
 
 /**
- * Signs and publishes a message. If RabbitMQ rejects it and its data is also stored in Redis, retries without the
- * inline data: RabbitMQ's `max_message_size` may be lower than the triggers' limit.
+ * Signs and publishes a message.
+ *
+ * RabbitMQ may reject a large message, because its `max_message_size` can be lower than the triggers' size limit. If
+ * Redis has a copy of the data, the message is then sent again without the data.
  */
 export async function publishSigned(
   message: Outgoing,
@@ -260,8 +262,8 @@ export async function publishSigned(
 }
 
 function withoutStoredData(message: Outgoing): Outgoing | undefined {
-  // The data may be dropped from a message only if Redis has a copy, which is guaranteed only above
-  // `MAX_REFERENCE_BYTES`. The last payload reference in the message's headers points to that copy.
+  // It is safe to drop the data only if Redis has a copy. A message larger than `MAX_REFERENCE_BYTES` always has its
+  // data copied to Redis. The last payload reference in the headers points to that copy.
   if (message.body.length <= MAX_REFERENCE_BYTES) return undefined;
   const claim = claimsIn(message.headers).at(-1);
   const reference = JSON.parse(message.body.toString()) as Reference;

@@ -50,7 +50,7 @@ export interface DeliveryItem {
   };
 }
 
-/** An n8n execution that is suspended until the tasks it has fanned out have ended. */
+/** A suspended n8n execution that is waiting for its child tasks to end. */
 export interface WaitingExecution {
   readonly execution: string;
   /** The ID of the node at which the execution is suspended. */

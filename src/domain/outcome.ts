@@ -1,14 +1,22 @@
 /**
- * Task outcomes. Several sources can report how a task ended, because any one of them may be gone when it happens:
+ * Task outcomes. Several sources can report how a task ended, because no single source is always available.
  *
- * | source | when it reports | precedence |
- * |---|---|---|
- * | a node such as Task: Complete (`reportOutcome`) | at any time, from any process | overrides the end of the execution. The first node to report wins, except that Complete replaces any other outcome |
- * | a cancellation (`cancelTask`, `stopTask`) | at any time | overrides everything except a success |
- * | a hook in the executing process (`followExecution`) | when the execution ends or is suspended at a Wait node | the first reported end wins, unless a node has reported an outcome |
- * | the promise that n8n gives the trigger (`RunHost.start`) | like the hook, but only while the trigger's process is alive | like the hook |
- * | n8n's saved execution (`WaitingTasks`) | after a Wait node, when n8n does not notify the trigger | like the hook |
- * | the task timeout (`Run`, or `followExecution` if the trigger's process is gone) | when no end is reported in time | counts as a failure, unless a success arrives later |
+ * The sources:
+ *
+ * - A node such as Task: Complete can report at any time, from any process (`reportOutcome`).
+ * - A cancellation can arrive at any time (`cancelTask`, `stopTask`).
+ * - A hook in the executing process reports when the execution ends or suspends at a Wait node (`followExecution`).
+ * - n8n reports the same two events to the trigger, if the trigger's process is still alive (`RunHost.start`).
+ * - After a Wait node, n8n may not notify the trigger. The end is then read from the saved execution (`WaitingTasks`).
+ * - The task timeout fires if no end is reported in time (`Run`, or `followExecution` if the trigger has died).
+ *
+ * If the sources disagree:
+ *
+ * - A cancellation overrides everything except a success.
+ * - A node's report overrides the end of the execution.
+ * - If several nodes report, the first wins. The exception is Complete, which replaces any other outcome.
+ * - If the end of the execution is reported several times, the first report wins.
+ * - A timeout counts as a failure, unless a success arrives later.
  *
  * `reportOutcome.lua` applies these rules. docs/background/design.md#how-an-execution-ends has the reasons.
  */
@@ -75,9 +83,10 @@ export type ExecutionEnd = RunEnd & {
 /** The outcome of a delivery, reported by a node of its workflow. */
 const outcomeSchema = z.discriminatedUnion('kind', [
   /**
-   * The task succeeded. `result` is returned by the Task: Get operation and, in a fan-out, passed to the join task. If
-   * `result` references payloads stored in Redis, `claims` lists those that readers may load. Without `claims`, they
-   * may load all of them.
+   * The task succeeded. The Task: Get operation returns `result`. In a fan-out, the join task receives it too.
+   *
+   * `result` may refer to payloads stored in Redis. If `claims` is set, only the payloads that it lists may be loaded.
+   * If it is absent, there is no restriction.
    */
   z.object({
     kind: z.literal('complete'),
@@ -87,11 +96,11 @@ const outcomeSchema = z.discriminatedUnion('kind', [
   /** Treated like a run that failed with this error. */
   z.object({ kind: z.literal('fail'), error: errorSchema }),
   /**
-   * Runs the task again after `afterMs`, or after the usual backoff if that is absent. The retry counts towards:
+   * Runs the task again after `afterMs`, which defaults to the usual backoff.
    *
-   * - Max Attempts, if `counts` is true
-   * - no limit, if `counts` is false and `isFree` is true
-   * - otherwise, the separate limit on retries that use no attempt (`snoozes`)
+   * - If `counts` is true, the retry counts towards Max Attempts.
+   * - If only `isFree` is true, the retry is not counted at all.
+   * - If neither is true, the retry counts towards a separate limit, tracked in `snoozes`.
    */
   z.object({
     kind: z.literal('retry_later'),
@@ -183,8 +192,10 @@ export function resultOf(
 }
 
 /**
- * Strips the `{"result": …}` wrapper from a serialised object result. Version 1.0 cannot read unwrapped results, so use
- * this only where 1.0 supports no result anyway: when the result arrives after its task has ended.
+ * Strips the `{"result": …}` wrapper from a serialised result, if the result is an object.
+ *
+ * Use this only for a result that arrives after its task has ended. Version 1.0 needs the wrapper to read a result, but
+ * it does not support late results anyway.
  */
 export function plainResult(wrapped: string): string {
   const json = wrapped.slice(WRAPPED.length, -1);

@@ -4,8 +4,9 @@ import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 
 /*
- * A trigger normally resumes a suspended execution as soon as its group closes. As a fallback, the wait timer of the
- * host (n8n) also wakes the execution, which collects the group if it has closed, and otherwise suspends again.
+ * An execution can suspend while it waits for a group of tasks. Normally a trigger resumes it as soon as the group
+ * closes. As a fallback, n8n's wait timer also wakes the execution. If the group has closed by then, the execution
+ * collects the results. If not, it suspends again.
  */
 
 /** The behaviour of the n8n timer that wakes a suspended execution. */
@@ -25,7 +26,7 @@ export interface OpenGroupTimes {
   readonly leftMs: number;
 }
 
-/** Time that a trigger is given to resume the execution after the group's deadline, in ms. */
+/** After a group's deadline, a trigger has this many ms to resume the suspended execution. */
 const GRACE_MS = 15_000;
 /** Allowance for clock drift between Redis and n8n, in ms. */
 const DRIFT_MS = 1000;
@@ -55,7 +56,7 @@ export function wakeUpDelay(
 /**
  * Records that an execution is about to suspend until a group closes.
  *
- * @returns the time until the fallback timer should wake the execution, and until the group's deadline, in ms
+ * @returns `wakeInMs` is the delay for n8n's fallback timer. `leftMs` is the time left until the group's deadline.
  */
 export async function planWakeUp(
   redis: RedisClient,
@@ -83,8 +84,8 @@ export async function checkWakeUp(
 ): Promise<void> {
   const { installation, now, due, ended } = await readTimes(redis, group);
   const lateMs = Date.now() - wakeAt;
-  // If the timer fired more than one polling interval late, n8n was down. No trigger could have resumed the execution
-  // then, so there is no failure to record.
+  // A timer that is late by more than one polling interval means that n8n was down. Triggers cannot resume an execution
+  // while n8n is down, so do not record a missed resume.
   if (lateMs > MIN_INTERVAL_MS) return;
   const unclaimedMs = now - lateMs - leadMs - Math.min(due, ended);
   if (unclaimedMs > GRACE_MS / 2) await recordMissedResume(redis, installation, group);

@@ -38,8 +38,8 @@ export type AlertCheck = Subject & RuleResult;
 /**
  * Builds the ID under which an alert is stored in Redis.
  *
- * @param part distinguishes alerts of the same type and name: `minute` or `day` for a rate limit, or the workflow ID
- *   for a budget, with `MONTHLY` appended for a monthly budget
+ * @param part distinguishes alerts of the same type and name. For a rate limit, it is `minute` or `day`. For a budget,
+ *   it is the workflow ID. A monthly budget adds the suffix `MONTHLY`.
  */
 export function alertIdOf(alert: AlertType, name: string, part = ''): string {
   return [alert, part, name].join(':');

@@ -36,7 +36,10 @@ export async function extendResult(
   if (claim !== undefined) await extendPayloads(redis, [claim], ms);
 }
 
-/** If a result is stored as a separate payload, sets that payload's TTL to `ms`, or longer if its task needs it. */
+/**
+ * If a result is stored as a separate payload, sets that payload's TTL to `ms`. The payload is always kept at least
+ * until the expiry time recorded in `stored`.
+ */
 export async function expireResult(
   redis: RedisClient,
   stored: StoredResult,

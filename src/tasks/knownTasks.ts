@@ -22,8 +22,8 @@ export class KnownTasks {
   /** Predicts whether this task would be dropped as a duplicate. The trigger makes the final decision on delivery. */
   readonly isKnown: TaskQuestion = async (...task) => {
     const found = await this.find(...task);
-    // `nextMessage` means that an update with other content is waiting for this key. That update runs first, so the
-    // content being sent will count as a change again, as in the sequence A, B, A.
+    // A task is not a duplicate while an update for its key is waiting in `nextMessage`. For example, the record has
+    // content A, update B is waiting, and A is sent again. B runs first, so the second A counts as new content.
     if (!found || found.nextMessage !== undefined) return false;
     return found.endedAt === undefined || currentTime() - found.endedAt <= found.deduplicationMs;
   };
@@ -31,7 +31,10 @@ export class KnownTasks {
   /** Whether the task has succeeded, so that its dead letter is not needed any more. */
   readonly isDone: TaskQuestion = async (...task) => (await this.find(...task))?.state === 'done';
 
-  /** Reads the matching task record. Returns undefined if the queue name is ambiguous between registered queues. */
+  /**
+   * Reads the record of the task with this key and fingerprint. Returns undefined if there is no such task, or if
+   * several registered queues are named `queue`.
+   */
   private async find(queue: string, key: string, fingerprint: string) {
     const queues = await (this.queues ??= this.withRedis(registeredQueues).then(currentQueues));
     const [known, ...others] = queues.filter(
@@ -52,7 +55,7 @@ export class KnownTasks {
   }
 }
 
-/** Looks up a chat message by key. Its state is that of the task that answers it. */
+/** Looks up a chat message by key. The returned `state` comes from the task that answers the message. */
 async function messageOf(redis: RedisClient, { queueId, key }: TaskName) {
   const message = await findMessage(redis, { queueId, key });
   if (!message) return undefined;

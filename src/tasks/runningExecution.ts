@@ -29,9 +29,10 @@ export interface FollowedExecution {
 const REDIS_WAIT_MS = 1000;
 
 /**
- * Renews the leases of an execution's tasks and records the execution's end, from the process that runs it. This works
- * even if the process that consumes the queue has died. Never throws: if Redis is unavailable, the execution is assumed
- * to own all its tasks.
+ * Renews the leases of an execution's tasks, and records how the execution ends. This function runs in the same process
+ * as the execution, so it keeps working if the trigger's process dies.
+ *
+ * Never throws. If Redis is unavailable, the execution is assumed to own all its tasks.
  */
 export async function followExecution(
   withRedis: WithRedis,
@@ -109,8 +110,8 @@ async function beginExecution(
 }
 
 /**
- * Records an execution's end for its tasks. If an execution with several tasks fails, the task at fault is unknown, so
- * they are only marked idle, and each is then run again on its own.
+ * Records the end of an execution for each of its tasks. When a batch of several tasks fails, it is unknown which task
+ * caused the failure. The tasks are then marked as idle instead of failed, and each runs again on its own.
  */
 async function recordEnd(
   redis: RedisClient,
@@ -131,10 +132,10 @@ async function recordEnd(
 export const MAX_LEASE_MS = DAY_MS;
 
 /**
- * Keeps the lease on a task for at least this time, even if the trigger's process dies. The task timeout still applies.
+ * Keeps a task's lease for at least `ms`, even if the trigger's process dies. The task timeout still applies.
  *
  * @param ms 1 to 86,400,000
- * @returns the end of the lease
+ * @returns when the lease expires
  * @throws ValidationError when `ms` is out of range, or the run no longer owns the task
  */
 export async function extendLease(redis: RedisClient, token: LiveToken, ms: number): Promise<Date> {

@@ -62,7 +62,7 @@ export class ChatSpan {
     if (waitedFor !== undefined) {
       const waited = this.waitSpan(wait);
       waited.end();
-      // If there is no parent span, use the wait span as the parent, so that both spans end up in the same trace.
+      // If the request span would have no parent, make it a child of the wait span. This keeps them in one trace.
       if (!trace.getSpan(this.parent)) this.parent = trace.setSpan(this.parent, waited);
     }
     const attributes = { ...this.metricAttributes, ...this.spanAttributes, ...wait };
@@ -81,7 +81,7 @@ export class ChatSpan {
   }
 
   /**
-   * Records that the request or its retry was not admitted.
+   * Records that an attempt was refused before it could be sent, for example by the rate limit.
    *
    * @param why a short identifier, never an error message
    */

@@ -38,7 +38,7 @@ test.each([
   ['npm install --prefix ~/.n8n/nodes ./n8n-nodes-agent-swarm-1.2.0.tgz', false],
   ['npm uninstall n8n-nodes-agent-swarm', false],
 ])(
-  'usesRegistry("%s"), which detects references to this package on npm, returns %s',
+  'the check for references to this package on npm evaluates the line "%s" as %s',
   (line, expected) => {
     expect(usesRegistry(line)).toBe(expected);
   },

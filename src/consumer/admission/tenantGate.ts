@@ -39,8 +39,9 @@ export class TenantGate {
     if (!task.reference.tenant) return PASS;
     if (ticket.group !== undefined) return await this.waitForPermit(ticket, ticket.group);
     const { backlog, permits } = this.options;
-    // If the task has already waited behind another task with the same idempotency key, keep it grouped by that key.
-    // Grouped by tenant, it could move to the tenant's overflow queue and be overtaken by later tasks with its key.
+    // Waiting tasks are normally grouped by tenant. A task that has already waited for its idempotency key stays in the
+    // key's group instead. From the tenant's group it could be moved to an overflow queue, and later tasks with the
+    // same key could then overtake it.
     const keyGroup = keyGroupOf(task);
     const group = ticket.waitedIn === keyGroup ? keyGroup : tenantGroupOf(task);
     ticket.group = group;
@@ -78,8 +79,9 @@ export class TenantGate {
           waiter = waitQueues.join(name, new Waiter(position));
           waiter.until = until;
           if (!ticket.isWaiting) place = backlog.add(ticket, group, waiter);
-          // This task may be a retry that later tasks with the same idempotency key are waiting for. Setting `waitsFor`
-          // to `lease` prevents it from being moved to an overflow queue, where it would be stuck behind those tasks.
+          // Setting `waitsFor` to `lease` keeps this task out of the overflow queue. The task may be a retry, and later
+          // tasks with the same idempotency key may be waiting for it. In the overflow queue, it would be stuck behind
+          // them.
           if (place && group === keyGroupOf(task)) place.waitsFor = 'lease';
         }
         ticket.slot.free();

@@ -1,5 +1,7 @@
--- Claims the LLM requests whose heartbeat has expired by setting their score to 0. They stay in the sorted set until
--- their estimated cost is recorded, so another process can take over if the caller dies too.
+-- Claims abandoned LLM requests. A request is abandoned when its heartbeat has expired.
+--
+-- A claimed request stays in the sorted set, with a score of 0, until its estimated cost is recorded. This lets another
+-- process take over if the caller dies.
 --
 -- KEYS: `Keys.inFlightRequests`.
 -- ARGV: the maximum number of requests to claim.

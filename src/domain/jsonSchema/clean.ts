@@ -117,8 +117,9 @@ export class Cleaner {
       const others = schema.additionalProperties ?? !isUnknown;
       return others === false ? undefined : this.clean(others, value);
     }
-    // Databases and LLMs write null for a missing field, so drop an optional field whose schema forbids null. If the
-    // field has a default, null is ambiguous ("use the default" or "no value") and is left for the validator to reject.
+    // Databases and LLMs write null for a missing field. So if an optional field is null and its schema forbids null,
+    // drop the field. A field with a default is the exception, because null could mean "use the default" or "no value".
+    // That null is left for the validator to reject.
     const mayBeAbsent = value === null && own !== undefined && !required.has(name);
     if (mayBeAbsent && defaultOf(own) === undefined && !this.fits(own, null)) return undefined;
     const cleaned = this.clean(own, value, knowsAll && matching.length === 0);

@@ -1,4 +1,5 @@
--- Reads or changes a queue's operator controls (Pause, Resume and Retry Now), and tracks which triggers follow them.
+-- Reads or changes a queue's operator controls: Pause, Resume and Retry Now (the `trial` action). Also tracks the
+-- queue's live triggers, and which of them have confirmed a pause.
 --
 -- KEYS:
 --   1. the pause (hash: id, at, by), which exists until the queue is resumed
@@ -10,7 +11,7 @@
 --   - 1 if the call changed something, otherwise 0
 --   - the pause's ID, time and user (each '' if the queue is not paused)
 --   - the number of live triggers, and how many of them have confirmed the pause
---   - the `trial` token
+--   - the `trial` field of the controls hash
 --   - how long a recent pause may have delayed messages, in ms
 --   - 1 during an outage, otherwise 0
 --

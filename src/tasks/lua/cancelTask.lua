@@ -26,8 +26,8 @@ if stops ~= '' then
   redis.call('PUBLISH', stops, ARGV[3])
 end
 if state == 'canceled' then return {'already', group, groups} end
--- The caller normally reports the cancellation to the task's fan-out group. In case the caller crashes first, add the
--- task to the set of pending outcomes, which triggers poll.
+-- The caller normally reports the cancellation to the task's fan-out group, but it may crash first. As a fallback, add
+-- the task to the set of pending outcomes. The queue's consumers poll that set.
 if state == 'waiting' and task.group then redis.call('SADD', KEYS[2], ARGV[3]) end
 redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'envelope')
 publish_outcome(ARGV[2], state, task.owner, {'cancel', ARGV[3], '0', ''})

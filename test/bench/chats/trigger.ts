@@ -10,10 +10,7 @@ interface RunData {
   readonly messages: readonly { readonly data: { readonly index: number } }[];
 }
 
-/**
- * A trigger process of the `chats` benchmark. It replies to each request from the parent process with its finished
- * runs.
- */
+/** A trigger process of the `chats` benchmark. The parent process can ask it for the runs that have finished so far. */
 void serve(async ({ servers, prefetch, quietMs, runMs }: ChatTrigger) => {
   const runs: ChatRun[] = [];
   const start: RunHost['start'] = async ([item]) => {

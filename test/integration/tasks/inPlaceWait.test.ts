@@ -50,7 +50,7 @@ async function startWaiting(options: TriggerOptions = {}, taskTimeoutMs = 60_000
 const ends: (() => Promise<void>)[] = [];
 afterEach(() => Promise.all(ends.splice(0).map((end) => end())));
 
-test('a task that waits in memory frees its concurrency slots (trigger and tenant), and is done once its execution succeeds', async () => {
+test('a task that waits in memory frees its concurrency slot for another task of the same tenant', async () => {
   const { host, trigger, followed, task } = await startWaiting({ prefetch: 1, tenantAtOnce: 1 });
   await world.plain.publish(QUEUE, { task_id: 'child', intent: 'x', tenant: 'acme' });
   await host.started(2);
@@ -59,7 +59,7 @@ test('a task that waits in memory frees its concurrency slots (trigger and tenan
   expect(await task()).toMatchObject({ state: 'done' });
 });
 
-test('an in-memory wait is exempt from Task Timeout, and a second wait does not schedule another wait timeout', async () => {
+test('Task Timeout does not apply while an execution waits in memory', async () => {
   const { execution, task, trigger } = await startWaiting({}, 1500);
   const { retryId, inPlace } = await task();
   await beginInPlaceWait(execution);
@@ -85,7 +85,7 @@ test("a task is retried when its execution's process dies during an in-memory wa
   expect(host.runs[1]?.items[0]?.swarm.attempt).toBe(2);
 });
 
-test('a task keeps waiting without heartbeats when its execution is suspended after an in-memory wait', async () => {
+test('a task stays in the waiting state when its execution first waits in memory and then suspends', async () => {
   const { followed, task, endOf } = await startWaiting();
   await followed.ended({ kind: 'waiting' });
   await until('Two reads of its record', async () => endOf.mock.calls.length >= 2);

@@ -14,7 +14,7 @@ const world = worldForEachTest();
 
 describe('a task is listed under its current state', () => {
   test.each(['writes', 'dies before it writes'])(
-    'after it succeeds, fails, waits, is cancelled or is completed late (the consumer %s its buffered list changes)',
+    'after each state change, when the consumer %s its list updates to Redis',
     async (consumer) => {
       if (consumer !== 'writes') jest.spyOn(ListWriter.prototype, 'changed').mockReturnValue();
       const { host, publish, listed, running, cancel, client } = await indexedQueue(world);
@@ -46,7 +46,7 @@ describe('a task is listed under its current state', () => {
     },
   );
 
-  test('after its key is reused and after a replay, but is unlisted while dead-lettered or once expired', async () => {
+  test('when it reuses the key of a finished task and is later replayed', async () => {
     const { host, publish, listed, running, client, list, input, storedInput } = await indexedQueue(
       world,
       NO_RETRY,
@@ -94,7 +94,7 @@ describe('a task is listed under its current state', () => {
   });
 });
 
-test('task lists of several queues are merged, paginated and filtered, and viewers cannot see or search task input', async () => {
+test('the tasks of several queues form one list that can be paginated and filtered', async () => {
   const host = new TestHost(([item]) =>
     failed(
       `HTTP ${item?.task_id === 't2' ? 503 : 401}: request ${item?.task_id} failed`,
@@ -164,14 +164,15 @@ test('after a burst of 1,500 tasks with some reused keys, every task and tenant 
     withRedis(async ({ client, keys }) => {
       const done = await client.zrange(keys.taskList(queueId, 'done'), 0, -1);
       const running = await client.zrange(keys.taskList(queueId, 'running'), 0, -1);
-      // A key that is reused during a lull in the burst keeps its old `done` entry until a reader repairs it.
+      // A task whose key was reused may appear in both lists. Its stale `done` entry stays until `listTasks` removes
+      // it.
       const finished = done.filter((key) => !running.includes(key));
       return [finished.length, running.length, await client.zcard(keys.listedTenants(queueId))];
     });
   await until('The lists are complete', async () => String(await sizes()) === '1485,15,30');
 });
 
-test('task lists and indexes are capped, yet a running task keeps its input and an evicted task is found by ID', async () => {
+test('a task that is evicted from a full task list can still be found by its ID', async () => {
   const host = new TestHost(([item]) =>
     item?.task_id === 'slow' ? undefined : { kind: 'succeeded' },
   );
@@ -224,7 +225,7 @@ test("a join task is named after its group, not after the errors of the group's 
 });
 
 describe('the input of a task', () => {
-  test('is stored truncated and masked, with its title and original size, when it is a large payload', async () => {
+  test('is truncated and has its secrets masked when it is stored from a large payload', async () => {
     const { send, withRedis, storedInput, list } = await indexedQueue(world);
     const value = { text: 'word '.repeat(9000), password: 'hunter2', title: 'Contract' };
     const { claim } = await withRedis((redis) => storePayload(redis, { kind: 'json', value }));
@@ -237,7 +238,7 @@ describe('the input of a task', () => {
     expect((await list('running')).rows).toMatchObject([{ name: 'Contract' }]);
   });
 
-  test("is neither stored nor used as the task's name unless the trigger enables input storage", async () => {
+  test('is not stored if input storage is disabled on the trigger', async () => {
     const { publish, running, list, input } = await indexedQueue(world, {}, new TestHost(), {});
     await publish('a', { data: { title: 'Private' } });
     await running.settled(1);

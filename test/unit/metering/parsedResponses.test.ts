@@ -12,7 +12,7 @@ function track() {
   return { parsed, records, add, parse };
 }
 
-test("an output parser's result is recorded for the matching LLM response, even if the agent wrapped its text", async () => {
+test('a parser\'s result is recorded for the LLM response that it parsed, even if the agent wrapped the text in "output"', async () => {
   const { records, add, parse } = track();
   add('first', '{ "sum": "four" }');
   add('other', 'five');
@@ -22,7 +22,7 @@ test("an output parser's result is recorded for the matching LLM response, even 
   expect(records).toEqual(['first 4', 'second 44']);
 });
 
-test('if two identical LLM responses await the output parser, both parser results are recorded for each response', async () => {
+test('when two LLM responses have the same text, each parser result is recorded for both responses', async () => {
   const { records, add, parse } = track();
   add('a', 'four');
   add('b', 'four');
@@ -33,7 +33,7 @@ test('if two identical LLM responses await the output parser, both parser result
 });
 
 test.each([[{ output: { sum: 4 } }], [undefined], [1n]])(
-  'the redundant or unserialisable parser result %p is returned unchanged and not recorded',
+  "a parser's result is not recorded if it only repeats the response or cannot be serialised: %p",
   async (result) => {
     const { records, add, parse } = track();
     add('a', '{"sum":4}');

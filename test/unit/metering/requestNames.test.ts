@@ -65,12 +65,12 @@ test.each<Case>([
   expect(hashOf(2, messages(2))).toBe(hashOf(1, messages(1)));
 });
 
-test("a retry's request has the same cache key despite a new traceparent in plain text", () => {
+test('a retried request keeps its cache key when the prompt text contains a new traceparent', () => {
   const hash = (n: number) => hashOf(n, [user(`a\n${traceOf(n)}`)], { traceparent: traceOf(n) });
   expect(hash(2)).toBe(hash(1));
 });
 
-test('the cache key ignores the current time in a system message, even when the Redis clock is ahead', () => {
+test('the cache key ignores the current time in a system message, even if the Redis clock is ahead of the local clock', () => {
   const hash = (n: number) => {
     const startedAt = timeOf(n) - 30_000;
     return hashOf(n, [system(new Date(startedAt + 5).toISOString())], { startedAt });

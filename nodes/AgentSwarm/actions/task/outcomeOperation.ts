@@ -35,13 +35,13 @@ interface TaskOperation<F extends Form, O extends Form, T> extends OperationText
   /** The operation's own options. The shared options "Delivery" and "Include Result" are added automatically. */
   readonly options?: O;
   /**
-   * The name of the output field for the result, such as "completed". Error messages also use this word for the items
-   * that succeeded.
+   * A word for what the operation did, such as "completed". It names the output field that holds the result. Error
+   * messages also use it to describe the items that succeeded.
    */
   readonly result: string;
   /** A phrase that says what the operation's result contains, for the help text of the Include Result option. */
   readonly holds: string;
-  /** Called once per node run. Returns the function that reads the value to report for each item. */
+  /** Called once per node run. Returns a function that reads an item's `value`, which is then passed to `report`. */
   read(run: Run<WithOptions<F, O>>, withRedis: WithRedis): ReadOfTask<T> | Promise<ReadOfTask<T>>;
   report(withRedis: WithRedis, task: LiveToken, value: T, stop?: AbortSignal): Promise<IDataObject>;
   /** Returns the result for a manual test run, in which nothing is recorded. */

@@ -26,9 +26,8 @@ const BARRIERS = ['task.fanOut', 'task.handOff', 'task.cancel'];
 const REMEDY = 'Place this node after Task: Dispatch, or set Task to By Key or Current Task.';
 
 /**
- * Returns whether the From Previous Node setting should stop its upstream search for a task at this node. A node that
- * uses the same setting is skipped, because the node that first output the task has more details, such as the send
- * time.
+ * Returns whether the upstream search for a task ends at this node. The search skips nodes whose own Task field is set
+ * to "From Previous Node". The node that first output the task has more details, such as the send time.
  */
 function isSource(node: INode): boolean {
   const operation = operationOf(node);

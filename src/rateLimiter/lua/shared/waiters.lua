@@ -1,11 +1,13 @@
--- The wait queue shared by all processes. It determines a request's position, the capacity needed by the waiters ahead
--- of it, and its poll interval. A waiter keeps its position as long as it polls on time. Otherwise its record expires,
--- so that no capacity is held back for a crashed process.
+-- The queue of requests that wait for a rate limit, shared by all processes. A waiter keeps its position as long as it
+-- polls on time. If it stops polling, its record expires, so no capacity is held back for a crashed process.
 --
--- Only the first 16 waiters are read, and the needs of the rest are extrapolated. The wait for a requests-per-minute
--- limit is known exactly, but tokens and concurrency are freed whenever a request ends. For those, the average interval
--- between grants to waiters is measured (`grant_gap`), and each waiter polls after half of its expected wait, so that
--- polling does not reduce throughput. At 600 grants per minute, 1,000 waiters poll about 300 times per second in total.
+-- Each request must leave enough capacity for the waiters ahead of it. Only the first 16 waiters are read, and the
+-- needs of the rest are extrapolated.
+--
+-- The wait for a requests-per-minute limit is known exactly. The wait for a token or concurrency limit is not, because
+-- capacity is freed whenever a request ends. That wait is estimated from `grant_gap`, the average time between grants
+-- to waiters. Each waiter polls after half of its estimated wait, so that polling does not reduce throughput. At 600
+-- grants per minute, 1,000 waiters poll about 300 times per second in total.
 local GRACE_MS, MIN_MS, MAX_MS, MAX_READ = 2000, 100, 5000, 16
 -- Added to the wait queue score of an execution's first LLM request, so that executions already under way are served
 -- first. The offset exceeds any Unix time in ms until the year 2286.

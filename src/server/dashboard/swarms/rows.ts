@@ -172,8 +172,8 @@ function ofChild(
 }
 
 /**
- * Returns rows for the tasks that continued a subtask's work. These are tasks created by the Hand Off operation, and
- * join tasks, which collect the results of a fan-out.
+ * Returns a row for each task that continued a subtask's work. If the subtask used Hand Off, that is the new task. If
+ * the subtask fanned out, it is the join task that collects the results.
  */
 export function successorsOf(
   { kind, group, index, below }: OutlineRow,

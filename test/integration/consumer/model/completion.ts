@@ -5,7 +5,7 @@ import { LEASE_MS, PAUSE_MS, WAIT_LIMIT_MS, type Simulation } from './simulation
 
 /** A case that is still incomplete after this many rounds fails as non-terminating. */
 const MAX_ROUNDS = 600;
-/** The smallest step by which the clock advances, in ms. It lets the longest delay elapse within twenty rounds. */
+/** The smallest step of the simulated clock, in ms. Twenty steps are enough to get past the longest delay. */
 const MIN_PASS_MS = WAIT_LIMIT_MS / 20;
 /** The ID prefix of dead letters whose message never became a task, for example because of a key conflict. */
 const NEVER_A_TASK = 'dead-';
@@ -75,8 +75,9 @@ export async function findFaults(simulation: Simulation): Promise<string[]> {
     const { state, dead_id: id, published: isPublished } = hash;
     const text = `${key} ${JSON.stringify(hash)}`;
     const hasEnded = ['done', 'dead_lettered', 'canceled'].includes(String(state));
-    // If Redis was emptied, also accept a missing task record, or a `running` record left by a lease request that
-    // arrived after its message was settled. The next loop still checks that every task ended.
+    // If Redis lost its data, the task's record may be missing. The record may also be stuck at `running`, if a lease
+    // request reached Redis after the message was settled. Accept both cases, because the next loop still checks that
+    // every task ended.
     const isForgotten = simulation.wasEmptied && (state === undefined || state === 'running');
     expect(
       hasEnded || isForgotten || simulation.hasRestoredDeadLetter(key),

@@ -26,7 +26,7 @@ import { type Action, type Plan, QUEUE } from './plan';
 
 export const INSTALLATION = 'scenario';
 
-/** The `data` of a single message or of a conversation's run. Only a run has `messages`. */
+/** A task's `data`. `messages` is present only if the task answers the messages of a conversation. */
 export interface MessageData {
   readonly chat?: string;
   readonly text: string;
@@ -137,7 +137,8 @@ export class Workflow {
     if (!first) return failure({ message: 'another execution owns the task' });
     await this.callModel(first, killed);
     if (all.length === 1) return await this.act(first, execution, killed);
-    // In a batch, every item reports an explicit outcome, so actions that wait or report nothing become `complete`.
+    // In a batch, every item must report its own outcome. The three actions below wait or report nothing, so replace
+    // them with `complete`.
     for (const work of all) {
       const waits = ['succeed', 'wait', 'run_in_parallel'].includes(work.action);
       const end = await this.act(waits ? { ...work, action: 'complete' } : work, execution, killed);
@@ -195,12 +196,15 @@ export class Workflow {
     work.attempt.answer = { at: this.journal.now(), result: undefined };
   }
 
-  /** Arranges for a waiting execution to resume. Kills do not affect it, because n8n persists waiting executions. */
+  /**
+   * Arranges for a waiting execution to resume. It resumes even if its process is killed, because n8n saves waiting
+   * executions.
+   */
   private waitFor(work: Work, execution: string): void {
     const { item, action, attempt } = work;
     const complete = () => {
-      // End the attempt first. No trigger tracks a resumed execution, so the next run may start before Redis replies to
-      // Complete, which would look like an overlap.
+      // Mark the attempt as ended before completing the task. No trigger tracks a resumed execution, so the next run
+      // may start before `this.complete` returns. The test would then wrongly see two runs at once.
       this.end(attempt);
       return this.complete(work);
     };
@@ -260,7 +264,7 @@ export class Workflow {
     return leastMs + seededChance(this.plan.seed)(...messages) * spreadMs;
   }
 
-  /** Logs the error of a resumed execution. Its run then stays waiting, which the final checks report. */
+  /** Logs the error if a resumed execution fails. Its task then never ends, so the scenario's final checks fail. */
   private inBackground(continuing: Promise<void> | undefined): void {
     continuing?.catch((error: unknown) =>
       this.journal.note(`a resumed execution failed: ${String(error)}`),

@@ -212,7 +212,7 @@ test.each<[title: string, given: Around]>([
   });
 });
 
-test('a parent execution is loaded once for all items, and at most ten ancestor executions are searched', async () => {
+test('the search for delivery tokens loads a parent execution only once, and gives up after ten ancestors', async () => {
   const records = { 1: begun([item('of the caller')]) };
   const once = around({ items: [item(), item()], before: called, parent: '1', records });
   const finder = new DeliveryFinder(once.context);

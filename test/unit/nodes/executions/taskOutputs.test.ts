@@ -118,9 +118,12 @@ test.each<[string, Run[], unknown]>([
     { all: [{ task_id: 'a' }], text: 'is ***', swarm: 'bees' },
   ],
   ['is omitted if it is circular', [['Code', ['Trigger'], [item(circular)]]], 'not_json'],
-])("a task result that is taken from the workflow's output %s", (_title, runs, result) => {
-  expect(resultsOf(['a'], ...runs)).toEqual([result]);
-});
+])(
+  "when the workflow's output is used as a task's result, the result %s",
+  (_title, runs, result) => {
+    expect(resultsOf(['a'], ...runs)).toEqual([result]);
+  },
+);
 
 /** An item that Loop Over Items has kept from an earlier input. */
 const kept = (json: IDataObject, at: number, previousNode: string, previousNodeRun = 0) => ({
@@ -179,11 +182,11 @@ test.each<[string, Run[], unknown[]]>([
     [['Code', ['Trigger'], [item(taskItem('b'), 0), item(taskItem('a'), 1)]]],
     UNPAIRED,
   ],
-])('when one execution processes a batch of tasks, their results %s', (_title, runs, results) => {
+])('the results of a batch of tasks %s', (_title, runs, results) => {
   expect(resultsOf(['a', 'b'], ...runs)).toEqual(results);
 });
 
-test('tasks that are merged in one branch do not affect the result of a task in an earlier branch', () => {
+test('a task in a batch keeps its result when a later workflow branch aggregates the other tasks', () => {
   const runs: Run[] = [
     ['If', ['Trigger'], [item({}, 0)], [item({}, 1), item({}, 2)]],
     ['True', ['If', 0], [item(ONE, 0)]],
