@@ -18,8 +18,10 @@ const ASSETS = ['nodes', 'credentials']
 const OUTPUT_SCHEMAS = 'nodes/AgentSwarm/__schema__';
 
 /**
- * The editor requests the output schemas of a node's exact version, and n8n does not fall back to another version. All versions have the same
- * outputs, so the source tree holds one set. VERSIONS is read from the source because `npm run dev` copies the assets before it compiles.
+ * Copies the output schemas into a folder for each node version. The source tree holds only one set, because all
+ * versions have the same outputs. But n8n looks only in the folder of a node's exact version.
+ *
+ * `VERSIONS` is imported from the TypeScript source, because `npm run dev` copies the assets before it compiles.
  */
 const copyOutputSchemas = async () => {
   const { VERSIONS } = tsx.require('./nodes/shared/versions.ts', __filename);

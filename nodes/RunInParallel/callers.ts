@@ -81,10 +81,11 @@ function requestedTrigger({ mode, nodes, ran }: ChainLink, trigger = ran[0]): IN
 }
 
 /**
- * Returns whether a Respond to Webhook node has already answered the HTTP request that the `entry` node received. For a
- * parent execution, n8n's saved record does not list the nodes that have run, so the answer is inferred from the
- * workflow's connections.
+ * Returns whether a Respond to Webhook node has already responded to the HTTP request. For a parent execution, n8n does
+ * not tell us which nodes have run. In that case, this function checks whether Respond to Webhook comes before the
+ * sub-workflow call in the workflow.
  *
+ * @param entry the node that received the request
  * @param called the sub-workflow that this execution is waiting for
  */
 function hasResponded(link: ChainLink, entry: INode, called: ChainLink | undefined): boolean {
@@ -163,9 +164,9 @@ function callingNodes(parent: ChainLink, { workflowId }: ChainLink): INode[] {
 }
 
 /**
- * Returns whether a calling node gets the right result from a sub-workflow that suspends and resumes. This holds only
- * for an Execute Workflow node that runs once for all items. An AI Agent, for example, receives just one result for
- * several tool calls in a step (observed with AI Agent version 3 in n8n 2.40).
+ * Returns whether a calling node still gets the right result if its sub-workflow is suspended. The only safe caller is
+ * an Execute Workflow node that runs once for all items. An AI Agent is not safe: if it makes several tool calls in one
+ * step, it receives just one result (observed with AI Agent version 3 in n8n 2.40).
  */
 const canBeResumed = (node: INode): boolean =>
   isType(node, 'executeWorkflow') && (node.parameters.mode ?? 'once') === 'once';

@@ -12,13 +12,13 @@ import { luaScript } from '../redis/script';
  * consumer timeout. Simply closing the channels would not work: running tasks still need to ack, and RabbitMQ would
  * requeue the other deliveries out of order. Instead, the consumer:
  *
- * 1. fetches any messages that RabbitMQ has already requeued, which would otherwise end up ahead of those in step 3;
+ * 1. fetches any messages that RabbitMQ has already requeued, so that they cannot overtake the deliveries it holds;
  * 2. stores a note in Redis on how far each unstarted delivery had progressed;
  * 3. requeues the unstarted deliveries in order, and closes each channel once its last task is settled.
  *
- * RabbitMQ flags every requeued message as redelivered, and the notes allow that to be undone after the pause. A
- * flagged message could overtake earlier tasks in an overflow queue. If it has no ID, it could also be mistaken for a
- * duplicate of an earlier message with the same content.
+ * RabbitMQ flags every requeued message as redelivered. After the pause, the consumer uses the notes to restore the
+ * original flag. A wrong flag would let a message overtake earlier tasks in an overflow queue. It could also make a
+ * message without an ID look like a duplicate of an earlier message with the same content.
  */
 
 /**
@@ -34,7 +34,10 @@ const NOTES_MS = 30 * DAY_MS;
 const POLL_MS = 250;
 /** Maximum time to wait for unstarted deliveries to release their leases. */
 const UNWIND_MS = 10_000;
-/** Delay before closing a drained channel, because RabbitMQ drops any acks that it is still buffering at that point. */
+/**
+ * How long to wait before closing a drained channel. Closing it at once could lose acks that RabbitMQ has not processed
+ * yet.
+ */
 const LINGER_MS = 2000;
 const MAX_TAKEN = 5000;
 
@@ -52,8 +55,8 @@ export class HandBack {
   private readonly progress = new WeakMap<DeliveryTag, string>();
   private readonly draining = new Set<ConsumerChannel>();
   /**
-   * Maps the hash of each message that a pause requeued to how far its processing had got. An entry is removed when the
-   * message is redelivered.
+   * The progress codes (`NEW`, `WAITED`, `LEASED`) of the messages that were requeued during a pause. The key is a hash
+   * of the message. An entry is removed when its message is redelivered.
    */
   private notes = new Map<string, string>();
 
@@ -120,11 +123,13 @@ export class HandBack {
   }
 
   /**
-   * Whether a nack is known to keep the order of this queue's messages. That holds for queues that the trigger
-   * declared. For other queues, deliveries are returned by closing the channel, because:
+   * Whether deliveries can safely be requeued in order with a nack. True only if the trigger declared the queue,
+   * because any other queue may have unsuitable settings:
    *
-   * - a queue with a single active consumer rejects `basic.get`;
-   * - a queue without a delivery limit puts nacked messages at the back.
+   * - With a single active consumer, it rejects the `basic.get` in `takeReturned`.
+   * - Without a delivery limit, it puts nacked messages at the back.
+   *
+   * If the result is false, the consumer returns the deliveries by closing the channel.
    */
   private canRequeue(queue: string): boolean {
     const { topology } = this.options.settings;
@@ -139,9 +144,11 @@ export class HandBack {
     const { lastPushed } = channel;
     const queues = [lastPushed ?? [], channel.held].flat().map(({ queue }) => queue);
     for (const queue of new Set(queues.filter((one) => this.canRequeue(one)))) {
-      // The loop below fetches messages that RabbitMQ has requeued. RabbitMQ delivers those before new messages, so if
-      // this channel's last delivery was new, none was waiting then. In that case the fetched messages were merely in
-      // transit when the consumer was cancelled, and are marked as `NEW`.
+      // Fetch the messages that RabbitMQ has requeued. If they were only in transit when we cancelled the consumer,
+      // mark them as `NEW`.
+      //
+      // The channel's last delivery tells us whether that is the case. RabbitMQ delivers requeued messages first. So if
+      // the last delivery was a new message, the queue held no requeued messages before we cancelled.
       const wereInFlight = lastPushed !== undefined && !wasReturned(lastPushed.delivery);
       for (let taken = 0; taken < MAX_TAKEN; taken += 1) {
         const delivery = await channel.pull(queue);

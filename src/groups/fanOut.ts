@@ -57,8 +57,9 @@ export interface FanOutWork {
   /** The call site (node and item), which distinguishes this fan-out from others in the same execution. */
   readonly place: string;
   /**
-   * Identifies the caller if there is no parent task, so that a repeated fan-out finds its existing group. By default,
-   * every call counts as a different caller. The value `event` means that `groupId` alone identifies the group.
+   * Identifies the caller when there is no parent task. If the same caller repeats a fan-out, it gets its existing
+   * group. If this field is omitted, every call counts as a new caller. Pass `'event'` to match the group by `groupId`
+   * alone, whoever calls.
    */
   readonly origin?: Origin | undefined;
   /**
@@ -73,7 +74,10 @@ export interface FanOutWork {
     readonly tenant?: string;
     readonly priority?: number;
   };
-  /** The execution that is the root of the swarm if there is no parent task. Its LLM costs count towards the swarm. */
+  /**
+   * The execution that started the swarm. Its LLM costs are added to the swarm's total. Used only if there is no parent
+   * task.
+   */
   readonly rootExecution?: string | undefined;
   /** Max Cost per Swarm, in billionths of a dollar. */
   readonly swarmLimit?: number | undefined;

@@ -9,7 +9,9 @@ const MIN_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 60_000;
 /** Maximum time for which this process skips a group that seems to belong to another n8n installation, in ms. */
 const MAX_DECLINE_MS = 600_000;
-/** A failed attempt to resume an execution is retried after this fraction of the time since its group closed. */
+/**
+ * Sets the delay between attempts to resume an execution. For example, if the group closed 10 s ago, the delay is 2 s.
+ */
 const BACKOFF_FACTOR = 0.2;
 /** How long to keep trying to resume an execution that appears to have ended, in ms since its group closed. */
 const GIVE_UP_MS = 600_000;
@@ -18,7 +20,9 @@ const GIVE_UP_MS = 600_000;
  * executions, and would flood the log.
  */
 const QUIET_MS = 600_000;
-/** A resume request counts as lost if the execution is still suspended this long after it was accepted, in ms. */
+/**
+ * How long an execution may stay suspended after n8n accepts a resume request. After that, the request counts as lost.
+ */
 const NO_EFFECT_MS = 10_000;
 /** Maximum number of accepted resume requests that are tracked in memory. */
 const MAX_ACCEPTED = 1000;
@@ -32,11 +36,12 @@ interface ResumerOptions {
 }
 
 /**
- * Returns a `Deliver` function that resumes the execution waiting for a closed group, and retries until the execution
- * has collected the group.
+ * Returns a `Deliver` function that resumes a waiting execution once its group has closed. It retries until the
+ * execution has collected the group's results.
  *
- * n8n installations with the same encryption key have the same ID, and so see each other's groups. A group whose
- * execution is unknown here is declined, never dropped: it stays due for the other installations until it expires.
+ * n8n installations see each other's groups if they share an encryption key, because they then have the same
+ * installation ID. So a group with an unknown execution is skipped, never dropped. Another installation can still
+ * handle the group until it expires.
  */
 export function executionResumer({ host, failed, record }: ResumerOptions): Deliver {
   let quietUntil = 0;
@@ -80,8 +85,8 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
       if (readiness === 'ready') await resume(group, waiting);
       if (waitedMs > GIVE_UP_MS && (await hasEnded(waiting))) return undefined;
     } catch (error) {
-      // The local execution with this ID has ended, but the waiting execution may belong to another installation that
-      // uses the same ID. Leave the group for that installation.
+      // Execution IDs are not unique across n8n installations. If our execution with this ID has ended, the group may
+      // belong to another installation, so leave it alone.
       if (await hasEnded(waiting)) return declined;
       await report(group, waiting.execution, error);
     }

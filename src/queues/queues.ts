@@ -190,7 +190,10 @@ function consumedNow<Q extends RegisteredQueue>(sameName: readonly Q[]): readonl
   return last > 0 ? sameName.filter(({ report }) => report?.at === last) : sameName;
 }
 
-/** Filters out queues that a same-named queue on another RabbitMQ cluster has superseded. */
+/**
+ * Removes outdated queues from the list. After a move to another RabbitMQ cluster, a queue is registered twice, and
+ * only its current entry is kept.
+ */
 export function currentQueues<Q extends RegisteredQueue>(all: readonly Q[]): Q[] {
   const byName = new Map<string, Q[]>();
   for (const one of all) {
@@ -354,7 +357,8 @@ export class QueueReporter {
   private timer: NodeJS.Timeout | undefined;
   private isRegistered = false;
   /**
-   * Resolves to Redis's timestamp for the latest heartbeat, or undefined if it failed or none was sent. Never rejects.
+   * Resolves to the time at which Redis received the latest heartbeat. Resolves to undefined if that heartbeat failed,
+   * or before the first heartbeat. Never rejects.
    */
   reported: Promise<string | undefined> = Promise.resolve(undefined);
 

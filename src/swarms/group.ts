@@ -89,7 +89,10 @@ export function positionOfKey(key = ''): Position | undefined {
   return group === undefined ? undefined : { group, nonce, index: Number(index) };
 }
 
-/** Returns whether a group is in this virtual host; true if unknown. Several environments can share one Redis. */
+/**
+ * Returns whether a group belongs to the RabbitMQ virtual host `vhost`. The check is needed because several
+ * environments can share one Redis. A group with no recorded virtual host always matches.
+ */
 export const isInVhost = (group: GroupHead, vhost: string): boolean =>
   (group.vhost ?? vhost) === vhost;
 

@@ -25,9 +25,11 @@ export function sumUsage(usages: Usages): UsageReport | undefined {
 }
 
 /**
- * Picks the usage report that counts the most LLM requests. Each source can be incomplete: stored totals miss requests
- * made by versions up to 1.1, and sums over tasks miss expired records. Counts can be fractional when tasks share a
- * request, so a difference below 0.5 is treated as rounding and the earlier argument wins.
+ * Picks the usage report with the most LLM requests, because any report can be incomplete. A stored total lacks the
+ * requests that versions up to 1.1 made. A total computed from task records lacks the tasks that have expired.
+ *
+ * Request counts can be fractional, because tasks can share a request. A difference below 0.5 is treated as a rounding
+ * error, and the earlier argument wins.
  */
 export const mostComplete = (...usages: Usages): UsageReport | undefined =>
   usages.reduce((best, usage) =>

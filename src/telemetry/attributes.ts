@@ -4,7 +4,10 @@
  */
 export const ATTRIBUTE = {
   errorType: 'error.type',
-  /** The name of `messaging.system.name` before version 1.42. Most backends still use it, so spans carry both. */
+  /**
+   * OpenTelemetry's conventions renamed this attribute to `messaging.system.name` in version 1.42. Most backends still
+   * use the old name, so spans carry both.
+   */
   messagingSystem: 'messaging.system',
   messagingSystemName: 'messaging.system.name',
   operationName: 'messaging.operation.name',

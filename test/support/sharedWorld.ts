@@ -72,7 +72,7 @@ async function place(
   });
 }
 
-/** Unpublishes every active workflow that uses the fixture's credentials, whose names contain `name`. */
+/** Unpublishes every active workflow that uses a credential with `name` in its name. */
 async function unpublish(api: N8nApi, name: string): Promise<void> {
   const { data } = await api.publicApi<{ data: { id: string; nodes: unknown }[] }>(
     'GET',

@@ -104,8 +104,8 @@ export async function readUnobserved(
 }
 
 /**
- * A node that caused unmetered AI requests. `names` holds the node names to report on the task: this node's own or, if
- * it called a sub-workflow, those of the unmetered nodes in that sub-workflow.
+ * A node that caused unmetered AI requests. `names` is what the task's usage report will list. Normally that is the
+ * node's own name. If the node called a sub-workflow, `names` lists the sub-workflow's unmetered nodes.
  */
 export interface Found {
   readonly node: string;
@@ -113,10 +113,10 @@ export interface Found {
 }
 
 /**
- * Computes the changes that make the tasks' lists of unmetered nodes in Redis match `found`. The caller must write the
- * changes, because this function already marks them as written in `findings.recorded`.
+ * Redis stores a list of unmetered nodes for each task. This function compares each list with `found`, and returns the
+ * names to add and remove. It also updates `findings.recorded`, so the caller must write the changes to Redis.
  *
- * @param namesAll whether to list a node on every task of a batch if it is not yet known which tasks the node ran for
+ * @param namesAll applies if we do not know yet which tasks of a batch used a node. If true, every task lists the node.
  * @returns the changes, with the same keys as `findings.recorded`
  */
 export function changesTo(
@@ -149,8 +149,8 @@ export function changesTo(
 }
 
 /**
- * Reads a finished execution's saved record to find the nodes that ran unmetered for a task after a Wait node. Called
- * by the consumer.
+ * Finds the nodes that made unmetered AI requests after a Wait node. The consumer calls this when a task's execution
+ * has finished, and passes the execution record that n8n saved.
  */
 export async function readUnmeteredAfterWait(
   context: ITriggerFunctions,

@@ -3,7 +3,10 @@ import type { DisplayCondition, INodeProperties, NodeParameterValue } from 'n8n-
 import { bold } from '../markdown';
 import { choicesOf, type FormField, isToolOnly } from './formFields';
 
-/** Display conditions on these parameters are left out, because a heading such as "Task: Dispatch" implies them. */
+/**
+ * The generated "Shown when" sentences omit these parameters. A heading such as "Task: Dispatch" already names the
+ * resource and the operation.
+ */
 const IMPLIED = ['resource', 'operation'];
 
 /**

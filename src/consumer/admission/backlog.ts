@@ -11,7 +11,10 @@ import { goesBefore, type Position, positionOf } from './waitQueues';
 /** A spill lane in use: an overflow queue in RabbitMQ for the waiting tasks of one tenant or idempotency key. */
 export interface OpenLane {
   readonly queue: string;
-  /** Send time (Unix time in ms) of the task last read from this queue. Initially, that of the first task added. */
+  /**
+   * The send time of the last task that was read from this queue, as Unix time in ms. Before the first read, it is the
+   * send time of the queue's first task.
+   */
   readonly front: number;
   /** Announces that a task is being moved into this overflow queue. Call the returned function when the move ends. */
   expect(sentAt: number): () => void;
@@ -52,8 +55,8 @@ interface Entry extends Place {
   readonly group: string;
   readonly position: Position;
   /**
-   * Whether the entry counts toward the backlog's capacity and can be evicted. False for a task that was read back from
-   * the overflow queue of the tenant or key that it is waiting for.
+   * Whether the entry counts toward the backlog's capacity and can be evicted. False if the task was read back from the
+   * overflow queue of this same `group`.
    */
   readonly isCounted: boolean;
   readonly waiter: Alarm;
@@ -77,16 +80,17 @@ export const backlogCapacityFor = (prefetch: number): number =>
  * Tracks unacknowledged deliveries that cannot start yet, because their tenant is at its limit or an earlier task has
  * the same idempotency key. They use no concurrency slot. The deliveries of one tenant or key form a group.
  *
- * The prefetch is raised by up to `capacity` to make up for these deliveries. Any more would keep runnable tasks from
- * being delivered, so the backlog then evicts some:
+ * Waiting deliveries use up the prefetch, so the consumer raises the prefetch by up to `capacity`. If more than
+ * `capacity` deliveries wait, they keep runnable tasks from being delivered. The backlog then makes room:
  *
- * 1. The largest group moves, in order, to a spill lane (an overflow queue in RabbitMQ). The group's later tasks follow
- *    it there until the lane is empty.
- * 2. If no lane is free, the newest task of the largest group is requeued with a delay, and loses its position.
+ * 1. The largest group moves, in order, to an overflow queue in RabbitMQ (a spill lane). The group's later tasks also
+ *    go there until that queue is empty.
+ * 2. If no overflow queue is free, the newest task of the largest group is requeued with a delay, and loses its
+ *    position.
  *
- * Step 2 normally skips tasks that wait for an idempotency key, because their order matters more than an idle slot. The
- * exception is when the earlier task is not running in this process: its retry or redelivery may be stuck behind them
- * in the queue.
+ * Step 2 normally skips tasks that wait for an idempotency key, because their order matters more than an idle slot. It
+ * does requeue them if the task that holds the key is not running in this process. That task's retry or redelivery may
+ * be stuck behind them in the queue.
  */
 export class Backlog {
   /** The waiting deliveries of each group (tenant or key), sorted by send time. */
@@ -165,7 +169,10 @@ export class Backlog {
     return lane.front < waitingSince(task);
   }
 
-  /** Directs a new delivery to an overflow queue. To keep the order, waits until earlier evictions are published. */
+  /**
+   * Directs a new delivery to an overflow queue. First waits until previously evicted deliveries have been republished,
+   * so that the new delivery cannot overtake them.
+   */
   async follow(ticket: Ticket, group: string, lane: OpenLane): Promise<Spill> {
     const spill = this.spill(ticket, group, lane);
     await this.evicted;
@@ -263,8 +270,9 @@ export class Backlog {
   private moveGroup(group: string, lane: OpenLane): void {
     const entries = [...(this.groups.get(group) ?? [])];
     const [first] = entries;
-    // If these tasks share an idempotency key, keep the first task in this process. Redis has recorded it as next in
-    // line for the key, so tasks ahead of it in the overflow queue would wait for it forever.
+    // If these tasks share an idempotency key, the first task must stay in this process. Redis has recorded that it
+    // runs next, so all other tasks with that key wait for it. Putting it behind them in the overflow queue would
+    // deadlock.
     if (first && first.waitsFor !== 'tenant') first.isAhead = true;
     // Do not move tasks that are in the middle of a request, for example to Redis for their lease. They would reach the
     // overflow queue late, and so out of order.
@@ -326,8 +334,8 @@ export class Backlog {
 /** Filters `entries` down to those that may be evicted to the destination `exit`. */
 function leavingBy(exit: Exit, entries: readonly Entry[]): Entry[] {
   const counted = entries.filter(({ isCounted }) => isCounted);
-  // Never move a task that is waiting for its lease to the overflow queue. Tasks in that queue may be waiting for it to
-  // end, so putting it behind them would deadlock.
+  // If a task is waiting for its lease, never move it to the overflow queue. Tasks in that queue may be waiting for it
+  // to end, so putting it behind them would deadlock.
   if (exit === 'lane') return counted.filter((one) => !one.isAhead && one.waitsFor !== 'lease');
   const isStalled = entries.some(({ waitsFor }) => waitsFor === 'stalled_key');
   return counted.filter(({ waitsFor }) => isStalled || waitsFor !== 'key');
@@ -336,9 +344,9 @@ function leavingBy(exit: Exit, entries: readonly Entry[]): Entry[] {
 const isRetry = ({ delivery }: Task): boolean => HEADER.attempt in delivery.headers;
 
 /**
- * Whether a task may skip the overflow queue of its tenant or key (`group`). It may if:
+ * Whether a task may skip the overflow queue of its `group` (a tenant or idempotency key). It may if:
  *
- * - it has already waited for that tenant or key, or
+ * - it already waited in this group during an earlier delivery, or
  * - it is a retry, or
  * - it was redelivered, and is at least as old as the task at the front of the overflow queue.
  */

@@ -15,7 +15,10 @@ const metaValidator = new Ajv({ strict: false, logger: false, validateFormats: f
 /** Validates data with Ajv. Never changes the data. */
 export class Validator {
   private readonly ajv: Ajv;
-  /** Memoised validation results by definition name and data object: the error, or null if the object is valid. */
+  /**
+   * Caches validation results. The outer key is the name of a schema definition, and the inner key is the validated
+   * object. The value is the error, or null if the object is valid.
+   */
   private readonly memo = new Map<string, Map<unknown, ErrorObject | null>>();
 
   /** @throws SchemaError when a keyword has a wrong value */

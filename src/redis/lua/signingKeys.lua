@@ -8,8 +8,10 @@
 -- ARGV:
 --   1. ID of a new secret
 --   2. the new secret
---   3. 0 to use the new secret only if there is no current one, 1 to rotate to it, 2 to rotate and also limit secrets
---      that were replaced earlier to ARGV[4]
+--   3. the mode:
+--      0: store the new secret only if there is no current secret
+--      1: replace the current secret with the new secret
+--      2: like 1, but all older secrets also expire within ARGV[4] ms
 --   4. how long the replaced secret stays valid (ms)
 --   5. the value of `made` that the caller last read ('' for none)
 --   then the ID and stored value of each secret that the caller knows

@@ -1,4 +1,4 @@
--- Releases the leases of a consumer that is closing, so that the next run does not count a crash:
+-- Releases the leases of a consumer that is shutting down, so that the shutdown is not mistaken for a crash:
 --   - A task that no execution has started becomes available at once.
 --   - A task that runs in this process becomes available when the process exits.
 --   - A task whose execution continues, for example in another process, keeps its lease.

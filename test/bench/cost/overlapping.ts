@@ -20,8 +20,8 @@ const QUIET_MS = 5000;
 const isReport = ({ toolResults }: LlmRequest) => toolResults.length >= 2;
 
 /**
- * Runs identical agents that make two short tool calls and then write a long report. The report requests overlap, and
- * together would cost several times the daily budget.
+ * Runs identical agents that make two short tool calls and then write a long report. The agents write their reports at
+ * the same time. Together, the reports would cost several times the daily budget.
  *
  * @param maxTokens the model node's Maximum Number of Tokens
  */

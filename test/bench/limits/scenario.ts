@@ -72,8 +72,8 @@ export const CAP_TOKENS = 4096;
 
 const LONG: Answers = { input: 200, median: 300, sigma: 1, cap: CAP_TOKENS };
 /**
- * Responses a fifth as long as `LONG`, which take 2 s on average. At that speed 50 concurrent callers could send 1,500
- * requests per minute, so the request limit is the bottleneck.
+ * Short responses take 2 s on average, and have a fifth of the tokens of `LONG`. At that speed, 50 concurrent callers
+ * could send 1,500 requests per minute, so the request limit is the bottleneck.
  */
 const SHORT: Answers = { ...LONG, median: 60, cap: 819 };
 
@@ -98,8 +98,9 @@ export function scenarios(minutes: number): Scenario[] {
   });
   const halved = { ...requests, halvesAfterMs: MINUTE_MS, lastsMs: lastsMs + MINUTE_MS };
   const silent = { ...halved.provider, retryAfter: 'none' as const };
-  // The fairness scenarios limit concurrency. With a per-minute limit, a tenant running alone would benefit from
-  // capacity left unused before it arrived, which would distort the comparison.
+  // The fairness scenarios compare a tenant's wait with and without a competing tenant. They use a concurrency limit,
+  // because a per-minute limit would distort the comparison. Without a competitor, unused capacity would build up and
+  // give the tenant a head start.
   const even = (calls: number) => ({
     ...requests,
     provider: { retryAfter: 'window' as const },

@@ -170,7 +170,7 @@ describe('when RabbitMQ is restored from an older backup than Redis', () => {
   });
 
   test.each(IDS)(
-    'a restored message (%s) of a dead-lettered task recreates the lost dead letter without rerunning the task',
+    'a lost dead letter is recreated from the original message (%s) without rerunning the task',
     async (_id, messageId) => {
       const { host, settled } = await world.consume(NO_RETRY, failingRuns(1));
       const send = async (count: number) => {

@@ -76,7 +76,7 @@ async function startTask() {
   return { ...task, run, sent };
 }
 
-test('a provider request is billed once, even through OAuth, and a retry reuses its response as JSON, text or a stream', async () => {
+test('a retried task reuses cached JSON, text and streamed responses without being billed again', async () => {
   const task = await startTask();
   const attempt = () =>
     task.run(
@@ -108,7 +108,7 @@ test('with Reuse Responses off, the next attempt sends its request again', async
   expect(task.sent).toHaveLength(2);
 });
 
-test('unread response streams do not block later requests, and an exhausted budget fails a node that ignores errors', async () => {
+test('the budget is enforced even if the node ignores errors and never reads its response streams', async () => {
   const task = await startTask();
   const running = task.run(
     () => streamed(CHAT),
@@ -138,7 +138,7 @@ test('an HTTP 429 is retried even with the Never Error option, unless the reques
   expect(task.sent).toHaveLength(3);
 });
 
-test('a Retry-After beyond Max Wait fails the node with the retry delay, even if the node throws its own error', async () => {
+test('if Retry-After exceeds Max Wait, the node\'s own error is replaced with a "try again" error', async () => {
   const task = await startTask();
   const running = task.run(
     () => streamed({}, 429, { 'retry-after': '50' }),
@@ -158,7 +158,7 @@ test('stopping a task aborts its in-flight request and fails the node, which sen
   expect(task.sent).toHaveLength(1);
 });
 
-test('under a budget, media and batch requests without token usage are unpriced, but an image with usage is priced', async () => {
+test('media and batch requests are priced only if their responses report token usage', async () => {
   const task = await startTask();
   const usage = { input_tokens: 10, output_tokens: 1000 };
   await task.run(

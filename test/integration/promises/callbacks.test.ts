@@ -215,7 +215,7 @@ test('a callback that is still pending when its trigger closes is sent by the ne
   expect(receiver.calls[0]?.json).toMatchObject({ task_id: 'a', state: 'done' });
 });
 
-test('a callback URL outside the allowlist is rejected by Dispatch, and never requested if a message contains it', async () => {
+test('no callback is sent to a URL outside the allowlist, even if the sender bypasses the check in Dispatch', async () => {
   const other = await startReceiver();
   try {
     const { settled } = await world.consume({}, new TestHost(), calling(`${receiver.url}/swarm`));
@@ -263,14 +263,14 @@ const BAD_REQUEST: RunEnd = {
   error: { name: 'Error', message: 'bad request', httpStatus: 400 },
 };
 
-test("the callback carries the join task's result after Fan Out, and the new task's result after Hand Off", async () => {
+test('after Fan Out or Hand Off, the callback carries the result of the task that finishes the work', async () => {
   await world.consume({ queue: CHILDREN });
   const host = hostOf(async (item) => {
     if (item.intent === 'join') {
       await report(world, item, { kind: 'complete', result: 'joined' });
     } else if (item.task_id.startsWith('fans out')) {
       await fanOutFrom(world, item, { count: 1 });
-      // The parent is dead-lettered after fanning out, but the callback must still come from its join.
+      // This parent task is dead-lettered after fanning out. Its callback must still carry the join task's result.
       if (item.task_id.endsWith('and fails')) return BAD_REQUEST;
     } else if (item.swarm.hops) {
       await report(world, item, { kind: 'complete', result: 'continued' });
@@ -291,7 +291,7 @@ test("the callback carries the join task's result after Fan Out, and the new tas
   ]);
 });
 
-test('the HTTP intake rejects a callback_url outside the allowlist, or passes it to the workflow if there is no allowlist', async () => {
+test('the HTTP intake checks callback_url against the allowlist if an allowlist is configured', async () => {
   const authorization = 'Bearer a-key-of-sixteen-characters';
   const server = await startServer({
     broker: world.broker,

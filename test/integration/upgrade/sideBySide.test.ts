@@ -170,7 +170,7 @@ describe.each(RELEASES)('the current build running alongside release %s', (versi
     },
   );
 
-  test('an old and a new trigger share a queue, and each task runs exactly once although the old trigger shuts down', async () => {
+  test('each task on a shared queue runs exactly once when the old trigger shuts down and the new trigger continues', async () => {
     const old = await world.consume({ prefetch: 5 }, undefined, { engine: release.engine });
     const now = await world.consume({ prefetch: 5 });
     const send = (from: number) =>

@@ -19,7 +19,7 @@ test.each([
   ['-5', 0],
   ['soon 2999', 0],
 ])(
-  'Retry-After %.40s pauses callbacks to the receiver for %i ms, measured from its Date header',
+  'an HTTP 429 response with "Retry-After: %.40s" pauses callbacks to that receiver for %i ms',
   (text, ms) => {
     const verdict = after(429, { 'retry-after': text, date: 'Sun, 06 Nov 1994 08:49:37 GMT' });
     expect(verdict).toMatchObject({ next: 'retry', health: 'throttling', pauseMs: ms });
@@ -27,7 +27,7 @@ test.each([
   },
 );
 
-test('Retry-After on an HTTP 500 delays that callback without pausing the receiver', () => {
+test('Retry-After on an HTTP 500 delays only the failed callback, not other callbacks to the same receiver', () => {
   expect(after(500, { 'retry-after': '60' })).toMatchObject({ pauseMs: 0, retryInMs: 60_000 });
 });
 
@@ -35,9 +35,12 @@ test.each([
   [0, 1000, 3000],
   [HOUR_MS, HOUR_MS / 4, 0.75 * HOUR_MS],
   [48 * HOUR_MS, 3 * HOUR_MS, 9 * HOUR_MS],
-])('a callback that is %i ms old is retried after %i to %i ms', (ageMs, least, most) => {
-  expect([0, 1].map((random) => after(500, {}, ageMs, random).retryInMs)).toEqual([least, most]);
-});
+])(
+  "the retry delay grows with a callback's age (age %i ms, delay %i to %i ms)",
+  (ageMs, least, most) => {
+    expect([0, 1].map((random) => after(500, {}, ageMs, random).retryInMs)).toEqual([least, most]);
+  },
+);
 
 test('the last attempt to deliver a callback is made after exactly three days', () => {
   expect(after(500, {}, GIVE_UP_MS - 5000)).toMatchObject({ next: 'retry', retryInMs: 5000 });

@@ -35,7 +35,7 @@ function startReadAhead(mode: string) {
   };
 }
 
-test('with topology mode declare, the prefetch grows as soon as a delivery waits in the backlog', async () => {
+test('if the trigger declares its own queue, the prefetch is raised as soon as a delivery has to wait', async () => {
   const { prefetches, setWaiting } = startReadAhead('declare');
   setWaiting(1);
   await nextTurn();
@@ -43,7 +43,7 @@ test('with topology mode declare, the prefetch grows as soon as a delivery waits
 });
 
 describe.each(['use_existing', 'verify'])('with topology mode %s', (mode) => {
-  test('the consumer is replaced with a higher prefetch only when its prefetch is full, so that no delivery is in transit', async () => {
+  test('the prefetch limit is not raised until the consumer has reached it', async () => {
     const { prefetches, setWaiting, saturate } = startReadAhead(mode);
     setWaiting(1);
     await nextTurn();
@@ -53,7 +53,7 @@ describe.each(['use_existing', 'verify'])('with topology mode %s', (mode) => {
     expect(prefetches).toEqual([0, SLOTS + 4]);
   });
 
-  test('a second prefetch increase is deferred until the consumer from the first increase has filled its prefetch', async () => {
+  test('after one increase, the prefetch limit is not raised again until the consumer reaches the new limit', async () => {
     const { prefetches, setWaiting, saturate } = startReadAhead(mode);
     saturate();
     setWaiting(1);

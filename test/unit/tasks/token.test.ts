@@ -2,7 +2,7 @@ import fc from 'fast-check';
 
 import { readToken, writeToken } from '../../../src/tasks/token';
 
-test('a delivery token round-trips any queue ID, key and fencing token, plus a fingerprint prefix', () => {
+test('readToken decodes the fields that writeToken encoded in a delivery token', () => {
   fc.assert(
     fc.property(
       fc.string(),

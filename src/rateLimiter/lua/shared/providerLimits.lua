@@ -1,23 +1,31 @@
--- Mirrors the provider's own rate limit counters, based on its response headers. Between responses, each mirrored
--- counter (`copy`) is updated from this rate limit's requests. A response reports the capacity that remained when its
--- request arrived. The difference from the mirror's value at that time is applied as a correction, which also accounts
--- for other programs that use the same API key.
+-- Keeps a `copy` of each of the provider's rate limit counters. Every request that we send is deducted from the copy.
 --
--- Responses arrive late, in any order and in many processes. Each reservation therefore stores the mirror's value at
--- grant time (`m`, excluding corrections so far), and a response is ignored if a later request's response has already
--- been applied.
+-- Response headers correct the copy. They report how much capacity was left when the request reached the provider. For
+-- example, if they report 90 and our copy showed 100 at that moment, we subtract 10. This also accounts for other
+-- programs that use the same API key.
+--
+-- Responses arrive late and in many processes. So each request stores the copy's value in its reservation, for the
+-- later comparison. That value (`m`) excludes all corrections. Responses also arrive out of order, so a response is
+-- ignored if a newer request has already corrected the copy.
 --
 -- The state is JSON in the rate limit's `provider` field. Timestamps are Unix time in ms.
 --
 -- - `refill`, `counts`: see src/domain/reportedLimits.ts
--- - `at`: when the counters were last refilled
+-- - `at`: when the copies were last refilled
 -- - `n`: the number of responses seen
 -- - `mean`, `square`, `ms`: moving averages of the response length, its square and the request duration
--- - `limits`: per limit, `limit`, `size` (bucket capacity), `level` (remaining capacity), `shift` (sum of all
---   corrections), `newest` (grant time of the latest request whose response was applied) and `ends` (when the
---   provider's window resets)
+-- - `limits`: the copies, by limit name
 --
--- Strict rate limits do not use the mirror. See docs/background/design.md#rate-limits.
+-- Each copy has these fields:
+--
+-- - `limit`: the provider's limit
+-- - `size`: the capacity of a full bucket
+-- - `level`: the remaining capacity
+-- - `shift`: the sum of all corrections
+-- - `newest`: the start time of the newest request that corrected the copy
+-- - `ends`: when the provider's window resets
+--
+-- Strict rate limits do not use the copies. See docs/background/design.md#rate-limits.
 
 -- The fraction of a provider's limit that is left unused as a safety margin: 20 % for a token bucket, 1 % for a fixed
 -- window. The larger margin costs no throughput, because a bucket keeps refilling at the same rate.
@@ -59,15 +67,16 @@ local function refill()
 end
 refill()
 
--- Returns how much the provider deducts from a limit when a request arrives. `n.c` is the output tokens counted up
--- front.
+-- Returns how much the provider deducts from a limit when a request arrives. `n.c` is the number of output tokens that
+-- the provider deducts in advance.
 local function price(name, n)
   if name == 'requests' then return n.r end
   return (name == 'output' and 0 or n.i) + (name == 'input' and 0 or n.c)
 end
--- Estimates the output tokens of in-flight requests that the provider did not count up front. Returns two numbers:
+-- Estimates how many output tokens the in-flight requests will use. Skips requests whose output the provider has
+-- already deducted in advance. Returns two numbers:
 -- - the tokens generated so far
--- - the tokens still to be generated, minus the capacity that the provider replenishes in that time
+-- - the tokens still to be generated, minus the capacity that the provider replenishes in the meantime
 --
 -- The average number of tokens left in an unfinished response is E[x^2] / (2 E[x]), where x is the response length.
 local function pending_responses(limit, is_open)
@@ -138,8 +147,8 @@ local function is_same_minute(record, name)
   local copy, ends = provider.limits[name], record.e and record.e[name]
   return provider.refill == 'continuous' or ends and math.abs(copy.ends - ends) < 5000
 end
--- Updates our copies of the provider's counters: replaces the amount deducted when a request started with its actual
--- usage.
+-- Updates our copies of the provider's counters when a request ends. Refunds the request's estimated usage and deducts
+-- its actual usage.
 local function settle(record, used)
   if not provider then return end
   for name, copy in pairs(provider.limits) do
@@ -179,8 +188,8 @@ local function correct(record, reported_limits, was_refused)
         if ends > now_ms and ends < copy.ends then copy.ends = ends end
         local wrong = reported_limit.remaining - record.m[name] - copy.shift - (was_refused and price(name, record) or 0)
         -- The provider reports more capacity than we expected. Earlier requests may simply not have reached it yet, so
-        -- add only a fraction of the surplus. Add nothing if the configured limit is below the provider's, or if the
-        -- provider uses fixed windows, where there is nothing to gain.
+        -- add only a fraction of the surplus. Ignore the surplus if our configured limit is lower than the provider's
+        -- limit. Also ignore it for fixed windows, where adding it would gain nothing.
         if wrong > 0 then
           local is_own_limit = mirrored_limit(name) < copy.limit
           wrong = (is_own_limit or provider.refill == 'minute') and 0 or wrong * RISE

@@ -11,8 +11,8 @@ const RUNS = Number(process.env.AGENT_SWARM_SCHEMA_RUNS ?? 250);
 
 const name = fc.constantFrom('a', 'b', 'cc');
 const small = fc.nat(2);
-// These numbers are exact in binary floating point, so unmodified Ajv, the reference in these tests, evaluates
-// `multipleOf` correctly.
+// These tests compare our validator with unmodified Ajv, whose `multipleOf` has rounding errors. So use only numbers
+// that are exact in binary floating point.
 const number = fc.constantFrom(-1, 0, 0.5, 1, 2, 3);
 const pattern = fc.constantFrom('^a', 'c$', '^\\d+$', '^.$', '\\s', '^[^a]*$');
 const scalar = fc.oneof(
@@ -117,7 +117,7 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
     expect(Math.min(counts.valid, counts.invalid)).toBeGreaterThan(RUNS * 4);
   });
 
-  test('Clean Data only removes fields and converts types, and leaves its input unchanged', () => {
+  test('Clean Data returns a copy in which the only changes are removed fields and converted types', () => {
     const meaning = (value: Json) =>
       value === null
         ? ''
