@@ -37,8 +37,10 @@ export interface ObservedCall {
 const calls = new AsyncLocalStorage<ObservedCall>();
 
 /**
- * Starts observing the HTTP requests that the current function and its callers make. A model's callback must call this
- * before its first `await`; after that, its caller is in a different async context and nothing would be observed.
+ * Starts observing the HTTP requests of an LLM call, by attaching the call to the current async context.
+ *
+ * In a LangChain callback, call this before the first `await`. After an `await`, the callback no longer shares its
+ * async context with the model, so the model's requests would be missed.
  *
  * @param id identifies the LLM call. Callbacks that pass the same ID share one `ObservedCall`.
  */

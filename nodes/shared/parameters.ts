@@ -180,11 +180,13 @@ type Filled = string | number | boolean | bigint | object;
 export type Read<T> = (index: number) => T;
 
 /**
- * Creates typed readers for a node's parameters. `getNodeParameter` is slow, so a field without an expression is read
- * once rather than per item. n8n stores only the options that the user has added, so missing, empty and null fields are
- * read as undefined, and the engine's defaults apply.
+ * Creates typed readers for a node's parameters. Each method takes a parameter path, such as `options.tenant`, and the
+ * field's label for error messages.
  *
- * Each method takes a parameter path, such as `options.tenant`, and the field's label for error messages.
+ * A field without an expression is read once rather than per item, because `getNodeParameter` is slow.
+ *
+ * An option is missing unless the user has added it to the node. A field that is missing, empty or null is read as
+ * undefined, so that the engine's default applies.
  */
 export class Parameters {
   private readonly given: INodeParameters;

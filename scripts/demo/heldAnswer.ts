@@ -1,6 +1,6 @@
 /**
- * Holds back the response to one request that stores a summary. When n8n is killed at that moment, it cannot know that
- * the request succeeded, so the task has to run again.
+ * Delays one HTTP response, so that the demo can kill n8n in the middle of a request. The server has already stored the
+ * task's summary, but n8n never receives the confirmation. The task therefore has to run again.
  */
 export class HeldAnswer {
   /** Key of the request whose response was held back. */
@@ -9,8 +9,8 @@ export class HeldAnswer {
   private answerHeld = () => {};
 
   /**
-   * Response hook for the server that stores summaries. Returns HTTP 200 at once, except for the first request after
-   * `next()`.
+   * Returns the HTTP status for a request, which is always 200. After a call to `next()`, one response is delayed until
+   * `release()` is called.
    */
   readonly answer = (key: string): number | Promise<number> => {
     if (!this.onCaught) return 200;

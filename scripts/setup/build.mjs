@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { run } from './run.mjs';
 
 /**
- * Returns the steps of `npm run build` as argument lists for Node. This avoids a shell, and npx, which may access the
- * network.
+ * Returns the steps of `npm run build` as argument lists for Node. They run without a shell. They also avoid npx,
+ * because npx may access the network.
  */
 export const buildCommands = (repository) => {
   const tool = (path) => join(repository, 'node_modules', path);

@@ -30,8 +30,8 @@ async function registryIn(folder) {
 }
 
 /**
- * Writes the lock file into `folder`, with tarball URLs in the user's registry. Without the URLs npm downloads the
- * metadata of every package to find them.
+ * Writes the lock file into `folder`. Each package gets a tarball URL that points to the user's registry. This saves
+ * npm from downloading every package's metadata to look up the URL.
  *
  * @type {(folder: string) => Promise<void>}
  */

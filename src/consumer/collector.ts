@@ -46,8 +46,9 @@ type Reading =
 const TASK: Reading = { kind: 'task' };
 
 /**
- * Initial delay of a conversation message's backup copy, which circulates through RabbitMQ in case Redis loses its
- * data. The delay doubles on each round trip, so it always matches a single delay queue.
+ * The first delay of a backup copy, in ms. In case Redis loses its data, a copy of each conversation message circulates
+ * through RabbitMQ's delay queues. The delay doubles on each trip. There is a queue for exactly 6.4 s, 12.8 s and so
+ * on, so each trip needs only one queue.
  */
 const FIRST_COPY_MS = 6400;
 const MAX_DOUBLINGS = 6;
@@ -162,10 +163,12 @@ export class ConversationCollector {
   }
 
   /**
-   * Stores, requeues, drops or dead-letters a delivery, according to its classification in `reading`.
+   * Stores, requeues, drops or dead-letters a delivery, depending on `reading.kind`.
    *
-   * @returns 'task' if the caller must run the delivery as a task; undefined if it was stored in Redis or was only a
-   *   backup copy; otherwise the result to report
+   * @returns one of:
+   *   - 'task' if the caller must run the delivery as a task
+   *   - undefined if the delivery was stored in Redis, or was only a backup copy
+   *   - in all other cases, a `SettleResult` for the caller to report
    */
   private async settle(
     reading: Reading,

@@ -7,7 +7,7 @@ import { luaScript, pairsOf } from '../redis/script';
 import { type AlertCheck, checkRules, type Condition, deletedCheck, isWatched } from './alertRules';
 import type { Snapshot } from './snapshot';
 
-/** A condition that every check has reported since `since` (monotonic clock, in ms). */
+/** An alert rule's current condition, and when that condition began (monotonic clock, in ms). */
 export interface PendingAlert {
   readonly condition: 'problem' | 'ok';
   readonly since: number;

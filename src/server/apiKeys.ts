@@ -27,22 +27,24 @@ interface Account {
 const FRESH_MS = 1000;
 
 /**
- * Authenticates API clients by their key. Key files can change while the server runs.
+ * Authenticates API clients by their key. A client's keys come from an environment variable (`key_env`) or from a key
+ * file. Key files can change while the server runs.
  *
- * Each key has one owner, and is valid only while its owner lists it:
+ * Each key is owned by one client, and is valid only while it is in that client's variable or file:
  *
- * - The owner is the client that has the key in `key_env`, or else the first client whose file contained the key.
- * - Copying a key into another client's file neither transfers the key nor keeps it valid after its owner revokes it.
- * - A new key that appears in several files at once has no owner until only one file lists it.
- * - A client whose file has no valid keys still owns its former keys, so restoring the file restores access. Ownership
- *   ends only when a key is removed from a file that still has other keys.
+ * - A key in a client's variable belongs to that client. Any other key belongs to the first client whose file contained
+ *   it.
+ * - Copying a key into another client's file has no effect. The key keeps its owner, and the owner can still revoke it.
+ * - If a new key appears in several files at once, it has no owner until only one file contains it.
+ * - A client gives up a key only by removing it from a file that still has other keys. If the file has no valid keys
+ *   left, the client remains the owner, so restoring the file restores access.
  */
 export class ApiKeys {
   private readAt = -Infinity;
   private reading: Promise<void> | undefined;
   /**
-   * The owner of each API key. Looking keys up by hash keeps the timing from revealing how much of a guessed key is
-   * correct.
+   * Maps the hash of each API key to the key's owner. Hashes prevent a timing attack: the lookup time does not reveal
+   * how much of a guessed key is correct.
    */
   private owners: ReadonlyMap<string, Account> = new Map();
   /** For each API key, the clients whose configuration contained it when the key files were last read. */

@@ -1,19 +1,26 @@
 /**
- * Measures the cost of LLM requests in a real n8n (queue mode, PostgreSQL, two workers) with Rate-Limited Chat Model,
- * according to the request log of a mock provider.
+ * Measures the cost of LLM requests made through Rate-Limited Chat Model. Uses a real n8n (queue mode, PostgreSQL, two
+ * workers) and the request log of a mock provider. There are three scenarios.
  *
- * - paid_vs_needed: responses that the provider sent, divided by the responses that the agents needed. For every fifth
- *   task a downstream node fails once, and halfway through a worker is killed and restarted. That worker's aborted
- *   requests are counted separately, as `in_flight`
- * - priced: share of the provider's responses whose cost was recorded
- * - booked_as_estimates: requests of the killed worker for which an estimated cost was charged to the task
- * - over_budget_share: how far a burst of single-request tasks overspent a daily budget of one dollar, as a share of
- *   the budget. The budget is then raised, and the dead letters are replayed
- * - overlapping.spend_vs_limit: spend of parallel agents whose final responses overlap, divided by their daily budget
+ * Retries: a node after the agent fails once in every fifth task. At the halfway point, one worker is killed and
+ * restarted.
+ * - paid_vs_needed: responses sent by the provider, divided by responses needed by the agents
+ * - in_flight: requests aborted by the kill. They do not count towards paid_vs_needed
+ * - priced: the share of responses whose cost was recorded
+ * - booked_as_estimates: how many of the killed worker's requests were charged at an estimated cost
+ *
+ * Burst: many tasks make one request each, under a daily budget of one dollar. The budget is then raised, and the dead
+ * letters are replayed.
+ * - over_budget_share: the overspend, divided by the budget
+ *
+ * Overlap: parallel agents generate their final responses at the same time.
+ * - overlapping.spend_vs_limit: the total spend, divided by the daily budget
  * - overlapping_without_maximum: the same scenario without Maximum Number of Tokens on the model
  *
- * Arguments: --tasks 200 (agents that are retried) --limited 50 (single-request tasks) --agents 50 (overlapping agents)
- * --reuse 1 (0 disables Reuse Responses) --json (print only the result)
+ * Arguments:
+ * - `--tasks 200`, `--limited 50`, `--agents 50`: the sizes of the three scenarios, in that order
+ * - `--reuse 0`: disable Reuse Responses
+ * - `--json`: print only the result
  */
 import { closeIdlePublishers } from '../../src/rabbitmq/publisher';
 import { n8nVersion } from '../support/programs';

@@ -12,9 +12,11 @@ import { REPOSITORY, startSwarmWorld } from '../support/swarmWorld';
 import { readOptions } from './shared/benchmark';
 
 /*
- * Counts the editor interactions ("steps") needed to build and run, from an empty canvas, a workflow in which an agent
- * processes a list under a daily budget. Compares the current build with release 1.1.0. The credentials already exist.
- * `--beside <folder>` adds another build that has node version 3.
+ * Counts how many editor interactions ("steps") it takes to build and run a sample workflow. In that workflow, an agent
+ * processes a list under a daily budget. The canvas starts empty, but the credentials already exist.
+ *
+ * Compares the current build with release 1.1.0. `--beside <folder>` adds a third build, which must have node version
+ * 3.
  */
 
 const { beside, json } = readOptions({ beside: '' });

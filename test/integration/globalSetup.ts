@@ -5,8 +5,8 @@ import { startSharedBroker, startSharedRedis } from '../support/sharedServers';
 
 type Stop = () => Promise<unknown>;
 
-// The stop functions reach `globalTeardown` through a global, because Jest runs it in this process but does not share
-// module state.
+// A global variable passes the servers' stop functions to `globalTeardown`. Jest runs setup and teardown in the same
+// process, but they do not share module state.
 const STARTED = Symbol.for('agent-swarm.integration.started');
 
 /**

@@ -42,9 +42,9 @@ const VARIABLE = 'AGENT_SWARM_SHARED';
  */
 export const EXPRESSION_CACHE = { N8N_EXPRESSION_ENGINE_COMPILE_CACHE: 'true' };
 /**
- * By default Bull deletes a job when it completes. If that happens before a busy main process listens for it, n8n treats the
- * execution as running forever and omits it from the public API's lists. Tasks still end, but a test that polls those
- * lists would time out.
+ * Makes Bull, n8n's job queue, keep completed jobs. By default, a job can complete and be deleted before a busy main
+ * process starts waiting for the result. n8n then treats the execution as running forever, and its public API does not
+ * list the execution. The task still ends, but a test that polls the API would time out.
  */
 export const KEEP_COMPLETED_JOBS = { N8N_EXECUTIONS_QUEUE_KEEP_LAST_COMPLETED: '1000' };
 const ENV = {

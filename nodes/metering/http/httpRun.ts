@@ -11,8 +11,9 @@ import { endpointOf } from './endpoint';
 import { type ApiRequest, readApiRequest } from './request';
 
 /**
- * The total size of media responses that one node run may buffer in order to read their usage; n8n would normally
- * stream them to files. Once this limit is reached, further responses are not read and are recorded without a price.
+ * The limit on buffered media responses, in total for one run of a node. n8n normally streams media to files, but
+ * metering has to buffer a response to read its usage. Beyond this limit, responses are not read and are recorded
+ * without a price.
  */
 const MAX_MEDIA_BYTES = 128 * 2 ** 20;
 /** In the background mode of the Responses API, a response with one of these statuses has no usage yet. */
@@ -32,7 +33,7 @@ export class HttpRun {
   hasRequested = false;
   /** Whether the node has sent a request that the provider may bill, but whose API is not recognized. */
   hasUnknownRequest = false;
-  /** The first error with which metering rejected a request, for example because its wait would exceed Max Wait. */
+  /** The error from the first request that metering rejected, for example because the wait would exceed Max Wait. */
   refusal: Error | undefined;
 
   /**
@@ -83,8 +84,8 @@ export class HttpRun {
     const api = this.recognize(typeof options.method === 'string' ? options.method : 'GET', url);
     if (api === 'unknown') this.hasUnknownRequest = true;
     if (typeof api === 'string') return this.background ? this.poll(call) : call.send();
-    // When the node sends a new request, it has stopped polling any earlier asynchronous (background mode) request. End
-    // the earlier request first, so that its reservation does not block the new request.
+    // A new request means that the node has stopped polling its previous background request. End the previous request
+    // first, or the capacity reserved for it could block the new request.
     this.background?.end(undefined);
     const sending = this.send(call, api, url);
     const forget = () => this.pending.delete(sending);
@@ -101,10 +102,11 @@ export class HttpRun {
   }
 
   /**
-   * Identifies the provider API that a request calls. If the API is not recognised, the task's `usage` shows in one of
-   * two ways that its cost is incomplete:
-   * - If the node's parameters name the provider, the node is listed as unmetered.
-   * - If the provider comes from an expression, the request is counted, but without a price.
+   * Identifies the provider API that a request calls.
+   *
+   * An unrecognised API cannot be priced. The task's `usage` then shows that a cost is missing:
+   * - If the node's parameters name the provider, `usage` lists the node as unmetered.
+   * - If the provider comes from an expression, `usage` counts the request without a price.
    */
   private recognize(method: string, url: URL): ReturnType<typeof recognizeApi> {
     const api = recognizeApi(method, url);
@@ -172,8 +174,8 @@ export class HttpRun {
   }
 
   /**
-   * Reads a provider's credential to get its API key. Errors are ignored, because n8n's HTTP request helper reads the
-   * same credential and throws them.
+   * Reads a provider's credential to get its API key. A failure is ignored here, because n8n reads the credential again
+   * when it sends the request, and reports the error then.
    */
   private async readCredential({ credentialType: type, itemIndex }: HelperCall): Promise<Fields> {
     if (type === undefined || !isProviderCredential(type)) return {};

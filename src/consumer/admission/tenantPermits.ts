@@ -56,8 +56,10 @@ const WAIT_RECORD_TTL_MS = DAY_MS;
 
 /**
  * Per-tenant semaphores in Redis, shared by all processes. A permit belongs to one delivery, and expires unless it is
- * renewed. All operations go through one ordered batcher, so that Redis sees a release before the next waiter's
- * request.
+ * renewed.
+ *
+ * Operations are sent to Redis in order, through a single `Batcher`. A permit is therefore released before the next
+ * waiting task asks for it.
  */
 export class TenantPermits {
   private readonly renewer: Renewer<Holding>;
@@ -76,8 +78,8 @@ export class TenantPermits {
   }
 
   /**
-   * Returns the Redis key of the tenant's semaphore. Pub/sub notifications that a permit may be free use the same
-   * string to identify the semaphore.
+   * Returns the Redis key of the tenant's semaphore. The key also identifies the semaphore in the pub/sub notifications
+   * that wake waiting tasks.
    */
   nameOf({ reference }: Task): string {
     const { redis, queueId } = this.options;
@@ -87,9 +89,10 @@ export class TenantPermits {
   /**
    * Tries to acquire a permit from the semaphore of the task's tenant.
    *
-   * @param rank the task's sort order when several processes are waiting; the lowest rank goes first
-   * @param on `released` is called when the permit is released, `counted` once Redis has recorded the task's start time
-   * @throws ClosedError when the signal aborts first
+   * @param rank decides which task goes first when several processes are waiting. The lowest rank wins.
+   * @param on two callbacks. `on.released` runs when the permit is released. `on.counted` runs once Redis has recorded
+   *   the task's start time.
+   * @throws ClosedError if the signal aborts before Redis replies
    */
   async acquire(
     task: Task,

@@ -1,17 +1,18 @@
 -- Adds a message to its conversation's mailbox, unless it is a duplicate or has been cancelled. Idempotent.
 --
 -- KEYS:
---   1. and 2. see shared/conversation
+--   1. and 2. the conversation's keys (see shared/conversation)
 --   3. the index entry for the message's idempotency key
---   4. the index of the chat ID
---   5. the task hash under the message's idempotency key
---   6. the task hash under the chat ID
+--   4. the index entry for the chat ID
+--   5. the hash of the task, if any, that has the same idempotency key as the message
+--   6. the hash of the task, if any, that has the chat ID as its idempotency key
 -- ARGV, as name-value pairs:
 --   - chat, tenant, client: identify the conversation
 --   - name, id, fingerprint, legacy, sent, position, deadline, body, header_bytes, callbacks: the message (see
 --     shared/conversation). `body` is omitted when Redis is low on memory.
 --   - content: the content hash that the message would have as a standalone task
---   - is_redelivered, is_key_chat (its key equals the chat ID), is_canceled: flags
+--   - is_redelivered, is_canceled: flags of the message
+--   - is_key_chat: set if the message's idempotency key equals the chat ID
 --   - sent_exactly: the send time in ms, if a cancellation of the whole chat may apply to the message
 --   - copy_ms: the maximum time until the message's backup copy returns
 --   - window, retention, dead_retention, max_messages: the trigger's settings
@@ -20,10 +21,10 @@
 --
 -- | reply | meaning |
 -- |---|---|
--- | collected run | publish a backup copy. `run` is the key of the conversation's unfinished task, or '' |
--- | duplicate state | drop the message |
--- | task | the message has already started as a standalone task, so process it as such |
--- | full | Redis is low on memory, and nothing was stored |
+-- | {'collected', run} | publish a backup copy. `run` is the key of the conversation's unfinished task, or '' |
+-- | {'duplicate', state} | drop the message |
+-- | {'task'} | the message has already started as a standalone task, so process it as such |
+-- | {'full'} | Redis is low on memory, and nothing was stored |
 -- include conversations/conversation
 -- include conversations/addCallbacks
 -- include conversations/withdraw
@@ -45,9 +46,11 @@ local function repeat_message(known)
   return {'duplicate', run.state or (known.closed_at and 'done' or 'waiting')}
 end
 
--- Returns whether the message or its conversation was cancelled before the message arrived. Such a cancellation is
--- stored as a task hash without a `fence` field. The first match writes `claimant` to that hash, so that the
--- cancellation applies to only one message or conversation.
+-- Returns whether this message or its conversation was cancelled before the message arrived. Such an early cancellation
+-- is stored as a task hash without a `fence` field.
+--
+-- A cancellation may apply to only one message or conversation. To enforce this, the function writes `claimant` to the
+-- hash, and from then on returns false for any other claimant.
 local function claims_early_cancel(hash, claimant, is_covered)
   local cancel = read_fields(hash, 'state', 'fence', 'fingerprint', 'ended', 'conversation')
   if cancel.state ~= 'canceled' or cancel.fence or cancel.conversation then return false end
@@ -73,8 +76,7 @@ local function store()
     end
   end
   -- Write the message hash last, because it marks the message as stored. This script can fail midway during a Redis
-  -- Cluster slot migration. If the hash already existed, the next try would drop the half-stored message as a
-  -- duplicate.
+  -- Cluster slot migration. If the hash were written first, a retry would drop the half-stored message as a duplicate.
   redis.call('DEL', key)
   redis.call('SET', KEYS[3], name, 'PX', int(unfinished_ttl()))
   redis.call('ZADD', mailbox, given.sent, given.position)

@@ -3,15 +3,17 @@
 -- KEYS: the task hash
 -- ARGV: fencing token, minimum remaining lease (ms)
 -- Reply, one of:
---   - 1, then the fields `state`, `first_seen`, `group`, `delegated_to`, `callbacks` and `successor` ('' if unset; '{}'
---     for `callbacks`)
---   - 0 if the run has lost the task, then the reported outcome or else the task's state
+--   - {1, state, first_seen, group, delegated_to, callbacks, successor} if the run owns the task. An unset field is
+--     returned as '', except that `callbacks` defaults to '{}'.
+--   - {0, reason} if the run has lost the task. `reason` is the reported outcome, or the task's state if no outcome was
+--     reported.
 -- include redis/fields
 -- include redis/lease
 local key = KEYS[1]
 local task = read_fields(key, 'state', 'fence', 'first_seen', 'group', 'lease_until', 'outcome', 'delegated_to', 'callbacks', 'successor')
--- A reported outcome normally means that the run no longer owns the task. `ended` is the exception: it is also reported
--- when an execution pauses at a Wait node, and the execution may resume before the trigger has processed that report.
+-- A run normally gives up its task when it reports an outcome. Ignore the outcome `ended`, though, because an execution
+-- also reports `ended` when it pauses at a Wait node. The execution may resume before the trigger has processed that
+-- report, and must then still own the task.
 local state, outcome = task.state, task.outcome ~= 'ended' and task.outcome
 if (state ~= 'running' and state ~= 'waiting') or task.fence ~= ARGV[1] or outcome then return {'0', outcome or state or ''} end
 if state == 'running' then lengthen_lease(key, task, tonumber(ARGV[2])) end

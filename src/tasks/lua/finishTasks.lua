@@ -1,17 +1,19 @@
--- Marks tasks as done. The fencing token need not be current, because success is final whichever run reports it.
+-- Marks tasks as done. A success counts even if the run has lost its lease, so an outdated fencing token is accepted.
 --
 -- KEYS: the hash of each task, all with the same hash tag
 -- ARGV:
 --   1. minimum TTL of the finished record (ms)
 --   2. placeholder result for an execution that has not reported its output ('' if no output is expected)
---   then for each task: fencing token, fingerprint, the outcome being settled (`ended` if the execution just finished),
+--   then for each task: fencing token, fingerprint, the outcome to apply (`ended` if the execution just finished),
 --   message ID
 -- Reply, for each task one of:
 --   - `done`: the success was recorded
 --   - `already`: the task was done before
 --   - `other`: the key has been reused by a task with different content
---   - `outcome_pending`: a node reported a different outcome, which takes precedence and must be settled
---   - `outcome_settled`: a different outcome was already settled, or the execution skipped the task
+--   - `outcome_pending`: a node has reported another outcome, such as a failure. The caller must apply that outcome
+--     instead of the success
+--   - `outcome_settled`: the success is ignored, because another outcome was already applied or the execution skipped
+--     the task
 -- include tasks/endTask
 -- include redis/fields
 -- include redis/fingerprint
@@ -31,8 +33,8 @@ for i, key in ipairs(KEYS) do
   if is_other and is_end and is_not_done(task, fence) then
     replies[i] = 'outcome_settled'
   elseif is_other then
-    -- A task with different content has reused this idempotency key. Add the finished message to the record's `past`
-    -- list, so that its redelivery is recognised as a duplicate.
+    -- The record now belongs to a different task, which has reused the idempotency key. Add our task's message to the
+    -- record's `past` list. If the message is redelivered, it is then recognised as a duplicate.
     local name, past = name_of(ARGV[at + 4], fingerprint), task.past and task.past .. '\n' or ''
     if not string.find(past, name, 1, true) then redis.call('HSET', key, 'past', past .. name) end
     replies[i] = 'other'

@@ -54,8 +54,8 @@ test("if RabbitMQ closes the connection during the queue declaration, the error 
   const told = expect(starting).rejects.toThrow(/closed the connection: .*full of work/);
   const asked = `{_, Asked} = process_info(${maker}, message_queue_len), Asked > 0`;
   while ((await erlang(asked)) !== 'true');
-  // Use `spawn`, so that the test does not wait for the connections to close. RabbitMQ shuts down a connection's
-  // channels first, and those are blocked until the suspended supervisor is resumed below.
+  // Close the connections in the background with `spawn`, because waiting here would hang the test. A connection must
+  // close its channels first, and the channels are blocked until the `sys:resume` call below.
   const close = 'rabbit_networking:close_connection(Pid, "full of work")';
   await erlang(`[spawn(fun() -> ${close} end) || Pid <- rabbit_networking:connections()]`);
   await erlang(`sys:resume(${maker})`);

@@ -7,7 +7,7 @@ const conversation = { from: 'data.chat', quietMs: 0 };
 const say = (text: string) =>
   world.plain.publish('work', { task_id: text, intent: 'chat', data: { chat: 'ada', text } });
 
-test('a message delivered to a closing trigger is answered before a later message delivered to its replacement', async () => {
+test('chat messages stay in order when the first message arrives while the trigger is closing', async () => {
   // Start an execution that never ends, so that the trigger's AMQP channels stay open while it shuts down.
   const busy = new TestHost(() => undefined);
   const closing = await world.consume({ conversation, drainMs: 20_000 }, busy);

@@ -3,10 +3,14 @@ import { seededChance } from '../../support/provider/chance';
 import { type RetriedTask, retriedTasksForEachTest, TOOL_CALL } from '../../support/retriedTask';
 
 /*
- * Property test for the response cache. Each seed generates a workflow whose items draw their prompts from a small
- * pool, so that requests are often nearly identical, and may use a sliding-window chat memory. Each attempt processes a
- * random subset of the items, sometimes shuffled. Every response is unique, so a reused response identifies the request
- * that paid for it. Set `AGENT_SWARM_REUSE_SEEDS=2000` to try more seeds.
+ * Property test for the LLM response cache. Each seed generates a random workflow:
+ *
+ * - Its items take their prompts from a small pool, so requests are often nearly identical.
+ * - Some items have a chat memory, which adds the most recent messages to each request.
+ * - Each attempt processes a random subset of the items, sometimes shuffled.
+ *
+ * Every new response is unique, so the test can trace a cached response back to its original request. Set
+ * `AGENT_SWARM_REUSE_SEEDS=2000` to try more seeds.
  */
 
 const SEEDS = Number(process.env.AGENT_SWARM_REUSE_SEEDS ?? 60);
@@ -21,8 +25,8 @@ interface Item {
 }
 
 /**
- * A message in the chat memory. `meaning` is the message's role and content. It omits any appended trigger item,
- * because that item changes between attempts.
+ * A message in the chat memory. Messages are compared by `meaning`, which holds the role and content. Some prompts end
+ * with the JSON of the trigger's output item. `meaning` omits that JSON, because it changes between attempts.
  */
 interface Remembered {
   readonly message: PromptMessage;
@@ -31,7 +35,10 @@ interface Remembered {
   readonly attempt: number;
 }
 
-/** The content of a request: its `own` messages, and the chat history that was `visible` in the memory window. */
+/**
+ * The content of a request. `own` holds the messages of the current turn. `visible` holds the recent chat history that
+ * was sent with them.
+ */
 interface Seen {
   readonly own: readonly string[];
   readonly visible: readonly string[];
@@ -108,8 +115,8 @@ async function runWorkflow(seed: number, task: RetriedTask) {
         own.push(remembered('tool', toolResult?.() ?? 'none', attempt));
         await ask('');
       }
-      // Save the turn without the item's second text, which models an attachment. n8n's agent does not store
-      // attachments either.
+      // Save this turn in the chat memory, but leave out `texts[1]`. That text represents an attachment, and n8n's
+      // agent does not store attachments.
       chat.push(...own.slice(0, 1), ...own.slice(texts.length));
     }
   }
@@ -128,9 +135,11 @@ test(
           continue;
         }
         counts.withOwnTurns += 1;
-        // Compare the request that produced the cached response (`paid`) with the request that reused it (`served`).
-        // - `leaked`: messages in `paid` that are not in the chat of `served`
-        // - `missed`: messages in `served` that are not in the chat of `paid`, except turns added by earlier attempts
+        // `paid` is the original request, and `served` is the later request that reused its response. Look for two
+        // errors:
+        // - `leaked`: the original request included a message that is not in the later chat.
+        // - `missed`: the later request includes a message that was not in the original chat. Messages added by the
+        //   task's earlier attempts do not count.
         const leaked = paid.visible.filter((meaning) => !served.chat.includes(meaning));
         const missed = served.visible.filter(
           (meaning) =>

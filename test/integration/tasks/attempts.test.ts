@@ -20,7 +20,8 @@ const failed = (message: string, httpStatus = 500): RunEnd => ({
 const BODY = { task_id: 't', intent: 'x' };
 
 /**
- * Runs one task whose successive runs end as listed in `ends`. The nth run makes one LLM request that costs n dollars.
+ * Runs one task, with retries. `ends` lists the result of each run. Each run makes one LLM request: the first costs $1,
+ * the second $2, and so on.
  */
 async function run(ends: readonly (RunEnd | undefined)[], attempts = 100) {
   let runs = 0;
@@ -44,7 +45,7 @@ async function run(ends: readonly (RunEnd | undefined)[], attempts = 100) {
   return { ...consumer, item, record, rows };
 }
 
-test('the attempt history has the start, end, error and cost of each run, and a snooze keeps its attempt number', async () => {
+test('the attempt history shows the attempt number, times, error and cost of each run', async () => {
   const task = await run([failed('one'), failed('busy', 429), failed('two'), SUCCEEDED]);
   await task.settled(4);
   expect(await task.rows()).toEqual([
@@ -133,7 +134,7 @@ test('a crash appears in the attempt history without using up an attempt', async
   ]);
 });
 
-test('a truncated attempt history keeps correct numbers and does not misattribute the cost of dropped attempts', async () => {
+test('when old attempts are dropped from a long history, no remaining attempt gets a wrong number or cost', async () => {
   const task = await run([...Array<RunEnd>(15).fill(failed('語'.repeat(120))), SUCCEEDED]);
   await task.settled(16);
   expect(attemptsOfRecord(await task.record()).isCut).toBe(true);
@@ -145,7 +146,7 @@ test('a truncated attempt history keeps correct numbers and does not misattribut
   ]);
 });
 
-test('an attempt history built only from a dead letter omits the attempt numbers if they cannot be determined', () => {
+test('the attempts listed in a dead letter are numbered only if the total number of attempts is known', () => {
   const at = '2026-01-01T00:00:00.000Z';
   const read = (retries: number, message: string) =>
     attemptsOfDeadLetter({

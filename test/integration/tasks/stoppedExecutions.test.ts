@@ -26,7 +26,10 @@ inGroupWorlds((fresh) => {
 const inRedis = <T>(operation: (redis: RedisClient) => Promise<T>) =>
   withRedis(world.redis, operation);
 
-/** Fans out one group per call site in `places`, and registers the execution as waiting for the first group. */
+/**
+ * Simulates an execution that creates one group of child tasks for each entry in `places`. The execution then waits for
+ * the first group.
+ */
 async function suspend(...places: string[]): Promise<string[]> {
   const groups: string[] = [];
   for (const place of places) {
@@ -52,7 +55,7 @@ const check = (groups: string[], wasStopped: NonNullable<RunHost['wasStopped']>)
     ),
   );
 
-test('all groups of a stopped execution are cancelled, but only by the n8n installation that owns the execution', async () => {
+test('only the n8n installation that owns a stopped execution cancels its child tasks', async () => {
   const groups = await suspend('item 1', 'item 2');
   expect(await check(groups, () => Promise.resolve(undefined))).toEqual({
     declineMs: expect.any(Number),
@@ -67,7 +70,7 @@ test('all groups of a stopped execution are cancelled, but only by the n8n insta
   });
 });
 
-test('a trigger detects that a suspended execution was stopped, and cancels its group', async () => {
+test("when a suspended execution is stopped, a trigger cancels the execution's child tasks", async () => {
   const [group = ''] = await suspend('item 1');
   await world.consume(
     { queue: 'a' },
@@ -77,7 +80,7 @@ test('a trigger detects that a suspended execution was stopped, and cancels its 
   await until('the cancel', async () => (await groupOf(world, group)).closed_by === 'canceled');
 });
 
-test("polling for a stopped execution continues, even while n8n's database is down, until its group has closed", async () => {
+test("a suspended execution's status is polled until its child tasks have ended, even after a database error", async () => {
   const groups = await suspend('item 1');
   expect(await check(groups, () => Promise.resolve(false))).toBeGreaterThan(0);
   expect(await check(groups, () => Promise.reject(new Error('no database')))).toBeGreaterThan(0);

@@ -64,7 +64,7 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
     });
   });
 
-  test('every message of a conversation is processed once and in order, including those of a replayed dead letter', async () => {
+  test('every message of a conversation is processed once and in order', async () => {
     await restore(['chat']);
     const { host } = await consume('chat');
     const { plain } = features.world;
@@ -99,7 +99,8 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
     const large = [1, 2, 3, 4, 5].map((nth) => `large ${nth}`);
     for (const [ended, task] of large.entries()) {
       await Promise.all(large.slice(0, ended + 2).map((next) => runOf(host, next)));
-      // Run a task of another tenant first, so that a task that wrongly exceeds the limit would have time to start.
+      // Run another tenant's task to let some time pass. If the limit were broken, an extra `large` task would start in
+      // that time.
       await client().dispatch('permits', { taskId: `other ${ended}`, tenant: 'other' });
       (await runOf(host, `other ${ended}`)).end();
       const started = idsOf(host).filter((id) => id.startsWith('large'));
@@ -296,7 +297,7 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
     expect(parents.host.runs).toEqual([]);
   });
 
-  test('stored files are intact, priority and replayed tasks run, and a manually moved dead letter regains its payload on replay', async () => {
+  test('the stored files, tasks and dead letters of a queue are still usable', async () => {
     await restore(['documents']);
     const loaded = await client().withRedis((redis) =>
       engine.loadPayload(redis, stored.notes.file),

@@ -38,8 +38,8 @@ export function retryHeaders(ms: number | undefined, countsAs: CountsAs): Record
 }
 
 /**
- * Builds OpenAI's headers. Azure uses the same names, but gives the reset time in plain seconds, and request counts per
- * ten seconds.
+ * Builds OpenAI's rate limit headers. Azure uses the same header names, with two differences. Its reset time is a plain
+ * number of seconds, and its request limit is per ten seconds instead of per minute.
  */
 function ofOpenAi(
   amount: LimitedAmount,

@@ -117,7 +117,10 @@ test("a return queue's name stays within AMQP's 255 bytes, even for the longest 
   expect(lengths).toEqual([255, 77, 77]);
 });
 
-/** Returns how many delay queues a message passes through: one for each set bit of the delay in 100 ms steps. */
+/**
+ * Returns how many delay queues a message passes through. The queues delay by 100 ms, 200 ms, 400 ms and so on. For
+ * example, 500 ms needs two queues: 400 + 100.
+ */
 function queuesFor(delayMs: number): number {
   expect(delayMs % STEP_MS).toBe(0);
   return (delayMs / STEP_MS).toString(2).replaceAll('0', '').length;

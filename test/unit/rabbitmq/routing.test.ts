@@ -12,7 +12,7 @@ test.each([
   ['direct', 'a', 'a', true],
   ['fanout', 'a', 'b', true],
 ] as const)(
-  'on a %s exchange, matching the binding "%s" against the routing key "%s" returns %s',
+  'bindings follow the matching rules of a %s exchange (binding "%s", routing key "%s", match: %s)',
   (type, pattern, key, expected) => {
     expect(matchesBinding(type, pattern, key)).toBe(expected);
   },

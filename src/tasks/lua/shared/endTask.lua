@@ -1,9 +1,10 @@
--- `end_task(key, task, state, ttl)` marks a task as done or canceled, keeps its record for at least `ttl` ms, and wakes
--- the deliveries waiting for its key. `task` must include `state`, `call` and `answers`. If it includes `callbacks`,
--- they are scheduled at once; otherwise they are scheduled when the delivery is settled.
+-- `end_task(key, task, state, ttl)` marks a task as done or canceled, and keeps its record for at least `ttl` ms. It
+-- also wakes any deliveries that are waiting for this task. The `task` table must include `state`, `call` and
+-- `answers`. Include `callbacks` too, to schedule the callbacks at once. Without that field, they are scheduled when
+-- the delivery is settled.
 --
--- `delete_responses(key, task)` deletes the task's cached LLM responses, because they contain customer data. The
--- `answers` field holds the key of that cache, so a task without responses needs no extra command.
+-- `delete_responses(key, task)` deletes the task's cached LLM responses, because they contain customer data.
+-- `task.answers` is the Redis key of the cache. If the field is unset, nothing is cached and no Redis command is sent.
 -- include callbacks/scheduleCallbacks
 -- include tasks/wakeWaiters
 -- include redis/clock

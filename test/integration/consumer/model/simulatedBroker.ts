@@ -137,7 +137,10 @@ export class SimulatedBroker {
     }
   }
 
-  /** Returns a snapshot like a copy of RabbitMQ's data directory, in which unacked messages become ready again. */
+  /**
+   * Returns a backup of all messages. Unacked messages are saved as ready, because a real RabbitMQ redelivers them
+   * after a restore.
+   */
   backup(unacked: readonly Message[]): BrokerBackup {
     const returned = unacked.map((message) => ({ ...message, redelivered: true }));
     return {
@@ -179,7 +182,7 @@ export class SimulatedBroker {
   }
 }
 
-/** Returns the delay in ms encoded in a routing key: binary digits in units of 100 ms, followed by the queue. */
+/** Decodes the delay from a routing key, in ms. For example, `1.0.1.work` is binary 101, which means 5 × 100 ms. */
 function delayOf(routingKey: string): number {
   return parseInt(routingKey.split('.').slice(0, -1).join(''), 2) * 100;
 }

@@ -26,8 +26,8 @@ import { publishers } from './simulatedPublishers';
 
 export const LEASE_MS = 30_000;
 /**
- * How long an execution may stay at a Wait node. The value equals the delay of one delay queue, so the timeout needs no
- * rounding.
+ * How long an execution may stay at a Wait node. Timeouts are rounded to fit RabbitMQ's delay queues, and this value
+ * (2^15 × 100 ms) fits exactly.
  */
 export const WAIT_LIMIT_MS = 3_276_800;
 /** A duration longer than any of the consumer's in-process retry or poll intervals, in ms. */
@@ -40,7 +40,8 @@ const settings = consumerSchema.parse({
   maxCrashes: 2,
   retry: { baseMs: 1000, attempts: 3, snoozes: 2, maxSnoozeMs: 30 * 24 * 3_600_000 },
   waitLimitMs: WAIT_LIMIT_MS,
-  // With this hold time, a delivery whose task is leased by another process polls once more and is then requeued.
+  // How long a delivery waits for another process's lease. This is enough for one more poll before the delivery is
+  // requeued.
   holdMs: 2000,
   // The deduplication window must be longer than the time that any test case simulates.
   deduplicationMs: 90 * 24 * 3_600_000,
@@ -80,7 +81,7 @@ export class Simulation {
   readonly queueId = `model-${randomUUID()}`;
   /** Dead letters that were deleted after their replay. */
   readonly replayed: Message[] = [];
-  /** Whether Redis lost all its data at any point in this case. */
+  /** Whether Redis has lost all its data at any point in this simulation. */
   wasEmptied = false;
   /** The Redis client for calls from outside the simulated processes. These calls execute immediately. */
   readonly redis: RedisClient;
@@ -105,7 +106,9 @@ export class Simulation {
     return this.processes[index % this.processes.length] as SimulatedProcess;
   }
 
-  /** Returns the run `back` positions before the latest run, wrapping around. */
+  /**
+   * Returns a run, counting backwards: 0 is the latest run, 1 is the previous run, and so on. The index wraps around.
+   */
   run(back = 0, runs = this.runs): SimulatedRun {
     return runs[runs.length - 1 - (back % runs.length)] as SimulatedRun;
   }
@@ -119,14 +122,22 @@ export class Simulation {
     this.broker.dispatch(bodyOf(task), messageId);
   }
 
-  /** Delivers a ready message to a process, then executes `steps` of that process's pending calls. */
+  /**
+   * Delivers a ready message to a process.
+   *
+   * @param steps how many pending Redis or RabbitMQ calls the process executes afterwards
+   */
   async take(process: number, steps: number, message = 0): Promise<void> {
     this.process(process).take(message % this.broker.ready.length);
     await settled();
     await this.process(process).steps(steps);
   }
 
-  /** Ends a run, then executes `steps` of its process's pending calls. */
+  /**
+   * Ends a run.
+   *
+   * @param steps how many pending Redis or RabbitMQ calls the run's process executes afterwards
+   */
   async end(end: RunEnd, steps: number, run = this.run()): Promise<void> {
     if (run.inPlace) await this.endInPlace(run, end);
     else this.endRun(run, end);
@@ -158,14 +169,17 @@ export class Simulation {
     this.endRun(run, end);
   }
 
-  /** Reports an outcome as a node in the run's workflow would. */
+  /** Simulates a workflow node that reports an outcome, such as Task: Complete. */
   async report(run: SimulatedRun, outcome: NodeOutcome): Promise<void> {
     this.reported.add(run.token.key);
     run.completed ||= outcome.kind === 'complete';
     await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
   }
 
-  /** Records a run's success and output as the executing n8n process does, before the trigger learns of the end. */
+  /**
+   * Simulates the n8n process that writes a run's success and output to Redis. At this point, the trigger does not yet
+   * know that the run has ended.
+   */
   async recordOutput(run: SimulatedRun, json: string | undefined): Promise<void> {
     const { token } = run;
     run.completed = true;
@@ -187,8 +201,8 @@ export class Simulation {
     this.isRestored = true;
     for (const process of this.processes) process.loseChannel();
     const lost = this.published.slice(saved.published);
-    // Tasks published after the backup are lost by the restore. Keep their dead letters, because no message in the
-    // backup could recreate them.
+    // The backup has no messages for tasks that were published after it, so their dead letters could never be
+    // recreated. Set those dead letters aside, and put them back after the restore.
     const deadLetters = [...this.broker.deadLetters, ...this.replayed.splice(0)].filter((one) =>
       lost.some((task) => isOf(one, task)),
     );
@@ -284,7 +298,10 @@ export class Simulation {
     );
   }
 
-  /** Returns whether restoring RabbitMQ brought back a dead letter for this key, so that it can be replayed again. */
+  /**
+   * Returns whether RabbitMQ has been restored and holds a dead letter for this key. A restored dead letter can be
+   * replayed a second time.
+   */
   hasRestoredDeadLetter(key: string): boolean {
     return (
       this.isRestored && this.published.some((task) => task.key === key && this.hasDeadLetter(task))

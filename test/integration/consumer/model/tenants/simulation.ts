@@ -32,7 +32,10 @@ export const LEASE_MS = 30_000;
  * before those expire.
  */
 export const TICK_MS = 5000;
-/** How long an execution may stay at a Wait node. The value equals the delay of one delay queue. */
+/**
+ * How long an execution may stay at a Wait node. Timeouts are rounded to fit RabbitMQ's delay queues, and this value
+ * (2^15 × 100 ms) fits exactly.
+ */
 const WAIT_LIMIT_MS = 3_276_800;
 /**
  * Guards against a livelock: with the clock stopped, the triggers must become idle within this many rounds of calls and
@@ -68,8 +71,8 @@ export interface Execution {
   state: 'running' | 'waiting' | 'over';
   hasReported?: boolean;
   /**
-   * Whether Redis recorded an outcome other than Task: Complete. The recorded outcome stands even if the execution then
-   * succeeds.
+   * True if a node has recorded an outcome in Redis that does not complete the task, such as a failure. If the
+   * execution succeeds afterwards, its success is ignored.
    */
   isOverruled?: boolean;
   /** The task's result, set once the execution has reported Complete or succeeded. */
@@ -78,9 +81,11 @@ export interface Execution {
 }
 
 /**
- * Simulates triggers with tenant limits, using the real session and consumer code, a simulated RabbitMQ and a real
- * Redis on one simulated clock. Its methods are the events that a test can cause, and `LimitRules` and `CallbackRules`
- * check their effects.
+ * Simulates triggers with tenant limits. The real session and consumer code runs against a simulated RabbitMQ and a
+ * real Redis. All of them share one simulated clock.
+ *
+ * A test calls the methods of this class to cause events, such as a crash. `LimitRules` and `CallbackRules` check the
+ * results.
  */
 export class TenantSimulation {
   readonly broker = new SimulatedBroker((message) => {
@@ -102,7 +107,10 @@ export class TenantSimulation {
   /** True as long as no process, connection or server has failed and no message has been duplicated. */
   isCalm = true;
   hasLostData = false;
-  /** A trace of deliveries, publications and execution starts and ends, printed when a case fails. */
+  /**
+   * An event log that is printed when a test fails. It shows when messages were published or delivered, and when
+   * executions started or ended.
+   */
   readonly log: string[] = [];
   private readonly startedAt = Date.now();
   private readonly violations: string[] = [];
@@ -187,8 +195,10 @@ export class TenantSimulation {
   }
 
   /**
-   * Executes one of a trigger's pending Redis or RabbitMQ calls. The index `call` picks a pending call, and the oldest
-   * call on the same connection is executed, because a connection preserves order.
+   * Executes one of a trigger's pending Redis or RabbitMQ calls.
+   *
+   * @param call an index into the pending calls. Calls on one connection cannot overtake each other. So if that
+   *   connection has older pending calls, the oldest is executed instead.
    */
   async step(trigger: Trigger, call = 0, end: CallEnd = 'answered'): Promise<void> {
     const connections = trigger.calls.map(({ name }) => CONNECTIONS[name] ?? 'redis');
@@ -218,7 +228,7 @@ export class TenantSimulation {
     await settled();
   }
 
-  /** Steps the triggers in turn until all are idle, without advancing the clock or ending any execution. */
+  /** Lets the triggers take turns working until all are idle. Does not advance the clock or end any execution. */
   async work(triggers: readonly Trigger[] = this.triggers): Promise<void> {
     await settled();
     for (let turn = 0; turn < MAX_WORK; turn += 1) {
@@ -244,9 +254,10 @@ export class TenantSimulation {
   }
 
   /**
-   * Advances the clock by one tick, or until the next delayed message is due. The triggers' timer-driven polls finish
-   * before delayed messages are released. If both happened together, every delayed message would arrive during a poll,
-   * which is rare in reality.
+   * Advances the clock by one tick, or until the next delayed message is due.
+   *
+   * First the triggers finish any polls that are due. Only then are delayed messages released. Without this order,
+   * every delayed message would arrive in the middle of a poll, which is rare in reality.
    *
    * @returns the simulated time that passed, in ms
    */
@@ -437,7 +448,10 @@ const CONNECTIONS: Readonly<Record<string, 'publishing' | 'consuming'>> = {
   declare: 'consuming',
 };
 
-/** Advances the clock by 1 ms, because publications and task endings are distinguished by their timestamps. */
+/**
+ * Advances the clock by 1 ms. Publishing or ending a task needs a unique timestamp, because these events are told apart
+ * by their time.
+ */
 function nextMillisecond(): void {
   jest.advanceTimersByTime(1);
 }
