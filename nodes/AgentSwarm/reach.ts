@@ -42,8 +42,8 @@ const KINDS = { task: 'a task', group: 'a group', claim: 'a payload' };
 type MayReach = (thing: CreatedItem) => boolean;
 
 /**
- * Determines what a node run may access: anything that its tasks' delivery tokens permit, plus anything recorded as
- * created by `creator`.
+ * The permissions of a running node. The node may access anything that `tokens` permit, and anything that `creator`
+ * owns.
  */
 interface RunGrants {
   readonly tokens: readonly LiveToken[];
@@ -76,11 +76,12 @@ export class Reach {
   }
 
   /**
-   * Grants later nodes and tool calls of this run access to tasks, groups or payloads that the run created or received.
+   * Records tasks, groups or payloads that this run created or received. Later nodes and tool calls in the same run may
+   * then access them.
    */
   async add(things: readonly CreatedItem[]): Promise<void> {
-    // Access to tasks and groups is checked only in an AI agent's tool calls. A regular node therefore only needs to
-    // record its stored payloads (kind `claim`).
+    // A regular node records only payloads (kind `claim`). It skips tasks and groups, because access to those is
+    // checked only when an AI agent calls a tool.
     const needed = isTool(this.context) ? things : things.filter(({ kind }) => kind === 'claim');
     if (needed.length === 0) return;
     const withRedis = await requireRedis(this.context);
@@ -132,9 +133,11 @@ export class Reach {
   }
 
   /**
-   * Returns a function that throws a ValidationError if a value references a payload that the agent may not access. The
-   * trigger loads the payload in a task's `ref`, so an agent could otherwise read any payload by dispatching a task for
-   * it.
+   * Returns a function that checks the payload references in a value. It throws a ValidationError if the agent may not
+   * access one of the payloads.
+   *
+   * Without this check, an agent could read any payload. It would dispatch a task whose `ref` points to the payload,
+   * and the trigger would load that payload.
    */
   async refs(): Promise<(value: unknown) => void> {
     // If permissions cannot be read from Redis, deny all payloads. Tasks that reference no payload can still be sent.
@@ -147,9 +150,10 @@ export class Reach {
   }
 
   /**
-   * Filters references to stored payloads (`claims`), keeping those that this run may read and therefore pass on.
-   * Regular nodes are filtered as well as AI agent tools, because the Data field defaults to the whole input item,
-   * which may contain untrusted references.
+   * Takes references to stored payloads, and returns only those that this run may read. Only these may be passed on.
+   *
+   * The check applies to regular nodes too, not just to AI agent tools. By default, a node's Data field is the whole
+   * input item, and that item may contain untrusted references.
    */
   readonly passOn: PassOn = async (claims) => {
     const mayReach = await this.ofRun();

@@ -70,8 +70,8 @@ export class StopGuard {
   }
 
   /**
-   * Fails this execution because the task or execution that sent its child tasks was stopped. Returns the error for
-   * the node to throw.
+   * Fails this execution, and returns the error for the node to throw. Called when the swarm is abandoned, which means
+   * that the task or execution that started it was stopped.
    */
   abandoned(): Error {
     const error = nodeError(this.context.getNode(), { message: ABANDONED });

@@ -21,8 +21,10 @@ import {
 } from '../internals/execution';
 
 /**
- * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result; queue mode provides a reduced
- * one whose error is a plain object. The promise for that result behaves as follows (measured on n8n 2.40.7):
+ * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced
+ * result, in which the error is a plain object.
+ *
+ * n8n delivers the result through a promise, which behaves as follows (measured on n8n 2.40.7):
  *
  * | event | regular mode | queue mode |
  * |---|---|---|
@@ -33,9 +35,10 @@ import {
  * | worker killed | | resolves, `error`, after one to two minutes |
  * | the job ended before a busy main process listened for it | | never settles |
  *
- * When the promise never settles, the execution reports its own end through `onExecutionEnd`. If it cannot, the attempt
- * ends a few minutes after its process died, or at the task timeout if the execution was cancelled before its first
- * node.
+ * When the promise never settles, the execution reports its own end through `onExecutionEnd`. There are two exceptions:
+ *
+ * - If the execution's process died, the attempt ends a few minutes later.
+ * - If the execution was cancelled before its first node, the attempt ends at the task timeout.
  */
 export function endOf(run: IRun | undefined): RunEnd {
   // n8n resolves with undefined if it could not even save the failed execution.
@@ -101,8 +104,8 @@ export function beforeExecutionEnd(
   const handlers = beforeEnds.get(key);
   if (handlers) return void handlers.push(handler);
   beforeEnds.set(key, [handler]);
-  // `onExecutionEnd` normally runs the handlers. Where it has not been called, as in a sub-workflow, register a
-  // separate hook.
+  // The hook that `onExecutionEnd` registers normally runs these handlers. Some executions, such as sub-workflows, lack
+  // that hook and need their own.
   if (!followed.has(key)) afterExecution(context, (run) => prepareEnd(key, run));
 }
 
@@ -116,9 +119,11 @@ async function prepareEnd(key: object, run: IRun): Promise<void> {
 const followed = new WeakSet<object>();
 
 /**
- * Calls `ended` when this execution finishes or is suspended at a Wait node. The handler runs in the process that runs
- * the execution, even if the process that triggered it has died. Only the first handler registered for an execution is
- * called. n8n awaits the handler, and its errors are ignored.
+ * Calls `ended` when this execution finishes or is suspended at a Wait node. `ended` runs in the execution's own
+ * process, so it is called even if the trigger's process has died. n8n waits for `ended` to finish. Errors from `ended`
+ * are ignored.
+ *
+ * Only the first call to this function in an execution has any effect.
  */
 export function onExecutionEnd(
   context: Pick<IExecuteFunctions, 'getExecutionId' | 'getExecutionContext'>,
@@ -184,8 +189,8 @@ export function followResumed(
           if (end.kind !== 'succeeded') return;
           await reportExecutionEndWithRetry(withRedis, each, end, 'complete');
         } else if (end.outputs) {
-          // Retry this report if Redis is unavailable: n8n may not save the execution, and its outputs would then be
-          // lost.
+          // Keep retrying while Redis is unavailable. This report could be the only copy of the outputs, because n8n
+          // does not always save executions.
           await reportExecutionEndWithRetry(withRedis, each, end);
         } else {
           await withRedis((redis) => reportExecutionEnd(redis, each, end));

@@ -66,8 +66,12 @@ function given({ url: variable, schemes }, env) {
 }
 
 /**
- * Decides where RabbitMQ and Redis come from. In order of preference: the exported URL (only for servers listed in
- * `urls`), the folder in `AGENT_SWARM_*_BIN`, a local Docker daemon, and local executables.
+ * Decides how to provide RabbitMQ and Redis. Each server uses the first option that applies:
+ *
+ * 1. the URL in `RABBITMQ_URL` or `REDIS_URL`, if `urls` names the server
+ * 2. the executables in the folder `AGENT_SWARM_*_BIN`
+ * 3. a local Docker daemon
+ * 4. local executables
  *
  * @param {{urls?: string[]}} needs
  * @param {NodeJS.ProcessEnv} env

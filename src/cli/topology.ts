@@ -85,8 +85,8 @@ async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<Decl
   const queues = await withRedis(redisSettings(flags, env), registeredQueues);
   const triggers = currentQueues(queues).flatMap(({ vhost, consumer, lanes }) => {
     if (!consumer || vhost !== flags.vhost) return [];
-    // Triggers from older releases do not record their spill lanes (overflow queues). Export the default number, which
-    // these triggers will need after an upgrade.
+    // Triggers from older releases do not record how many overflow queues they have. Assume `DEFAULT_SPILL_LANES`,
+    // because they will need that many after an upgrade.
     const { first = lanes, count = DEFAULT_SPILL_LANES } = consumer.spillLanes ?? {};
     const wanted = first + (flags.spillLanes ?? count);
     return [{ topology: consumer.topology, lanes: Math.max(lanes, wanted) }];

@@ -82,7 +82,7 @@ export async function processDelivery(
         entered.kind === 'acquired'
           ? await processLeased({ task, ...entered }, ticket, channel, ctx)
           : await settlement.settleWithoutRun(task, entered, ack);
-      // No result means that the lease was lost. Loop to re-read the task's state, which decides what happens next.
+      // If `result` is undefined, the lease was lost. The loop then reads the task's state again to decide what to do.
       if (result) return result;
       ticket.endPermits();
     }

@@ -50,8 +50,8 @@ export const dayOf = (now = currentTime()): string => new Date(now).toISOString(
 /** TTL of a day's per-budget and per-task costs, in ms. Other costs are rolled up into the month: see history.ts. */
 export const KEEP_MS = DAYS_KEPT * DAY_MS;
 /**
- * How long to retry recording an LLM request's cost while Redis is unavailable, in ms. If that fails, the estimate
- * stored when the request was sent is charged later instead (see inFlight.ts).
+ * How long to keep trying to record an LLM request's cost while Redis is unavailable, in ms. If this time runs out, the
+ * request is later charged at its estimated cost (see inFlight.ts).
  */
 const RECORD_WAIT_MS = 60_000;
 
@@ -218,8 +218,8 @@ async function rollUp(
   const above = groupJoinedBy(task) ?? child;
   const lineage = above && (await persist(withRedis, (redis) => readLineage(redis, above)));
   const { swarm = rootOf, ancestors = [] } = lineage ?? {};
-  // Avoid adding the usage to the same group twice. A join task (which receives a fan-out's results) has the same group
-  // membership as the ancestor that started the fan-out, so skip that duplicate.
+  // Do not add the usage to the same group twice. This could happen for a join task, which collects the results of a
+  // fan-out. A join task belongs to the same group as the ancestor that started the fan-out.
   const own = child && serializeMembership(child);
   const outer = ancestors
     .flatMap((one) => one.child ?? [])

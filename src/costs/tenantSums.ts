@@ -43,9 +43,12 @@ export async function sumTenants(
 }
 
 /**
- * Shortlists the tenants that could be among the top `most` by total cost, without reading each period's sorted set in
- * full. Only the top `DEPTH` members of each set are read, and the lowest score read is an upper bound for the rest.
- * Returns undefined if an unread tenant could still be among the top.
+ * Returns a shortlist that is certain to include the most expensive tenants across all periods.
+ *
+ * Only the top `DEPTH` tenants of each period are read. No other tenant can have spent more in that period than the
+ * last tenant read. Returns undefined if this is not enough to rule out the unread tenants.
+ *
+ * @param most how many top tenants are wanted
  */
 async function findLeaders(
   redis: RedisClient,

@@ -95,7 +95,10 @@ export const messageSchema = z.object({
   format: z.enum(['task', 'any']).default('task'),
   /** The path of the task ID, for the `any` format. If `message_id` is missing, a hash of the body is used instead. */
   taskIdFrom: messagePath.default('message_id'),
-  /** The path of the intent, for the `any` format. Messages with no value there use the `intent` setting. */
+  /**
+   * Where to find the task's intent in a message of the `any` format. If the message has no value at this path, the
+   * `intent` setting is used.
+   */
   intentFrom: messagePath.or(z.literal('')).default(''),
   intent: z.string().min(1).max(255).default('process'),
   /** Maximum body size after decompression, in bytes (1 KiB to 16 MiB). */
@@ -138,8 +141,8 @@ export const consumerSchema = z
     /** Tasks whose data does not match this schema are dead-lettered without running. */
     dataSchema: dataSchema.optional(),
     /**
-     * Maximum number of deliveries in progress at once. The effective prefetch is lowered to what the rate limits can
-     * serve: either `rateLimit` below, or the rate limits of the workflow's models.
+     * Maximum number of deliveries in progress at once. The consumer takes fewer if a rate limit would not let that
+     * many run. That limit is either `rateLimit` below or the rate limit of a model in the workflow.
      */
     prefetch: integer(1, 2000).default(10),
     /** Maximum number of deliveries per execution. Must not exceed `prefetch`. */
@@ -158,7 +161,8 @@ export const consumerSchema = z
     /** A task is dead-lettered after this many crashes of a process that was running it. */
     maxCrashes: integer(1, 1000).default(5),
     /**
-     * The deduplication window in ms: how long after a task ends a message with the same key and content is dropped.
+     * How long a finished task is remembered, in ms. During this time, messages with the same key and content are
+     * dropped as duplicates.
      */
     deduplicationMs: integer(60_000, 90 * DAY_MS).default(DAY_MS),
     /**
@@ -370,10 +374,7 @@ export function maxLife({ retry, taskTimeoutMs }: ConsumerSettings): number {
   return Math.round(total);
 }
 
-/**
- * Returns the longest delay, in ms, whose delay queues are declared at start-up. Queues for longer delays are declared
- * on demand.
- */
+/** Returns the longest delay to prepare for at start-up, in ms. The queues for longer delays are declared on demand. */
 export const declaredDelayMs = ({ retry }: Pick<ConsumerSettings, 'retry'>): number =>
   Math.max(retry.capMs, 60_000);
 

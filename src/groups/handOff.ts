@@ -37,7 +37,7 @@ export interface HandedOff {
   /** Key by which the next task is deduplicated. */
   readonly key: string;
   readonly message_id: string;
-  /** How often the task has been handed off. */
+  /** The number of times that the task has been handed off. */
   readonly hops: number;
 }
 
@@ -104,8 +104,8 @@ export async function handOff(work: HandOffWork): Promise<HandedOff> {
     // failed, the original task's fan-out group would wait for a task that does not exist.
     const successor = isSuccessor ? { key, callbacks } : undefined;
     if (membership || callbacks.length > 0) await delegate(redis, task, HANDED_OFF, '', successor);
-    // For a task with no group and no callbacks, the link to the new task matters only if the original is resubmitted.
-    // Store it on a best-effort basis: the new task has already been sent, so an error must not fail the hand-off.
+    // With no group and no callbacks, the original task needs a link to the new task only in case the original is
+    // resubmitted. Ignore a failure to store the link, because the new task has already been sent.
     else if (successor) await delegate(redis, task, '', '', successor).catch(() => undefined);
     return { task_id: reference.task_id, key, message_id: messageId, hops: hops.length };
   });

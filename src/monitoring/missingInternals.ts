@@ -8,9 +8,9 @@ import { luaScript } from '../redis/script';
  */
 
 export interface MissingInternal {
-  /** Name of the internal, such as `execution_hooks`. */
+  /** Name of the internal n8n API that is missing, such as `execution_hooks`. */
   readonly internal: string;
-  /** Describes the missing internal, the n8n version, and the feature that is disabled as a result. */
+  /** Says which API is missing in which n8n version, and which feature is disabled as a result. */
   readonly message: string;
   readonly hint: string;
 }
@@ -32,7 +32,7 @@ export async function recordMissingInternals(
   await redis.run(script, [redis.keys.missingInternals()], [ttlMs, ...members]);
 }
 
-/** Returns the reports of all running n8n processes, sorted by the name of the missing internal. */
+/** Returns the internal n8n APIs that running processes have reported as missing, sorted by name. */
 export async function readMissingInternals(redis: RedisClient): Promise<MissingInternal[]> {
   const members = (await redis.run(script, [redis.keys.missingInternals()], [])) as string[];
   return members.sort().map((member) => JSON.parse(member) as MissingInternal);

@@ -35,9 +35,11 @@ const MAX_POLL_MS = 30_000;
 const NO_SUCCESSOR = 'Redis had no record of the join or the handed-off task for three days';
 
 /**
- * Handles a task that is resubmitted with a new callback URL after Fan Out or Hand Off has passed its work to a
- * follow-up task. The follow-up task does not know the new URL, and its queue may be unknown. This class therefore
- * polls until the follow-up task has ended, and then registers the callback with that task.
+ * Forwards late callback URLs to follow-up tasks.
+ *
+ * Fan Out and Hand Off pass a task's work to a follow-up task. A client may later resubmit the original task with a new
+ * callback URL. The follow-up task does not have that URL, and may be in an unknown queue. This class therefore polls
+ * until the follow-up task has ended, and then registers the URL with it.
  */
 export class CallbackFollowers extends DueSet {
   constructor({ redis, queueId, callbacks, onUnavailable }: CallbackFollowersOptions) {

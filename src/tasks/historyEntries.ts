@@ -1,7 +1,10 @@
 import { type Attempt, attemptsOf } from '../domain/task';
 import type { TaskRecord } from '../redis/taskRecord';
 
-/** A run's start times, and the task's cumulative LLM usage at its end. Written by `with_run` in `history.lua`. */
+/**
+ * Records when a run got its lease and when its execution began. The last three values are the task's total LLM usage
+ * after that run. Written by `with_run` in `history.lua`.
+ */
 export type RunMark = readonly [
   leasedAt: number,
   beganAt: number,
@@ -20,7 +23,7 @@ export interface HistoryEntry extends Attempt {
    * The number of failed attempts before this entry. Set only on the last history entry before a dead-letter replay.
    */
   readonly failed?: number | undefined;
-  /** True if older history was deleted. Set only on the first entry of the history kept from before a replay. */
+  /** True if older entries were deleted. Set only on the first entry of `historyBeforeReplay`. */
   readonly cut?: boolean | undefined;
 }
 
@@ -67,7 +70,10 @@ export function numbered(
   });
 }
 
-/** One section of a task's history. The first delivery starts a series, and so does each dead-letter replay. */
+/**
+ * A series of attempts in a task's history. The first series starts when the task is first delivered. A new series
+ * starts each time the task is replayed from the dead-letter queue.
+ */
 export interface Series {
   readonly firstSeenAt: number | undefined;
   readonly entries: readonly NumberedEntry[];

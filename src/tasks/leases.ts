@@ -31,8 +31,9 @@ interface LeaseRequest {
 }
 
 /**
- * An execution's process is considered dead once this many lease renewals in a row find its heartbeat overdue. Allowing
- * several gives the process time to catch up after the whole machine was paused.
+ * Each lease renewal checks the heartbeat of the process that runs the execution. The process counts as dead after this
+ * many failed checks in a row. One check is not enough, because a process needs time to catch up after the whole
+ * machine was paused.
  */
 const MAX_MISSED_HEARTBEATS = 3;
 
@@ -43,14 +44,16 @@ interface KeptLease {
   /** Called when the task's execution has failed or its process has died. n8n itself may never report either event. */
   idle(why: string): void;
   lost(): void;
-  /** Number of consecutive renewals that found the heartbeat of the execution's process overdue. */
+  /** How many heartbeat checks in a row the execution's process has failed. */
   missedHeartbeats?: number;
 }
 
 /**
  * Acquires and renews this consumer's task leases. Only the holder of a task's lease may run the task. Deliveries that
- * arrive together share one script call. Leases are renewed every third of their duration, and each renewal also
- * returns any outcome that a node has reported, in case the Pub/Sub notification was lost.
+ * arrive together get their leases in one Redis call.
+ *
+ * A lease is renewed after a third of its duration. A renewal also fetches the task's outcome, if a node has reported
+ * one. Outcomes normally arrive through Pub/Sub, but those messages can be lost.
  */
 export class TaskLeases extends Renewer<KeptLease> {
   /** Identifies this consumer as a lease owner. */
@@ -62,8 +65,8 @@ export class TaskLeases extends Renewer<KeptLease> {
   /**
    * @param isQueued whether executions may wait in n8n's own queue before they begin. A lease that expires during that
    *   wait is not counted as a crash
-   * @param lateMs how long a recent pause of the queue has delayed messages. Without it, a retry that became due during
-   *   the pause would count as lost, and the next task with its key would overtake it
+   * @param lateMs returns how late messages may be because the queue was recently paused. An overdue retry gets this
+   *   much extra time before it counts as lost. This stops a later task with the same key from overtaking the retry
    */
   constructor(
     private readonly redis: RedisClient,

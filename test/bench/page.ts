@@ -1,10 +1,14 @@
 /**
- * Benchmarks the dashboard after 100,000 tasks, 10,000 dead letters and a swarm of 1,000 subtasks have run through the
- * engine: the HTTP response time of each screen, the transfer size of a first visit, and the memory of the process.
+ * Benchmarks the dashboard. The test data is 100,000 tasks, 10,000 dead letters and a swarm of 1,000 subtasks, all run
+ * through the engine.
  *
- * It also measures browsing dead letters through their Redis index: latency, two concurrent readers, side effects in
- * RabbitMQ, and Redis memory per dead letter. Finally it times replaying the dead letters of one cause, aborting a
- * discard, rebuilding the index, and browsing without Redis.
+ * The benchmark measures:
+ *
+ * - each screen's HTTP response time, the download size of a first visit, and the server's memory
+ * - how fast dead letters can be browsed through their Redis index, with one reader and with two
+ * - the side effects of browsing on RabbitMQ, and the Redis memory per dead letter
+ * - how long it takes to replay all dead letters that share a cause
+ * - how long it takes to abort a discard, to rebuild the index, and to browse without Redis
  *
  * Arguments: --tasks 100000 --letters 10000 --json (print only the result)
  */
@@ -98,8 +102,8 @@ async function measurePage(
 }
 
 /**
- * Runs successful tasks for 100 tenants in two queues. Each has a task ID, an idempotency key, a reference and stored
- * input.
+ * Runs successful tasks for 100 tenants in two queues. Every task has an ID, an idempotency key and a `ref`, and its
+ * input is stored.
  */
 async function runTasks(world: World) {
   const queues = ['invoices', 'invoices.eu'];

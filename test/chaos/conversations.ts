@@ -37,8 +37,8 @@ export function checkConversations(evidence: Evidence): Findings {
   const overlaps = [...byConversation.values()].flatMap((own) => findOverlaps(own, 1, faults));
   const overtaken = findOvertaken(messages, evidence);
   const repeats = evidence.repeats.filter(({ task }) => byId.has(task));
-  // Attributes a repeated or overlapping workflow run to a Redis data loss, if the timing fits. After such a loss,
-  // pending chat messages are restored from RabbitMQ and run again, even if an earlier run already has them.
+  // Blames a repeated or overlapping workflow run on a Redis data loss, if the timing fits. After a data loss, pending
+  // chat messages are restored from RabbitMQ. A message can then be processed a second time.
   const orRefilled = (finding: Finding & { readonly at: number }): Finding => {
     const own = byConversation.get(conversationOf(byId.get(finding.task)) ?? '') ?? [];
     const involved = own.filter(

@@ -148,12 +148,15 @@ function failed(
 }
 
 /**
- * When an outage ends, the retries that it caused are sent early. Returns the minimum time in ms that this retry must
- * still be delayed (the provider's Retry-After), or undefined if it must wait its full delay.
+ * Decides whether a retry may run early when an outage ends. If so, returns its minimum delay in ms, which is the
+ * provider's Retry-After or 0.
  *
- * The full delay applies if the workflow requested it, if the error was not an outage, or if the failed attempt was
- * itself sent early. Early attempts do not count toward Max Attempts, so tasks that always fail could otherwise reopen
- * the circuit breaker forever.
+ * Returns undefined if the retry must wait its full delay. There are three such cases:
+ *
+ * - The workflow asked for the delay.
+ * - The error was not caused by an unavailable server.
+ * - The failed attempt had itself run early. Early attempts do not count toward Max Attempts. If they could repeat,
+ *   tasks that always fail would keep reopening the circuit breaker.
  */
 export function outageReleaseMs(
   { error, by }: Extract<NextState, { kind: 'retry' }>,
@@ -230,9 +233,10 @@ function beforeDeadline(
 }
 
 /**
- * Returns the retry delay in ms: the service's Retry-After, plus exponential backoff with full jitter. The backoff is a
- * random delay of at most `min(cap, base x factor^(n - 1))`, so that tasks that failed together are not retried
- * together. The value is chosen so that the message passes through few delay queues.
+ * Returns the retry delay in ms: the service's Retry-After, plus exponential backoff with full jitter.
+ *
+ * The backoff is a random time of at most `min(cap, base x factor^(n - 1))`. This spreads out the retries of tasks that
+ * failed together. The total delay is then rounded, so that the message passes through only a few delay queues.
  *
  * Source: M. Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog, 2015.
  */

@@ -99,8 +99,8 @@ local function obstacles(n, before, tenant)
   local function check(name, limit, used, own, others, wait_ms)
     local missing = used + own + others - limit
     if missing <= 0 then return end
-    -- Waiting for one window frees at most `used` units. If more are missing, add a further window for every `limit`
-    -- units.
+    -- `missing` is the amount by which the limit would be exceeded. Within one window, only the current usage (`used`)
+    -- can expire. Any remainder takes extra windows (`rounds`), and each of those frees `limit` units.
     local rounds = math.ceil(math.max(0, missing - used) / limit)
     local ms = wait_ms(missing - rounds * limit) + rounds * (SPANS.m.ms + margin)
     found[#found + 1] = {name = name, ms = ms, is_own = used + own > limit}
@@ -167,11 +167,12 @@ local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
   local position = position_of(id, has_started, record)
   local found = obstacles(n, position.before, tenant)
   if #found == 0 then return grant(id, n, tenant, lease_ms, record and true or false) end
-  -- Reply with the longest wait, and with the name of the limit that would delay this request most if it were first in
-  -- the queue. If only the requests ahead of it are in the way, the name is `line`.
+  -- The reply contains the longest wait and the name of one limit. Of the limits that would block this request even at
+  -- the head of the queue, name the one with the longest wait. If there is no such limit, the name is `line`: the
+  -- request is only waiting its turn.
   local name, ms, own_ms = 'line', 1, -1
-  -- `is_exact`: the wait time is known precisely. `joins_queue`: the wait is short enough for later requests to queue
-  -- behind it.
+  -- `is_exact` says whether the wait time is known precisely. `joins_queue` says whether this request enters the wait
+  -- queue. A request with a long wait stays out, so that it does not hold up later requests.
   local is_exact, joins_queue = true, true
   for _, obstacle in ipairs(found) do
     ms = math.max(ms, obstacle.ms)

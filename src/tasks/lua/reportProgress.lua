@@ -1,5 +1,5 @@
--- Records a run's progress. The value includes the fencing token, so readers can ignore progress from an earlier run,
--- and no other script has to delete it.
+-- Records a run's progress together with its fencing token. Readers use the token to ignore progress from an earlier
+-- run, so old progress never has to be deleted.
 --
 -- KEYS: the task hash
 -- ARGV: fencing token, progress (JSON)

@@ -33,7 +33,10 @@ export class ObservedGroups {
     this.watchers.changed();
   }
 
-  /** Marks the unacked join runs of a killed process as interrupted, since they may legitimately run again. */
+  /**
+   * Records that a process was killed. Any join task that it had not acked counts as interrupted, and is allowed to run
+   * again.
+   */
   killed(process: MemberProcess): void {
     for (const run of [...this.runs.values()].flat()) {
       if (run.from === process && !run.settled) run.killed = true;

@@ -49,7 +49,7 @@ test('a task passed back and forth between two queues by Hand Off runs once per 
   expect([invoices.runs.length, questions.runs.length]).toEqual([2, 2]);
 });
 
-test("after Hand Off, a child counts in its group only when the new task ends, with the new task's result", async () => {
+test("when a child task is handed off, its group waits for the new task and uses that task's result", async () => {
   await declareQueue(world, CHILDREN);
   await declareQueue(world, 'experts');
   let group = '';
@@ -73,7 +73,7 @@ test("after Hand Off, a child counts in its group only when the new task ends, w
   expect((await childrenOf(world, group)).map(({ result }) => result)).toEqual(['theirs', 'mine']);
 });
 
-test('Hand Off keeps unknown message fields, and a repeated Hand Off is dropped even if its data differs', async () => {
+test('a task that is handed off twice runs only once, with the data and custom fields of the first hand-off', async () => {
   await declareQueue(world, 'experts');
   const experts = await consumeWith(world, 'experts', async () => SUCCEEDED);
   const first = await world.consume(
@@ -109,7 +109,7 @@ test('tasks with the same key in two queues both run when they are handed off to
   expect(queues.sort()).toEqual(['billing', 'crm']);
 });
 
-test('an unroutable Hand Off operation fails without leaving a payload, and the task still counts in its group', async () => {
+test("a Hand Off to a missing queue fails cleanly, and the task's group still completes", async () => {
   await declareQueue(world, CHILDREN);
   let group = '';
   const parents = await consumeWith(world, PARENTS, async (item) => {

@@ -31,7 +31,7 @@ async function serve(
   return ended;
 }
 
-test("emptying a client's API key file locks out only that client, rejects its upload in progress, and outlasts a restart", async () => {
+test("emptying a client's API key file locks out only that client, even in the middle of an upload", async () => {
   await world.plain.declare('work');
   const folder = await mkdtemp(join(tmpdir(), 'access-'));
   const [intake = '', shop = '', desk = ''] = ['intake', 'shop', 'desk'].map((name) =>
@@ -75,7 +75,7 @@ test("emptying a client's API key file locks out only that client, rejects its u
   }
 });
 
-test('serve rejects flag values left incomplete by an unset shell variable, and warns about overly open access', async () => {
+test('the serve command rejects empty or incomplete flag values, and warns about insecure settings', async () => {
   const signIn = (proxy: string, header = 'X-User') => ['--user-header', header, '--proxy', proxy];
   const same = { AGENT_SWARM_PASSWORD: 'secret', AGENT_SWARM_VIEWER_PASSWORD: 'secret' };
   const cases = [

@@ -58,12 +58,15 @@ test.each([
     'aws.bedrock',
     'nova-v1:0',
   ],
-])('a POST to %s is recognised as a paid %s request for %s', (address, provider, operation) => {
-  const url = new URL(`https://${address}`);
-  expect(isProviderHost(url.hostname)).toBe(true);
-  expect(recognizeApi('POST', url)).toMatchObject({ kind: 'other', provider, operation });
-  expect(recognizeApi('GET', url)).toBe('free');
-});
+])(
+  'a POST to %s is recognised as a paid request (provider %s, operation %s)',
+  (address, provider, operation) => {
+    const url = new URL(`https://${address}`);
+    expect(isProviderHost(url.hostname)).toBe(true);
+    expect(recognizeApi('POST', url)).toMatchObject({ kind: 'other', provider, operation });
+    expect(recognizeApi('GET', url)).toBe('free');
+  },
+);
 
 test('on a host with provider-specific rules, unmatched paths are classified by the general rules', () => {
   const at = (address: string) => recognizeApi('POST', new URL(`https://${address}`));
@@ -91,6 +94,6 @@ test.each([
   ['management.azure.com', false],
   ['s3.eu-west-1.amazonaws.com', false],
   ['notfal.run', false],
-])('isProviderHost(%s) returns %s', (host, expected) => {
+])('only the hosts of AI providers are recognised (host: %s, recognised: %s)', (host, expected) => {
   expect(isProviderHost(host)).toBe(expected);
 });

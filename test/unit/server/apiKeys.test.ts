@@ -84,7 +84,7 @@ describe.each([
   };
   const told = [expect.stringContaining(problem)];
 
-  test('locks out only its own client until it is restored, and is logged once', async () => {
+  test('locks out only the client that owns the file, until the file is repaired', async () => {
     const clientsOf = await start();
     replace(damage);
     expect(await clientsOf(SHOP, `#${SHOP}`, DESK, OLD)).toBe('- - desk desk');
@@ -145,7 +145,7 @@ test('a key stays valid when its file is read between being emptied and rewritte
   expect([await clientsOf(SHOP), logged]).toEqual(['shop', []]);
 });
 
-test('a key file read that hangs locks out only that client, and is not retried until it finishes', async () => {
+test("if reading a client's key file hangs, only that client is locked out", async () => {
   const clientsOf = await start();
   const { readFile } = files;
   const hanging: (() => void)[] = [];
@@ -164,7 +164,7 @@ test('a key file read that hangs locks out only that client, and is not retried 
 
 describe('an API key that appears in the files of two clients', () => {
   test.each(['', NEXT])(
-    'becomes invalid for both when its original owner replaces it with %j',
+    "stops working for both clients when the first client's file is overwritten with %j",
     async (content) => {
       const clientsOf = await start();
       writeFileSync(desk, `${DESK}\n${SHOP}`);
@@ -202,7 +202,7 @@ test('an API key can move to another client if its previous file still has other
   expect([await clientsOf(OLD), logged]).toEqual(['shop', []]);
 });
 
-test('an API key in key_env belongs to its client regardless of any key file', async () => {
+test("an API key that is set through key_env keeps its owner, even if another client's key file contains it", async () => {
   const clientsOf = await start(
     { desk: { key_env: 'DESK', key_file: desk } },
     { DESK: `${SHOP}\n` },
@@ -216,10 +216,13 @@ test('an API key in key_env belongs to its client regardless of any key file', a
 test.each([
   [{ A: ' '.repeat(16), B: DESK }, 'A has fewer than 16 characters'],
   [{ A: DESK, B: DESK }, 'B has the same API key as "shop"'],
-])('the key variables %j prevent startup: %s', async (env, problem) => {
-  const clients = { shop: { key_env: 'A' }, desk: { key_env: 'B' } };
-  await expect(start(clients, env)).rejects.toThrow(problem);
-});
+])(
+  'invalid API keys in environment variables prevent startup (variables: %j, error: %s)',
+  async (env, problem) => {
+    const clients = { shop: { key_env: 'A' }, desk: { key_env: 'B' } };
+    await expect(start(clients, env)).rejects.toThrow(problem);
+  },
+);
 
 test('an API key mistakenly entered as the key_file path is not logged', async () => {
   await start({ shop: { key_file: SHOP } });

@@ -120,7 +120,7 @@ function rowsOf(report: RangeReport, groupBy: string | undefined): readonly obje
   }));
 }
 
-/** Builds the error for a value that is not among a dropdown's options, which an expression can produce. */
+/** Builds the error for an invalid dropdown value. Such a value can come from an expression. */
 function notAChoice({ displayName, options = [] }: typeof form.day, value = ''): ValidationError {
   const choices = options.flatMap((option) => ('value' in option ? [option.value] : []));
   const hint = `Use one of these values: ${choices.join(', ')}.`;

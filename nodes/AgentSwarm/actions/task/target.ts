@@ -93,21 +93,21 @@ type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
 
 export interface TargetTask extends TaskQuery {
   /**
-   * The value that the user entered in the Key field, and the kinds of identifier it was matched against. Set only if
-   * the lookup also covers task IDs or refs and no AI agent access restriction applies.
+   * What the user entered in the Key field. `kinds` lists the types of identifier that were searched, such as task IDs.
+   * Absent if only keys and chat IDs were searched, or if the caller is an AI agent with restricted access.
    */
   readonly entered?: TaskName & { readonly kinds: readonly NameKind[] };
   /** True if Redis has no record of the task. In that case do not use `key`, which may belong to another task. */
   readonly isUnknown?: boolean;
-  /** Set if the task was sent recently, so that a missing Redis record means it is still queued. */
+  /** Set if the task was sent recently. If Redis has no record of such a task, the task is still queued. */
   readonly queued?: { readonly due_at: string | undefined };
 }
 
 /**
- * Returns a function that resolves the task an item refers to, or `'test'` for an item of a manual test run.
+ * Returns a function that finds the task for an input item. That function returns `'test'` for a test item.
  *
- * @param read parses and verifies a delivery token. The default lets a test run see real tasks, which suits read-only
- *   operations. Operations that change the task must pass `tokenIn`, which does not.
+ * @param read parses and verifies a delivery token. By default, a manual test run can access real tasks. An operation
+ *   that changes the task must pass `tokenIn`, so that a test run cannot change a real task.
  */
 export function readTarget(
   { context, values, finder, reach }: Run<TargetField>,

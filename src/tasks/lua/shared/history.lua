@@ -3,11 +3,13 @@
 -- `add_to_history(key, entry)` appends a JSON entry. A history that has reached `MAX_HISTORY` bytes is cleared first,
 -- because the latest entries are the most useful.
 --
--- `add_note(key, error, counts)` appends an entry with the current time. `counts` says whether it used up an attempt.
+-- `add_note(key, error, counts)` appends an entry with the current time. `counts` is true if an attempt was used up.
 --
--- `with_run(key, entry)` adds the values that the next run will overwrite: the execution ID, unless the entry has one,
--- and the array `run`. That holds the lease time, the start of the last execution (0 if unknown), and the task's
--- cumulative LLM requests, cost and unpriced requests.
+-- `with_run(key, entry)` copies details of the current run into `entry`, because the next run will overwrite them in
+-- the task hash. It adds the execution ID if that is missing. It also adds a `run` array with:
+-- - the time when the lease was acquired
+-- - the time when the last execution began, or 0 if unknown
+-- - the task's totals so far: LLM requests, cost and unpriced requests
 local MAX_HISTORY = 6000
 local function with_run(key, entry)
   local task = read_fields(key, 'execution', 'first_seen', 'last_started', 'began', 'used_calls', 'used_cost', 'used_unpriced')

@@ -1,9 +1,12 @@
--- Delayed retries are tracked in two sorted sets (`Keys.retrySets`), scored by due time: one of task keys and one of
--- message IDs. Earlier versions use only the second.
+-- Delayed retries are tracked in two sorted sets (`Keys.retrySets`), scored by due time. One set holds task keys, and
+-- the other holds message IDs. Earlier releases use only the set of message IDs.
 --
--- `copy_of(task)` parses the `retry_copy` field. It returns the status of the stored copy of the retry message, and the
--- time from which the retry may run early if an outage ends (Unix time in ms; nil for never). Both are nil if an
--- earlier version scheduled the retry. `task` must include `retry_id` and `retry_copy`.
+-- Redis can keep a copy of a retry's message, so that the retry can be sent early. `copy_of(task)` returns:
+-- - the status of that copy, such as `released`
+-- - the earliest time at which the retry may run after an outage ends (Unix time in ms), or nil if it must wait its
+--   full delay
+--
+-- Both values are nil if an earlier release scheduled the retry. `task` must include `retry_id` and `retry_copy`.
 -- include redis/clock
 local function copy_of(task)
   local id, status, after = string.match(task.retry_copy or '', '^(%S+) (%S+) ?(%d*)$')

@@ -6,8 +6,8 @@ import type { Trigger } from './trigger';
 
 const MINUTE_MS = 60_000;
 /**
- * How often a trigger renews its permits (slots in a tenant's concurrency limit), in ms. One lost call delays a renewal
- * by this long.
+ * How often a trigger renews the tenant concurrency slots that it holds, in ms. If a renewal request is lost, the next
+ * one comes this much later.
  */
 const RENEWAL_MS = 10_000;
 /**
@@ -18,8 +18,8 @@ const MAX_LAG_MS = 2 * RENEWAL_MS;
 /** How long a trigger holds a waiting delivery before requeuing it, in ms. */
 const HOLD_MS = 4 * MINUTE_MS;
 /**
- * The minimum time that Task Timeout gives an execution, in ms. An older execution may have stopped counting toward its
- * tenant's limit.
+ * Task Timeout lets every execution run for at least this many ms. After that, the execution may have timed out and
+ * stopped counting toward its tenant's limit.
  */
 const MIN_RUN_MS = 4 * MINUTE_MS;
 const MAX_CONSUMERS = 4;
@@ -37,10 +37,11 @@ interface Lag {
 /**
  * Checks the invariants of tenant limits and backlogs:
  *
- * 1. No tenant exceeds its limits. Executions are exempt if their permit may have expired or Redis lost it.
+ * 1. No tenant exceeds its limits. An execution is not counted if its concurrency slot may have expired or been lost
+ *    from Redis.
  * 2. A trigger holds a bounded number of messages and consumers. Without faults, it runs at most `prefetch` tasks.
- * 3. With one trigger and no faults, a tenant's tasks of equal priority start in order, unless they were deferred.
- *    Tasks that share a key are ordered only relative to each other.
+ * 3. With one trigger and no faults, a tenant's tasks of equal priority start in order. A task may lose its place when
+ *    it is requeued. Tasks that share a key are ordered only relative to each other.
  * 4. Soon after a pause, a trigger holds only the deliveries of tasks that have already started.
  */
 export class LimitRules {
@@ -58,8 +59,8 @@ export class LimitRules {
     const { ms, whenTaken } = this.lagOf(trigger);
     const name = nameIn(message);
     const isHeldTwice = trigger.unacked.filter((one) => nameIn(one) === name).length > 1;
-    // Record how long faults have delayed the trigger so far. On a redelivery, keep the value from the first delivery,
-    // because that delivery may still start an execution after its channel is lost.
+    // Remember the trigger's total lag at the time of this delivery. A redelivery must not overwrite the value, because
+    // the first delivery can still start an execution even after its channel is lost.
     if (!whenTaken.has(name) || !(isHeldTwice || message.redelivered)) whenTaken.set(name, ms);
     this.takenAt.set(message.messageId, Date.now());
   }
@@ -68,8 +69,8 @@ export class LimitRules {
   requeued(message: Message): void {
     const takenAt = this.takenAt.get(message.messageId);
     if (takenAt === undefined) return;
-    // A trigger requeues a task that has waited in memory for too long. The task keeps its position only if no
-    // undelivered tasks are queued ahead of it.
+    // A requeued task normally loses its place in the expected start order. The exception is a task that the trigger
+    // held for the full `HOLD_MS`, provided that the queues are empty.
     const { broker, setup } = this.simulation;
     const queues = [broker.ready, ...[...broker.lanes.values()].slice(0, setup.fairQueues)];
     const keepsTurn = Date.now() - takenAt >= HOLD_MS && queues.every(({ length }) => length === 0);
@@ -77,8 +78,9 @@ export class LimitRules {
   }
 
   /**
-   * Adds to the total time by which faults have delayed a trigger. A lost call adds one slot renewal interval. Several
-   * calls lost at the same instant count once, because they delay the same renewal.
+   * Records that an injected fault has delayed a trigger. A lost network call counts as a delay of `RENEWAL_MS`,
+   * because the trigger may miss one renewal of its concurrency slots. Calls that are lost at the same instant count
+   * only once.
    */
   delayed(trigger: Trigger, delay: number | 'lost call'): void {
     const lag = this.lagOf(trigger);
@@ -148,8 +150,8 @@ export class LimitRules {
         // With Fair Queues, ignore messages from the main queue. The trigger holds them only while it forwards them to
         // a fair queue.
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
-        // Ignore redelivered messages from the internal queues (lanes). The trigger reads them all immediately, because
-        // they may be out of order.
+        // Ignore messages that were redelivered from the trigger's internal queues. Redeliveries can arrive out of
+        // order, so the trigger deliberately fetches them without a limit.
         .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
       const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
       // Find the overflow queue messages that may be waiting for another task with the same idempotency key. Such a
