@@ -6,12 +6,13 @@ import type { ChainLink } from '../internals/callChain';
 import { type ConcurrencyLimit, countWorkers } from '../internals/concurrency';
 
 /*
- * Prevents deadlock under n8n's concurrency limit. An execution that waits in place (without suspending) keeps its
- * concurrency slot, but its child tasks need slots too.
+ * Prevents deadlock under n8n's concurrency limit. An execution that waits without suspending keeps its concurrency
+ * slot. If waiting executions held every slot, their child tasks could never run.
  *
- * Invariant: at least one slot in the n8n installation is not held by a waiting execution. The children can then always
- * make progress, however slow they are and whatever else is queued, so no timeout is needed to detect deadlock. A
- * worker whose slots are all held by waiting executions is "full", and registers as such in Redis.
+ * Invariant: waiting executions always leave at least one slot in the n8n installation for other work. Child tasks
+ * therefore get to run eventually, however slow or long the queue is. No timeout is needed to detect deadlock.
+ *
+ * A worker is "full" when waiting executions hold all of its slots. Full workers are registered in Redis.
  */
 
 /** Permission for an execution to keep its n8n concurrency slot while it waits for child tasks. */
@@ -27,8 +28,8 @@ export interface HeldSlot {
 /** How often an n8n worker renews the Redis entry that says it has no concurrency slot left for child tasks, in ms. */
 const RENEW_MS = 10_000;
 /**
- * How many consecutive checks must find no n8n worker with a slot for child tasks before the wait is considered
- * deadlocked. Several checks give restarting workers time to return.
+ * The wait for child tasks counts as deadlocked when this many checks in a row find every n8n worker full. One check is
+ * not enough, because a worker may just be restarting.
  */
 const MAX_STARVED_RENEWALS = 6;
 
@@ -36,7 +37,7 @@ const MAX_STARVED_RENEWALS = 6;
 const waiting = new Map<string, number>();
 
 /**
- * The Redis entries that say that waiting executions occupy all of this worker's concurrency slots. There can be
+ * The Redis entries that mark this worker as full: waiting executions hold all of its concurrency slots. There can be
  * several entries, because executions may use different Redis credentials.
  */
 const registrations = new Set<FullWorker>();

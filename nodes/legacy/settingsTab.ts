@@ -7,9 +7,11 @@ const BEFORE = { '@version': [{ _cnd: { lt: 2.1 } }] };
 const SINCE = { '@version': [{ _cnd: { gte: 2.1 } }] };
 
 /**
- * Applies the layout changes of node version 2.1 (`from21`), which shows rarely used fields on the Settings tab without
- * renaming them. A collection with both common and rare options appears on both tabs. Each tab offers only its own
- * options, but also shows any other option that is set, because n8n drops the values of hidden options.
+ * Applies the form layout of node version 2.1, as described by each field's `from21`. That version moves rarely used
+ * fields from the Parameters tab to the Settings tab. The fields keep their names.
+ *
+ * A collection can be split: users add its common options on Parameters, and its rare options on Settings. Once an
+ * option has a value, both tabs show it, because n8n drops the values of hidden options.
  */
 export function inTabs(properties: readonly FrozenProperty[]): INodeProperties[] {
   return properties.flatMap((property): INodeProperties[] => {
@@ -53,17 +55,18 @@ function plain({ from21: _change, ...field }: FrozenProperty): INodeProperties {
 }
 
 /**
- * Makes an option visible only if it already has a value, even an empty string. The display condition tests the
- * option's own value, because n8n before 2.35 rejects conditions on fields outside the collection. Those versions also
- * require at least one option without a condition.
+ * Makes an option visible only if it already has a value, even an empty string.
  *
- * Returns nothing for multi-selects and collections, whose values n8n cannot test in a condition. Such options must be
- * placed on the Settings tab, because n8n keeps only the values shown on the last tab.
+ * n8n before 2.35 has two restrictions. A display condition cannot refer to a field outside the collection, so this
+ * condition tests the option's own value. A collection also needs at least one option without a condition.
+ *
+ * Returns nothing for multi-selects and collections, because a condition cannot test their values. Put such options on
+ * the Settings tab. It is the last tab, and n8n keeps only the values that the last tab shows.
  */
 function shownIfSet(option: FrozenProperty): INodeProperties[] {
   if (['collection', 'fixedCollection', 'multiOptions'].includes(option.type)) return [];
-  // The `gte: ''` test misses negative numbers. Match them too, so that the node can reject them instead of n8n
-  // silently dropping them.
+  // Negative numbers need a second condition, because `gte: ''` does not match them. Without that condition, n8n would
+  // silently drop a negative value, and the node could not report it as invalid.
   const isSet = [{ _cnd: { gte: '' } }, ...(option.type === 'number' ? [{ _cnd: { lt: 0 } }] : [])];
   return [shownIf({ [option.name]: isSet }, plain(option))];
 }

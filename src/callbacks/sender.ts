@@ -93,8 +93,8 @@ export class CallbackSender extends NotifiedSweeper {
   }
 
   private async attempt(request: Extract<CallbackRequest, { kind: 'request' }>): Promise<Attempt> {
-    // Check in Redis whether callbacks to this receiver are paused. It may have sent Retry-After to another queue's
-    // trigger, and that pause applies to all queues.
+    // A Retry-After response pauses the callbacks from all queues to that receiver. Another queue's trigger may have
+    // received such a response, so check Redis for a pause before sending.
     const [ms, problem] = await this.pause(request.url, 0, '');
     return ms > 0 ? { kind: 'paused', ms, problem } : await post(request, this.stopping.signal);
   }

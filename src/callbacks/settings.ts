@@ -8,7 +8,7 @@ import { decodeFile, notJson, parseBody } from '../messages/body';
 import type { ClientAllowlist } from './allowlist';
 import { checkEntry, entriesIn, isValidEntry } from './entries';
 
-/* Parsers for the callback settings. Errors never quote a secret, because they are logged and stored in tasks. */
+/* Parsers for the callback settings. Error messages are logged and stored in tasks, so they never quote a secret. */
 
 export const URLS_VARIABLE = 'AGENT_SWARM_CALLBACK_URLS';
 export const SECRET_VARIABLE = 'AGENT_SWARM_CALLBACK_SECRET';
@@ -112,8 +112,8 @@ const clientSchema = z.strictObject({ urls: listSchema, secret: listSchema.optio
 function readClient(name: string, given: Json): ClientCallbacks {
   let urls: string[] = [];
   try {
-    // Parse the client's callback URLs before its other settings. Even if another setting is invalid, the URLs then
-    // stay reserved for this client, and its tasks are still accepted.
+    // Parse the client's callback URLs first, so that they are known even if another setting is invalid. This client's
+    // tasks are then still accepted, and other clients still cannot use these URLs.
     const listed = readFields(
       z.object({ urls: listSchema }),
       given,

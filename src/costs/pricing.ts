@@ -66,8 +66,8 @@ export interface PricingOptions {
   readonly ownPrices: OwnPrices | undefined;
   readonly withRedis: WithRedis;
   /**
-   * The upcoming request, if it needs a price because a budget applies. If no price is found for it, the lookup is
-   * repeated with fresh gateway data from Redis.
+   * The request that is about to be sent. Set only if a budget applies, because the request then needs a price. If no
+   * price is found, `loadPricing` tries again without using its cached data about the LLM gateway.
    */
   readonly required?: ModelRequest | undefined;
 }
@@ -142,7 +142,8 @@ class ModelPricing implements Pricing {
       const { unavailable } = this.knowledge;
       return isStated ? { kind: 'stated_later' } : { kind: 'unpriced', unavailable };
     }
-    // Prices that depend on the date or the time of day may rise before the response ends.
+    // Some prices depend on the date or the time of day, so they can rise during a request. Calculate the cost both now
+    // and an hour from now, and use the higher result.
     const costs = [at, at + HOUR_MS].map((time) => {
       const tariff = this.tariffOf(model, { input: mostInputOf(request), serviceTier, at: time });
       return highestCost(request, tariff ?? ofPrompt);

@@ -128,11 +128,15 @@ export class DeadLetterIndex {
   }
 
   /**
-   * Checks whether the index size is consistent with the queue depth. Dead letters may arrive between the two reads, so
-   * any depth between the previous call's index size and the current size is accepted. Always returns true while the
-   * queue is being scanned, because a scan temporarily lowers the depth and updates the index itself.
+   * Checks whether the index holds as many dead letters as the queue.
    *
-   * @param depth the number of ready messages in the queue, read before this call
+   * More dead letters may have arrived since the caller read `depth`, so a range is accepted. For example, if the index
+   * has grown from 10 to 12 since the previous call, `depth` may be 10, 11 or 12.
+   *
+   * Always returns true while the queue is being scanned. A scan lowers the depth temporarily, and keeps the index up
+   * to date.
+   *
+   * @param depth the number of ready messages in the queue
    */
   async fits(depth: number): Promise<boolean> {
     const [size, isRead] = await this.query((client, { order, reader }) =>

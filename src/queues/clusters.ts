@@ -11,9 +11,11 @@ export type KnownClusters = Readonly<Record<string, string>>;
 type Hosts = BrokerSettings['hosts'];
 
 /**
- * Returns a name for a RabbitMQ cluster that does not depend on which node is connected. This is needed because,
- * without a configured cluster name, each node reports its own node name (`rabbit_nodes:cluster_name/0`; seen on 3.10).
- * Such a cluster keeps the first name that was recorded for it, which is looked up by `hosts` and then by `reported`.
+ * Returns a stable name for a RabbitMQ cluster, whichever node the client is connected to.
+ *
+ * If no cluster name is configured, each node reports its own node name instead (`rabbit_nodes:cluster_name/0`; seen on
+ * 3.10). The stable name is then the first name that was recorded in `known`. The lookup tries `hosts` first, then
+ * `reported`.
  *
  * @param reported the cluster name that the connected node reports
  */
@@ -27,11 +29,11 @@ export const earlierName = (hosts: Hosts, known: KnownClusters): string | undefi
   known[byHosts(hosts)];
 
 /**
- * Returns a RabbitMQ cluster's stable name (see `clusterOf`), and records it in Redis. If an operator names the cluster
- * later, the recorded name stays in use, because the Redis keys of existing tasks depend on it.
+ * Returns a RabbitMQ cluster's stable name (see `clusterOf`), and records it in Redis. The Redis keys of tasks depend
+ * on this name. It therefore stays the same even if an operator configures a cluster name later.
  *
- * @param hasMark checks that the broker really is the recorded cluster, by looking for the marker exchange that
- *   triggers declared there. Matching hosts are not enough, because an address can be reused for another server.
+ * @param hasMark checks the cluster's identity by looking for a marker exchange, which triggers declare. Comparing
+ *   hosts is not enough, because an address can be reused for another server.
  */
 export async function rememberCluster(
   redis: RedisClient,

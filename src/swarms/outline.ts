@@ -51,8 +51,8 @@ export const ROWS_PER_PAGE = 100;
 
 export async function readOutline(swarm: Swarm, selection: Selection): Promise<Outline> {
   const all = allRows(swarm, selection);
-  // Two rows do not count towards the page size: the root row, which is on every page, and a final `sequel` row (the
-  // join task or resumed execution that follows a group).
+  // The root row is on every page, so it does not count towards the page size. A `sequel` row at the end does not count
+  // either. That row shows what follows a group: a join task or a resumed execution.
   const counted = all.length - (all.at(-1)?.kind === 'sequel' ? 2 : 1);
   const pages = Math.max(1, Math.ceil(counted / ROWS_PER_PAGE));
   const focused = Math.ceil(all.findIndex(({ id }) => id === selection.focus) / ROWS_PER_PAGE);
@@ -71,7 +71,7 @@ function allRows({ tree, first, joins }: Swarm, { filter, folded }: Selection): 
   const rows: OutlineRow[] = [];
   const lastBelow = new Map<OutlineRow | undefined, OutlineRow>();
 
-  /** Adds a row with its descendants, unless neither the row nor any descendant matches the filter. */
+  /** Adds a row and its descendants. A row is kept only if it matches the filter or has a matching descendant. */
   function add(row: OutlineRow, isMatch: boolean): void {
     const length = rows.push(row);
     addBelow(row);

@@ -2,10 +2,7 @@ import { createNoopMeter, metrics, type Meter, type MeterProvider } from '@opent
 
 import { SCOPE } from './traceContext';
 
-/**
- * Histogram bucket bounds from the semantic conventions, for messaging durations, LLM request durations (both in
- * seconds) and tokens.
- */
+/** Histogram bucket bounds from OpenTelemetry's semantic conventions. `MESSAGING` and `CHAT` are in seconds. */
 const MESSAGING = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10];
 const CHAT = [
   0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92,

@@ -83,8 +83,8 @@ export async function startChild(spec: ChildSpec): Promise<Child> {
   const child = spawn(command, args, {
     env: spec.env ?? process.env,
     cwd: spec.cwd,
-    // Use a separate process group, so that the child can be killed with its descendants, and Ctrl-C reaches only the
-    // parent, which then stops everything in order.
+    // Give the child its own process group, so that it can be killed together with its descendants. This also keeps
+    // Ctrl-C from reaching the child, so the parent can stop its processes in order.
     detached: true,
     stdio: 'pipe',
   });

@@ -24,9 +24,9 @@ export interface N8nApi extends N8nHttp {
   ): Promise<{ status: 'OK' | 'Error'; message: string }>;
   createWorkflow(draft: WorkflowDraft): Promise<SavedWorkflow>;
   /**
-   * Saves the changes, and waits if n8n republishes the workflow. n8n does so in the background when a published
-   * workflow's settings change, and then clears the activation error. Without the wait, it could clear an error that
-   * the test causes next.
+   * Saves changes to a workflow. If the settings of a published workflow change, n8n republishes it in the background,
+   * and this method waits for that. Republishing clears the workflow's activation error, so it must finish before the
+   * test causes such an error.
    */
   updateWorkflow(id: string, changes: Partial<WorkflowDraft>): Promise<SavedWorkflow>;
   /** Publishes the workflow and waits until all its triggers run. Throws the errors of triggers that fail. */

@@ -14,7 +14,10 @@ export interface RabbitMqOptions {
   config?: string;
   /** Settings of the `rabbit` Erlang application that rabbitmq.conf does not support, by name. */
   settings?: Readonly<Record<string, number>>;
-  /** An existing node whose cluster to join. The new node shares its epmd and cookie, and so must be stopped first. */
+  /**
+   * Makes the new node join the cluster of this existing node. Stop the new node first, because it uses the existing
+   * node's epmd and Erlang cookie.
+   */
   join?: RabbitMqNode;
 }
 

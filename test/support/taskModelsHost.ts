@@ -51,7 +51,7 @@ const QUEUE = 'models';
 const GOES_ON = ['Google Gemini', 'Mistral Cloud'];
 const TRIGGER = { name: 'Trigger', type: 'n8n-nodes-agent-swarm.agentSwarmTrigger' };
 
-/** The errors that the package has logged about missing model internals. */
+/** The errors that this package has logged. It logs an error when a model lacks an expected internal API. */
 const missing: string[] = [];
 
 /** Mocks the n8n context that an agent's model sub-node receives in the execution for `item`. */

@@ -56,8 +56,8 @@ export const embeddingsAdapter: Adapter = {
 };
 
 /**
- * Makes each execution search n8n's Simple Vector Store with its own embeddings model. The store is shared, so one task
- * could otherwise be charged for another task's searches.
+ * Ensures that a search in n8n's Simple Vector Store uses the current execution's embeddings model. Executions share
+ * the store, so without this adapter a task could be charged for another task's searches.
  */
 export const sharedStoreAdapter: Adapter = {
   matches: (name) => /\.vectorStoreInMemory(?:Load)?$/.test(name),

@@ -12,13 +12,14 @@ export interface Peeked {
 }
 
 /**
- * Buffers a response stream and pushes the content back, so that the request's usage can be recorded immediately. The
- * node receives the original stream object, because n8n reads the charset and file name from it. Never rejects.
+ * Reads a response body ahead of the n8n node, so that the request's usage can be recorded immediately. The body is
+ * then put back into the stream. The node needs the original stream object, because n8n reads the charset and file name
+ * from it. Never rejects.
  *
  * Waiting for the node to read the stream could deadlock. The HTTP Request node reads no response until all of its
- * requests are answered, and those requests may be waiting for the rate limit capacity that this request holds.
+ * requests are answered. Those requests may be waiting for the rate limit capacity that this request holds.
  *
- * @param idleMs after this long without data, the stream is left to the node and its timeouts
+ * @param idleMs stop reading after this long without data; the node's own timeouts then apply
  */
 export function peek(stream: Readable, maxBytes: number, idleMs: number): Promise<Peeked> {
   if (stream.destroyed || stream.readableObjectMode) return Promise.resolve({ stream });

@@ -1,11 +1,12 @@
--- Lets an execution collect a closed group, closing the group first if its deadline has passed. If the group is still
--- open, stores the execution so that a trigger can resume it later.
+-- Called by an execution that waits for a group of child tasks. If the group is closed, marks it as joined, and the
+-- execution can continue. If the group is open, stores the execution so that a trigger can resume it later. A group
+-- that is past its deadline is closed first.
 --
 -- KEYS: `Keys.group`
 -- ARGV: the `WaitingExecution` (JSON)
 -- Reply:
 --   1. the `JoinSpec` (JSON); '{}' if the group does not exist, '' while it is open
---   2. the installation ID, if the group was collected
+--   2. the installation ID, if the group is closed
 --   3. 1 if the task or execution that started the group was stopped
 -- include groups/closeGroup
 local group = read_fields(KEYS[1], 'state', 'plan', 'remember_ms', 'due', 'queue_id', 'abandoned')

@@ -6,8 +6,8 @@ const world = worldForEachTest();
 const senders = sendersIn(world);
 
 /**
- * How soon an unobstructed callback must arrive. This is a quarter of the response timeout, so a callback queued behind
- * a hanging request would miss it.
+ * The time within which a callback must arrive. A hanging request takes four times as long to time out, so the test
+ * fails if a callback waits behind such a request.
  */
 const PROMPT_MS = 5000;
 const called = (task: string, timeoutMs = PROMPT_MS) =>
@@ -20,7 +20,9 @@ const called = (task: string, timeoutMs = PROMPT_MS) =>
 const inLetters = (index: number) =>
   `${index}`.replace(/\d/g, (digit) => 'abcdefghij'[+digit] ?? '');
 
-/** In these paths, `N` stands for the task's index, and `L` for that index written with the letters a to j. */
+/**
+ * In these paths, `N` is replaced by the task's index, such as 102. `L` is the same index in letters, such as `bac`.
+ */
 test.each([
   ['/hangs', '/works'],
   ['/hangs?task=N', '/works?task=1'],

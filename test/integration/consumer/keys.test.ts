@@ -49,7 +49,7 @@ test('updates with the same key run one after the other, in the order in which t
   await world.plain.waitForUnacked('work', 0);
 });
 
-test('an update blocked by a task with the same key frees its slot, and starts when notified that the key is free', async () => {
+test('a task that is waiting for its key does not block tasks with other keys, and starts as soon as its key is free', async () => {
   const timers = jest.spyOn(globalThis, 'setInterval');
   const { host } = await world.consume({ prefetch: 2 }, endless());
   // Disable the two-second fallback poll, so that only a notification can wake the waiting tasks.
@@ -136,7 +136,7 @@ test('an update waits while the previous update of the same key is retried', asy
   expect(plansOf(host)).toEqual(['free', 'free', 'pro']);
 });
 
-test('an update that reverts to earlier content runs, but a redelivered message is dropped', async () => {
+test('tasks with one key and the contents A, B, A all run, but redelivered copies are dropped', async () => {
   const { host, settled } = await world.consume({});
   for (const [at, plan] of ['free', 'pro', 'free'].entries()) {
     await publish(plan, `m${at}`);
@@ -153,7 +153,7 @@ test('an update that reverts to earlier content runs, but a redelivered message 
   expect(host.runs).toHaveLength(3);
 });
 
-test('with Fair Queues and no message IDs, a revert to earlier content runs and a duplicate is dropped', async () => {
+test('with Fair Queues and no message IDs, tasks with the contents A, B, A all run, but a further A is dropped', async () => {
   const { host, settled } = await world.consume({ lanes: 2 });
   for (const [at, plan] of ['free', 'pro', 'free'].entries()) {
     await publish(plan);

@@ -23,7 +23,7 @@ const startAgain = {
   prefetch: 1,
 } as const;
 
-test('a new message stops the run, and the next run has all messages, their callbacks and the cost so far', async () => {
+test("a new message restarts a chat's running task without losing earlier messages, callbacks or LLM usage", async () => {
   const { receiver, callbacks } = await chats.receiver();
   const { host } = await world.consume({ ...startAgain, ...NO_RETRY }, endless(), { callbacks });
   await chats.dispatch('a', 'one', { callbackUrl: receiver.url });
@@ -64,7 +64,7 @@ test("a new message replaces a chat's task that has not started, and the old tas
   expect(await counts()).not.toHaveProperty('canceled');
 });
 
-test('a run that succeeds despite a new message is not repeated, and the new message gets the next run', async () => {
+test("if a chat's task succeeds before a new message can stop it, the next task contains only the new message", async () => {
   const trigger = await world.consume(startAgain, endless());
   const { host } = trigger;
   await chats.publish('a', 'one');
@@ -76,7 +76,7 @@ test('a run that succeeds despite a new message is not repeated, and the new mes
   expect(textsOf(host)).toEqual(['one', 'two']);
 });
 
-test('a run that has fanned out is retried rather than replaced when a new message arrives', async () => {
+test("a new message does not replace a chat's task once that task has sent child tasks", async () => {
   await declareQueue(world, CHILDREN);
   const trigger = await world.consume({ ...startAgain, retry: { baseMs: 100 } }, endless());
   const { host } = trigger;

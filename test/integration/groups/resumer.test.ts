@@ -72,7 +72,7 @@ const alerts = async () =>
   (await checkAlertsNow(monitorSchema.parse({ watch: ['resume_failed'] }), world)).alerts;
 
 describe('with two n8n installations that share an instance ID', () => {
-  test('the installation that does not own the executions leaves all 150 old groups for the owner to resume', async () => {
+  test('150 suspended executions are resumed only by the installation that started them', async () => {
     const groups = await Promise.all(Array.from({ length: 150 }, (_, at) => suspend(`run ${at}`)));
     await close(groups, 660_000);
     const twin = { readiness: answering('foreign'), resume: jest.fn(), endOf: jest.fn() };
@@ -85,7 +85,7 @@ describe('with two n8n installations that share an instance ID', () => {
     expect([twin.resume.mock.calls, twin.endOf.mock.calls, await alerts()]).toEqual([[], [], []]);
   });
 
-  test('the owner still resumes an execution after the other installation mistook it for an ended execution with the same ID', async () => {
+  test('an execution is resumed even if the other installation has a finished execution with the same ID', async () => {
     const group = await suspend();
     await close([group], 660_000);
     const refused = jest.fn(() => Promise.reject(new Error('n8n answered 401')));
@@ -97,7 +97,7 @@ describe('with two n8n installations that share an instance ID', () => {
   });
 });
 
-test('an execution is resumed only once n8n has saved it as waiting, even if it first seemed to belong to another n8n', async () => {
+test('a trigger keeps checking an execution, and does not resume it until n8n has saved it as waiting', async () => {
   const group = await suspend();
   const readiness = answering('ready');
   readiness.mockResolvedValueOnce('foreign').mockResolvedValueOnce('not_ready');
@@ -108,7 +108,7 @@ test('an execution is resumed only once n8n has saved it as waiting, even if it 
   expect([readiness.mock.calls.length, resume.mock.calls.length]).toEqual([3, 1]);
 });
 
-test('a trigger stops trying to resume an ended execution ten minutes after its group closed', async () => {
+test('if an execution has already ended, attempts to resume it stop ten minutes after its child tasks finish', async () => {
   await close([await suspend()], 660_000);
   const ended = () => Promise.resolve(SUCCEEDED);
   await startTrigger({ readiness: answering('not_ready'), resume: jest.fn(), endOf: ended });
@@ -116,7 +116,7 @@ test('a trigger stops trying to resume an ended execution ten minutes after its 
 });
 
 describe('the resume_failed alert', () => {
-  test('gives the cause and remedy, appears in doctor, top and the metrics, and clears when a resume succeeds', async () => {
+  test('explains why an execution cannot be resumed, and clears when the execution resumes', async () => {
     const group = await suspend();
     let isBroken = true;
     await startTrigger({
@@ -157,7 +157,7 @@ describe('the resume_failed alert', () => {
     expect(await wakeInMs()).toBe(1_800_000);
   });
 
-  test('fires after the last trigger was unpublished, but only once a group closes', async () => {
+  test("fires when an execution's child tasks have finished and no trigger is left to resume it", async () => {
     await (await startTrigger({ resume: jest.fn() })).close();
     await use((redis) => {
       const resumers = redis.keys.resumeHealth('resumers');
@@ -171,7 +171,7 @@ describe('the resume_failed alert', () => {
     expect([await alerts(), await dueGroups()]).toEqual([[], 0]);
   });
 
-  test('fires when the fallback timer finds an execution still waiting for a closed group, unless the timer was late', async () => {
+  test("fires when n8n's wait timer wakes an execution that a trigger should have resumed earlier", async () => {
     const group = await suspend();
     await close([group], 600_000);
     await startTrigger({ readiness: answering('foreign'), resume: jest.fn() });

@@ -113,7 +113,7 @@ const properties: fc.Arbitrary<RawProperties> = fc.record(
 const text = fc.string({ unit: 'binary', maxLength: 600 });
 const reference = fc.record(
   {
-    // Keep task IDs unique, because a task would wait for another task with the same key and different content.
+    // The UUID makes each task ID unique. Two different tasks with the same ID could have to wait for each other.
     task_id: fc.tuple(fc.uuid(), text).map((parts) => parts.join('').slice(0, 500)),
     intent: text,
     ref: fc.oneof(text, fc.constant('claim:0f8fad5b-d9cb-469f-a165-70867728950e')),

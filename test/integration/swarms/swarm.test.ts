@@ -51,7 +51,7 @@ const cancel = (id: string) =>
 const expireTasks = async () => world.keys.client.del(await world.keys.tasks());
 const expireGroup = (id: string) => world.keys.client.del(...new Keys(world.keys.prefix).group(id));
 
-test("a nested group's ID opens the whole swarm tree, whose total cost matches Task: Get", async () => {
+test('looking up a nested group returns the tree and total cost of the whole swarm', async () => {
   const scene = await startScene(world);
   await scene.pay('root', 1);
   const top = await scene.split('root', ['a', 'b', 'c', 'idle', 'lost'], { waits: true });
@@ -109,7 +109,7 @@ test("a nested group's ID opens the whole swarm tree, whose total cost matches T
   expect(await running()).toBe(0);
 });
 
-test('the swarm tree nests Hand Off and join tasks under the child that sent them, and keeps its data after tasks expire', async () => {
+test('when a child task hands off or fans out, the swarm tree shows the resulting tasks under that child', async () => {
   const scene = await startScene(world);
   await scene.pay('root', 1);
   const top = await scene.split('root', ['a', 'b']);
@@ -150,7 +150,7 @@ test('the swarm tree nests Hand Off and join tasks under the child that sent the
   expect(swarm.contents[1]).toMatchObject({ href: undefined, spans: [{ kind: 'succeeded' }] });
 });
 
-test('groups fanned out by one execution with no parent task form one swarm, even after the first group has expired', async () => {
+test('when an execution without a task fans out twice, both groups belong to the same swarm', async () => {
   const scene = await startScene(world);
   const plan = { waits: true, rootExecution: 'execution' };
   await inScope(world, ({ redis }) => addToSwarm(redis, swarmOfExecution('execution'), DOLLAR));
@@ -187,7 +187,7 @@ test.each([
   [{ joinWhen: 'first_success' }, 'done', 'Canceled'],
   [{ joinWhen: 'at_least', atLeast: 1 }, 'finishing', 'Queued'],
 ] as const)(
-  "with the group settings %j, a child that ends after the join is shown as done and late, and the swarm's state is %s",
+  'a child task that finishes after its group has closed is marked as late (group settings: %j, swarm state: %s)',
   async (settings, state, idle) => {
     const scene = await startScene(world);
     const top = await scene.split('root', ['a', 'b', 'idle'], { settings });
@@ -225,7 +225,7 @@ test('a failed child that is replayed after its group has finished is shown as d
   ]);
 });
 
-test("cancelling a swarm cancels nested groups whose parent task has expired, but not a new task with the root task's key", async () => {
+test('cancelling a swarm also cancels a nested group whose parent task has expired', async () => {
   const scene = await startScene(world);
   const top = await scene.split('root', ['a']);
   const nested = await scene.split('a', ['idle']);
@@ -245,14 +245,14 @@ test.each([
   [false, { titles: {} }, '.a, Running'],
   [true, {}, '.a, Running'],
 ])(
-  'with storesInput %s and the fan-out source %j, a child\'s row reads "%s"',
+  'a child task\'s row shows a title only if titles and input storage are enabled (storage: %s, source: %j, row: "%s")',
   async (storesInput, source, row) => {
     const scene = await startScene(world, { storesInput });
     expect((await view(await scene.split('root', ['a'], { source }), {}, true)).rows[1]).toBe(row);
   },
 );
 
-test('the swarm list shows running swarms first, and pagination skips only expired swarms', async () => {
+test('paging through the swarm list returns every unexpired swarm, with running swarms first', async () => {
   const scene = await startScene(world);
   const ids: string[] = [];
   for (const task of ['a', 'b', 'c', 'd']) {

@@ -98,8 +98,8 @@ test('a task whose execution has not started when its trigger closes is released
   const current = await begin(next);
   const late = await begin(old);
   expect([current.own, late.own]).toEqual([[true], [false]]);
-  // The closed trigger's execution started after the task had been taken over, so it skipped the task. That execution's
-  // success must not complete the task.
+  // The `late` execution skipped the task, because the next trigger had already taken over. It still ends successfully,
+  // but the task must not be marked as done.
   old.host.runs[0]?.end(SUCCEEDED);
   await late.ended(SUCCEEDED);
   await current.ended(FAILED);
@@ -185,7 +185,8 @@ describe('when a batch execution fails, its tasks rerun individually without usi
     const execution = await begin(consumer);
     await execution.ended(FAILED);
     await consumer.host.started(4);
-    // Let a lease renewal happen before the new executions have started on a worker. That must not count as a failure.
+    // Wait until the trigger renews a lease. The new executions have not started on a worker yet, and the trigger must
+    // not mistake them for failed executions.
     const [key = ''] = await world.keys.tasks();
     const { lease_until: before } = await world.keys.hash(key);
     await until('a renewal', async () => (await world.keys.hash(key)).lease_until !== before);
@@ -218,7 +219,7 @@ test('a task paused at a Wait node is not ended by an execution that has the sam
   expect(isForeign).toHaveBeenCalledTimes(2);
 });
 
-test("after a Wait node, n8n's execution record settles the task, and a missing or unreadable record is reported", async () => {
+test("after a Wait node, a task's outcome is read from the execution record that n8n saved", async () => {
   const consumer = await consume(NO_RETRY);
   const records = [SUCCEEDED, FAILED, 'damaged', undefined] as const;
   const executions = [];

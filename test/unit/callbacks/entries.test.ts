@@ -57,7 +57,7 @@ test.each([
   );
 });
 
-test("an API client's valid URLs stay off limits to other clients even if one of its entries is invalid", () => {
+test('a client with an invalid allowlist entry keeps exclusive use of its valid callback URLs', () => {
   const clients = readClient([A, 'b.example']);
   expect(clients[0]?.problem).toContain('"b.example"');
   expect(isAllowed(A, ['https://a.example/'], clients, 'desk')).toBe(false);
@@ -71,7 +71,7 @@ test.each([
   ['https://a.example/hooks/a%2Fb', 'a server could resolve'],
   ['https://a.example/?token=WRONG', 'has a query that the allowlist does not cover'],
 ])(
-  'the error for the callback URL %s explains the mismatch without leaking a token: %s',
+  'the callback URL %s is rejected with an error that says "%s" and reveals no token',
   (url, problem) => {
     const refuse = () => readCallbackUrl(url, [A, 'https://a.example/?token=RIGHT']);
     expect(refuse).toThrow(problem);

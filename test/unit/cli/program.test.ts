@@ -61,7 +61,7 @@ test.each(['a@b', 'a/b', 'a${b'])(
   },
 );
 
-test('the topology export of two queues includes shared resources once, and the Fair Queues sub-queues of both', async () => {
+test('exporting the topology of two queues lists each queue, sub-queue and shared exchange only once', async () => {
   const { out } = await exportTopology('a', 'b', '--fair-queues', '2');
   const { queues, exchanges } = JSON.parse(out) as Record<string, { name: string }[]>;
   const names = queues?.map(({ name }) => name) ?? [];

@@ -14,7 +14,7 @@ describe('the title of a task', () => {
     [{ isUrgent: true, list: [] }, undefined],
     [{ fields: [{ key: 'password', value: 'hunter2' }] }, undefined],
     [undefined, undefined],
-  ])('is its most descriptive field or its first values, without secrets (%#)', (data, title) => {
+  ])("is taken from the task's data and contains no secrets (case %#)", (data, title) => {
     expect(titleOf(data)).toBe(title);
   });
 });
@@ -26,7 +26,10 @@ describe('the display name of a task', () => {
     [{ key: 'order-7', taskId: UUID }, 'order-7', false],
     [{ key: UUID, ref: 'https://a.test/x?token=abc123' }, 'https://a.test/x?token=***', true],
     [{ key: UUID, taskId: `${UUID}.4`, ref: 'claim:abc' }, '7e341e23….4', false],
-  ])('is derived from the fields %j as "%s"', (task, name, isFromInput) => {
-    expect(readableName(task)).toEqual({ name, isFromInput });
-  });
+  ])(
+    'is the most readable of its title, ID, key and ref (%j gives "%s")',
+    (task, name, isFromInput) => {
+      expect(readableName(task)).toEqual({ name, isFromInput });
+    },
+  );
 });

@@ -1,9 +1,12 @@
--- Collects a rate limit's metrics in a hash. `count(name, n)` buffers an increment, `tenant_name(tenant)` caps the
--- number of tenants that are counted individually, and `write_counts()` flushes the buffer at the end of the script.
+-- Collects a rate limit's metrics in a hash. Write errors are ignored, because metrics must not block a request.
 --
--- Only `openCounts` creates the hash. If a script created it on the target node of a Redis Cluster slot migration,
--- migrating the existing hash would fail with BUSYKEY. Write errors are ignored, because metrics must not block a
--- request.
+-- - `count(name, n)` buffers an increment.
+-- - `write_counts()` flushes the buffer at the end of the script.
+-- - `tenant_name(tenant)` returns the name to count a tenant under. Tenants beyond `MAX_TENANTS` share one name.
+--
+-- Scripts must not create the hash; `openCounts` in rateLimits.ts does that. While Redis Cluster migrates a slot, a
+-- script could run on the new node before the hash has arrived. Creating the hash there would make the migration fail
+-- with BUSYKEY.
 -- include redis/minutes
 local MAX_TENANTS = 100
 local COUNTS, counted = KEYS[1] .. ':counts', {}

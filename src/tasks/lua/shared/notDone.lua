@@ -1,9 +1,12 @@
--- A successful execution normally marks its task as done. The `not_done` field lists the exceptions by fencing token:
--- attempts in which a node reported a different outcome, or whose execution started too late and skipped the task.
--- `is_not_done(task, fence)` checks the list, and `mark_not_done(key, task, fence)` adds to it.
+-- A successful execution normally marks its task as done. There are two exceptions:
+-- - A node in the execution reported a different outcome.
+-- - The execution started too late, and skipped the task.
 --
--- The last 50 tokens (17 characters each) are kept, even when the key is reused, because such an execution may finish
--- after the next task has started.
+-- In both cases, `mark_not_done` adds the attempt's fencing token to the task's `not_done` field. `is_not_done` looks
+-- for a token there.
+--
+-- The field holds the last 50 tokens, at 17 characters each. It is kept when a new task reuses the key, because an
+-- execution of the old task may still be running.
 local function is_not_done(task, fence) return task.not_done ~= nil and string.find(task.not_done, fence, 1, true) ~= nil end
 local function mark_not_done(key, task, fence)
   if is_not_done(task, fence) then return end

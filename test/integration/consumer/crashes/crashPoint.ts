@@ -56,8 +56,10 @@ export class CrashPoint {
   private reach: () => void = () => undefined;
 
   /**
+   * `reached` resolves when traffic is blocked, or when every step has been let through.
+   *
    * @param after how many steps to let through before blocking traffic
-   * @param all the total number of steps; `reached` also resolves after the last of them
+   * @param all the total number of steps
    */
   constructor(
     private readonly after: number,

@@ -26,7 +26,7 @@ export const DEAD_QUEUE = 'dead_lettered';
 /** The queue that receives the join tasks of all groups. */
 export const PARENTS = 'parents of the killed';
 
-/** A task with a dedicated queue, whose consumer process is killed after `steps` steps. */
+/** A task whose consumer is killed after a given number of steps. Each task has its own queue. */
 export class CrashedTask {
   /** The queue name, which doubles as the task ID, idempotency key and group ID. */
   readonly queue: string;
@@ -93,7 +93,8 @@ export class CrashedTask {
     this.successor = await world.consume({ queue, ...settings }, host, { connect });
     for (let settled = 1; !(await this.hasEnded()); settled += 1) {
       await this.report();
-      // Do not wait for a delivery whose execution is still running: it only settles after the run is ended below.
+      // If the outcome is reported during an execution, waiting here would hang. The delivery is only acked when that
+      // execution ends, which happens after this loop.
       if (given.outcome?.while !== 'running') await this.successor.settled(settled);
     }
     for (const run of host.runs) run.end({ kind: 'succeeded' });
@@ -111,7 +112,10 @@ export class CrashedTask {
     return state === this.given.state && (state !== 'dead_lettered' || published === '1');
   }
 
-  /** Reports the case's `outcome` as a node would, if the task is in the required state and has no outcome yet. */
+  /**
+   * Simulates a node that reports `given.outcome`. Does nothing if the task already has an outcome, or is not in the
+   * state `given.outcome.while`.
+   */
   private async report(): Promise<void> {
     const { queue, given } = this;
     const { state, fence, fingerprint: hash = '', outcome: reported } = await this.hash();

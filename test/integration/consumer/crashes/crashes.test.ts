@@ -48,7 +48,10 @@ afterAll(async () => {
   await redisServer?.stop();
 });
 
-/** Runs one task per crash point in a shared process, kills that process, and lets new consumers take over. */
+/**
+ * Runs several tasks in one process, and blocks each task at a different step. Then kills the process, so that new
+ * consumers have to finish the tasks.
+ */
 async function crash(given: CrashCase): Promise<CrashedTask[]> {
   const killable = next;
   next = startKillableProcess();
@@ -64,7 +67,7 @@ async function crash(given: CrashCase): Promise<CrashedTask[]> {
 }
 
 test.each(CASES.map((given) => [given.name, given] as const))(
-  'a crash between any two steps loses nothing and repeats no recorded step, for a task that is %s',
+  'a consumer can crash at any step without losing its task or repeating a finished attempt (the task is %s)',
   async (_name, given) => {
     for (const { steps, point, successor } of await crash(given)) {
       expect(point.steps).toEqual(given.steps.slice(0, steps));

@@ -8,9 +8,12 @@ import type { Journal } from './journal';
 import type { Command, Report, TriggerStart } from './triggerProcessHost';
 import type { Workflow } from './workflow';
 
-/** A trigger in a child process. Its executions run in the test's process, so that the journal survives a kill. */
+/**
+ * A trigger in a child process. Its executions run in the test's own process, so killing the trigger loses nothing that
+ * they have recorded in the `Journal`.
+ */
 export interface TriggerProcess {
-  /** Resolves when the trigger consumes for the first time. */
+  /** Resolves once the trigger has started consuming its queue. */
   readonly ready: Promise<void>;
   republish(): void;
   /** Sends SIGKILL and waits for the process to exit. */

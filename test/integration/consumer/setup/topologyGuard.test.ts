@@ -39,7 +39,7 @@ let skippedMs = 0;
 const realNow = performance.now.bind(performance);
 afterAll(() => jest.restoreAllMocks());
 
-/** Advances the monotonic clock by 5 s, the longest time for which a publisher caches that a queue exists. */
+/** A publisher remembers for up to 5 s that a queue exists. Advances the monotonic clock to expire that cache. */
 function expireQueueChecks(): void {
   skippedMs += 5000;
   jest.spyOn(performance, 'now').mockImplementation(() => realNow() + skippedMs);
@@ -86,7 +86,7 @@ describe('a running trigger', () => {
     await world.plain.waitForDepth('work.dead', 1);
   });
 
-  test('with Verify Only, raises an alert for a deleted queue instead of declaring it, and retries once it exists', async () => {
+  test('in Verify Only mode, raises an alert for a deleted queue and does not redeclare the queue', async () => {
     await declared();
     const { settled, event } = await world.consume({ ...RETRY, ...VERIFY }, failingRuns(1));
     await remove('swarm.return.work');
@@ -157,7 +157,7 @@ describe('the periodic topology check', () => {
     for (const queue of queues) expect(await world.plain.exists(queue)).toBe(true);
   });
 
-  test("moves its own queue's undeliverable messages to their destination, and leaves those of other queues", async () => {
+  test("recovers undeliverable messages only if they belong to the trigger's queue", async () => {
     await declared();
     await remove('swarm.return.work');
     await world.plain.channel.unbindQueue('work.dead', 'swarm.dead', 'work');
@@ -197,7 +197,7 @@ describe('the periodic topology check', () => {
     });
   });
 
-  test('with Use Existing Queue, reports a deleted queue without declaring it, and clears the report once it exists', async () => {
+  test('with Use Existing Queue, reports a deleted queue as missing until someone else declares it', async () => {
     await declared();
     await remove('work');
     guard({ topology: { queue: 'work', mode: 'use_existing' } });

@@ -8,9 +8,12 @@ test.each([
   [42, '42'],
   [' \u200b', undefined],
   [{}, undefined],
-])('textIn normalises %j to %j', (value, name) => {
-  expect(textIn(value)).toBe(name);
-});
+])(
+  'textIn returns a trimmed string, or undefined if the value has no text (%j gives %j)',
+  (value, name) => {
+    expect(textIn(value)).toBe(name);
+  },
+);
 
 test('a list is split at commas and line breaks, without blank parts', () => {
   expect(splitList(' a b,\u200bc\r\nd;e,, ')).toEqual(['a b', 'c', 'd;e']);

@@ -46,7 +46,7 @@ test.each([
   [{ ...TEXT, nullable: true }, null, 'valid'],
   [{ $schema: DRAFT_7, dependentRequired: { card: ['address'] } }, { card: 1 }, 'valid'],
 ])(
-  'keywords of all drafts are supported: the schema %j validates %j with the result: %s',
+  'validation supports keywords from every JSON Schema draft (schema: %j, data: %j, result: %s)',
   (schema, data, expected) => {
     expect(verdict(schema, data)).toBe(expected);
   },

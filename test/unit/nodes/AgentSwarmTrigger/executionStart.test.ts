@@ -8,7 +8,7 @@ import type {
 import { beginExecution } from '../../../../nodes/AgentSwarmTrigger/executionStart';
 import { n8nRuns } from '../../../../nodes/executions/runHost';
 
-/** Returns the outcome that the trigger derives from the data that n8n saved for an execution. */
+/** Returns an execution's outcome as the trigger sees it. `saved` is the execution's data in n8n's database. */
 const endOf = (saved: object | undefined, settings: IWorkflowSettings) => {
   const context = {
     getWorkflowSettings: () => settings,
@@ -34,8 +34,8 @@ const ran = (previousNode: string, outputs: number[], startTime = 1_700_000_000_
   data: { main: outputs.map((count) => Array.from({ length: count }, () => ({ json: {} }))) },
 });
 /**
- * Builds the saved data of an execution without an error, including the workflow connections that the trigger stores
- * there to detect timeouts.
+ * Builds the data that n8n saves for an execution without an error. The data includes the workflow's connections,
+ * because the trigger needs them to detect a timeout.
  */
 const withoutError = (runData: Record<string, object[]>, more: object = {}) => ({
   resultData: {
@@ -79,7 +79,8 @@ test.each<[title: string, saved: object | undefined, end: object | undefined, IW
     { resultData: { error: { name: 'ManualExecutionCancelledError', message: 'x' } } },
     { kind: 'stopped' },
   ],
-  // If n8n discards only successes or only errors, a missing record reveals the outcome.
+  // A missing record can reveal the outcome. For example, if n8n saves only failed executions, an execution without a
+  // record has succeeded.
   ['no data, because successes are not saved', undefined, { kind: 'succeeded' }, NO_SUCCESSES],
   ['no data, because errors are not saved', undefined, { kind: 'failed' }, NO_ERRORS],
   ['no data, because nothing is saved', undefined, undefined, { ...NO_SUCCESSES, ...NO_ERRORS }],
@@ -124,13 +125,13 @@ test.each<[title: string, saved: object | undefined, end: object | undefined, IW
 
 test.each([
   ['stored in the execution', 'v1', 3, { agentSwarmConnections: CONNECTIONS }],
-  // The trigger stores the workflow's connections to detect timeouts: a connected node that never ran suggests a
-  // timeout. That is unreliable if a node can end without output, as Merge (in execution order v0) and Loop Over Items
-  // version 1 can.
+  // The trigger stores the workflow's connections, so that it can find nodes that should have run but did not. Such a
+  // node suggests a timeout. This check is unreliable if a node can end without output. Two nodes can do that: Merge
+  // with execution order v0, and version 1 of Loop Over Items.
   ['not stored with the old execution order', 'v0', 3, {}],
   ['not stored with a loop of version 1', 'v1', 1, {}],
 ] as const)(
-  'the node connections used to detect a workflow timeout are %s',
+  "a workflow's connections are stored only if they can be used to detect a timeout (%s)",
   async (_how, executionOrder, typeVersion, stored) => {
     const flow = {};
     const nodes = [{ type: 'n8n-nodes-base.splitInBatches', typeVersion }];

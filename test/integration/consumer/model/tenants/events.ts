@@ -33,7 +33,7 @@ const FAULTS = {
   'lost reply': (simulation, trigger) => simulation.step(trigger, 0, 'lost_after'),
   'late reply': (simulation, trigger) => simulation.step(trigger, 0, 'unanswered'),
   'lost notifications': (simulation) => simulation.notify(false),
-  /** Freezes the trigger so briefly that the tenant concurrency slots it holds do not expire. */
+  /** Freezes the trigger briefly. Its tenant concurrency slots do not expire in that time. */
   stall: (simulation, trigger) => simulation.elapse(TICK_MS, trigger),
   /**
    * Freezes the trigger until everything it holds in Redis expires: task leases, tenant concurrency slots and overflow
@@ -46,7 +46,7 @@ type Fault = keyof typeof FAULTS;
 
 interface Interruption {
   readonly steps: number;
-  /** Selects which of the trigger's connections has its pending calls executed first. */
+  /** Each of a trigger's connections can have pending calls. This index chooses which connection goes first. */
   readonly call: number;
   readonly fault: Fault;
 }
@@ -194,7 +194,7 @@ const work = event('work', {}, (simulation) => simulation.work());
 
 const elapse = event(
   'let time pass',
-  // The longest duration exceeds the time for which a trigger holds a waiting delivery before requeuing it.
+  // A trigger requeues a delivery that has waited too long. The last value, 245 s, is enough to cause that.
   { ms: fc.constantFrom(2100, 2100, 11_000, 11_000, 35_000, 35_000, 61_000, 61_000, 245_000) },
   (simulation, { ms }) => simulation.elapse(ms),
 );
@@ -203,8 +203,8 @@ const handOff = event(
   'hand off',
   { execution: index, isSentAgain: fc.boolean() },
   async (simulation, given) => {
-    // Pick only tasks that have a single execution. If a task had two executions, the model could not predict which of
-    // them decides whether the task is handed off.
+    // Pick only tasks that have a single execution. With two executions, either could decide the task's outcome, so the
+    // test could not predict the result.
     const alone = undecided(simulation).filter(
       ({ task }) => task.hasOwnKey && simulation.executionsOf(task).length === 1,
     );
