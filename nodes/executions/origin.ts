@@ -40,8 +40,8 @@ const ON_DEMAND =
   /\.(scheduleTrigger|cron|interval|manualTrigger|start|chatTrigger|manualChatTrigger|n8nTrigger|workflowTrigger|evaluationTrigger)$/;
 
 /**
- * Matches the form and file triggers. From node version 2, tasks are not deduplicated across their executions. These
- * triggers never redeliver an event, so identical content means a new form submission or file change.
+ * Matches the form and file triggers. They never redeliver an event, so identical content means a new form submission
+ * or file change. From version 2, the dispatching node therefore does not deduplicate tasks across their executions.
  */
 const ONCE = /\.(formTrigger|localFileTrigger)$/;
 
@@ -57,8 +57,8 @@ type OriginContext = Pick<
 >;
 
 /**
- * Returns a reader for each item's origin, which is the scope in which dispatched tasks are deduplicated: a parent
- * task, an execution, or external events.
+ * Returns a function that finds an item's origin: a parent task, an execution or an external event. Identical tasks
+ * count as duplicates only if they have the same origin.
  */
 export function readOrigin(
   context: OriginContext & Pick<IExecuteFunctions, 'isToolExecution'>,
@@ -99,8 +99,8 @@ export function readRound(
       const delivery = await finder.findIfAny(index, undefined);
       return delivery === undefined ? 0 : roundAfter(delivery);
     } catch {
-      // The execution processes a batch of tasks, and this item cannot be traced to one of them. Assume that it belongs
-      // to the task with the longest chain of predecessors (the highest round).
+      // The execution processes several tasks, and it is unknown which task this item came from. Use the task with the
+      // highest round number.
       highest ??= finder.begun().then((all) => Math.max(0, ...all.map(roundAfter)));
       return await highest;
     }
@@ -108,8 +108,8 @@ export function readRound(
 }
 
 /**
- * Returns the deduplication scope for an execution that is not processing a task: `'event'` if its trigger may
- * redeliver events, otherwise the execution itself.
+ * Returns the deduplication scope for an execution that is not processing a task. If the trigger may deliver an event
+ * twice, the scope is `'event'`, which spans all executions. For other triggers, the scope is this execution alone.
  */
 export function originOfExecution(context: OriginContext): Origin {
   const type = startNode(context).type;
@@ -167,8 +167,8 @@ export function placeOf(
 }
 
 /**
- * Returns the keys of the tasks that this node dispatched in earlier loop iterations. The set is empty for a tool, so
- * that an agent's repeated call is deduplicated.
+ * Returns the keys of the tasks that this node dispatched in earlier loop iterations. Returns an empty set when the
+ * node runs as an AI agent's tool, because a repeated tool call should count as a duplicate.
  */
 export function earlierKeys(
   context: Pick<IExecuteFunctions, 'isToolExecution' | 'getNode'>,

@@ -29,7 +29,7 @@ export interface Endpoint {
   readonly provider: string;
   /** The base URL, used to look up the prices of an OpenAI-compatible server. */
   readonly address: string | undefined;
-  /** False if `provider` is only a guess, so that a published price may be wrong. */
+  /** False if `provider` is only a guess. In that case, the provider's published prices may not apply. */
   readonly isIdentified: boolean;
   /**
    * Returns the name of the default rate limit for a model at this endpoint, used when the user has not selected a rate
@@ -57,8 +57,8 @@ export interface MeterSource extends MoneySource {
 }
 
 /**
- * The task that LLM requests are made for. Stopping the task aborts them, and its earlier attempts may have cached
- * their responses.
+ * The task that the LLM requests belong to. Stopping the task aborts the requests. A request may reuse a cached
+ * response from an earlier attempt of the task.
  */
 export interface TaskOptions {
   readonly token: LiveToken;
@@ -93,8 +93,8 @@ export class NodeMeter {
   }
 
   /**
-   * The task to use for cancellation and response caching. Undefined in a manual retry, and if there is no task, as in
-   * a test run or a chat.
+   * The task to use for cancellation and response caching. Undefined if the execution has no task, such as a test run
+   * or a chat. Also undefined in a manual retry.
    */
   get task(): TaskOptions | undefined {
     const { context, tasks, reusesResponses } = this.source;

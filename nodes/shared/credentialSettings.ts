@@ -34,7 +34,8 @@ const AMQP_PORT = 5672;
 const AMQPS_PORT = 5671;
 
 /**
- * Parses RabbitMQ settings from values with unprefixed field names, as the legacy credential stores them.
+ * Parses RabbitMQ settings. The field names in `data` have no prefix, as in the legacy credential: `hosts`, not
+ * `rabbitMqHosts`.
  *
  * @param fields the field definitions, whose labels are used in errors
  * @throws ValidationError with the label of the invalid field
@@ -63,7 +64,8 @@ const REDIS_PORT = 6379;
 const SENTINEL_PORT = 26_379;
 
 /**
- * Parses Redis settings from values with unprefixed field names, as the legacy credential stores them.
+ * Parses Redis settings. The field names in `data` have no prefix, as in the legacy credential: `password`, not
+ * `redisPassword`.
  *
  * @param fields the field definitions, whose labels are used in errors
  * @throws ValidationError with the label of the invalid field

@@ -49,8 +49,9 @@ export async function placesToLook(
 }
 
 /**
- * Builds the `top` command line for the demo's servers, overriding any server URLs that the user's shell exports. The
- * URL of an existing server is inherited from the shell instead of printed, because it may contain a password.
+ * Builds the `top` command line for the demo's servers. If the demo started a server, the command sets its URL
+ * explicitly. If the user supplied the server, its URL may contain a password and is not printed. `top` then reads that
+ * URL from the shell's environment.
  */
 export function topCommand(
   { servers, names }: Pick<World, 'servers' | 'names'>,

@@ -4,8 +4,8 @@ import type { WriteStream } from 'node:tty';
 const EVERY_MS = 3_000;
 
 /**
- * Shows the progress in one line that is updated in place. When the output is not a terminal, writes a new line every
- * few seconds if it has changed.
+ * Shows the progress in one line that is updated in place. When the output is not a terminal, updates are written as
+ * new lines, at most one every few seconds.
  */
 export class Progress {
   private shown = '';

@@ -16,7 +16,7 @@ const LOAN_MS = 3 * RENEW_EVERY_MS;
  * task into it.
  */
 const RELEASE_MS = 1000;
-/** How long to wait before requesting a spill lane (overflow queue) again after none was free. */
+/** How long to wait before trying again when all overflow queues are in use. */
 const SHORTAGE_PAUSE_MS = 500;
 /** How long to wait before retrying an overflow queue that is missing or inaccessible. */
 const MISSING_PAUSE_MS = 10_000;
@@ -62,15 +62,15 @@ export class SpillLanes implements Lanes {
   ) {}
 
   /**
-   * Finds out which tenant or key uses each existing overflow queue, and makes the queues available to the backlog.
-   * Call before consuming the task queue.
+   * Finds out which tenant or key uses each existing overflow queue. Afterwards, `Backlog` can move waiting tasks into
+   * overflow queues. Call this before subscribing to the task queue.
    */
   async prepare(existing: readonly number[]): Promise<void> {
     for (const number of existing) await this.create(number).peek();
     this.options.backlog.attach(this, this.signal);
   }
 
-  /** Starts reading the overflow queues. Call once the task queue is being consumed. */
+  /** Starts reading the overflow queues. Call this after subscribing to the task queue. */
   start(): void {
     const { signal } = this;
     if (signal.aborted) return;

@@ -23,8 +23,8 @@ export interface SchedulerOptions {
 }
 
 /**
- * Maximum interval between polls for due conversations. Polling finds the conversations that other triggers have
- * scheduled, for which no notification is sent.
+ * Maximum interval between polls for due conversations. Polling is needed because a trigger is not notified when
+ * another trigger schedules a conversation.
  */
 const POLL_MS = 1000;
 /** Maximum number of conversations advanced concurrently. */
@@ -34,8 +34,8 @@ const BATCH = 100;
  * Publishes the next task of each conversation in a queue. A conversation is checked when it is due, and when its
  * current task ends. Every trigger of the queue runs a scheduler.
  *
- * Only the Lua scripts set a conversation's next due time (unlike in `DueSet`). A separate write from this class could
- * overwrite an earlier due time that a new message has just set.
+ * Unlike `DueSet`, this class leaves it to the Lua scripts to set due times. A new message can bring the due time
+ * forward at any moment, and a separate write from this class could undo that change.
  */
 export class ConversationScheduler extends Sweeper {
   private readonly closing = new AbortController();

@@ -4,13 +4,14 @@ import { luaScript } from '../redis/script';
 import { addDays, addMonths, dayIn, daysBetween, monthOf, UTC } from './periods';
 
 /*
- * Retention of cost history. Costs are recorded per day. Once a day has not been written to for more than `DAYS_KEPT`
- * days, it is rolled up: its figures move to its month's keys in atomic batches. A month's total is therefore always
- * its own keys plus whatever remains in its days, even after an interrupted or concurrent roll-up, or a late write.
+ * Costs are recorded per day. After more than `DAYS_KEPT` days without a write, a day is rolled up: its costs move from
+ * the daily keys to the monthly keys, in atomic batches. Each cost is always in exactly one place, so adding the
+ * monthly and daily keys gives the month's total. This holds even after an interrupted or concurrent roll-up, or a late
+ * write.
  *
- * Day keys have a TTL as long as the whole history, so they survive while an idle installation runs no roll-ups.
- * Releases up to 1.1.0 used a TTL of 35 days. Days that they wrote get the longer TTL when found, or are marked as lost
- * if they have already expired.
+ * An idle installation runs no roll-ups, so daily keys have a TTL as long as the whole history. Releases up to 1.1.0
+ * used a TTL of only 35 days. `updateHistory` extends that TTL, or marks the day as lost if its keys have already
+ * expired.
  */
 
 /** Retention of per-day costs, in days. */
@@ -23,15 +24,15 @@ export const HISTORY_TTL_MS = (MONTHS_KEPT + 1) * 31 * DAY_MS;
 /** Extra retention, because costs may be recorded and read in different time zones. */
 const MARGIN_DAYS = 2;
 /**
- * Number of tenants whose daily costs are merged into the monthly totals per script call. A batch blocks Redis for
- * about 2 ms (measured).
+ * Daily costs are merged into the monthly totals in batches of this many tenants. Each batch blocks Redis for about 2
+ * ms (measured).
  */
 const BATCH_SIZE = 500;
 
 export interface History {
   /** Days that have been merged into their month's totals and cannot be read individually. */
   readonly rolledUp: ReadonlySet<string>;
-  /** Days whose costs, if there were any, expired under the shorter TTL of an earlier release. */
+  /** Days whose costs may have expired, because an earlier release stored costs with a shorter TTL. */
   readonly lost: ReadonlySet<string>;
   /**
    * A version marker that changes whenever a day's costs are merged into its month's totals. Readers compare it to

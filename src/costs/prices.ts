@@ -64,9 +64,10 @@ export function listedTariff(entry: ListEntry, conditions: RateConditions): Tari
 }
 
 /**
- * Builds a tariff from the user's custom prices, which apply to every service tier and prompt length. Missing prices
- * are scaled from the price list: if it charges twice the input price for cache writes, they cost twice the custom
- * input price.
+ * Builds a tariff from the user's custom prices, which apply to every service tier and prompt length.
+ *
+ * A missing price is derived from the ratios in the price list. For example, if cache writes are listed at twice the
+ * input price, the tariff charges twice the user's input price for them.
  */
 export function ownTariff(
   own: OwnPrices,

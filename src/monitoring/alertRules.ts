@@ -21,7 +21,7 @@ export { type AlertCheck, alertIdOf, type Condition, parseAlertId } from './aler
 /** Results of earlier checks. */
 export interface Earlier {
   readonly snapshot?: Snapshot | undefined;
-  /** The state that rules saved in earlier checks, keyed by alert ID. */
+  /** A rule can save state for its next check. This map holds that state, keyed by alert ID. */
   readonly notes: ReadonlyMap<string, string>;
 }
 
@@ -284,12 +284,13 @@ type Arrivals = [
 ];
 
 /**
- * Fires when new dead letters arrive rather than on queue depth, so that an old dead letter cannot mask a new failure.
- * Tasks that a user stopped are ignored.
+ * Fires when new dead letters arrive. An alert on queue depth would stay on for an old dead letter, and so hide new
+ * failures. Tasks that a user stopped are ignored.
  *
- * Most arrivals show in the triggers' counters. Messages that RabbitMQ dead-letters itself are detected when the depth
- * exceeds its high-water mark in two consecutive checks (the counters may lag by a second). A brief drop in depth is
- * ignored, because dead letters leave the queue while they are being read.
+ * The triggers count most dead letters, but not those that RabbitMQ creates on its own. To detect these, the rule also
+ * fires when the queue depth exceeds its recent maximum. This must happen in two consecutive checks, because the
+ * triggers' counters may lag by a second. A brief drop in depth is ignored, because dead letters leave the queue while
+ * they are being read.
  */
 function deadLetters(
   seen: QueueSnapshot,
@@ -311,8 +312,9 @@ function deadLetters(
   const isShared = snapshot.queues.filter((one) => one.deadQueue === deadQueue).length > 1;
   const newlyStopped = stopped - stoppedBefore;
   const isFailure = counted - countedBefore > newlyStopped;
-  // Tasks that a user stops become dead letters, but must not raise an alert, so discount those stopped since the
-  // previous check. The first check discounts none: it only knows an all-time total, and most of those may be gone.
+  // A task that a user stops becomes a dead letter, but must not raise an alert. The queue may therefore grow by the
+  // number of tasks stopped since the previous check. On the first check, use 0: the counter covers every task ever
+  // stopped, and most of those tasks may have left the queue.
   const stoppedSince = note === undefined ? 0 : newlyStopped;
   const isMore = (found = level) => found > highest + stoppedSince && !isShared;
   const before = earlier.snapshot?.queues.find((one) => one.deadQueue === deadQueue);
@@ -356,9 +358,9 @@ function failedCallbacks(
 /**
  * Counts the waiting tasks that are expected to make progress.
  *
- * Some tasks must wait for an earlier task, for example in the same conversation. They are not counted while the
- * earlier tasks are at a Wait node or awaiting a retry. They are counted while executions are running, so that a hung
- * execution is detected.
+ * A task can be blocked by an earlier task, for example in the same conversation. While any execution is running, the
+ * count includes blocked tasks, so that a hung execution is detected. If the earlier tasks are all at a Wait node or
+ * awaiting a retry, no progress is expected, so blocked tasks are left out.
  */
 function dueTasks({ ready, spilled = 0, now }: QueueSnapshot): number | undefined {
   if (ready === undefined || !now) return ready;

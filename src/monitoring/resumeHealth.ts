@@ -3,9 +3,11 @@ import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 
 /*
- * Tracks whether executions that wait at Run in Parallel are resumed when their tasks finish. Triggers do the resuming:
- * they send a heartbeat for their n8n installation (its `installationId`) and record failed resume requests. The node
- * records when it has to fall back on n8n's timer.
+ * Detects executions that keep waiting at Run in Parallel after their tasks have finished.
+ *
+ * Normally a trigger resumes these executions. Each trigger records its failed resume requests, and sends heartbeats to
+ * show that its n8n installation has a running trigger. If no trigger resumes an execution, n8n eventually wakes it on
+ * a timer. Run in Parallel records that case.
  */
 
 export interface ResumeCause {
@@ -24,8 +26,8 @@ const SILENT_MS = 3 * RESUMER_HEARTBEAT_MS;
 /** How long a problem is reported after it last occurred, in ms, unless a successful resume clears it. */
 const SHOWN_MS = 600_000;
 /**
- * Minimum age, in ms, at which a recorded resume failure is cleared by a successful resume. Failed resumes are retried
- * within a minute, so a persistent failure would have a more recent record.
+ * When an execution is resumed successfully, recorded failures older than this many ms are cleared. A failed resume
+ * request is retried within a minute, so an older record means that the failure has not happened again.
  */
 const RETRIED_MS = 90_000;
 /** TTL of the Redis keys in ms, which exceeds the longest wait of an execution. */

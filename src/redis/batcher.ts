@@ -38,8 +38,9 @@ export class Batcher<Entry, Result> {
 
   /**
    * @param handle returns one result per entry, in the same order
-   * @param max maximum batch size, kept small because a script blocks Redis while it runs. With 50 instead of 100, this
-   *   process handles one reply while Redis runs the next call, which gains about 6 % at a prefetch of 100 (measured)
+   * @param max the maximum batch size. It is small because a script blocks Redis while it runs. Small batches also let
+   *   this process handle one reply while Redis runs the next batch. At a prefetch of 100, batches of 50 were about 6 %
+   *   faster than batches of 100
    */
   constructor(
     private readonly handle: (entries: readonly Entry[]) => Promise<readonly Result[]>,

@@ -5,13 +5,16 @@ import { luaScript } from '../redis/script';
 import { recordOutcome, reportExecutionEnd } from './reportOutcome';
 
 /*
- * An execution can wait for other tasks "in place": it keeps running instead of being suspended. To free the capacity
- * that the awaited tasks need, the execution's own tasks enter the `waiting` state, as at a Wait node. The trigger acks
- * their deliveries and releases their queue and tenant concurrency slots and rate limit reservations. The setting "Max
- * Wait at a Wait Node" then applies instead of "Task Timeout".
+ * An execution can wait for other tasks "in place": it keeps running instead of being suspended. Those tasks may need
+ * the capacity that the execution holds. Each task that the execution is processing therefore enters the `waiting`
+ * state, as it would at a Wait node:
+ *
+ * - The trigger acks the task's delivery.
+ * - The task gives up its concurrency slots (queue and tenant) and its rate limit reservations.
+ * - The setting "Max Wait at a Wait Node" applies instead of "Task Timeout".
  *
  * Unlike a suspended execution, such an execution dies with its process. It therefore sends heartbeats until it ends or
- * is suspended, and `WaitingTasks` fails the attempt if they stop.
+ * is suspended. If the heartbeats stop before then, `WaitingTasks` fails the attempt.
  */
 
 /** A heartbeat is overdue after this many lease durations. */
@@ -31,7 +34,7 @@ export async function beginInPlaceWait(execution: string): Promise<void> {
 }
 
 export class InPlaceWait {
-  /** Once true, the tasks may be in the `waiting` state, so the execution's end must be recorded with `recordEnd`. */
+  /** Whether the tasks may have entered the `waiting` state. If so, call `recordEnd` when the execution ends. */
   hasBegun = false;
   private isReported = false;
   private isStopped = false;

@@ -23,8 +23,8 @@ interface Call {
   readonly request: OpenTaskRequest;
   readonly params: StartParams | undefined;
   /**
-   * Meters the request after the fact if the model sent it despite being given a cached response. Defined only for
-   * requests with a cache hit.
+   * Defined only on a cache hit. The model may ignore the cached response and call the provider anyway. If it did, this
+   * function meters the request afterwards.
    */
   enterIfSent?(): Promise<void> | undefined;
   forgetPlan(): void;

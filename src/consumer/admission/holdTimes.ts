@@ -16,9 +16,10 @@ import type { Requeue } from './gate';
  * | end of an outage | 90 s | 0.8 s, so that the task is back when the outage ends |
  * | rate limit | Max Hold Time | until the limit may have capacity, at most 5 min |
  *
- * Hold times are measured from the delivery's arrival, so they do not add up, and every wait ends by max(T, 4 min). The
- * execution gets the rest of T, but at least min(T, 4 min). It therefore ends by T + 4 minutes, which leaves a minute
- * to record the outcome and acknowledge the delivery.
+ * Hold times are measured from the delivery's arrival, so they do not add up. A delivery waits for at most
+ * max(T, 4 min) in total. The execution may then run for T minus the time waited, but for at least min(T, 4 min).
+ * Waiting and running together therefore take at most T + 4 minutes. That leaves a minute to record the outcome and
+ * acknowledge the delivery.
  */
 
 export type Wait = 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
@@ -32,8 +33,8 @@ const SETTLE_MS = 60_000;
  */
 const OVERRUN_MS = TIMEOUT_MARGIN_MS - SETTLE_MS;
 /**
- * A delivery that is blocked by a tenant limit or a busy idempotency key may wait this many times Max Hold Time,
- * because it occupies no concurrency slot.
+ * Multiplier for Max Hold Time when a delivery is blocked by a tenant limit or a busy idempotency key. Such a delivery
+ * may wait longer because it occupies no concurrency slot.
  */
 const BACKLOG_FACTOR = 4;
 /**

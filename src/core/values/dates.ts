@@ -13,7 +13,7 @@ export interface WrittenDate {
   readonly clock?: string;
   /** The UTC offset: `Z` or `+HH:mm`. */
   readonly offset?: string | undefined;
-  /** Whether the input was a Unix time (seconds or ms), whose calendar date depends on the time zone. */
+  /** Whether the input was a Unix time, in seconds or ms. If so, the calendar date depends on the time zone. */
   readonly isEpoch?: boolean;
 }
 

@@ -1,5 +1,7 @@
--- Scans the cost history (see history.ts): extends the TTL of days written by releases up to 1.1.0, marks expired days
--- as lost, and finds the days that are due to be rolled up into their month.
+-- Finds the days whose costs are due to be rolled up into monthly totals (see history.ts).
+--
+-- Releases up to 1.1.0 stored daily costs with a short TTL. The scan extends that TTL, or marks the day as lost if its
+-- costs have already expired.
 --
 -- KEYS:
 -- - `Keys.costHistory` and `Keys.costTotals`
@@ -14,7 +16,7 @@
 -- - `<day>`: `rolled_up` or `lost`
 -- - `revision`: incremented by each roll-up batch
 -- - `rolled_up_calls`: the number of requests moved into monthly totals
--- - `open_since`: the earliest day that could still be written to at the last scan
+-- - `open_since`: the earliest day that the next scan may mark as lost
 -- - `missing`: the number of requests that the last scan could not account for
 -- include redis/clock
 local HISTORY, TOTALS = KEYS[1], KEYS[2]
@@ -56,8 +58,8 @@ end
 for _, field in ipairs(redis.call('HKEYS', HISTORY)) do
   if string.match(field, '^%d') and field < days[1] then redis.call('HDEL', HISTORY, field) end
 end
--- Set `open_since`, the first day whose costs could still be lost to a short TTL, to yesterday. A process running
--- release 1.1.0 or earlier may still write to yesterday's keys, which resets them to that release's short TTL.
+-- Set `open_since` to yesterday, so that the next scan marks no earlier day as lost. Yesterday's costs are still at
+-- risk: release 1.1.0 or earlier may write to them again, which would bring back the short TTL.
 redis.call('HSET', HISTORY, 'open_since', days[#days - 2], 'missing', int(missing))
 redis.call('PEXPIRE', HISTORY, int(ttl_ms))
 return due

@@ -19,8 +19,8 @@ local function extend(id, tenant, reserved, expires_at)
     record.s, record.ended = 'running', nil
   else
     forget(id)
-    -- The time of the original reservation is unknown, so set `at` to 0. As a result, the request stays counted against
-    -- the request limit even if it is refunded, because a refund needs that time.
+    -- The time of the original reservation is unknown, so set `at` to 0. A refund needs that time to find the right
+    -- counter, so a refund of this request will not lower the request count.
     record = {s = 'running', at = 0, r = reserved.r, i = reserved.i, o = reserved.o, t = tenant}
   end
   hold(record, 1)

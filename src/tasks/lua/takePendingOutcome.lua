@@ -1,6 +1,8 @@
--- Leases a waiting task whose outcome has been reported, so that it can be settled from `envelope`, the stored copy of
--- its message. The real message is out of reach in the delay queues. The script also takes over from a process that
--- crashed while settling such a task, since no redelivery would.
+-- Leases a waiting task so that the caller can settle its reported outcome. The task's message is out of reach in the
+-- delay queues, so the caller gets a stored copy, `envelope`.
+--
+-- If the caller crashes while settling the task, RabbitMQ has no delivery to requeue. Another process then uses this
+-- script to take over.
 --
 -- KEYS: the task hash, `Keys.pendingOutcomes`
 -- ARGV: lease duration (ms), owner, task key, 1 if the task has been counted in its group (else 0)
@@ -34,6 +36,7 @@ if state == 'retrying' then
   local delay_ms = math.max(0, (tonumber(task.retry_at) or 0) - now_ms)
   return {'retry_unpublished', envelope, task.retry_id, int(delay_ms), attempt_info(task)}
 end
--- Keep the fencing token: if the execution has only paused at another Wait node, its later nodes still report with it.
+-- Keep the fencing token unchanged. The execution may only have paused at another Wait node, and will then need the
+-- same token to report its outcome.
 redis.call('HSET', key, 'state', 'running', 'owner', ARGV[2], 'lease_until', int(now_ms + tonumber(ARGV[1])))
 return {'outcome_pending', envelope, task.fence, task.outcome, task.outcome_data or '', attempt_info(task)}

@@ -45,7 +45,7 @@ const sendMany = (count: number) =>
   Promise.all(Array.from({ length: count }, (_, at) => send(`task ${at}`)));
 const attemptsOf = ({ runs }: TestHost) => runs.map(({ items }) => items[0]?.swarm.attempt);
 
-test('two concurrent Retry Now requests run the next attempt once, from a copy of the retry message', async () => {
+test('two concurrent Retry Now requests for the same task start only one attempt', async () => {
   const trigger = await world.consume(LATE, failingRuns(1));
   const headers = { binary: Buffer.from([0, 255]), [HEADER.parent]: 'forged' };
   await world.plain.publish(
@@ -156,7 +156,7 @@ describe('after Retry Now, the original delayed retry message', () => {
     expect(received).toBe(results.length);
   });
 
-  test('waits for the lease and starts no extra run if its task is still running', async () => {
+  test('does not start another run if it arrives while the task is still running', async () => {
     const trigger = await runCopy();
     await deliverOriginal();
     await trigger.event('waiting_for_lease');
@@ -166,7 +166,7 @@ describe('after Retry Now, the original delayed retry message', () => {
   });
 });
 
-test('Retry Now reports retries whose message could not be stored, and leaves them waiting', async () => {
+test('Retry Now skips a task and reports why if its message could not be stored in Redis', async () => {
   const trigger = await world.consume(LATE, failingRuns(2));
   await send('large', { text: 'x'.repeat(70_000) });
   await trigger.settled(1);
@@ -188,7 +188,7 @@ test('the message copies stored for Retry Now are limited per queue, even when R
   expect((await retry('large', 'small')).counts).toEqual({ no_memory: 1, released: 1 });
 });
 
-test('Retry Now reports that no trigger is active, and the next trigger to start runs the retry', async () => {
+test('if Retry Now is used while no trigger is active, the retry runs when a trigger starts', async () => {
   const first = await world.consume(LATE, failingRuns(1));
   await send('a');
   await first.settled(1);
@@ -197,7 +197,7 @@ test('Retry Now reports that no trigger is active, and the next trigger to start
   await untilSettled(await world.consume(LATE), 'done');
 });
 
-test('a version 1.1.0 trigger runs a Retry Now task once, but Retry Now cannot release retries scheduled by 1.1.0', async () => {
+test('Retry Now can hand a retry to a version 1.1.0 trigger, but cannot start a retry that 1.1.0 scheduled', async () => {
   const release = await loadRelease('1.1.0');
   const today = await world.consume(LATE, failingRuns(1));
   await send('a');
@@ -220,7 +220,7 @@ test('a version 1.1.0 trigger runs a Retry Now task once, but Retry Now cannot r
 });
 
 describe('during a downstream outage', () => {
-  test('Retry Now probes for recovery at once, even with no task selected, and all tasks then finish without their backoff', async () => {
+  test('Retry Now immediately checks whether the service has recovered, even if no task is selected', async () => {
     let isFixed = false;
     const host = new TestHost(() =>
       isFixed ? { kind: 'succeeded' } : failure({ httpStatus: 401 }),
@@ -242,7 +242,7 @@ describe('during a downstream outage', () => {
     await untilSettled(trigger, 'done', 60);
   });
 
-  test('recovery starts only the retries caused by the outage early, once each and without using up an attempt', async () => {
+  test('only tasks that failed because of the outage are retried early when the service recovers', async () => {
     const errors: Record<string, Partial<RunError>> = {
       unavailable: { httpStatus: 503 },
       'asked to wait': { httpStatus: 503, retryAfterMs: 300_000 },

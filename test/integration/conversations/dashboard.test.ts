@@ -5,7 +5,7 @@ import { chatsIn, collected, inRunsOf } from './chats';
 const world = worldForEachTest();
 const chats = chatsIn(world);
 
-test('the dashboard finds a waiting message, lists a shared chat ID by tenant, and cancels only the selected chat', async () => {
+test('when two tenants use the same chat ID, the dashboard cancels only the selected chat', async () => {
   const trigger = await world.consume({ conversation: inRunsOf(2) });
   for (const tenant of ['clinic', 'pizzeria'])
     await chats.dispatch('42', `of ${tenant}`, { tenant });

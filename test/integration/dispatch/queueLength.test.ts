@@ -35,7 +35,7 @@ test.each<[string, TriggerOptions, number, number]>([
   ['wait for their tenant in a spill lane', { tenantAtOnce: 2, prefetch: 5 }, 200, 198],
   ['wait in a conversation', { conversation: { from: 'data.chat', quietMs: 60_000 } }, 8, 8],
 ])(
-  'Max Queue Length counts tasks that %s, each exactly once',
+  'tasks that %s count exactly once towards Max Queue Length',
   async (_where, options, sent, expected) => {
     await fill(options, sent, expected);
     expect(await dispatchWithLimit(expected)).toMatchObject({ error: { code: 'queue_full' } });
@@ -62,7 +62,7 @@ test("the HTTP intake responds with 503 while max_length tasks are waiting for t
   expect([response.status, text]).toEqual([503, expect.stringContaining('queue_full')]);
 });
 
-test('waiting tasks are still counted when Redis is unavailable or the numbered internal queues (lanes) have a gap', async () => {
+test('waiting tasks are still counted when Redis is unavailable or an internal queue has been deleted', async () => {
   await (await world.consume({ lanes: 3 })).close();
   for (const queue of ['work', 'work.lane.2']) await world.plain.publish(queue, {});
   expect(await waiting(() => Promise.reject(new UnavailableError('unreachable', 'down', '')))).toBe(

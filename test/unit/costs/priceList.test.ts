@@ -84,7 +84,7 @@ test.each([
   ['openai', 'gpt-5-nano-turbo', true],
   ['deepseek', 'deepseek-v4-pro-max', true],
 ])(
-  'looking up the price of the %s model %s returns an entry with isGuess set to %s',
+  'a price lookup reports whether the price is a guess (provider %s, model %s, guess: %s)',
   (provider, name, isGuess) => {
     expect(findEntry([bundledList], { provider }, name)).toMatchObject({ isGuess });
   },
@@ -98,7 +98,7 @@ const OPUS = {
   prices: { input_mtok: 5 },
 };
 
-test("a new model that matches only an older model's prefix is priced as a guess, unless another price list includes it", () => {
+test("a price is marked as a guess if the price lists match only a prefix of the model's name", () => {
   const list = priceListOf('2027-01-01', parsePriceList(listOf(OPUS), 'file'));
   const find = (name: string) => findEntry([list, bundledList], { provider: 'anthropic' }, name);
   expect(find('claude-opus-5-20260101')).toMatchObject({ isGuess: false, listDate: '2027-01-01' });

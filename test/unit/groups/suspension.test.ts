@@ -16,7 +16,7 @@ test.each([
   ['without a trigger and with a near deadline', false, 3600, 20, {}, 21],
   ['without a trigger, if it cannot suspend again', false, 0, DAY, { canRepeat: false }, DAY + 1],
 ])(
-  'a suspended execution gets the expected wake-up delay %s',
+  'wakeUpDelay chooses how long an execution stays suspended: %s',
   (_when, hasTrigger, age, left, timer, seconds) => {
     const times = { ageMs: age * 1000, leftMs: left * 1000 };
     expect(wakeUpDelay(times, { ...TIMER, ...timer }, hasTrigger)).toBe(seconds * 1000);

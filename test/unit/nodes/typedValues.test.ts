@@ -122,7 +122,7 @@ const UNITS: Record<string, string> = {
 };
 
 test.each(READERS.filter(([, fields]) => numberFields(fields).length > 0))(
-  'each number field of %s accepts locale formatting and units, and quotes a non-numeric value in its error',
+  'each number field of %s accepts a number with a decimal comma and a unit, but rejects a word',
   (_title, fields, read, base = {}) => {
     for (const [path, { displayName, default: usual }] of numberFields(fields)) {
       const readWith = (value: unknown) => read(withValue(base, path, value));
@@ -151,7 +151,7 @@ test('the trigger accepts loosely formatted booleans, HTTP status lists and tena
   expect(read({ tenantWeights }).weights).toEqual({ acme: 0.5, globex: 2 });
 });
 
-test("a rate limit's boolean options may be strings, and a blank limit is an error rather than unlimited", () => {
+test('rate limit settings accept booleans as strings, but reject a blank limit', () => {
   const limitsOf = (limits: Values) => readGateSettings(contextOf({ limits }), 0).limits;
   expect(limitsOf({ strict: 'true', adaptiveConcurrency: 'false' })).toMatchObject({
     strict: true,
@@ -162,7 +162,7 @@ test("a rate limit's boolean options may be strings, and a blank limit is an err
   );
 });
 
-test('a credential accepts hosts on several lines, and treats an unrecognised TLS value as on', () => {
+test('a RabbitMQ credential accepts loosely formatted values for Hosts and TLS', () => {
   const read = (tls: string) => readBrokerCredential({ hosts: 'a:1\u200b;b:2\nc:3', tls });
   expect(read('No')).toMatchObject({
     hosts: [{ host: 'a' }, { host: 'b' }, { host: 'c' }],

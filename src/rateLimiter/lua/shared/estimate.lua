@@ -1,12 +1,14 @@
--- Learns the typical response length for one kind of request, which non-strict rate limits reserve instead of the
--- maximum. The 60th percentile is enough: tokens are reserved from the start of a request but counted by the provider
--- at its end, and that slack covers longer responses (docs/background/design.md#rate-limits).
+-- Learns the typical response length for one kind of request. A non-strict rate limit reserves this length instead of
+-- the maximum length.
 --
--- Lengths are kept in a logarithmic histogram in which each bin is 10 % wider than the last, so 100 bins cover 14,000
--- tokens to within 10 %. At 512 samples all counts are halved, so that the most recent few hundred dominate.
+-- The typical length is the 60th percentile. Tokens are reserved when a request starts, but the provider counts them
+-- only when it ends. Reserving early leaves spare capacity at the provider, which covers the longer responses
+-- (docs/background/design.md#rate-limits).
 --
--- The result is cached in the field `usual`, so that a reservation reads a single field. It is set once there are 20
--- samples.
+-- Lengths are kept in a logarithmic histogram. Each bin is 10 % wider than the last, so 100 bins cover 14,000 tokens.
+-- At 512 samples all counts are halved, so that recent samples dominate.
+--
+-- Once there are 20 samples, the result is cached in the field `usual`, so that a reservation reads only one field.
 local QUANTILE = 0.6
 local function usual(key)
   return tonumber(redis.call('HGET', key, 'usual'))

@@ -17,12 +17,16 @@
 -- - `window`, `rate`: see shared/aimd
 -- - `grant_gap`, `granted_at`: see shared/waiters
 --
--- Usage is counted in cells of 250 ms for the minute window and 1 min for the day window, in fields named
--- `<metric><span><number>:<tenant>`. The metric is r (requests), i (input tokens), o (output tokens) or p (requests
--- rejected with 429). The span is m or d, and the tenant is '' for the total. A cell is removed one window plus the
--- safety margin after its end, so usage never expires early. Running sums (such as `rm:`) let a check avoid reading the
--- cells. Steady load can use 60 s / (60 s + margin + half a cell) of a limit: 96.6 % with the default margin, and 99.8
--- % with none.
+-- Usage is counted in cells. A cell covers 250 ms of the minute window, or 1 min of the day window. Its fields are
+-- named `<metric><span><number>:<tenant>`:
+-- - metric: r (requests), i (input tokens), o (output tokens) or p (requests rejected with 429)
+-- - span: m (minute) or d (day)
+-- - tenant: '' for the total of all tenants
+-- Fields without a cell number, such as `rm:`, hold the sum of all cells, so that a check need not read each cell.
+--
+-- After a cell ends, it is kept for a full window plus a safety margin, so usage never expires early. As a result, a
+-- steady load can use only 96.6 % of a limit with the default margin, or 99.8 % with no margin. The formula is
+-- 60 s / (60 s + margin + half a cell).
 --
 -- In-flight requests (`cl:`) hold reserved tokens (`il:`, `ol:`). The tokens are charged when the request ends, which
 -- is when providers count them, or when the reservation's lease expires.
@@ -44,8 +48,8 @@ local LIMITER, COUNTERS, WINDOW, EXPIRIES, WAITERS = KEYS[1], KEYS[2], KEYS[3], 
 local SPANS = {m = {ms = 60000, cell_ms = 250, name = 'minute'}, d = {ms = 86400000, cell_ms = 60000, name = 'day'}}
 -- Minimum TTL of the counters. It covers the longest lease, the one-minute window and the largest safety margin.
 local KEEP_MS = 720000
--- While the provider rejects requests for a long time, single trial requests test whether it has recovered. These are
--- the delay before the first trial and the interval between trials. See blockRateLimit.lua.
+-- During a long block of the rate limit, single trial requests test whether the provider has recovered. The first trial
+-- is allowed after `FIRST_TRY_MS`, and further trials every `TRY_EVERY_MS`. See blockRateLimit.lua.
 local FIRST_TRY_MS, TRY_EVERY_MS = 60000, 600000
 
 local limiter, limits = {}, nil
@@ -62,8 +66,8 @@ local function set_state(field, value)
   redis.call('HSET', LIMITER, field, value)
 end
 
--- Returns how many ms remain until a blocked rate limit allows a request: until the block ends or, if sooner, until the
--- next trial request that tests whether the provider has recovered.
+-- Returns the time in ms until a blocked rate limit allows the next request. That can be before the block ends, because
+-- occasional trial requests test whether the provider has recovered.
 local function blocked_ms()
   local until_ms, next_try = state('blocked'), state('next_try')
   if next_try > 0 and next_try < until_ms then until_ms = next_try end
@@ -163,8 +167,8 @@ local function forget(id)
   redis.call('ZREM', EXPIRIES, id)
   redis.call('ZREM', WAITERS, id)
 end
--- Returns the time at which usage recorded now drops out of the one-minute window. The record of an ended reservation
--- is kept until then, so that a repeated call does not count its usage twice.
+-- Returns the time when the current usage will have left the one-minute window. A reservation's record is kept for that
+-- long after the reservation ends, so that a repeated script call does not count the usage twice.
 local function window_end() return now_ms + SPANS.m.ms + SPANS.m.cell_ms + margin end
 
 -- Creates the counter keys and extends their TTL. If a key is unexpectedly missing, recent usage may have been lost.

@@ -150,8 +150,10 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
 }
 
 /**
- * Returns the keys of tasks that are still unfinished. Skips any key that a new task has reused since `until`, when the
- * confirmation form was shown.
+ * Returns the keys of tasks that are still unfinished.
+ *
+ * @param until when the confirmation form was shown. A task that arrived later is skipped, because it is a new task
+ *   that reuses the key
  */
 async function unfinishedSince(
   redis: RedisClient,

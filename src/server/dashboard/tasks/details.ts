@@ -26,8 +26,8 @@ import { readTaskSwarm, type TaskSwarm } from '../swarms/card';
 import { scopeOf } from './address';
 
 /**
- * The data for a task's detail screen. If the user looked up a chat or a chat message, all fields except `query` and
- * `report.key` describe the task that processes that chat or message.
+ * The data for a task's detail screen. A user can also look up a chat or a chat message, and then sees the task that
+ * processes it. In that case, only `query` and `report.key` refer to the chat or message.
  */
 export interface TaskDetails extends TaskAttempts {
   readonly queue: RegisteredQueue;

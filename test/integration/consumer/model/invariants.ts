@@ -51,15 +51,15 @@ interface Transition {
   /** The content fingerprint passed to the script, or `undefined` if the script takes none. */
   readonly fingerprint: string | undefined;
   /**
-   * For the retry and dead-letter scripts, the outcome that a workflow node reported for the task, or `''` if the
-   * script was called because the execution ended. Undefined for other scripts.
+   * The reason for calling the retry or dead-letter script. This is the outcome that a workflow node reported, or `''`
+   * if the execution simply ended. Undefined for other scripts.
    */
   readonly settles: string | undefined;
   /** The caller's fencing token, or `undefined` if the script does not check it. */
   readonly fence: string | undefined;
 }
 
-/** Compares each task record before and after every Lua script, collects violations, and tracks the states reached. */
+/** Checks the task invariants by comparing each task record before and after every Lua script call. */
 export class Invariants {
   readonly violations: string[] = [];
   /** The tasks that succeeded, as `<Redis key> <fingerprint prefix>`. */
@@ -170,8 +170,8 @@ function readCall(script: string, args: readonly string[], index: number) {
   const isFenced =
     FENCED.has(script) ||
     script === 'extendLease' ||
-    // Task: Complete and a successful execution are accepted even from an outdated attempt, so only the other outcomes
-    // need a current fencing token.
+    // Reporting an outcome needs the current fencing token, unless the outcome is a success. Both a successful
+    // execution and the "Task: Complete" operation are accepted even from an outdated attempt.
     (script === reportOutcomeScript.name &&
       args[0] !== 'complete' &&
       !args[1]?.includes('succeeded'));
@@ -190,13 +190,13 @@ const TOLERANCE_MS = 5000;
 /** Checks the rules that every script must obey, and returns the rules that the transition breaks. */
 function brokenInvariants(transition: Transition): string[] {
   const { script, before, after, now, fence, settles, fingerprint } = transition;
-  // Adding a fingerprint does not count as a change: the record of a task cancelled before delivery gets its
-  // fingerprint from the first message that arrives.
+  // A task that is cancelled before delivery has no content fingerprint until its first message arrives. Adding the
+  // fingerprint at that point does not count as a change.
   const isUnchanged = isSame({ fingerprint: after.fingerprint, ...before }, after);
   const acquires = script === acquireLeaseScript.name;
   /** Whether the transition reuses an existing key for a new task. */
   const isNewTask = before.state !== undefined && beginsTask(transition);
-  /** Whether both the lease and the retry time have passed, so that no message is expected to continue the task. */
+  /** Whether the lease has expired and any retry is overdue. If so, no further message is expected for this task. */
   const isAbandoned = now > Math.max(Number(before.lease_until ?? 0), Number(before.retry_at ?? 0));
   const isLeased = before.state === 'running' && Number(before.lease_until) > now + TOLERANCE_MS;
   const isStale = fence !== undefined && before.state !== undefined && before.fence !== fence;

@@ -102,8 +102,8 @@ export class SimulatedProcess {
       delayRoute: (delayMs, priority) => delayRoute(delayMs, settings.topology.queue, priority),
       hasDeadLetter: async (id) => broker.deadLetters.some(({ messageId }) => messageId === id),
     });
-    // Disable two periodic jobs, which would make each case several times slower: the early release of retries, and the
-    // heartbeat that checks for a queue pause. Both still run on a notification or when the test asks.
+    // Do not poll for retries that should start early, or for a queue pause. Polling would make each test case several
+    // times slower. Both checks still run on a notification or when the test asks.
     Sweeper.prototype.stop.call(this.ctx.retryReleaser);
     this.listeners.set(options.redis.keys.controlsChanged(queueId), [() => this.heartbeat()]);
     this.ctx.controls.onChange(() => this.nextSession());
@@ -137,8 +137,8 @@ export class SimulatedProcess {
     };
     const restart = () => this.loseChannel();
     const delivery = channel.take(index);
-    // Requeue the delivery if the queue was paused before it was acked. In production, `HandBack` does this, but it
-    // needs a full RabbitMQ subscription, which this simulation does not create.
+    // When the queue is paused, requeue the delivery if it is still unacked. Production code uses `HandBack` for this,
+    // but that class needs a full RabbitMQ subscription, which this simulation does not create.
     const handBack = () => signal.aborted && !isAcked && channel.requeue(delivery.tag.number);
     this.receive(delivery, { ack, signal, restart })
       .finally(handBack)

@@ -9,9 +9,9 @@ interface Transit {
 }
 
 /**
- * Tracks chat messages between sending and arrival in their conversation's mailbox, to decide which reorderings are
- * acceptable. A run can only order the messages that have arrived. Normally one trigger receives all messages in order,
- * with two exceptions:
+ * Decides whether a chat message is allowed to overtake an earlier message. This is acceptable only if the earlier
+ * message was still on its way to the conversation's mailbox. Normally one trigger receives all messages in order, with
+ * two exceptions:
  *
  * - During a handover between triggers, the old trigger may hold a message that RabbitMQ redelivers later.
  * - RabbitMQ 4 delivers high-priority messages first.
@@ -31,7 +31,7 @@ export class Intake {
     this.inTransit.push({ message, key, metHandover: this.consuming.size < this.plan.triggers });
   }
 
-  /** Records that `trigger` stopped consuming, or that all triggers did if it is omitted. */
+  /** Records that `trigger` stopped consuming. Without an argument, records this for all triggers. */
   interrupted(trigger?: string): void {
     if (trigger === undefined) this.consuming.clear();
     else this.consuming.delete(trigger);

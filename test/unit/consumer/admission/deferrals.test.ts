@@ -31,7 +31,7 @@ test.each([
   expect(delayMs).toBeGreaterThan(0.8 * maxMs);
 });
 
-test('pruning resets the requeue delay of a tenant or key whose deferred tasks never returned to this process', () => {
+test('prune() forgets deferred tasks that never came back, so the next task gets a short delay', () => {
   const deferrals = new Deferrals(HOUR_MS);
   deferMany(deferrals, 'gone', 1000);
   deferrals.prune(HOUR_MS);

@@ -72,7 +72,7 @@ test.each<ErrorCase>([
   // A schema would reject the same value again, but a model's next response may parse.
   ['non_retryable', { name: 'ZodError' }],
   ['retryable', { name: 'OutputParserException' }],
-])('classifyError returns "%s" for %j', (expected, error) => {
+])('the retry policy assigns the category "%s" to the error %j', (expected, error) => {
   expect(classifyError(errorOf(error), policyOf().nonRetryableStatuses)).toBe(expected);
 });
 

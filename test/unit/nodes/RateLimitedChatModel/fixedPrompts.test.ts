@@ -36,21 +36,18 @@ test.each([
   "About {{ $('Load').item.json.text }}",
   'It is {{ $now }}',
   'Summarise {{ $json',
-])(
-  'a request is rejected if its prompt %j was entered in Fixed mode instead of as an expression',
-  async (text) => {
-    await expect(call({ text }, human(text))).rejects.toMatchObject({
-      message: expect.stringMatching(/^Switch the prompt of "Answer" from Fixed to Expression: /),
-    });
-    // An agent sends a prompt that includes an image as a list of content parts.
-    await expect(call({ text }, human([{ type: 'text', text }]))).rejects.toThrow('Switch');
-  },
-);
+])('the prompt %j is rejected if its field is set to Fixed instead of Expression', async (text) => {
+  await expect(call({ text }, human(text))).rejects.toMatchObject({
+    message: expect.stringMatching(/^Switch the prompt of "Answer" from Fixed to Expression: /),
+  });
+  // When a prompt includes an image, the agent sends a list of content parts instead of a string.
+  await expect(call({ text }, human([{ type: 'text', text }]))).rejects.toThrow('Switch');
+});
 
 test("a prompt is allowed if expression syntax comes from the item's data rather than a Fixed field", async () => {
   const text = 'How do I use {{ $json.data.text }}?';
   await call({ text: '={{ $json.data.text }}' }, human(text));
-  // A Fixed value that is not part of the prompt, such as one left in a hidden field, is ignored.
+  // The check ignores a field whose text is not sent to the model, such as a hidden field with leftover text.
   await call({ text: 'Summarise {{ $json.data.text }}', promptType: 'auto' }, human(text));
   await call({ text: 'Explain {{ name }} and {{ $labels.instance }}' }, human('x {{ $json }}'));
 });

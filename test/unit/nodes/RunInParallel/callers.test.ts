@@ -6,7 +6,7 @@ import { findWaitingCaller } from '../../../../nodes/RunInParallel/callers';
 const node = (type: string, parameters: object = {}, more: Partial<INode> = {}) =>
   ({ name: type, type: `n8n.${type}`, typeVersion: 2, parameters, ...more }) as INode;
 
-/** Describes one execution in a chain of workflow calls, in which all `nodes` have run in order. */
+/** Builds one execution for a chain of workflow calls. By default, the execution has run all `nodes` in order. */
 const link = (mode: ChainLink['mode'], nodes: INode[], more: Partial<ChainLink> = {}) => ({
   ...{ id: '1', status: undefined, workflowId: 'sub', connections: {}, isDetached: false },
   ...{ mode, nodes, ran: nodes.map(({ name }) => name), ...more },
@@ -72,7 +72,7 @@ test.each<[string, ChainLink[]]>([
   ],
   ['a single call beside a disabled loop', calledBy(call(), each({}, { disabled: true }))],
   ['a call that does not wait', [link('integrated', [], { isDetached: true })]],
-])('Run in Parallel may suspend the execution for %s', (_name, chain) => {
+])('Run in Parallel is allowed to suspend an execution that involves %s', (_name, chain) => {
   expect(findWaitingCaller(chain, { isWorker: false })).toBeUndefined();
 });
 
@@ -90,7 +90,7 @@ describe('on a worker, a request that waits for Respond to Webhook', () => {
     expect(waits(request(start, respond, wait('webhook', 'responseNode')))).toBe(true);
   });
 
-  test("prevents a sub-workflow's suspension unless Respond to Webhook runs before the sub-workflow call", () => {
+  test('lets a sub-workflow suspend only if the parent workflow has already responded', () => {
     const chain = (from: string, to: string) => [
       SUB,
       link('webhook', [start, respond, call()], connected(from, to)),

@@ -59,7 +59,7 @@ test.each<[string, Given]>([
   ['a changed file', { trigger: 'n8n-nodes-base.localFileTrigger', typeVersion: 2 }],
   ['an unknown trigger', {}],
 ])(
-  'tasks are deduplicated only within an execution and its retries when started by %s',
+  'an execution started by %s shares its deduplication scope only with its own retries',
   async (_what, given) => {
     expect(await originOf(given)).toEqual({ name: 'execution 17' });
     expect(await originOf({ ...given, retryOf: '16' })).toEqual({ name: 'execution 16' });
@@ -79,7 +79,7 @@ test.each([
   ['n8n 2.14', { resumeToken: 'a' }, { resumeToken: 'b' }],
   ['older versions', ranAt('2026-10-25T02:30+02:00'), ranAt('2026-10-25T02:30+01:00')],
 ])(
-  'two executions that n8n gave the same ID have different deduplication scopes: %s',
+  'two executions have different deduplication scopes even if they have the same ID (%s)',
   async (_version, record, later) => {
     const first = await originOf({ ...SCHEDULE, record });
     expect(await originOf({ ...SCHEDULE, record, retryOf: '17' })).toEqual(first);
@@ -87,7 +87,7 @@ test.each([
   },
 );
 
-test('an execution older than this process also gets the deduplication scope name that release 1.0 used', async () => {
+test('an execution that started before this process also gets a formerName, for compatibility with release 1.0', async () => {
   const given = { ...SCHEDULE, record: { resumeToken: 'a' }, retryOf: '16' };
   expect(await originOf(given)).not.toHaveProperty('formerName');
   const old = await originOf({ ...given, began: performance.timeOrigin - 1 });

@@ -38,7 +38,7 @@ test.each([
   expect(readBrokerCredential({ hosts, tls }).hosts).toEqual(expected);
 });
 
-test('credential numbers and booleans may be strings, blank fields use their defaults, and passwords are not trimmed', () => {
+test('string values in a credential are parsed according to the type of their field', () => {
   const read = readBrokerCredential({
     hosts: 'a',
     heartbeatSeconds: '5',

@@ -157,8 +157,8 @@ export function dataOf({ body }: Message): ChatData {
 }
 
 /**
- * Returns the names of the chat messages in an AMQP message, which may be a single chat message, its backup copy, or a
- * task that combines several chat messages.
+ * Returns the names of the chat messages in an AMQP message. A combined task can have several names. A single chat
+ * message or its backup copy has one name.
  */
 export function namesIn(message: Message): string[] {
   const data = dataOf(message);
