@@ -53,8 +53,8 @@ export async function beginExecution(context: IExecuteFunctions): Promise<INodeE
   if (context.getMode() === 'retry' && isVersion3(context) && !isTest(context)) {
     await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
   }
-  // Skip the lease check unless the trigger started this execution: a manual retry must run even if its task was
-  // dead-lettered.
+  // Check task leases only in executions that the trigger started. When a user retries an execution by hand, it must
+  // run even if its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
   if (isVersion3(context)) requestOutput(context);

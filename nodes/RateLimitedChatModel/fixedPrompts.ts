@@ -27,9 +27,9 @@ function textsIn(value: unknown): string[] {
  * user leaves the prompt field in n8n's Fixed mode instead of Expression mode. The model would still respond, and the
  * task would succeed with a wrong result.
  *
- * Two rules avoid rejecting text that quotes an expression on purpose:
- * - The prompt must contain the full text of one of the calling node's Fixed fields.
- * - In a system message, the expression must also be one that would evaluate to a value.
+ * A prompt may also quote an expression on purpose. So a prompt is rejected only if it contains the full text of a
+ * Fixed field from the calling node. For a system message there is a second condition: the expression must have a value
+ * in this run.
  *
  * @returns `callback`, extended to check each prompt first
  */
@@ -75,8 +75,8 @@ function findFixedPrompts(context: ISupplyDataFunctions, itemIndex: number): Fix
       return false;
     }
   };
-  // Check both the node that the model is attached to and the running agent or chain. They differ if the model is
-  // attached to a sub-node, such as an output parser.
+  // Check two nodes: the model's parent node, and the agent or chain that is running. They are the same node, unless
+  // the model is attached to a sub-node such as an output parser.
   const callers = new Set([parentContext(context).getNode(), runningNode(context)]);
   return [...callers].flatMap((caller) =>
     textsIn(caller?.parameters).flatMap((text) => {
@@ -90,8 +90,8 @@ function findFixedPrompts(context: ISupplyDataFunctions, itemIndex: number): Fix
 }
 
 /**
- * Builds the error for an unevaluated prompt. "HTTP 400" in the message marks it as non-retryable, because a retry
- * would send the same prompt.
+ * Builds the error for a prompt that contains an unevaluated expression. A retry would send the same prompt, so the
+ * error message includes "HTTP 400" to prevent retries.
  */
 function refusalOf(node: INode, { node: caller, expression }: FixedPrompt) {
   return nodeError(node, {

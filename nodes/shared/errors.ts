@@ -54,8 +54,8 @@ export interface FieldLabels {
 }
 
 /**
- * Rewrites a ValidationError about an engine setting to use the form's label, so that `hosts.0.port` is shown as
- * "Hosts". Other errors are returned unchanged.
+ * Replaces the internal setting name in a ValidationError with the label that the user sees in the form. For example,
+ * `hosts.0.port` becomes "Hosts". Other errors are returned unchanged.
  */
 export function withLabel(labels: FieldLabels, error: unknown): unknown {
   if (!(error instanceof ValidationError)) return error;

@@ -36,8 +36,8 @@ export interface SessionOptions {
 export interface ConsumerSession {
   readonly epoch: number;
   /**
-   * Resolves when the session ends. The value is the reason if a channel was lost or RabbitMQ cancelled a consumer. It
-   * is an empty string for a deliberate end: shutdown, pause, resume, or a restart requested by a delivery.
+   * Resolves when the session ends. After a failure, the value describes what went wrong: a channel was lost, or
+   * RabbitMQ cancelled a consumer. The value is an empty string after a shutdown, pause, resume or requested restart.
    */
   readonly ended: Promise<string>;
   /** Stops new deliveries, and waits until the conversation messages already received have been stored. */
@@ -47,9 +47,10 @@ export interface ConsumerSession {
 }
 
 /**
- * Starts consuming the queue. If the queue has lanes (auxiliary queues), incoming messages are distributed over them,
- * and tasks are taken from the lanes instead. Overflow queues are read in either case. While the queue is paused, the
- * session consumes nothing.
+ * Starts consuming the queue and its overflow queues. While the queue is paused, the session consumes nothing.
+ *
+ * Some queues are split into sub-queues called lanes. The session then moves each incoming message to a lane, and takes
+ * its tasks from the lanes.
  *
  * @param closing aborts when the consumer closes
  * @throws ClosedError if the consumer closes while the session is opening; no channel is left open
@@ -78,8 +79,8 @@ export async function openSession(
   };
   closing.addEventListener('abort', closed, { signal });
   if (closing.aborted) closed();
-  // A separate signal lets a closing trigger finish storing the conversation messages that it has received. Otherwise
-  // they would stay unacked until shutdown completes, and another trigger would answer later messages first.
+  // Conversation messages have their own abort signal, so that they can still be stored during shutdown. Without it,
+  // they would stay unacked until the shutdown completes, and another trigger would answer later messages first.
   const collecting = new AbortController();
   setMaxListeners(0, collecting.signal);
   const opened: ConsumerChannel[] = [];
@@ -124,8 +125,8 @@ export async function openSession(
       onLost: (error) => void lost(error?.message ?? 'the connection was lost'),
     });
     opened.push(consumerChannel);
-    // Close the new channel if the session ended while it was opening. This can happen to the overflow queues' channel,
-    // which is opened on demand.
+    // The session may have ended while this channel was being opened. If so, close the channel. This can happen to the
+    // channel for overflow queues, because it is opened on demand.
     if (collecting.signal.aborted) await consumerChannel.close();
     return { consumerChannel, channel };
   };

@@ -11,8 +11,8 @@ import { parsePriceList } from './priceListFile';
 import { RedisCache } from './redisCache';
 
 /*
- * Stores a price list loaded by an operator in a Redis hash with the fields `date`, `providers` (JSON) and `digest`.
- * Processes poll the digest to detect changes without fetching the whole list.
+ * An operator can load a custom price list. It is stored in a Redis hash with the fields `date`, `providers` (JSON) and
+ * `digest`. Each process polls the digest to detect changes without fetching the whole list.
  */
 
 export interface StoredPriceList {

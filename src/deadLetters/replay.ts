@@ -75,9 +75,9 @@ type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
  * confirmed the new message, so an interrupted replay loses nothing and can be run again. If the ack is lost, the dead
  * letter is replayed a second time, and the consumer recognises the duplicate.
  *
- * Skips a dead letter whose task has succeeded since, for example because a user retried the execution in n8n: the
- * consumer would drop the replay as a duplicate. A dead letter that cannot be sent, for example because `edit` makes it
- * invalid, stays in the queue, and the replay continues.
+ * Two kinds of dead letter stay in the queue while the replay continues:
+ * - The task has already succeeded, for example after a manual retry in n8n. The consumer would drop it as a duplicate.
+ * - The message cannot be sent, for example because the `edit` option makes it invalid.
  *
  * Any publisher can write to a dead-letter queue, so this package's headers are trusted only if they are signed.
  *

@@ -55,7 +55,7 @@ export interface SchemaReview {
    * unless the schema opts out.
    */
   readonly isStrict: boolean;
-  /** Called with the problem and a suggested fix for each finding that does not reject the schema. */
+  /** Receives each warning about the schema. The text describes the problem and suggests a fix. */
   warn?(text: string): void;
 }
 
@@ -63,7 +63,8 @@ export interface SchemaReview {
 const MAX_WARNINGS = 3;
 
 /**
- * Lints a user's schema for parts that validate less than intended, such as sample data pasted instead of a schema.
+ * Checks a user's schema for mistakes that would let invalid data through. For example, the user may have pasted sample
+ * data instead of a schema.
  *
  * @returns the schema to validate with
  * @throws ValidationError naming the field, when the schema is not valid

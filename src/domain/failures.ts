@@ -8,8 +8,9 @@ import { readRefusal } from './refusal';
 export type HealthSignal = 'available' | 'unavailable' | 'other';
 
 /**
- * Matches connection errors, which have no HTTP status: the error codes of Node and its HTTP clients, and the messages
- * that n8n and provider SDKs substitute for them. In n8n's queue mode, only those messages reach the trigger.
+ * Matches connection errors, which have no HTTP status. It covers both codes such as ECONNREFUSED and messages such as
+ * "connection error". n8n and provider SDKs replace the codes with such messages, and in n8n's queue mode the trigger
+ * receives only the message.
  */
 const CONNECTION_FAILURE =
   /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
@@ -32,8 +33,8 @@ export function errorOf(result: RunResult): RunError | undefined {
 }
 
 /**
- * Classifies a run for the circuit breaker. Any run without an error or timeout, including one suspended at a Wait
- * node, counts as evidence that its servers are available.
+ * Tells the circuit breaker whether a run could reach the servers that it depends on. They count as available if the
+ * run had no error and did not time out. That includes a run that is suspended at a Wait node.
  */
 export function healthSignalOf(result: RunResult): HealthSignal {
   const error = errorOf(result);
@@ -85,7 +86,8 @@ export function classifyError(
 }
 
 /**
- * Detects a rate limit or similar refusal in an error that has not been classified, such as one reported by a workflow.
+ * Checks whether an error means that the provider refused the request, for example because of a rate limit. This is
+ * needed for errors that arrive unclassified, as they do when a workflow reports them.
  */
 function refusalOf({ httpStatus: status, code, message, retryAfterMs }: RunError) {
   const codes = code === undefined ? [] : [code];

@@ -22,7 +22,7 @@ export interface StoredUsage extends Usage {
    * of a sum.
    */
   readonly list_date: number;
-  /** The names of nodes that made paid requests whose usage could not be measured. */
+  /** The names of unmetered nodes. These nodes made paid requests, but their usage could not be measured. */
   readonly unmetered?: readonly string[];
 }
 
@@ -45,7 +45,7 @@ export const STORED_FIELDS = [...USAGE_FIELDS, 'unmetered'] as const;
 /** Maximum length of `unmetered_nodes`. Keep in sync with `usageFields.lua`. */
 export const MAX_UNMETERED = 20;
 
-/** An update to the list of unmetered nodes: nodes that made paid requests whose usage could not be measured. */
+/** An update to the list of unmetered nodes. These nodes made paid requests, but their usage could not be measured. */
 export interface UnmeteredChange {
   readonly added: readonly string[];
   /**

@@ -13,8 +13,9 @@ export const MAX_LISTED_GROUPS = 2000;
 const OTHER_LEDGER_FIELDS = 3;
 
 /**
- * Adds a group to the dashboard's indexes. Call it before `sealGroup.lua` marks the group as registered. A retried
- * fan-out skips registered groups, so a crash after sealing but before indexing would leave the group unlisted.
+ * Adds a group to the dashboard's indexes. Call this before `sealGroup.lua` marks the group as registered. In the
+ * opposite order, a crash between the two steps would leave the group unindexed, because a retry skips registered
+ * groups.
  */
 export async function indexGroup(
   redis: RedisClient,
@@ -37,8 +38,10 @@ export async function indexGroup(
 }
 
 /**
- * Removes a closed group from the bounded list of open swarms, so that short swarms do not evict a long-running one.
- * Never throws, because a join must not fail over a dashboard index.
+ * Removes a closed group from the list of open swarms. The list has a size limit, so finished swarms would otherwise
+ * push out a swarm that is still running.
+ *
+ * Errors are ignored. The list only serves the dashboard, so it must not make a join fail.
  */
 export async function unlistClosedGroup(redis: RedisClient, group: string): Promise<void> {
   await redis.ask((client) => client.zrem(redis.keys.openSwarms(), group)).catch(() => undefined);

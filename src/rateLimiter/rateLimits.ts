@@ -118,8 +118,8 @@ const MONTH_MS = 30 * 24 * 3_600_000;
 /** How often this process records in Redis that a queue or workflow uses a rate limit, in ms. */
 const USE_RECORD_INTERVAL_MS = 3_600_000;
 /**
- * How often to refresh the Redis key that shows that a queue's tasks are waiting for a rate limit, in ms. The key's TTL
- * is three times as long.
+ * While a queue's tasks wait for a rate limit, a Redis key records the wait. The key is refreshed at this interval, in
+ * ms, and expires after three intervals.
  */
 export const WAIT_RECORD_INTERVAL_MS = 10_000;
 
@@ -141,8 +141,8 @@ export class RateLimits {
   constructor(private readonly redis: RateLimitRedis) {}
 
   /**
-   * Creates a rate limit. If Redis may have lost an earlier one with this name, the new rate limit warms up: it grants
-   * nothing until earlier requests have left the provider's window.
+   * Creates a rate limit. If Redis may have lost an earlier rate limit with this name, the provider may still be
+   * counting its requests. The new rate limit then starts with a warm-up, during which it grants no requests.
    *
    * @param options.ifThere whether to `keep` or `update` the limits of an existing rate limit. Its usage is always kept
    * @param options.skipWarmUp grants requests immediately. Safe only if no request was made in the last minute
@@ -367,8 +367,11 @@ export class RateLimits {
   }
 
   /**
-   * Runs the Redis write `note` at most once every `ms` for each value of `what`. Otherwise many requests in this
-   * process would write the same data.
+   * Throttles a Redis write, so that this process does not write the same data for every request.
+   *
+   * @param ms the minimum time between writes
+   * @param what the key by which writes are throttled
+   * @param note performs the write
    */
   private async atMostEvery(ms: number, what: string, note: () => Promise<void>): Promise<void> {
     if (performance.now() - (this.recordedAt.get(what) ?? -Infinity) < ms) return;

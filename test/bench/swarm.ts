@@ -3,10 +3,11 @@
  * have their own processes and quorum queue. There is one RabbitMQ node, and one Redis that writes every command to
  * disk.
  *
- * - calm: runs all groups concurrently without faults. Measures, on the Redis clock, the time from the end of the child
- *   that closes a group until RabbitMQ confirms the join message
- * - faults: the same workload, but some children fail, some are published twice, processes of both kinds are killed and
- *   restarted, and RabbitMQ and Redis restart. Counts the join runs of each group, excluding runs interrupted by a kill
+ * - calm: runs all groups concurrently without faults. Measures how long after a group closes RabbitMQ confirms its
+ *   join message. Times come from the Redis clock
+ * - faults: runs the same workload with faults. Some children fail or are published twice. Parent and child processes
+ *   are killed and restarted, and RabbitMQ and Redis restart too. Counts how often each group's join task runs,
+ *   excluding runs that were killed
  * - speedup: three agents of 2 s each, in parallel and sequentially
  * - sizes: groups of 1,000 and 10,000 children. Measures the seconds to fan out and to join, and the Redis memory per
  *   child, including its task record

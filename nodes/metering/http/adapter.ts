@@ -15,8 +15,8 @@ const HTTP_NODES =
   /^(?:n8n-nodes-base\.httpRequest(?:Tool)?|@n8n\/n8n-nodes-langchain\.toolHttpRequest)$/;
 
 /**
- * Meters HTTP Request and the AI vendor nodes (OpenAI, Anthropic and others) by wrapping the request helpers of each
- * run.
+ * Measures the LLM usage of the HTTP Request node and of AI provider nodes such as OpenAI and Anthropic. It does so by
+ * wrapping n8n's request helpers each time such a node runs.
  */
 export const httpAdapter: Adapter = {
   matches: (name) => VENDOR_NODES.test(name) || HTTP_NODES.test(name),
@@ -67,8 +67,8 @@ function start(
 }
 
 /**
- * Detects "Message an Assistant", which bypasses n8n's request helpers by using OpenAI's SDK, and can incur costs even
- * if it fails.
+ * Whether the node runs OpenAI's "Message an Assistant" operation. That operation uses OpenAI's SDK instead of n8n's
+ * request helpers, so it is not metered. It can cost money even if it fails.
  */
 function usesSdk(context: IExecuteFunctions): boolean {
   const { resource, operation = 'message' } = context.getNode().parameters;

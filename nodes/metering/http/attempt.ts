@@ -89,7 +89,8 @@ class Wire implements ObservedCall {
     // Ignore unrelated requests that n8n's HTTP helper sends, for example to refresh an OAuth token.
     if (!(request instanceof ClientRequest) || !request.path.includes(this.url.pathname)) return;
     request.once('response', ({ statusCode = 200, headers }) => {
-      // Ignore redirect responses. The helper follows them, possibly to a path that is not observed here.
+      // Do not record the status of a redirect. n8n follows the redirect, and the final response may come from a path
+      // that this class does not watch.
       if (statusCode < 300 || statusCode >= 400) this.head = { statusCode, headers };
     });
     const abort = () => void request.destroy();
@@ -150,8 +151,8 @@ export function outcomeOf(sent: ApiRequest, body: unknown, response?: ProviderRe
 }
 
 /**
- * Estimates the tokens for a response that reports no usage. If the result has no `output`, the request cannot be
- * priced.
+ * Estimates the tokens for a response that reports no usage. Omits `output` if the output tokens cannot be estimated.
+ * The request's cost is then unknown.
  */
 function estimate({ api, request }: ApiRequest, body: unknown) {
   const estimated = { input: request.input, by: 'estimate' } as const;

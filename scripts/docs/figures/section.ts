@@ -5,7 +5,7 @@ import type { Results } from './measured';
 /** One section of the benchmarks page. */
 export interface Section {
   readonly title: string;
-  /** The measurements that the section reports. The first also names its chart. */
+  /** The names of the benchmarks in this section. The chart's image file is named after the first benchmark. */
   readonly sources: readonly [keyof Results, ...(keyof Results)[]];
   readonly paragraphs: readonly string[];
   readonly chart?: { readonly title: string; readonly bars: readonly Bar[] };

@@ -29,8 +29,8 @@ export interface DeclaredQueues {
   /** Which set of delay queues is available for the queue's retries. */
   readonly delays: Delays;
   /**
-   * Indexes of the existing, readable spill lanes (overflow queues). These include any queues left over from a higher
-   * Fair Queues setting, which may still hold tasks.
+   * Indexes of the overflow queues that exist and are readable. If the user has lowered the Fair Queues setting, the
+   * leftover queues are included too, because they may still hold tasks.
    */
   readonly spillLanes: readonly number[];
   /**
@@ -93,16 +93,20 @@ async function declareTaskLane({ model, broker, settings }: QueueToConsume): Pro
   }
 }
 
-/** For each connection, up to which level the non-urgent delay queues were declared, and when (`performance.now()`). */
+/**
+ * Remembers when each connection last declared the non-urgent delay queues. `level` identifies the queue with the
+ * longest delay, and `at` is a `performance.now()` time.
+ */
 const delayLevels = new WeakMap<Model, { readonly level: number; readonly at: number }>();
-/** How long other triggers may skip redeclaring the delay queues. It is short because the queues may expire. */
+/** Once declared, the delay queues are not declared again for this long. The time is short because they can expire. */
 const DECLARED_MS = 10_000;
 
 /**
- * Declares the queue and its delay queues, and returns which set of delay queues is available.
+ * Declares the queue and its delay queues. Returns which kinds of delay queue are available.
  *
- * An externally managed topology may lack some, for example if it was set up for version 1.0. The existing delay queues
- * are then used, with a drawback: urgent messages or one full queue can hold up the retries of other queues.
+ * If an administrator manages the queues, the newer kinds may be missing, for example in a setup made for version 1.0.
+ * The trigger then uses the delay queues that do exist. The drawback is that its retries can be held up by urgent
+ * messages, or by another queue that is full.
  */
 async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
   const { model, connection, broker, settings } = to;
@@ -131,8 +135,8 @@ async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
 }
 
 /**
- * Whether this broker belongs to the given RabbitMQ cluster. Looks for the marker exchange that triggers declare in a
- * cluster without a configured name.
+ * Whether this broker belongs to the given RabbitMQ cluster. If a cluster has no configured name, each trigger declares
+ * a marker exchange to identify it. This function checks for that exchange.
  */
 export async function hasMark(
   model: Model,

@@ -7,9 +7,9 @@
 -- Reply: one list per budget, containing:
 -- - the budget name
 -- - the amount spent and the limit, in billionths of a dollar
--- - 1 if it has rejected a request under its current limit, else 0
+-- - 1 if the budget has rejected a request under its current limit, else 0
 -- - the workflow's name if the budget is named after a workflow ID, else ''
--- - the end of its period as Unix time in ms, or '' if none is stored, which means that the period follows UTC
+-- - when the budget's day or month ends (Unix time in ms). '' means that it ends at midnight UTC
 local budgets, limits, refused, ends = unpack(KEYS)
 local workflows, found = {}, {}
 local function workflow_name(id)

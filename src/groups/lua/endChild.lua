@@ -1,5 +1,7 @@
--- Records that a child task has ended, counting it exactly once, and closes its group if that decides the join
--- condition. Each group has a random nonce, so that a late child cannot affect a newer group with the same ID.
+-- Records that a child task has ended. Each child is counted only once. The group closes when all its children have
+-- ended. If the group needs a minimum number of successes, it closes once that number is reached or is out of reach.
+--
+-- Each group has a random nonce, so that a late child cannot affect a newer group with the same ID.
 --
 -- KEYS: `Keys.group`
 -- ARGV:
@@ -28,9 +30,11 @@ end
 -- When a group is cancelled, all its unfinished children are counted as cancelled. Do not count this child again.
 local was_counted = group.canceled_at and ending == 'canceled'
 local is_first = redis.call('HSETNX', completions, index, (is_closed and not was_counted and '!' or '') .. completion) == 1
--- This script can run again for a child that has already succeeded. The new result is then stored if there was none, or
--- if its source ranks higher: reported by the workflow, then captured automatically, then missing (see
--- `tasks/lua/shared/result.lua`). The child's `completions` entry is replaced too, because it lists the result's
+-- A child can report success more than once. Store the new result if there is none yet, or if it has a higher rank than
+-- the stored result. A result reported by the workflow ranks highest, an automatically captured result ranks second,
+-- and a missing result ranks last (see `tasks/lua/shared/result.lua`).
+--
+-- When the result changes, replace the child's entry in `completions` too, because that entry lists the result's
 -- payloads.
 local RANKS = {missing = 1, automatic = 2}
 local function rank_of(text) return RANKS[string.match(text, '"source":"(%a+)"') or ''] or 3 end

@@ -1,12 +1,15 @@
--- Records which alerts are firing, and delivers each event to one process, even if several detect the same change.
+-- Records which alerts are firing. When an alert fires or resolves, the script creates an event. Only one process
+-- receives that event, even if several processes detect the change.
 --
--- An event is stored as `<deadline> <event>` in the field `event:<since>:<status>:<alert ID>`, until the receiving
--- process confirms it by deleting the field. After the deadline, that process is presumed to have crashed and the event
--- is redelivered. An alert's events are delivered one at a time, oldest first; queued events have deadline 0. Every
--- call writes, so that a read-only Redis is detected.
+-- An event is stored as `<deadline> <event>` in the hash field `event:<since>:<status>:<alert ID>`. The receiving
+-- process confirms the event by deleting the field. If the process misses the deadline, it is presumed to have crashed,
+-- and the event is delivered again. An alert's events are delivered one at a time, oldest first. An event has deadline
+-- 0 until its turn comes.
+--
+-- The script writes to the hash on every call, so that it fails if Redis is read-only.
 --
 -- Two n8n installations that share a Redis may have monitors with the same ID. The first installation claims KEYS[1],
--- the key that 1.0 uses, and any other installation uses its own KEYS[2].
+-- which is also the key that version 1.0 uses. Every other installation uses its own KEYS[2].
 --
 -- KEYS:
 -- - the monitor's hash
@@ -45,7 +48,7 @@ local function deliver_event(field, event)
   events[#events + 1] = event
 end
 
--- The oldest unconfirmed event of each alert.
+-- For each alert, find the oldest event that no process has confirmed yet.
 local oldest = {}
 for i = 1, #before, 2 do
   local since, status, alert = string.match(before[i], '^event:(%d+):(%a+):(.*)$')

@@ -1,8 +1,10 @@
 -- Creates a rate limit, or updates an existing one while keeping its usage.
 --
--- Redis may have lost an earlier rate limit with this name, whose usage the provider still counts. A new rate limit
--- therefore warms up: it grants nothing for about a minute. If a loss is only suspected, Redis's uptime is deducted
--- from the warm-up, because usage lost in a restart more than a minute ago has left the provider's window.
+-- A new rate limit starts with a warm-up: it grants no requests for about a minute. This is because Redis may have lost
+-- an earlier rate limit with this name, and the provider still counts the requests of the last minute.
+--
+-- If the caller is unsure whether data was lost, that minute is counted from Redis's last restart. For example, if
+-- Redis restarted 40 s ago, any lost requests are at least 40 s old, so the warm-up takes about 20 s.
 --
 -- KEYS: the rate limit's keys (see shared/window.lua).
 -- ARGV:

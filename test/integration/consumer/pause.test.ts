@@ -17,7 +17,7 @@ const untilUnacked = (count: number) =>
   until(`${count} unacked deliveries`, async () => (await unacked()) === count, 30_000);
 const dataOf = ({ runs }: TestHost) => runs.flatMap(({ items }) => items.map(({ data }) => data));
 
-test('a pause records who requested it, is confirmed by every trigger, and survives a trigger restart', async () => {
+test('a paused queue stays paused after its triggers restart', async () => {
   const host = new TestHost();
   const triggers = [await world.consume({}, host), await world.consume({}, host)];
   const paused = await pause();
@@ -35,7 +35,7 @@ test('a pause records who requested it, is confirmed by every trigger, and survi
   await untilSettled(restarted, 'done');
 });
 
-test('pausing the queue leaves a running task with its unacked message and its concurrency slot', async () => {
+test('a running task still counts towards the concurrency limit after its queue is paused and resumed', async () => {
   const host = new GatedHost();
   const trigger = await world.consume({ prefetch: 2 }, host);
   await tasks('slow', 1);
@@ -57,7 +57,7 @@ test.each<[string, TriggerOptions, typeof updates, number]>([
   ['tasks of a tenant in a spill lane', { prefetch: 4, tenantAtOnce: 1 }, tasks, 100],
   ['tasks in fair queues', { prefetch: 4, tenantAtOnce: 1, lanes: 2 }, tasks, 60],
 ])(
-  '%s keep their order across two pauses, during which no delivery stays unacked',
+  '%s keep their order when the queue is paused and resumed twice',
   async (_what, options, publish, count) => {
     const host = new GatedHost();
     const trigger = await world.consume(options, host);
@@ -93,7 +93,7 @@ test('an existing single-active-consumer queue can be paused and keeps its order
   expect(await host.ran('a', 35)).toEqual(sent);
 });
 
-test('messages without IDs and with contents A, B, A all run across a pause: the second A is not a duplicate', async () => {
+test('a message that repeats earlier content is not mistaken for a duplicate after a pause', async () => {
   const host = new GatedHost();
   const first = await world.consume({}, host);
   for (const from of [0, 1, 0]) {
@@ -110,7 +110,7 @@ test('messages without IDs and with contents A, B, A all run across a pause: the
   expect(await host.ran('a', 3)).toEqual(['a/0', 'a/1', 'a/0']);
 });
 
-test('during a pause, tasks from a partial batch and from a failed batch wait for the resume without using an attempt', async () => {
+test('batched tasks do not use up an attempt when a pause puts them back in the queue', async () => {
   const host: TestHost = new TestHost(() =>
     host.runs.length === 0 ? undefined : { kind: 'succeeded' },
   );

@@ -36,7 +36,7 @@ test("a chat message's status URL reports queued, then running, then the result 
   expect(await chats.get('a')).toMatchObject({ key: 'a', state: 'running', conversation: { run } });
 });
 
-test("a lookup by chat ID returns the last run's result, or queued once a new message is waiting", async () => {
+test('looking up a chat returns its last result until a new message arrives', async () => {
   const trigger = await world.consume(inPairs, chats.echo());
   await chats.publish('a', 'one', 'two');
   await trigger.settled(1);
@@ -46,7 +46,7 @@ test("a lookup by chat ID returns the last run's result, or queued once a new me
   expect(await chats.get('a')).toMatchObject({ state: 'queued', result: undefined });
 });
 
-test('Get and Cancel require a tenant for a chat ID that tenants share, and Cancel affects only that tenant', async () => {
+test('when several tenants use the same chat ID, Get and Cancel must name the tenant', async () => {
   const trigger = await world.consume(inPairs);
   for (const tenant of ['clinic', 'pizzeria', undefined])
     await chats.dispatch('42', `of ${tenant}`, { tenant });
@@ -106,7 +106,7 @@ describe('Task: Cancel', () => {
     expect(host.runs).toHaveLength(0);
   });
 
-  test('of a message in a run stops that run, and later messages are answered', async () => {
+  test('stops the run that is answering the cancelled message, and later messages are still answered', async () => {
     const { host } = await world.consume({ conversation: inRunsOf(1) }, endless());
     await chats.publish('a', 'one', 'two');
     await host.started(1);
@@ -125,7 +125,7 @@ describe('Task: Cancel', () => {
   });
 
   test.each(['in the mailbox', 'still in the queue'])(
-    'of a chat cancels a message that is %s, but not messages sent afterwards',
+    'cancelling a chat drops a message that is %s, but does not affect later messages',
     async (where) => {
       const first = await world.consume(inPairs);
       if (where !== 'in the mailbox') await first.close();

@@ -56,7 +56,7 @@ describe('a payload that a task references', () => {
     }
   });
 
-  it('keeps its original TTL if that already covers the task', async () => {
+  it('keeps its TTL if the TTL is already long enough for the task', async () => {
     const long = await store(90 * DAY_MS);
     const short = await store(6 * DAY_MS);
     const options = { queue: 'own', retry: { attempts: 1 }, deadLetterPayloadMs: 0 };
@@ -86,7 +86,7 @@ describe('a payload that a task references', () => {
     expect(await left(claim)).toBeGreaterThan(7 * DAY_MS + span(options) - SLACK_MS);
   });
 
-  it("outlasts the task's delay, whether Dispatch stored it or it was stored earlier", async () => {
+  it('does not expire while the task is delayed', async () => {
     const { claim: ref } = await store(HOUR_MS);
     const data = { text: 'x'.repeat(60_000) };
     const delayMs = 9 * DAY_MS;

@@ -33,7 +33,7 @@ const triggersIn = async (vhost?: string) =>
     ({ node }) => node,
   );
 
-test("the record of a trigger's failure to start expires unless renewed, and is then deleted by the next write", async () => {
+test("a trigger's startup error expires from Redis unless it is recorded again", async () => {
   await record('alive');
   await record('crashed', {}, 50);
   await until('the expiry', async () => (await triggersIn()).length === 1);
@@ -43,7 +43,7 @@ test("the record of a trigger's failure to start expires unless renewed, and is 
   expect(await world.keys.client.pttl(key)).toBeGreaterThan(0);
 });
 
-test('the list of failed trigger starts includes a mistyped virtual host, but excludes other virtual hosts in use', async () => {
+test('startup errors from another virtual host are listed only if that host is unused, which suggests a typo', async () => {
   await world.consume({});
   await record('staging');
   await record('typo', { vhost: 'prodcution' });

@@ -373,7 +373,7 @@ test('the server warns at startup about an intent schema that validates nothing,
   expect(logged).toEqual([expect.stringMatching(/^queues.work.intents.weather checks nothing/)]);
 });
 
-test("the OpenAPI document lists a client's queues and intent schemas, and the metrics count HTTP requests", async () => {
+test('the server provides request metrics and a separate OpenAPI document for each client', async () => {
   await world.plain.declare('work');
   const { url, metricsUrl = '' } = await start();
   const description = async (key?: string) => {
@@ -396,7 +396,7 @@ test("the OpenAPI document lists a client's queues and intent schemas, and the m
   expect(metrics).toContain('agent_swarm_source_up{source="rabbitmq"} 1');
 });
 
-test('an API key can be rotated without a restart, and a key shared by two clients is reported', async () => {
+test('an API key can be rotated without a restart', async () => {
   await world.plain.declare('work');
   const folder = await mkdtemp(join(tmpdir(), 'keys-'));
   const file = join(folder, 'shop');

@@ -70,7 +70,7 @@ describe('a delivery that fails and cannot be dead-lettered', () => {
     ['internal_error', expect.stringMatching(/is requeued: full/)],
   ];
 
-  test('is requeued by a channel restart after 30 s, with events that give the cause', async () => {
+  test('is reported as an error and requeued after 30 s', async () => {
     const { deliveries, channel, seen } = failing({ deadLetter: new RangeError('full') });
     // `process` fails because the mock context is incomplete.
     const processed = deliveries.process(delivery, channel);

@@ -9,7 +9,7 @@ test('the monthly forecast extrapolates the 7-day average, ignoring today and th
   expect(november(500, 2, 2, 2, 2, 2, 2, 2, 50)).toEqual({ daily: 2, month: 564 + 21 * 2 });
 });
 
-test('there is no forecast before three complete days', () => {
+test('the monthly forecast needs at least three complete days of costs', () => {
   expect([november(), november(0, 0, 0, 0, 0), november(0, 0, 5, 5, 5)]).toEqual([
     undefined,
     undefined,

@@ -20,7 +20,7 @@ test.each<[names: Record<string, string>]>([
   [{ 'gpt-5': 'gpt-5', [`openai:gpt-5:${KEY}`]: 'gpt-5 (openai)' }],
   [{ 'billing:eu:prod': 'billing:eu:prod' }],
 ])(
-  'rate limits are titled by model, with provider and key added only when ambiguous: %j',
+  "a rate limit's title includes the provider or key only if the model name is ambiguous: %j",
   (names) => {
     expect(Object.fromEntries(titlesOf(Object.keys(names)))).toEqual(names);
   },

@@ -197,9 +197,10 @@ const ifSet = (name: keyof typeof optionFields) => ({
 });
 
 /**
- * The options shown when Destination is an exchange. Options that need a queue, such as a delay, cannot be added here.
- * If one is already set, it stays visible so that the node can report an error. n8n drops the values of hidden options,
- * so hiding a delay would silently send the task immediately.
+ * The options shown when Destination is an exchange. The user cannot add options that need a queue, such as a delay.
+ *
+ * A delay that was set earlier stays visible, so that the node can report it as an error. If it were hidden, n8n would
+ * drop its value, and the task would be sent at once without a warning. The other queue options work the same way.
  */
 const exchangeOptions = {
   ...field.options({
@@ -216,8 +217,8 @@ const exchangeOptions = {
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
 
 /**
- * How long Dispatch waits for an unavailable Redis. The wait is short so that an outage does not block small tasks:
- * they can be sent without Redis, although node version 3 always has it configured.
+ * How long Dispatch waits when Redis is unavailable. Version 3 of the node always has a Redis credential, but small
+ * tasks can be sent without Redis. The wait is short so that a Redis outage does not block them.
  */
 const REDIS_WAIT_MS = 2000;
 
@@ -237,8 +238,8 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const { parameters, values, finder } = run;
   const settings = readNodeOptions(parameters, context);
   const timeZone = isVersion3(context) ? context.getTimezone() : undefined;
-  // Run Identical Items is always on when node version 3 is an AI agent's tool. The tool's form omits the toggle,
-  // because each tool call has only one item.
+  // In version 3, the Run Identical Items option is always on when an AI agent uses this node as a tool. The tool's
+  // form does not show the option, because each tool call has only one item.
   const runEqualItems =
     (isVersion3(context) && isTool(context)) ||
     parameters.flag('runEqualItems', form.runEqualItems.displayName)(0);
@@ -301,8 +302,8 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     if (!result.ok) return [];
     const { key: name, exchange, routing_key, message_id } = result;
     const queue = exchange === '' ? routing_key : undefined;
-    // When this node is an AI agent's tool, the agent may access the tasks that it dispatched. Identify each task by
-    // its unique message ID, because another sender could choose the same key or task ID.
+    // An AI agent that uses this node as a tool is allowed to access its own tasks later. Remember those tasks by their
+    // unique message IDs, because another sender could choose the same key or task ID.
     const message = byContent.has(index) ? undefined : message_id;
     return [{ kind: 'task', name, queue, message } as const];
   });

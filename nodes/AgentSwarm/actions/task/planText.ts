@@ -91,7 +91,8 @@ function candidatesIn(text: string): Candidate[] {
   for (let token = tokens.exec(text); token; token = tokens.exec(text)) {
     const { slash, tag, fence, language = '' } = token.groups ?? {};
     if (tag !== undefined) {
-      // Some providers omit the opening tag, so everything before a lone closing tag is reasoning.
+      // Some providers send `</think>` without an opening `<think>`. All text up to that point is the model's
+      // reasoning, so discard any JSON found there.
       if (slash) found = [];
       else tokens.lastIndex = endOfReasoning(text, tag, tokens.lastIndex);
       answerStart = skipSpace(text, tokens.lastIndex);
@@ -150,8 +151,8 @@ function skipSpace(text: string, from: number): number {
 }
 
 /**
- * Returns the index after the bracket that closes the JSON value at `start`. An unclosed value ends before the next
- * code fence or closing reasoning tag.
+ * Returns the index just past the JSON value that begins at `start`. If the closing bracket is missing, the value ends
+ * at the next code fence, or at a tag such as `</think>`.
  */
 function endOfValue(text: string, start: number): number {
   const parts = new RegExp(String.raw`\\.|["\n[\]{}]|\`{3}|~{3}|</(?:${REASONING})>`, 'gi');
@@ -177,8 +178,8 @@ function endOfValue(text: string, start: number): number {
 const PROSE_BRACKETS = /^\[(?![^]*["'“[{])/;
 
 /**
- * Classifies where a candidate JSON value stands in the response. Returns undefined if the brackets are just prose,
- * such as a citation.
+ * Returns where a possible JSON value appears in the LLM response, for example on its own line or inside a sentence.
+ * Returns undefined for ordinary text in brackets, such as the citation `[1]`.
  */
 function positionOf(
   text: string,

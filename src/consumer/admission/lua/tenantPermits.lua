@@ -1,12 +1,15 @@
--- Acquires, renews and releases tenant permits. They limit a tenant's concurrent tasks and its task starts per time
--- window, across all processes. If several processes are waiting, the task with the lowest rank goes first.
+-- Acquires, renews and releases tenant permits. A task needs a permit to run. Permits enforce two limits per tenant,
+-- across all processes: how many tasks run at once, and how many tasks start in a time window.
+--
+-- Each request for a permit has a unique holder ID and a rank. If several processes wait, the lowest rank goes first.
 --
 -- KEYS: four per operation, all with the same hash tag:
---   1. the tenant's permits (sorted set of holders, scored by expiry in ms; version 1.1 stored task keys)
---   2. the tenant's starts (sorted set of holders, scored by time in ms). A task that has a permit but has not started
---      gets a future time: it may still wait for a rate limit, and must count in the window in which it really starts.
+--   1. the tenant's permits (sorted set of holder IDs, scored by expiry in ms; version 1.1 stored task keys)
+--   2. the start times of the tenant's tasks (sorted set of holder IDs, scored by time in ms). A task with a permit may
+--      still have to wait for a rate limit. Its score stays in the future until it starts, so that it is counted in the
+--      right window.
 --   3. the first waiting task of each process (hash of `<rank> <expiry in ms>`)
---   4. a marker that the task is waiting for its tenant (string), for status lookups
+--   4. a marker that is set while the task waits for a permit (string), for status lookups
 -- ARGV:
 --   1. the maximum number of concurrent tasks (0 for unlimited)
 --   2. the maximum number of starts per window (0 for unlimited)
@@ -14,12 +17,12 @@
 --   4. the permit's TTL in ms
 --   5. the ID of this process
 --   6. the pub/sub channel that notifies waiting processes
---   7. and following: name, holder and detail of each operation. Operations are applied in order.
+--   7. and following: name, holder ID and detail of each operation. Operations are applied in order.
 --
 -- | operation | detail |
 -- |---|---|
 -- | acquire | the task's rank |
--- | renew, release | the state of the task's start: `pending`, `now` or `recorded` |
+-- | renew, release | whether the task has started: `pending` (not yet), `now` or `recorded` (earlier) |
 -- | wait | the marker's TTL in ms |
 --
 -- Reply: one number per operation, normally 0. A denied `acquire` returns the ms until it can succeed, or -1 if
@@ -27,7 +30,8 @@
 -- include redis/clock
 local at_once, in_window, window_ms, lease_ms = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local process, channel = ARGV[5], ARGV[6]
--- Grace period: a waiting process loses its position if it is more than this late in polling again.
+-- A process that is waiting for a permit must keep polling. If a poll is late by more than this many ms, the process
+-- loses its place in line.
 local PATIENCE_MS = 3000
 
 local function is_full(op) return at_once > 0 and redis.call('ZCARD', op.permits) >= at_once end

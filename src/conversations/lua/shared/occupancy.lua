@@ -1,6 +1,6 @@
--- Adds an attempt's fencing token to the task's `occupied` field, which lists the attempts whose executions may still
--- be running. There can be several, because an execution may continue after reporting a failure while its retry runs.
--- The last 50 tokens are kept.
+-- Records that an attempt may still be running, by adding its fencing token to the task's `occupied` list. Attempts can
+-- overlap: an execution may report a failure and still be running when the retry starts. The list keeps the last 50
+-- tokens.
 local function occupy(key, fence)
   local fences = redis.call('HGET', key, 'occupied')
   redis.call('HSET', key, 'occupied', fences and string.sub(fences .. ' ' .. fence, -849) or fence)

@@ -1,20 +1,19 @@
 -- Adapts a rate limit to HTTP 429 responses by additive increase and multiplicative decrease (AIMD). It learns two
--- values:
+-- values, `window` and `rate`. Both grow only under load, because unused capacity says nothing about the provider's
+-- limit.
 --
--- - `window`, the concurrency limit. Until the first 429, each success adds 1. A 429 cuts it to 70 % of the requests in
---   flight. After that, each full window of successes adds 0.1, a step that doubles with every minute without a 429, up
---   to 1.
--- - `rate`, the requests per minute, if the provider accepts fewer than configured. A 429 sets it to the number of
---   requests accepted in the last minute. It never drops below a tenth of the configured limit, or one 429 after a
---   quiet minute would stop almost all traffic. It grows by 1 % in the first minute without a 429, and twice as fast in
---   each further minute.
+-- `window` is the concurrency limit. It is not used if the provider reports its own limits (shared/providerLimits).
+-- - Until the first 429, each successful request adds 1.
+-- - A 429 cuts it to 70 % of the requests in flight. Further 429s for those same requests do not cut it again.
+-- - It then grows in steps of 0.1. A limit of 20, for example, needs 20 successful requests per step.
+-- - The step size doubles with every minute without a 429, up to 1.
 --
--- Both values grow only under load, because unused capacity says nothing about the provider's limit.
+-- `rate` is the limit on requests per minute. It applies when the provider accepts fewer requests than configured.
+-- - A 429 sets it to the number of requests accepted in the last minute.
+-- - Its minimum is a tenth of the configured limit, so that a 429 after a quiet minute cannot stop nearly all traffic.
+-- - It grows by 1 % in the first minute without a 429, and twice as fast in each further minute.
 --
--- Without per-minute limits, concurrency starts at 1 and grows by 1 every 5 s until the first request succeeds.
---
--- `window` is not used if the provider reports its limits (shared/providerLimits). A burst of 429s cuts it only once:
--- requests granted before the last counted 429 are ignored.
+-- If no per-minute limits are configured, concurrency starts at 1. It grows by 1 every 5 s until a request succeeds.
 -- include rateLimiter/providerLimits
 local adaptive = limits and type(limits.adaptive) == 'table' and limits.adaptive
 -- Returns the adaptive concurrency limit, or nil if none applies.
@@ -50,9 +49,9 @@ local function increase()
   local speed = 2 ^ math.min(math.floor((now_ms - state('refused_at')) / 60000), 6)
   local calls, requests = max_calls(), max_requests()
   if calls and calls < adaptive.most and counter('cl:') + 1 >= calls / 2 then
-    -- After a 429, the concurrency limit normally rises slowly. It rises at full speed while an adaptive
-    -- requests-per-minute limit is in force, because that limit already throttles the requests. The concurrency limit
-    -- then only caps the initial burst after a pause.
+    -- After a 429, the concurrency limit normally rises slowly. That caution is unnecessary while an adaptive
+    -- per-minute limit throttles the requests, so each success then adds 1. In that case, the concurrency limit only
+    -- serves to prevent a burst when traffic resumes.
     local step = limiter.refused_at and not requests and math.min(1, 0.1 * speed) / calls or 1
     set_state('window', string.format('%.3f', math.min(adaptive.most, calls + step)))
   end

@@ -24,8 +24,8 @@ import type { RowContext } from './rows';
 const CHECKED_GROUPS = 20;
 
 /**
- * Loads the child tasks that the problem notices cite as examples. They are chosen from the whole swarm, so that every
- * page of the timeline shows the same notices.
+ * Loads example child tasks for each kind of problem, such as retrying or dead-lettered tasks. The examples come from
+ * the whole swarm, so that they are the same on every page of the timeline.
  */
 async function readExamples({ tree }: Swarm): Promise<SwarmChild[]> {
   const firstOfGroups = (state: SwarmTaskState, count: number) =>
@@ -88,7 +88,7 @@ export async function readProblems(
   const check = async (name: string) => {
     const registered = queues.find(({ queue }) => queue === name);
     const isPaused = Boolean(registered && (await readPause(redis, registered.queueId)));
-    // Triggers from 1.0 send no heartbeat, so a queue without a heartbeat report is assumed to be consumed.
+    // If a registered queue has no heartbeat at all, assume that it has a consumer. Version 1.0 sends no heartbeats.
     const isConsumed = registered && registered.report?.isNow !== false;
     return isConsumed && !isPaused ? [] : { name, isPaused, workflowId: registered?.workflowId };
   };

@@ -100,8 +100,10 @@ export const hasFault = ({ steps }: Plan, fault: Fault): boolean =>
   steps.some((step) => step.kind === 'fault' && step.fault === fault);
 
 /**
- * Builds the plan for a seed. Every third seed empties Redis, every tenth restarts RabbitMQ, and even seeds use two
- * triggers. These choices are not random, so that a short range of seeds covers all of them.
+ * Builds the plan for a seed. Three choices are not random, so that a short range of seeds covers them all:
+ * - Multiples of 2 use two triggers.
+ * - Multiples of 3 empty Redis.
+ * - Multiples of 10 restart RabbitMQ.
  */
 export function planOf(seed: number): Plan {
   const dice = diceOf(seed);
@@ -152,8 +154,8 @@ export function planOf(seed: number): Plan {
     steps.splice(at, 0, { kind: 'fault', fault, trigger: dice.below(triggers) });
   }
   const isQueueMode = dice.oneIn(2);
-  // With room for only one waiting task in memory, tasks held up by their tenant's limit move to overflow queues (spill
-  // lanes). If there is only one such queue, the second tenant's tasks go through the delay queues instead.
+  // Keep only one waiting task in memory, so that a tenant at its limit soon needs an overflow queue. Some plans have
+  // only one overflow queue for the two tenants. One tenant must then use the delay queues instead.
   const backlog = { backlogCapacity: 1, spillLanes: dice.pick([2, MAX_SPILL_LANES, 1]) };
   return { seed, triggers, isQueueMode, options, conversation, backlog, steps };
 }

@@ -82,7 +82,7 @@ test.each([
   [3, 'no', false],
   [2.1, true, false],
 ])(
-  'for trigger version %d with Store Input set to %s, readStoreInput returns %s',
+  'task input is stored by default, but only from version 3 on (version %d, Store Input: %s, stored: %s)',
   (typeVersion, storeInput, stores) => {
     expect(readStoreInput(form({ options: { storeInput } }, typeVersion))).toBe(stores);
   },
@@ -126,14 +126,14 @@ test.each(options.map((option) => [option.displayName, option] as const))(
   },
 );
 
-test("an option in version 2.1's Options list has the same effect as in its original collection", () => {
+test('moving an option into the Options list of version 2.1 does not change its effect', () => {
   const common = collections.find(({ name }) => name === 'options')?.options as INodeProperties[];
   expect(common.length).toBeGreaterThan(5);
   for (const { name } of common) {
     const { group = '', typeOptions } = options.find((option) => option.name === name) ?? {};
     const needed = NEEDED[group] as IDataObject;
     const changed = { ...needed, [name]: OTHER_VALUES[name] ?? typeOptions?.maxValue };
-    // Conversations are incompatible with some options, so enable them only to test their own options.
+    // Enable conversations only when testing a conversation option. Some other options cannot be used with them.
     const others = group === 'conversations' ? NEEDED : { ...NEEDED, conversations: {} };
     expect(read({ ...others, options: changed })).toEqual(read({ ...others, [group]: changed }));
   }
@@ -306,7 +306,7 @@ test.each<[field: string, given: IDataObject]>([
   ['Queue', { queue: '' }],
   ['Queue', { queue: ' ' }],
   ['Queue', { queue: { __rl: true, mode: 'name', value: '' } }],
-])('the validation error names the field %s for %j', (field, given) => {
+])('an invalid value is rejected with an error that names its field (%s: %j)', (field, given) => {
   expect(() => read(given)).toThrow(expect.objectContaining({ name: 'ValidationError', field }));
 });
 

@@ -28,7 +28,7 @@ export class TenantTask {
   /** The task that Hand Off created to continue this task. */
   successor: TenantTask | undefined;
   isCanceled = false;
-  /** Whether the task was requeued through the delay queues to free backlog capacity, and so lost its position. */
+  /** Whether the task lost its place in line, because the consumer moved it to a delay queue to make room. */
   wasDeferred = false;
 
   /** @param name identifies the task both in the broker and in an execution's item */
@@ -46,8 +46,8 @@ export class TenantTask {
   }
 
   /**
-   * The task reached by following every Hand Off operation from this task. Callbacks report the final state of that
-   * last task.
+   * The last task in the chain of hand-offs. If A hands off to B, and B to C, then `A.last` is C. The callbacks of A
+   * report the final state of C.
    */
   get last(): TenantTask {
     return this.successor?.last ?? this;
