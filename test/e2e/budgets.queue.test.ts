@@ -142,6 +142,32 @@ describe("a tenant's budget", () => {
     expect(requestsTo(name)).toHaveLength(3);
   });
 
+  test.each([
+    ['no tenant', {}],
+    ['another tenant', { tenant: 'reseller' }],
+  ])(
+    "is charged a reported cost if the model's Tenant option names it and the task has %s",
+    async (label, message) => {
+      const name = label.replace(' ', '-');
+      const report = world.node.task('Report', 'reportUsage', {
+        resource: 'rateLimit',
+        model: name,
+        cost: '0.2',
+      });
+      const limiter = limited(name, { maxCostPerTenant: 0.25 }, { options: { tenant: name } });
+      const links = [...CHAIN, ...inTurn('Root', 'Report')];
+      await publishAs(name, [trigger(name), chainRoot(), limiter, model(name), report], links);
+      expect(outcomes(await runTasks(name, [message, message]))).toEqual([
+        'done',
+        'budget_exceeded',
+      ]);
+      const { tenants } = await withRedis(world.redis, (redis) =>
+        readCosts(redis, dayIn(TIME_ZONE)),
+      );
+      expect(tenants).toContainEqual({ tenant: name, cost_usd: 0.2 });
+    },
+  );
+
   test("warns about a request without a tenant, and fails if the Tenant option's expression returns no value", async () => {
     const run = (options: object) =>
       world.run(
@@ -159,6 +185,22 @@ describe("a tenant's budget", () => {
     );
     expect(requestsTo('nobody')).toHaveLength(1);
   });
+});
+
+test('Max Cost per Task warns that it does not apply in an execution that a webhook started', async () => {
+  const name = 'taskless';
+  const nodes = [
+    world.node.webhook(name),
+    withText(chainRoot(), 'Hello'),
+    limited(name, { maxCostPerTask: 1 }),
+    model(name),
+  ];
+  const { id } = await publishAs(name, nodes, [...inTurn('Webhook', 'Root'), ...MODEL_LINKS]);
+  expect((await fetch(`${world.n8n.url}/webhook/${name}`, { method: 'POST' })).status).toBe(200);
+  const { data } = await onlyExecution(id);
+  expect(data?.resultData.runData['Limited Model']).toMatchObject([
+    { hints: [{ type: 'warning', message: expect.stringContaining('has no task') }] },
+  ]);
 });
 
 test('a budget expression without a value fails the task with no retry and names the field, while null means no limit', async () => {

@@ -52,11 +52,14 @@ export class CostReports {
   async book(index: number, report: CostReport, provider?: string): Promise<BookedReport> {
     const { context, origin } = this;
     const common = await this.ofAllItems;
-    const source = this.sourceOf(index, common.batch ? await this.tasksOf(index) : common);
+    const tasks = common.batch ? await this.tasksOf(index) : common;
+    const claimed = origin.claim(report, tasks.tasks);
+    // A report that replaces a metered cost is charged to the same tenant. That is not always the task's tenant,
+    // because Rate-Limited Chat Model has its own Tenant option.
+    const source = this.sourceOf(index, tasks, claimed && origin.tenant);
     const { model = '' } = report;
     const endpoint = { address: undefined, isIdentified: true, ...endpointNamed(model, provider) };
     const costs = (await readMoney(source, this.withRedis)).costsOf(endpoint, model);
-    const claimed = origin.claim(report, source.tasks.tasks);
     const earlier = claimed?.flatMap(({ paid }) => paid ?? []);
     // If the workflow reports usage for an LLM response that came from the cache, record no cost. The earlier attempt
     // that paid for the response has already reported its cost.
@@ -99,10 +102,11 @@ export class CostReports {
     return meterOf(context)?.tasksOf(context, index) ?? tasksOfCall(context, index);
   }
 
-  private sourceOf(itemIndex: number, tasks: CallTasks): MoneySource {
+  private sourceOf(itemIndex: number, tasks: CallTasks, paidBy?: string): MoneySource {
     const { context } = this;
     const meter = meterOf(context);
-    const tenant = tasks.tenant ?? textIn(context.getInputData()[itemIndex]?.json.tenant) ?? '';
+    const tenant =
+      paidBy ?? tasks.tenant ?? textIn(context.getInputData()[itemIndex]?.json.tenant) ?? '';
     const areSeveral = tasks.hasSeveralTenants === true && tenant === '';
     return {
       ...{ context, itemIndex, tasks },

@@ -70,6 +70,7 @@ export class ReportOrigin {
   private readonly unmetered = new Set<string>();
   /** The metered requests whose recorded cost the Report Usage node may overwrite, newest first. */
   private readonly candidates: Candidate[] = [];
+  private readonly tenants = new Set<string | undefined>();
 
   constructor(private readonly context: IExecuteFunctions) {
     const requests = bookedRequests(context).toReversed();
@@ -79,6 +80,11 @@ export class ReportOrigin {
         'under',
       );
     else this.follow(requests);
+  }
+
+  /** The tenant that paid for all of the upstream requests. Undefined if they had no tenant, or several. */
+  get tenant(): string | undefined {
+    return (this.tenants.size === 1 && [...this.tenants][0]) || undefined;
   }
 
   /**
@@ -123,7 +129,10 @@ export class ReportOrigin {
   }
 
   private add(requests: readonly BookedRequest[], reach: Candidate['reach']): void {
-    for (const request of requests) this.candidates.push({ request, reach });
+    for (const request of requests) {
+      this.candidates.push({ request, reach });
+      if (request.paid) this.tenants.add(request.paid.tenant);
+    }
   }
 
   /** Searches upstream through the runs that led to this node, breadth first. */
