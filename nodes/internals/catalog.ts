@@ -20,7 +20,7 @@ export const INTERNALS = {
   execution_hooks: {
     problem: 'additionalData.hooks.addHandler is missing',
     effect:
-      'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process, and a rejected result does not fail its task.',
+      'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process, and a rejected result does not fail its task. The budget and rate limits of the trigger do not apply.',
   },
   execution_record: {
     problem: 'runExecutionData is missing',

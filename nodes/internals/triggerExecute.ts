@@ -6,7 +6,7 @@ import { isMissing, reportMissing } from './report';
 
 /**
  * How many checks must fail before reporting that n8n does not call the trigger's `execute`. A single failure could be
- * due to a brief Redis outage, or to a newer task with the same key.
+ * due to a brief Redis outage.
  */
 const MAX_MISSES = 3;
 
@@ -26,6 +26,8 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
     const name = { ...token, scope: { match: 'delivery' } } as const;
     const task = await withRedis(await redisOf(context), (redis) => queryTask(redis, name));
     if (task.state === 'unknown') return;
+    // The record may already belong to a newer task with the same key, whose execution has not started yet.
+    if (Date.parse(task.first_seen ?? '') > (token.since ?? Infinity)) return;
     if (task.execution === undefined) misses += 1;
     if (task.execution !== undefined || misses === MAX_MISSES) state = 'decided';
     // Report that n8n does not call the trigger's `execute`, unless n8n's lifecycle hooks are known to be missing. This

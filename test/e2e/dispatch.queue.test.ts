@@ -133,3 +133,58 @@ test('Dispatch accepts spreadsheet-style values with stray spaces, decimal comma
     7,
   ]);
 });
+
+test('small and large updates of one key run in order, including an update that restores earlier content', async () => {
+  const { n8n, credentials, witness } = world;
+  const node = nodesOf(credentials, witness.url);
+  const agent = [
+    node.trigger('updates', { prefetch: 1 }),
+    node.effect('update', '={{ [$json.intent] }}'),
+  ];
+  await publish(n8n, draft('updates', agent, inTurn('Trigger', 'Effect')));
+  const split = {
+    name: 'Split',
+    type: 'n8n-nodes-base.splitOut',
+    typeVersion: 1,
+    parameters: { fieldToSplitOut: 'body.updates', options: {} },
+  };
+  const dispatch = action('Dispatch', {
+    ...{ resource: 'task', operation: 'dispatch', queue: 'updates' },
+    ...{ deduplicateBy: 'custom', customKey: 'ticket-7' },
+    intent: '={{ $json.intent }}',
+    data: '={{ { text: "x".repeat($json.intent === "attach" ? 200000 : 1) } }}',
+  });
+  const nodes = [node.webhook('ticket'), split, dispatch];
+  await publish(n8n, draft('ticket', nodes, inTurn('Webhook', 'Split', 'Dispatch')));
+  const intents = ['open', 'close', 'open', 'attach', 'archive'];
+  const body = JSON.stringify({ updates: intents.map((intent) => ({ intent })) });
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`${n8n.url}/webhook/ticket`, { method: 'POST', headers, body });
+  expect(response.status).toBe(200);
+  const seen = () => witness.bodies('update').flatMap((text) => JSON.parse(text) as string[]);
+  await witness.waitFor(() => seen().includes('archive'), 60_000);
+  expect(seen()).toEqual(intents);
+});
+
+test('a task keeps its tenant when it is handed off to a queue that reads the tenant from the routing key', async () => {
+  const { n8n, credentials, plain, witness } = world;
+  const node = nodesOf(credentials, witness.url);
+  const billing = [
+    node.trigger('billing', { options: { tenantFrom: 'routing_key' } }),
+    node.effect('billed', '={{ [$json.tenant] }}'),
+  ];
+  await publish(n8n, draft('billing', billing, inTurn('Trigger', 'Effect')));
+  const handOff = action('Hand Off', {
+    resource: 'task',
+    operation: 'handOff',
+    queue: 'billing',
+    data: '{}',
+  });
+  await publish(
+    n8n,
+    draft('triage', [node.trigger('triage'), handOff], inTurn('Trigger', 'Hand Off')),
+  );
+  await plain.publish('triage', { task_id: 'refund', intent: 'refund', tenant: 'acme' });
+  await witness.waitFor(({ counts }) => counts().has('billed'), 60_000);
+  expect(JSON.parse(witness.bodies('billed')[0] ?? '')).toEqual(['acme']);
+});
