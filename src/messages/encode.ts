@@ -378,7 +378,8 @@ export interface ReplayDetails {
 export function replayMessage(delivery: Delivery, details: ReplayDetails, now: number): Outgoing {
   const { to, from, batch, edit, withoutDeadline, message } = details;
   const { messageId } = delivery.properties;
-  const patch = withoutDeadline && hasDeadline(delivery) ? { ...edit, deadline: null } : edit;
+  const patch =
+    withoutDeadline && hasDeadline(delivery, message) ? { ...edit, deadline: null } : edit;
   const body = patch && patchBody(delivery, patch, message);
   const headers = Object.entries(delivery.headers).filter(
     ([name]) =>

@@ -40,7 +40,12 @@ export function patchBody(
   );
 }
 
-export function hasDeadline(delivery: Delivery): boolean {
+export function hasDeadline(
+  delivery: Delivery,
+  reading: MessageSettings = messageSchema.parse({}),
+): boolean {
+  // In a third-party message, a `deadline` field is ordinary data.
+  if (isForeign(delivery.headers, reading)) return false;
   const json = parseBody(readText(delivery, MAX_BODY_BYTES) ?? '');
   return isObject(json) && json.deadline != null;
 }

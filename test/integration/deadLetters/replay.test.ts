@@ -2,6 +2,7 @@ import { HEADER } from '../../../src/domain/names';
 import { browse, browseWhole, getDeadLetter } from '../../../src/deadLetters/browse';
 import { discard } from '../../../src/deadLetters/discard';
 import type { DeadLetter } from '../../../src/deadLetters/deadLetter';
+import { failure } from '../../support/failingRuns';
 import { startFaultProxy } from '../../support/faultProxy';
 import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
 import {
@@ -283,6 +284,17 @@ describe('replaying dead letters', () => {
     const again = await runAll(world);
     await again.settled(1);
     expect(again.items()).toMatchObject([{ task_id: 'late', deadline: null }]);
+  });
+
+  it('keeps the "deadline" field of a third-party message when deadlines are removed', async () => {
+    const settings = { queue: QUEUE, message: { format: 'any' }, retry: { attempts: 1 } } as const;
+    const { settled, close } = await world.consume(settings, new TestHost(() => failure()));
+    const order = { order: 7, deadline: 'Friday' };
+    await world.plain.publish(QUEUE, order);
+    await settled(1);
+    await close();
+    expect(await replayed(world, { withoutDeadline: true })).toMatchObject({ replayed: 1 });
+    expect((await world.plain.take(QUEUE, 1))[0]?.body).toEqual(order);
   });
 });
 
