@@ -137,7 +137,7 @@ const startOf = (key: string) => key.split('}:task:', 1)[0];
 /** Counts tasks by queue and state. The map keys have the form `<Redis key prefix> <state>`. */
 async function countTasks(redis: RedisClient): Promise<ReadonlyMap<string, number>> {
   const counts = new Map<string, number>();
-  const tasks = await findKeys(redis, redis.keys.anyTask(), Infinity, Infinity);
+  const { keys: tasks } = await findKeys(redis, redis.keys.anyTask(), Infinity, Infinity);
   while (tasks.length > 0) {
     const some = tasks.splice(-1000);
     const records = await Promise.all(some.map((key) => readTaskAt(redis, key, 'state')));

@@ -15,7 +15,7 @@ export async function sampleKeys(
   pattern: string,
 ): Promise<{ count: number; bytes: number }> {
   try {
-    const keys = await findKeys(redis, pattern, SAMPLE);
+    const { keys } = await findKeys(redis, pattern, SAMPLE);
     const sizes = await redis.ask((client) =>
       Promise.all(keys.map((key) => client.memory('USAGE', key))),
     );
@@ -28,25 +28,33 @@ export async function sampleKeys(
   }
 }
 
-/** Up to `max` keys that match a pattern, from all servers. */
+/** Returns up to `max` keys that match a pattern, from all servers. `isComplete` is false if there may be more. */
 export async function findKeys(
   redis: RedisClient,
   pattern: string,
   max: number,
   maxRounds = MAX_ROUNDS,
-): Promise<string[]> {
+): Promise<{ keys: string[]; isComplete: boolean }> {
   // SCAN may return a key twice.
   const keys = new Set<string>();
-  for (const node of primariesOf(redis.client)) {
+  const nodes = primariesOf(redis.client);
+  let finished = 0;
+  for (const node of nodes) {
     let cursor = '0';
     for (let round = 0; round < maxRounds && keys.size < max; round += 1) {
       const [next, page] = await redis.ask(() =>
         node.scan(cursor, 'MATCH', pattern, 'COUNT', 1000),
       );
       for (const key of page) keys.add(key);
-      if (next === '0') break;
+      if (next === '0') {
+        finished += 1;
+        break;
+      }
       cursor = next;
     }
   }
-  return [...keys].slice(0, max);
+  return {
+    keys: [...keys].slice(0, max),
+    isComplete: finished === nodes.length && keys.size <= max,
+  };
 }

@@ -23,10 +23,17 @@ export async function lostTaskFindings(
   queues: readonly RegisteredQueue[],
 ): Promise<Finding[]> {
   const found = new Findings('Redis: tasks; RabbitMQ: AMQP');
-  const keys = await findKeys(redis, redis.keys.anyTask(), MAX_TASKS).catch((error: unknown) => {
-    if (error instanceof RejectedError && error.code === 'permission_denied') return [];
-    throw error;
+  const scan = findKeys(redis, redis.keys.anyTask(), MAX_TASKS);
+  const { keys, isComplete } = await scan.catch((error: unknown) => {
+    if (!(error instanceof RejectedError) || error.code !== 'permission_denied') throw error;
+    return { keys: [] as string[], isComplete: false };
   });
+  if (!isComplete) {
+    const text = `Only ${keys.length} task records were checked for lost messages: Redis has too many keys, or the user may not run SCAN.`;
+    found.add('unknown', 'lost_tasks', text, {
+      hint: 'After restoring a backup, also look for overdue running and retrying tasks in the dashboard.',
+    });
+  }
   const now = await redis.ask(async (client) => Number((await client.time())[0]) * 1000);
   for (const registered of queues) {
     const { queueId, queue } = registered;

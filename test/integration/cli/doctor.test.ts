@@ -146,15 +146,30 @@ describe('agent-swarm doctor', () => {
       { level: 'warning', message: expect.stringContaining('2 workflows consume queue "work"') },
     ]);
     await Promise.all([same, other].map((one) => one.close()));
-    expect((await examined({ world })).of('lost_tasks')).toEqual([]);
+    expect((await examined({ world })).level('lost_tasks')).not.toContain('problem');
     await world.plain.publish('work', { task_id: 'a', intent: 'x' });
     await first.settled(1);
     const [key = ''] = await world.keys.tasks();
     await world.keys.client.hset(key, { state: 'retrying', retry_at: Date.now() - 120_000 });
     const { code, of } = await examined({ world });
     expect(code).toBe(1);
-    expect(of('lost_tasks')).toMatchObject([
+    expect(of('lost_tasks').filter(({ level }) => level !== 'unknown')).toMatchObject([
       { level: 'problem', message: expect.stringMatching(/^1 tasks of queue "work" .* "a"\./) },
+    ]);
+  });
+
+  it('says so if Redis has too many records to check all of them for lost tasks', async () => {
+    const redis = await ownRedis({});
+    world = await newWorld(redis);
+    await world.consume(NO_RETRY);
+    const { client, prefix } = world.keys;
+    const [queueId = ''] = await client.hkeys(`${prefix}:1:queues`);
+    const records = client.pipeline();
+    for (let id = 0; id < 25_000; id += 1)
+      records.hset(`${prefix}:1:{${queueId}}:task:${id}`, 'state', 'done');
+    await records.exec();
+    expect((await examined({ world, redis })).of('lost_tasks')).toMatchObject([
+      { level: 'unknown', message: expect.stringContaining('Only 20000 task records') },
     ]);
   });
 
