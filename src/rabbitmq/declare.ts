@@ -128,11 +128,13 @@ function explainRefusal(error: unknown, declaration: Declaration, broker: Broker
   const differs = conflictingArgument(messageOf(error));
   if (!differs) return cause;
   const { argument, wanted, current } = differs;
+  // Use Existing Queue applies only to the task queue, which is the only declaration that has `checkOnly`.
+  const mode = 'checkOnly' in declaration ? 'Use Existing Queue' : 'Verify Only';
   return new RejectedError(
     'conflict',
     `The ${kind} "${name}" already exists with a different "${argument}": it has ${current}, but this node needs ${wanted}.`,
     kind === 'queue'
-      ? 'Queue arguments cannot be changed. Set Topology to Use Existing Queue, use another queue name, or delete the queue when it is empty.'
+      ? `Queue arguments cannot be changed. Set Topology to ${mode}, use another queue name, or delete the queue when it is empty.`
       : 'Set Exchange Type to the existing type, use another exchange name, or set Topology to Verify Only.',
     { cause: error },
   );

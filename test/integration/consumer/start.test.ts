@@ -100,6 +100,15 @@ describe('when a trigger is published', () => {
 describe('an externally managed queue', () => {
   const failing = () => new TestHost(() => failure());
 
+  test('that conflicts with the dead-letter queue causes an error that does not recommend Use Existing Queue', async () => {
+    await world.plain.declare('work.dead', { 'x-queue-type': 'classic' });
+    await expect(world.consume({})).rejects.toMatchObject({
+      message: expect.stringContaining('queue "work.dead"') as string,
+      hint: expect.not.stringContaining('Use Existing Queue') as string,
+    });
+    await world.consume({ topology: { queue: 'work', deadQueue: 'work.failed' } });
+  });
+
   test('causes an error that names the mismatch if its arguments differ, but works with Use Existing Queue', async () => {
     await world.plain.declare('work', { 'x-queue-type': 'classic', 'x-max-priority': 5 });
     await expect(world.consume({})).rejects.toMatchObject({
