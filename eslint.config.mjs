@@ -137,6 +137,7 @@ export default defineConfig(
     rules: {
       'no-restricted-syntax': [
         'error',
+        ...NO_DEFAULT_EXPORT,
         calls('/^(ack|ackAll)$/', 'Deliveries are acked in src/consumer/settlement/settle.ts.'),
         calls(
           '/^(nack|nackAll|requeueSome)$/',

@@ -240,7 +240,7 @@ async function commands(words: readonly string[] = []): Promise<string[]> {
 export const metricNames = () => [
   ...new Set(
     textOf('src/monitoring/metrics.ts').match(
-      /(?<=')(?:source|queue|tasks|rate_limit|tenant|model|wait|run)_\w+(?=')/g,
+      /(?<=')(?:source|queue|tasks|callbacks|rate_limit|tenant|model|wait|run)_\w+(?=')/g,
     ),
   ),
 ];

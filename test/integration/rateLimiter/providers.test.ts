@@ -213,4 +213,29 @@ describe("with a configured limit far below the provider's reported limit", () =
       }
     },
   );
+
+  test.each(['azure', 'openai'] as const)(
+    '%s: lowering the configured limit takes effect before the current minute ends',
+    async (countsAs) => {
+      const scenario = { ...llmScenarios.openai, countsAs, input: 900, maxOutput: 100 };
+      const provider = new Limits(() => time.now, scenario, { tokensPerMinute: REPORTED });
+      const { name, processes } = await newRateLimit({ minute: { total: REPORTED / 2 } });
+      time.now = Math.ceil(time.now / MINUTE_MS) * MINUTE_MS;
+      const loweredAt = time.now + 10_000;
+      const lower = async () => {
+        await processes[0]?.create(name, { minute: { total: CONFIGURED } }, { ifThere: 'update' });
+      };
+      const seen = await runTraffic(time, provider, processes, name, {
+        ...{ callers: 10, maxOutput: 100, saysLimits: true, forMs: MINUTE_MS },
+        length: () => ({ input: 900, output: 100, takesMs: 2000 }),
+        ask: (id) => ({ id, ...askOf(scenario) }),
+        meanwhile: (after) => after(loweredAt - time.now, lower),
+      });
+      const later = seen.filter(({ arrived }) => arrived > loweredAt);
+      const share = later.reduce((sum, { tokens }) => sum + tokens, 0) / CONFIGURED;
+      // Without a limit, these callers would use four times `CONFIGURED`. OpenAI's token bucket also refills meanwhile.
+      expect(share).toBeLessThanOrEqual(countsAs === 'azure' ? 1.1 : 2);
+      expect(share).toBeGreaterThan(0.5);
+    },
+  );
 });
