@@ -82,12 +82,30 @@ async function run(queue: string, nodes: NodeDraft[], more: More = {}) {
 }
 
 test.concurrent.each<[string, () => NodeDraft[], calls: number, cost: number, unpriced: number]>([
-  ['completes the image of each item', () => [...threeItems(), image(), report()], 3, 0.12, 0],
-  ['adds no call for further items', () => [image(), ...threeItems(), report()], 1, 0.12, 0],
-  ['replaces a priced request', () => [text(), report()], 1, 0.04, 0],
-  ['keeps a known price', () => [text(), report({ model: 'alias' })], 1, 0.00225, 0],
-  ['adds a call after an unknown host', () => [image(), unknownHost(), report()], 2, 0.04, 1],
-  ['adds a call after a report', () => [image(), report(), report(undefined, 'Fee')], 2, 0.08, 0],
+  ['prices the image request of each item', () => [...threeItems(), image(), report()], 3, 0.12, 0],
+  [
+    'counts one request that produced three items once',
+    () => [image(), ...threeItems(), report()],
+    1,
+    0.12,
+    0,
+  ],
+  ['overrides the metered cost of a request', () => [text(), report()], 1, 0.04, 0],
+  [
+    'keeps the metered cost if it names an unknown model',
+    () => [text(), report({ model: 'alias' })],
+    1,
+    0.00225,
+    0,
+  ],
+  ['counts a request to an unmetered host', () => [image(), unknownHost(), report()], 2, 0.04, 1],
+  [
+    'counts a second report as another request',
+    () => [image(), report(), report(undefined, 'Fee')],
+    2,
+    0.08,
+    0,
+  ],
 ])(
   'when updating the request count and cost of a task, the Report Usage operation %s',
   async (name, nodes, ...usage) => {
