@@ -40,9 +40,9 @@ const LEGACY_HINT =
   'The trigger keeps trying. After changing a host or virtual host, unpublish the workflow and publish it again.';
 
 /**
- * Wraps a trigger that n8n considers active but that may still be connecting. Until the trigger is first ready, this
- * class reports connection failures. In node version 3 it also picks up credential changes during that time. Later
- * changes are ignored, because a different host would hold different tasks.
+ * Wraps a trigger that may still be connecting, although n8n already considers it active. Until the trigger is first
+ * ready, this class reports connection failures. In node version 3 it also picks up credential changes during that
+ * time. It ignores later changes, because switching hosts would leave the trigger's tasks behind on the old host.
  */
 export class BackgroundStart implements StartEvents {
   /** The servers that the trigger connects to. */

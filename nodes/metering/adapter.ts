@@ -50,8 +50,8 @@ export const closingWith = (
 });
 
 /**
- * Returns whether a sub-node type creates the object that it supplies, as opposed to forwarding one of its inputs, as
- * Model Selector does.
+ * Returns whether a sub-node type creates the object that it supplies. For example, Model Selector does not: it only
+ * forwards a model from one of its inputs.
  */
 export function isSourceOf(connection: string, { description }: INodeType): boolean {
   const has = (ends: unknown) => JSON.stringify(ends ?? []).includes(connection);

@@ -16,7 +16,7 @@ import { connectCleaning } from './traces';
 export interface World {
   documents: RealDocument[];
   documentServer: DocumentServer;
-  /** An HTTP server that receives and counts the summaries. */
+  /** An HTTP server that receives the document summaries from the demo workflow and counts them. */
   witness: Witness;
   heldAnswer: HeldAnswer;
   servers: Servers;

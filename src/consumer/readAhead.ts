@@ -9,15 +9,13 @@ import type { Backlog } from './admission/backlog';
 const GROWTH = 4;
 /** The extra prefetch grows once this fraction of it is in use, so that deliveries continue during the resize. */
 const GROW_AT = 0.75;
-/**
- * The extra prefetch shrinks if less than this fraction of it was in use at all times since the last periodic check.
- */
+/** The extra prefetch shrinks if its utilisation has stayed below this fraction since the last periodic check. */
 const SHRINK_AT = 0.125;
 /** Interval between checks of whether the extra prefetch should shrink. */
 const REVIEW_EVERY_MS = 2000;
 /**
- * Limit on unacknowledged deliveries, as a multiple of the largest prefetch. A resize needs the margin, because a canceled
- * consumer keeps its deliveries until they are settled.
+ * Limit on unacknowledged deliveries, as a multiple of the largest prefetch. It is above 1 because old and new RabbitMQ
+ * consumers overlap during a resize: a cancelled consumer keeps its deliveries until they are settled.
  */
 const MAX_OVERSHOOT = 1.25;
 
@@ -82,7 +80,7 @@ export class ReadAhead {
     this.reviewedAt = now;
     const needed = this.slots + headroom + Math.min(this.extra, used + 1);
     if (peak < this.extra * SHRINK_AT) this.set(peak, false);
-    // Grow again if the cap on unacknowledged deliveries kept an earlier resize from reaching the full prefetch.
+    // An earlier resize may have stopped short at the limit on unacknowledged deliveries. If so, try to grow again.
     else if (this.channel.capacity < needed) this.set(Math.max(used, this.extra / GROWTH), true);
   }
 

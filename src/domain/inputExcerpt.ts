@@ -41,8 +41,9 @@ export function excerptOf(input: Json): InputExcerpt {
     if (fits) return mask(text);
     const isCut = text.length > room + MASK_MARGIN;
     const masked = mask(text.slice(0, room + MASK_MARGIN));
-    // Truncation may have cut a secret in two, leaving a fragment at the end that `mask` does not recognise. The end is
-    // normally trimmed off below, but may survive if masking shortened the text. In that case, drop the last word.
+    // The slice may end in the middle of a secret, and `mask` does not recognise such a fragment. The loop below
+    // normally cuts the fragment off. If masking shortened the text, the loop may cut too little, so drop the last word
+    // here.
     let copy =
       isCut && masked.length < room + MASK_MARGIN
         ? `${masked.slice(0, masked.lastIndexOf(' ') + 1)}…`

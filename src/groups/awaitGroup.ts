@@ -11,12 +11,12 @@ const MAX_POLL_MS = 5000;
 export type GroupEnd = 'closed' | 'abandoned';
 
 /**
- * Waits until a group has closed or no longer exists. Closes the group itself at the deadline, so no trigger needs to
- * be running. If Redis is unavailable, it keeps retrying until five minutes after the deadline.
+ * Waits until a group has closed or no longer exists. If the group is still open at its deadline, this function closes
+ * it, so no trigger needs to be running. Retries while Redis is unavailable.
  *
  * @param deadlineMs the maximum time for which the group can remain open
  * @throws ClosedError when the signal aborts
- * @throws UnavailableError if Redis is still unavailable at the end of that time
+ * @throws UnavailableError if Redis is still unavailable five minutes after the deadline
  */
 export async function awaitGroup(
   withRedis: WithRedis,

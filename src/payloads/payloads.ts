@@ -184,7 +184,7 @@ function stringify(value: Json): string {
   throw new ValidationError('Payload', problem, 'Use an object, array, string, number or boolean.');
 }
 
-/** Parses a JSON payload. If it is malformed, returns undefined for a file and throws otherwise. */
+/** Parses a JSON payload. Throws on malformed JSON, except that a malformed file yields undefined. */
 function parse(content: Buffer, claim: string, isFile: boolean): Payload | undefined {
   try {
     return { kind: 'json', value: JSON.parse(content.toString('utf8')) as Json };

@@ -113,8 +113,8 @@ function callbackOf(
 }
 
 /**
- * Adds advice to errors that suggest an OpenAI-compatible server lacks the Responses API, which n8n's OpenAI node uses
- * by default. Most compatible servers support only Chat Completions, and return either 404 or a body that makes
+ * Adds advice to an error if the server seems to lack the Responses API. n8n's OpenAI node uses that API by default,
+ * but most OpenAI-compatible servers support only Chat Completions. They respond with 404, or with a body that makes
  * LangChain throw a TypeError.
  */
 function explainMissingApi(error: unknown, model: unknown): void {

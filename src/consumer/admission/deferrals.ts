@@ -3,12 +3,15 @@ import { randomDelay } from '../../rabbitmq/delayQueues';
 const MIN_DELAY_MS = 800;
 const MAX_DELAY_MS = 15 * 60_000;
 /**
- * Each delayed task of a tenant or key raises that tenant's or key's maximum requeue delay by an amount between these
- * two bounds. The 20 ms minimum keeps a tenant or key below 100 redeliveries per second.
+ * The more delayed tasks a tenant or key has, the longer its requeue delays may be. The maximum delay is between 20 ms
+ * and 10 s per delayed task. The 20 ms bound keeps a tenant or key below 100 redeliveries per second.
  */
 const MIN_SPACING_MS = 20;
 const MAX_SPACING_MS = 10_000;
-/** Backoff factor: a tenant's or key's requeue delay may reach this fraction of the time since its first requeue. */
+/**
+ * How fast the maximum requeue delay of a tenant or key grows over time. For example, 60 s after the first requeue, the
+ * delay can be up to 15 s.
+ */
 const BACKOFF = 1 / 4;
 
 interface Deferred {

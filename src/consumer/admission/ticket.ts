@@ -34,7 +34,7 @@ export interface StartedRun {
   readonly begun: boolean;
 }
 
-/** Lets a delivery report its progress to the reader of the spill lane (overflow queue) that it came from. */
+/** Lets a delivery from an overflow queue report its progress to that queue's reader. `lane` identifies the queue. */
 export interface LaneTurn {
   readonly lane: string;
   /**
@@ -66,7 +66,7 @@ export class Ticket {
 
   /**
    * @param signal aborts when the delivery's channel ends or the consumer closes
-   * @param turn set only for a delivery from a spill lane (overflow queue)
+   * @param turn set only if the delivery came from an overflow queue
    */
   constructor(
     readonly task: Task,

@@ -1,6 +1,8 @@
--- Runs before an LLM request: checks whether the task has been stopped, and looks up a cached response from an earlier
--- run. A cached response may be the reason why earlier attempts failed, so the last attempt only reuses responses from
--- runs that did not count as an attempt, such as a crashed run.
+-- Runs before an LLM request. Checks whether the task has been stopped, and looks up a cached response from an earlier
+-- run.
+--
+-- The last attempt ignores responses from failed attempts, because those responses may have caused the failures. Some
+-- runs, such as a crashed run, do not count as failed attempts, so their responses can still be reused.
 --
 -- KEYS:
 -- - the task hash

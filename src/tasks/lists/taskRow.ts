@@ -52,8 +52,8 @@ export const ROW_FIELDS = [
 const HTTP_STATUS = /(?:^|\b(?:HTTP|status|code):? )([45]\d\d)\b/i;
 
 /**
- * Returns the last failure that used up an attempt. For a retrying task, returns the reason for the pending retry, even
- * if that used no attempt.
+ * Returns the task's most recent error. Failures that did not count as an attempt are skipped, unless the task is
+ * waiting for a retry.
  */
 export function lastErrorOf({
   state,

@@ -85,7 +85,7 @@ describe('after Redis lost the record of a running task', () => {
     return consumer;
   }
 
-  test('Task: Complete ends only that task: later updates run, and each sender gets its callback', async () => {
+  test('completing the task does not prevent later updates with the same key from running', async () => {
     const { host, settled } = await lostWhileRunning();
     await report(world, firstItem(host), COMPLETE);
     host.runs[0]?.end(SUCCEEDED);
@@ -98,7 +98,7 @@ describe('after Redis lost the record of a running task', () => {
     expect(await callbacks(3)).toEqual(['free done', 'pro done', 'team done']);
   });
 
-  test('Task: Complete makes both the trigger and Task: Dispatch treat identical content as a duplicate', async () => {
+  test('a message with identical content still counts as a duplicate once the task is completed', async () => {
     const consumer = await lostWhileRunning();
     await report(world, firstItem(consumer.host), COMPLETE);
     const known = new KnownTasks(inRedis, world.broker.vhost);
@@ -122,7 +122,7 @@ describe('after Redis lost the record of a running task', () => {
     expect(record).toMatchObject({ state: 'done', fingerprint: fingerprint(update('free')) });
   });
 
-  test('a task whose execution was skipped because a different task had taken its key runs again later', async () => {
+  test('the task runs again later if its execution was skipped because another task took its key', async () => {
     const { host, settled } = await lostWhileRunning();
     await send('pro');
     await settled(1);
@@ -170,7 +170,7 @@ describe('a done record from version 1.1 that has no fingerprint', () => {
     expect(await resultOf(consumer, 2)).toEqual({ kind: 'done' });
   });
 
-  test("causes its task's Wait node timeout message to be dropped, while a later update still runs", async () => {
+  test('prevents the finished task from timing out at its Wait node', async () => {
     const consumer = await withoutFingerprint({ waitLimitMs: 2000 }, WAITING);
     expect(await resultOf(consumer, 2)).toEqual(DROPPED);
     await send('pro');
@@ -261,7 +261,7 @@ describe('a delayed message of a task that has ended', () => {
     expect(plansOf(consumer.host)).not.toContain('free');
   });
 
-  test("stays marked as obsolete until it is due, even if the key's next task has a shorter TTL", async () => {
+  test('stays marked as obsolete for its whole delay, even if a task with a shorter TTL reuses the key', async () => {
     const waitLimitMs = 3_600_000;
     const { host, settled } = await consume({ waitLimitMs, deduplicationMs: 60_000 }, WAITING);
     await send('free');
@@ -281,7 +281,7 @@ describe('a delayed message of a task that has ended', () => {
     ['its signed headers', undefined],
     ['headers that cannot be verified any more', {}],
   ])(
-    'is dead-lettered without a run if Redis lost the task at its Wait node, with %s',
+    'is dead-lettered as a wait timeout if Redis has lost the task record and the message has %s',
     async (_what, headers) => {
       const deliver = await delayedMessageOf(WAITING, loseRecord);
       const consumer = await consume({}, SUCCEEDED);
@@ -293,7 +293,7 @@ describe('a delayed message of a task that has ended', () => {
     },
   );
 
-  test('waits for a running task with the same key before it is dead-lettered', async () => {
+  test('is not dead-lettered until another task with the same key has finished running', async () => {
     const deliver = await delayedMessageOf(WAITING, loseRecord);
     const { host, event, settled } = await consume({});
     await send('pro');

@@ -96,7 +96,7 @@ test.each<[string, PromptMessage[], Chat]>([
   },
 );
 
-test('requests that share a chat memory each reuse their own cached response, even for a repeated question', async () => {
+test('on a retry, each request in a chat gets its own cached response, even if a question was asked twice', async () => {
   const ask = chatWith(turns('a'), { window: 100 });
   for (let attempt = 1; attempt <= 3; attempt += 1) {
     expect([await ask('Plan'), await ask('Next'), await ask('Next')]).toEqual(['#1', '#2', '#3']);
@@ -113,7 +113,7 @@ test('a question that depends on the previous turn is sent again if a retry chan
   expect(paid).toBeGreaterThan(4);
 });
 
-test('two chats do not share a cached response even if they differ only in turns added by the same task', async () => {
+test('two chats that started empty do not share cached responses after one task sends them different messages', async () => {
   const [alice, bob] = [chatWith([]), chatWith([])];
   await alice('I am Alice');
   await bob('I am Bob');
@@ -134,7 +134,7 @@ test('a cached response is not reused if someone else added a turn to the chat s
   expect(await ask('Write')).toBe('#2');
 });
 
-test('a cached response is not reused if two chats look identical after their memory windows have moved on', async () => {
+test('the cache is bypassed if two chats look identical because their older messages were dropped from memory', async () => {
   const options = { window: 4, response: 'Sent' };
   const chats = ['Alice', 'Bob'].map((name) => chatWith(turns(name, 'Thanks'), options));
   for (const ask of chats) await ask('Write');
@@ -143,7 +143,7 @@ test('a cached response is not reused if two chats look identical after their me
   expect(paid).toBe(3);
 });
 
-test('a chat does not get the cached response of another chat that contains the same repeated turn', async () => {
+test('two chats do not share a cached response just because both keep repeating the same question and answer', async () => {
   const options = { window: 4, response: 'ok' };
   await chatWith(turns('I am Alice', 'Write'), options)('Write');
   await task.retry();
@@ -163,7 +163,7 @@ test.each<[string, Chat, Chat]>([
   ['equal responses', { response: 'four' }, { response: 'four' }],
   ['a normal and an empty response', {}, { response: '' }],
 ])(
-  'the cache is bypassed if two chats look identical because a parser returned the same result for %s',
+  'two chats are not confused in the cache when a parser turns %s into the same result',
   async (_what, ...chats) => {
     const shared = { window: 4, parser: () => ({ sum: 4 }), parsed: new ParsedResponses() };
     const asks = chats.map((chat, at) =>

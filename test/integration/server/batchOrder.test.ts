@@ -6,7 +6,7 @@ const { startServer } = jest.requireActual<typeof source>('../../../dist/src/ser
 
 const API_KEY = 'key-of-the-shop-0123456789abcdefghij';
 
-test('an HTTP batch queues large and small updates of one task ID in the order sent', async () => {
+test('updates to one task ID in an HTTP batch are queued in the order sent, whatever their size', async () => {
   const world = await newWorld();
   await world.plain.declare('work');
   const server = await startServer({

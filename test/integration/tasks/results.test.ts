@@ -90,14 +90,14 @@ describe("a result taken automatically from the workflow's output", () => {
     [4000, { result: 'x'.repeat(4000) }],
     [4100, { result: undefined, result_omitted: { reason: 'not_requested' } }],
   ])(
-    'is kept only up to 4 KiB for a task without a group, status URL or callback (%i bytes)',
+    'of %i bytes is checked against a 4 KiB limit if the task has no group, status URL or callback',
     async (size, expected) => {
       const { task } = await runTask((item) => succeed(item, 'x'.repeat(size)));
       expect(task).toMatchObject({ state: 'done', ...expected });
     },
   );
 
-  test('reaches the status URL and callback in full even above 16 KiB, and is reported as expired once its payload is gone', async () => {
+  test('is delivered in full through the status URL and the callback, even if it exceeds 16 KiB', async () => {
     const receiver = await senders.receiver(() => 200);
     const host = reporting((item) => succeed(item, LARGE));
     const { settled } = await world.consume({}, host, senders.allowing(receiver));
@@ -132,7 +132,7 @@ describe("a result taken automatically from the workflow's output", () => {
     expect(await payloadDays()).toBe(3);
   });
 
-  test('is kept while its group is open if it exceeds 16 KiB, and expires with the group after the join task', async () => {
+  test("is kept for as long as the task's group exists, even if the result exceeds 16 KiB", async () => {
     const { settled, host } = await world.consume(
       { queue: CHILDREN },
       reporting(async (item) =>
@@ -155,7 +155,7 @@ describe("a result taken automatically from the workflow's output", () => {
     expect((await childrenOf(world, group))[0]).toMatchObject({ result: LARGE, claims: [] });
   });
 
-  test('is marked as omitted until it is reported, and can then be replaced only by a result from Task: Complete', async () => {
+  test('cannot be replaced by a later output, but can be replaced by Task: Complete', async () => {
     const { child, item } = await runGroup(() => Promise.resolve(SUCCEEDED));
     const both = async () => [await child(), await taskOf(liveToken(item).key, CHILDREN)];
     const omitted = { state: 'done', result_omitted: { reason: 'not_reported' } };
@@ -257,7 +257,7 @@ describe('in a Redis that is nearly full', () => {
     await closeIdleRedisClients();
   }
 
-  test("above 50 % memory usage, a child's output is stored, but an output that only Task: Get could read is omitted", async () => {
+  test('above 50 % memory usage, the output of a child task is stored, but the output of a standalone task is not', async () => {
     await fillTo(0.55);
     const value = 'x'.repeat(2000);
     const { task } = await runTask((item) => succeed(item, value));
@@ -281,7 +281,7 @@ describe('in a Redis that is nearly full', () => {
     [2000, false, 'done'],
     [500, true, 'done'],
   ])(
-    'above 80 % memory usage, a task with a %i-byte result (checksMemory: %s) runs once and ends in the state %s',
+    'above 80 % memory usage, reporting a %i-byte result with checksMemory set to %s leaves the task %s',
     async (size, checksMemory, state) => {
       await fillTo(0.82);
       const outcome = { kind: 'complete', result: 'x'.repeat(size), checksMemory } as const;

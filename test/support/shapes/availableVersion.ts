@@ -11,10 +11,10 @@ const NODES = 'node_modules/@n8n/n8n-nodes-langchain/dist/types/nodes.json';
 let described: readonly { name: string; version: number | number[] }[] | undefined;
 
 /**
- * Returns the newest version of an AI node in the n8n under test that is at most `wanted` and has the same major
- * version. Major versions are separate implementations, so they are not interchangeable.
+ * Returns the newest installed version of an AI node, up to `wanted`. Never falls back to an older major version,
+ * because major versions are separate implementations.
  *
- * @throws NotAvailable if there is no such version
+ * @throws NotAvailable if the n8n under test has no suitable version
  */
 export function availableVersion(type: string, wanted: number): number {
   described ??= JSON.parse(readFileSync(join(n8nFolder(), NODES), 'utf8')) as typeof described;

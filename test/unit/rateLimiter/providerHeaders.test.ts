@@ -27,7 +27,7 @@ describe('rate limit headers captured from providers', () => {
     });
   });
 
-  test('OpenAI: a daily request limit is ignored, and a lower project token limit applies', () => {
+  test("OpenAI: the project's token limit is used when it is below the general token limit", () => {
     const headers = openai(
       { requests: 10_000, tokens: 200_000, 'project-tokens': 60_000 },
       { requests: 9999, tokens: 199_978, 'project-tokens': 57_000 },
@@ -94,7 +94,7 @@ describe("Anthropic's rate limit headers", () => {
     'anthropic-ratelimit-tokens-remaining': '10000',
   });
 
-  test('provide reset times, but no total token limit if it equals the sum of the input and output limits', () => {
+  test('set no total token limit if the reported total is just the sum of the input and output limits', () => {
     expect(read('anthropic', anthropic('38000'))).toEqual({
       refill: 'continuous',
       counts: 'produced',
@@ -156,7 +156,7 @@ describe("LiteLLM's rate limit headers", () => {
     [`x-ratelimit-${name}-remaining-${unit}`]: String(remaining),
   });
 
-  test("provide an API key's limits as fixed windows, and max_parallel_requests is ignored", () => {
+  test("set an API key's request and token limits, which reset every minute", () => {
     const headers = {
       ...scope('api_key', 'requests', 6, 5),
       ...scope('api_key', 'tokens', 600, 599),

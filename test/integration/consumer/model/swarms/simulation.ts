@@ -26,9 +26,9 @@ const JOIN_KEY = /^join-(\w+)-\w+$/;
 const STOP = { stop: true };
 
 /**
- * Simulates one swarm, a root task and all its descendants, on a single queue. Fan-outs and cancellations are
- * interleaved call by call. It checks that a cancellation stops every descendant, and that group counts and usage add
- * up.
+ * Simulates one swarm on a single queue. A swarm is a root task and all its descendants. Fan-outs and cancellations
+ * advance one server call at a time, so they can interleave. The simulation checks that a cancellation stops every
+ * descendant, and that group counts and usage add up.
  */
 export class SwarmSimulation extends Simulation {
   /** Maps each group ID to the key of its parent task. */
