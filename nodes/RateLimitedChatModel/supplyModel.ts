@@ -109,8 +109,8 @@ function itemsOf(context: ISupplyDataFunctions): INodeExecutionData[] {
 }
 
 /**
- * Returns the queue ID of this execution's task. Returns undefined if there is no task, in a test run, and in a
- * sub-workflow.
+ * Returns the queue ID of this execution's task, or undefined if there is no task. Test runs and sub-workflows always
+ * get undefined.
  */
 function queueIdOf(context: ISupplyDataFunctions): string | undefined {
   if (isTest(context)) return undefined;

@@ -15,8 +15,8 @@ import { canSuspendAgain, suspendUntil, TIMER_LEAD_MS } from '../internals/resum
 import type { Plan, SentGroup } from './types';
 
 /**
- * The group that a suspended execution is waiting for, its next timer wake-up, and the group's deadline. Times are Unix
- * time in ms.
+ * Records which group a suspended execution is waiting for. `wakeAt` is when n8n's timer will resume the execution, and
+ * `deadline` is the group's deadline. Both are Unix time in ms.
  */
 interface Suspension {
   readonly group: string;
@@ -94,7 +94,7 @@ async function suspend(context: IExecuteFunctions, suspension: Suspension): Prom
 const timerOf = (context: IExecuteFunctions): HostTimer => ({
   leadMs: TIMER_LEAD_MS,
   canRepeat: canSuspendAgain(context),
-  // A workflow timeout matters because suspended time counts towards it if n8n's timer resumes the execution in the
-  // main process. Suspended time does not count if a webhook request resumes the execution.
+  // When n8n's timer resumes an execution in the main process, the time spent suspended counts towards the workflow
+  // timeout. That time does not count when a webhook request resumes the execution.
   hasTimeout: executionDeadline(context) !== undefined,
 });

@@ -21,7 +21,7 @@ export interface SentGroup {
 }
 
 /**
- * The stored details of a finished task group: the request that created the group, and whether the task or execution
- * that started it was stopped.
+ * The stored settings of a finished task group. `isAbandoned` is set if the group's parent task or execution was
+ * stopped.
  */
 export type Plan = NonNullable<Awaited<ReturnType<typeof takeGroup>>>;

@@ -6,7 +6,7 @@ import { isVersion3 } from '../shared/versions';
 import { type DeliveryFinder, startNode } from './deliveryFinder';
 
 /**
- * Matches triggers that output a user's request, which makes a useful title for the tasks that the execution fans out.
+ * Matches the trigger nodes that output a user's request. The request makes a useful title for a group of child tasks.
  * A schedule trigger, by contrast, outputs only a timestamp.
  */
 const REQUEST_TRIGGER = /\.(webhook|formTrigger|chatTrigger)$/;

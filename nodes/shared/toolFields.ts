@@ -7,7 +7,7 @@ const MARK = '/*n8n-auto-generated-fromAI-override*/';
  * Builds a `$fromAI` expression, which lets the LLM fill in a field.
  *
  * @param key the parameter name that the LLM sees
- * @param more setting `fallback` makes the parameter optional
+ * @param more the parameter's type and fallback value. A parameter with a fallback is optional.
  */
 export function fromAi(
   key: string,
@@ -21,8 +21,8 @@ export function fromAi(
 }
 
 /**
- * Splits each field that has a `toolDefault` into a regular variant and a tool variant, because n8n uses one
- * description for both the node and its tool.
+ * Lets a field have a different default when the node is used as an AI tool. n8n shares one field list between the node
+ * and the tool. Each field with a `toolDefault` therefore becomes two fields, and only one of them is shown.
  */
 export function withToolDefaults(fields: readonly Property[]): Property[] {
   return fields.flatMap(({ toolDefault, ...own }) => {

@@ -49,8 +49,8 @@ export interface ReservationRequest {
   /** The amount to reserve, in billionths of a dollar. */
   readonly cost: number;
   /**
-   * The minimum that each budget must have left, or the request is rejected. If a budget has at least `required` but
-   * less than `cost` left, the request runs once no other request holds a reservation.
+   * The request is rejected if any budget has less than this amount left. The amount may be lower than `cost`. If a
+   * budget covers this amount but not `cost`, the request waits until no other request holds a reservation.
    */
   readonly required: number;
   /** The time zone that determines when daily and monthly budgets reset. */
@@ -62,7 +62,10 @@ export interface ReservationWait {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** TTL of a reservation, in ms. It is renewed during the request, so it expires soon after the process dies. */
+/**
+ * TTL of a reservation, in ms. The process keeps renewing the reservation during the request. If the process dies, the
+ * reservation expires within this time.
+ */
 const LEASE_MS = 30_000;
 /** Poll interval while other requests have reserved the remaining budget, in ms, before jitter. */
 const POLL_INTERVAL_MS = 200;
@@ -145,9 +148,9 @@ async function reserve(
       await bookAbandonedRequests(withRedis);
       continue;
     }
-    // Read the spend of task and swarm budgets again, and start over if it has changed. That spend is in another Redis
-    // Cluster hash slot, so it was read before the script ran. If a concurrent request finished in between, the script
-    // saw neither that request's reservation nor its cost.
+    // The script cannot read how much a task or swarm has spent, because those totals are in other Redis Cluster hash
+    // slots. They were read beforehand and may be stale: if another request finished in between, the script saw neither
+    // its reservation nor its cost. So read the totals again, and start over if they have changed.
     if (reply[0] !== 'reserved' || String(await readLimits()) === String(limits)) return reply;
     await release(withRedis, day, id);
   }

@@ -160,7 +160,8 @@ export type AcquireLeaseResult =
   | WithoutRun;
 
 /**
- * The results of acquiring a task's lease that tell the consumer to handle the message without running the workflow.
+ * The cases in which the consumer handles a message without running the workflow. Each is a possible result of trying
+ * to acquire the task's lease.
  */
 export type WithoutRun =
   /** The message is a duplicate: the same task has already arrived in another message. */
@@ -215,7 +216,7 @@ export interface Loaded {
   readonly payload?: Json | undefined;
   /** The payloads loaded from Redis, each with its remaining TTL in ms. */
   readonly claims: readonly { readonly claim: string; readonly leftMs: number }[];
-  /** Other stored payloads that the task may read because the loaded payloads reference them. */
+  /** References to further stored payloads, found inside the task's own payloads. The task may read these too. */
   readonly opens?: readonly string[];
 }
 
@@ -234,8 +235,8 @@ export type SettleResult =
   | { readonly kind: 'requeued'; readonly delayMs: number }
   | { readonly kind: 'dead_lettered'; readonly reason: Reason }
   /**
-   * The task was retried early, using a copy of this retry message (see `release.ts`). This original message was
-   * therefore dropped or delayed again, and is not counted in the statistics.
+   * This retry message is redundant, because a copy of it was published to run the retry early (see `release.ts`). The
+   * redundant message was dropped or delayed again, and is not counted in the statistics.
    */
   | { readonly kind: 'redundant' }
   /** Another process took over the lease, or the key belongs to another task now. */
@@ -253,7 +254,7 @@ export interface Attempt {
    */
   readonly counts?: boolean | undefined;
   readonly execution?: string | undefined;
-  /** The dead-letter reason. Set only if the task was dead-lettered at this point and later replayed. */
+  /** Why the task was dead-lettered after this run. Set only once the dead letter has been replayed. */
   readonly reason?: string | undefined;
   /**
    * The attempt number, if the attempt started. Set only on entries from before the task was replayed from the
@@ -335,8 +336,8 @@ export interface LiveToken {
   /** Whether the task will be dead-lettered if this attempt fails. */
   readonly isLast?: boolean | undefined;
   /**
-   * The HTTP API client that sent the task. Tasks that continue this task's work, such as the join task of its
-   * fan-out, inherit the client, because conversations are kept separate per client.
+   * The HTTP API client that sent the task. Each client has its own conversations. Follow-up tasks, such as the join
+   * task of a fan-out, therefore inherit this value.
    */
   readonly client?: string | undefined;
   /** The task's tenant. Absent from tokens issued by version 1.1 and earlier. */
@@ -347,8 +348,8 @@ export interface LiveToken {
 export interface TaskTenant {
   readonly name: string;
   /**
-   * Whether the tenant was imposed by the configuration of the HTTP API client that sent this task or an ancestor,
-   * rather than chosen by the sender.
+   * True if the tenant comes from the configuration of an HTTP API client, so the sender could not choose it. A task's
+   * descendants inherit this flag.
    */
   readonly isFixed: boolean;
 }

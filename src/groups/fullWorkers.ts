@@ -6,8 +6,8 @@ import { luaScript } from '../redis/script';
 const THIS_PROCESS = randomUUID();
 
 /**
- * Registers this n8n worker in Redis as full, meaning that all of its concurrency slots are held by executions that
- * wait for groups. At least one worker must never be full, or no child task could run and the executions would
+ * Marks this n8n worker as full in Redis. A worker is full when all its concurrency slots are held by executions that
+ * wait for child tasks. The workers must never all be full at once: no child task could run, and the executions would
  * deadlock.
  */
 export class FullWorker {
@@ -29,10 +29,7 @@ export class FullWorker {
     return this.run('register', workers);
   }
 
-  /**
-   * Renews this worker's registration as full (unable to run child tasks). Returns whether any other worker is not
-   * full.
-   */
+  /** Keeps this worker marked as full. Returns false if all other workers are full too. */
   renew(workers: number): Promise<boolean> {
     return this.run('renew', workers);
   }

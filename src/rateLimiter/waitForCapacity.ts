@@ -23,9 +23,12 @@ import {
 import { type Reservation, reservationOf } from './reservation';
 
 /*
- * Waits for rate limit capacity. Requests queue at two levels: an in-process `WaitQueue`, whose head polls Redis, and
- * the wait queue in `reserve.lua`, which orders the heads of all processes. A granted reservation is a lease.
- * `beginCall` renews it until the request ends; if the process dies, it expires and the reserved amount is charged.
+ * Waits for rate limit capacity. A request passes through two queues. It first joins a `WaitQueue` in its own process,
+ * where only the first request polls Redis. The polling requests of all processes then share a second queue, which
+ * `reserve.lua` keeps in Redis.
+ *
+ * A granted reservation is a lease, which `beginCall` renews until the request ends. If the process dies, the lease
+ * expires and the reserved amount is charged.
  */
 
 /** A client for the rate limits in one Redis, and the renewer of this process's reservations. */
@@ -86,7 +89,7 @@ const PAUSED_MS = 2000;
 /** Maximum jitter in ms, so that waiting requests do not all retry at the moment a block ends. */
 const JITTER_MS = 1000;
 
-/** The wait reason given to queued requests until the head of the wait queue has received a reply from Redis. */
+/** The default reason for waiting: other requests are ahead in the queue. Used until Redis reports a reason. */
 const BEHIND_OTHERS: Waits = { kind: 'wait', constraint: 'line', ms: 1, askAgainMs: 1 };
 
 interface Waiter {
@@ -104,7 +107,7 @@ interface Waiter {
 class WaitQueue {
   private waiters: Waiter[] = [];
   private readonly overShare = new Set<string>();
-  /** The latest wait reason that Redis gave the head of the queue. */
+  /** Why the requests have to wait, according to the latest reply from Redis. */
   last = BEHIND_OTHERS;
 
   get length(): number {
@@ -127,7 +130,7 @@ class WaitQueue {
     return this.first() === waiter;
   }
 
-  /** Resolves when the waiter is the head, after `ms`, or when the signal aborts. */
+  /** Waits until `waiter` is first in the queue. Gives up after `ms`, or when the signal aborts. */
   async untilFirst(waiter: Waiter, ms: number, signal: AbortSignal | undefined): Promise<void> {
     if (this.isFirst(waiter)) return;
     const woken = new AbortController();
@@ -240,8 +243,8 @@ export async function waitForReservation(
 }
 
 /**
- * Returns a lower bound for the wait, in ms. A provider-imposed block or a daily limit lasts until a known time.
- * Per-minute capacity, however, can be freed at any moment, when another request returns unused tokens.
+ * Returns the shortest time that the request may have to wait, in ms. A provider's block or a daily limit ends at a
+ * known time. For a per-minute limit the result is 0, because another request may return unused tokens at any moment.
  */
 function minWait(result: Waits): number {
   switch (result.kind) {
@@ -302,8 +305,8 @@ export interface RateLimitedCall {
   /** Charges the request's actual usage. Omitted amounts default to the reserved amounts. */
   end(usage?: UsageOptions): Promise<void>;
   /**
-   * Reports that the provider rejected the request. Blocks the rate limit for `ms`, or with exponential backoff by
-   * default.
+   * Reports that the provider rejected the request. Further requests under this rate limit are blocked for `ms`. If
+   * `ms` is omitted, exponential backoff sets the duration.
    */
   refused(ms?: number, why?: BlockReason): Promise<void>;
   /** Refunds the whole reservation. Use it only if the request was definitely not sent. */

@@ -18,8 +18,8 @@ const SMALLEST_BYTES = 400;
 const LARGEST_BYTES = 60_000;
 
 /**
- * Returns sample documents sorted by ID in code point order, so that the same lock file gives the same list on every
- * file system and locale.
+ * Returns sample documents, sorted by ID. The sort compares code points, so the order does not depend on the file
+ * system or the locale.
  *
  * @param limit the maximum number of documents, applied after sorting
  */

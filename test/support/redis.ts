@@ -87,8 +87,8 @@ async function send(url: string, ...words: [string, ...string[]]): Promise<strin
 }
 
 /**
- * Returns the server's product name and version. Valkey's version takes precedence, because Valkey also reports a
- * compatible Redis version.
+ * Returns the server's product name and version. Looks for `valkey_version` first, because Valkey also reports a
+ * `redis_version` for compatibility.
  */
 export async function redisVersion(url: string): Promise<string> {
   const info = await send(url, 'INFO', 'server');

@@ -1,14 +1,14 @@
--- Adds an LLM request's usage to a task or group, unless its key has since been reused by a different task or group. A
--- replayed task is still the same task, so a request that started before the replay is counted.
+-- Adds an LLM request's usage to a task or group. Adds nothing if the Redis key has since been reused by a different
+-- task or group. A replayed task is still the same task, so a request that started before the replay is counted.
 --
 -- KEYS:
 -- - the task hash, or the group's first key
--- - the task's `Keys.costEstimate` (only if a step is given)
+-- - the task's `Keys.costEstimate` (only for `book` and `revoke`)
 -- ARGV:
 -- - the hash field that identifies the task or group
 -- - the prefix that this field's value must have
 -- - the attempt's fencing token ('' for a group)
--- - the step for `may_apply`: `book`, `revoke` or ''
+-- - '' for a normal request, `book` to add an estimated cost, or `revoke` to take the estimate back
 -- - name and amount of each field to add
 -- Reply: {total cost so far, group membership or '', ID of the swarm rooted at this task or ''}, or {} if nothing was
 -- added.

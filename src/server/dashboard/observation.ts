@@ -16,7 +16,9 @@ import { type QueueMinutes, readQueueMinutes } from './minutes';
 import { readTaskCounts, type TaskCounts } from './taskCounts';
 
 interface DeadLetterCauses {
-  /** Cache key made from the dead letter counts. The causes are recounted when it changes. */
+  /**
+   * A cache key built from the queue's dead letter counts. When the key changes, the dead letters are scanned again.
+   */
   readonly version: string;
   /** Number of dead letters whose execution a user stopped. These are not reported as a problem. */
   readonly stopped: number;

@@ -11,13 +11,13 @@
 --   6. number of failed attempts
 --   7. number of snoozes
 --   8. fingerprint
---   9. how long the record outlives the delay (ms)
+--   9. how long to keep the task hash after the delay ends (ms)
 --   10. history entry (JSON)
 --   11. a copy of the task's message (JSON, or '')
 --   12. task key
---   13. status of that copy: `stored`, `too_large` or `no_memory`
+--   13. status of the message copy: `stored`, `too_large` or `no_memory`
 --   14. time after which the retry may run early if an outage ends (ms; '' for never)
---   15. the outcome being settled (`ended` if the execution just finished)
+--   15. the run's outcome (`ended` if the execution just finished)
 -- Reply: `retry_scheduled`, or a result of `end_run` (see `shared/endRun.lua`)
 -- include tasks/endRun
 -- include redis/fingerprint
@@ -43,8 +43,8 @@ if tonumber(ARGV[7]) > 0 then redis.call('HSETNX', key, 'snoozed_at', int(now_ms
 -- Record the IDs of all of this task's messages. If an ack is lost, a message may be redelivered after a new task has
 -- reused the idempotency key, and must still be recognised as a duplicate.
 local ids = (task.ids or name_of(from, fingerprint)) .. '\n' .. name_of(retry_id, fingerprint)
--- `ids` normally stops growing at 4000 bytes. The message that times out a `waiting` task is always added, because it
--- can arrive long after the task has ended.
+-- `ids` normally stops growing at 4000 bytes. The exception is a `waiting` task: the ID of its timeout message is
+-- always recorded, because that message can arrive long after the task has ended.
 if #ids <= 4000 or new_state == 'waiting' then redis.call('HSET', key, 'ids', ids) end
 add_to_history(key, ARGV[10])
 if new_state == 'retrying' then
@@ -54,11 +54,12 @@ if new_state == 'retrying' then
     redis.call('ZADD', set, int(now_ms + delay_ms), member)
     extend_ttl(set, delay_ms + 1000)
   end
-  -- Remove the task's previous retry from the set of pending retries. It can still be there if it was started early and
-  -- failed before `finishRelease.lua` could remove it.
+  -- Remove the task's previous retry from the set of pending retries. When a retry is started early,
+  -- `finishRelease.lua` normally does this. But the retry may fail before that script runs.
   redis.call('ZREM', KEYS[3], from)
-  -- Redis keeps a copy of each retrying task's message. Cap their total size per queue, estimated from the size of this
-  -- copy. Redis's own memory limit is no safeguard: it may report none, or the memory of its container's host.
+  -- Redis keeps a copy of each retrying task's message. Limit the total size of these copies per queue. The total is
+  -- estimated by assuming that every copy is as large as this one. Checking Redis's memory limit is not enough: Redis
+  -- may have no limit, and in a container it may report the memory of the whole host.
   local MAX_COPY_BYTES = 128 * 1024 * 1024
   local status = redis.call('ZCARD', KEYS[2]) * #envelope > MAX_COPY_BYTES and 'no_memory' or ARGV[13]
   local after = ARGV[14] ~= '' and ' ' .. int(now_ms + ARGV[14]) or ''

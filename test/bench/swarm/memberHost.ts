@@ -54,7 +54,10 @@ async function actAsAgent({ intent, data }: DeliveryItem): Promise<RunEnd> {
   return { kind: 'failed', error };
 }
 
-/** Wraps a publisher to send one message in `oneOf` twice, like a producer that republishes after a lost confirm. */
+/**
+ * Wraps a publisher so that it sends some messages twice, as a producer does after a lost confirm. For example, if
+ * `oneOf` is 10, every tenth message is sent twice.
+ */
 function sendingTwice(real: CheckingPublisher, oneOf: number): CheckingPublisher {
   let nth = 0;
   return {

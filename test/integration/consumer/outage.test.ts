@@ -176,7 +176,7 @@ test('full concurrency is restored after an outage, even on a single-active-cons
   await untilDone(consumer, 150);
 });
 
-test('HTTP 401 errors start an outage that monitoring shows, and recovery is detected despite a long retry backoff', async () => {
+test('an outage caused by HTTP 401 errors ends soon after the provider recovers, even with a long retry delay', async () => {
   const consumer = await consume({ retry: { baseMs: 3_600_000, capMs: 3_600_000 } });
   provider.status = 401;
   await send(50);

@@ -74,8 +74,8 @@ describe('when a trigger is published', () => {
     await declare('work', ['c'], { trigger: 't', instance: 'staging' });
     await declare('else', ['c'], { trigger: 't', instance: 'staging' });
     expect(await reaching('work', 'a', 'b', 'c')).toEqual(['a', 'b']);
-    // Switch a trigger that has no n8n instance ID to another queue. Its old queue still has a consumer, so it is
-    // assumed to be in use and keeps its bindings.
+    // Switch a trigger from the queue `work` to the queue `else`, this time without an n8n instance ID. `work` keeps
+    // its bindings, because it still has a consumer and so appears to be in use.
     const used = await start('work', ['d'], { trigger: 'unknown' });
     await start('else', ['d'], { trigger: 'unknown' });
     await used.close();
@@ -90,7 +90,7 @@ describe('when a trigger is published', () => {
     expect(await reaching('second')).toEqual(['for.a']);
   });
 
-  test('a dead letter without a dead-letter queue is kept in swarm.undeliverable', async () => {
+  test('a dead letter goes to swarm.undeliverable if its dead-letter queue does not exist', async () => {
     await world.consume({});
     await world.plain.publishTo('swarm.dead', 'no-such-queue', 'lost?');
     expect((await world.plain.take('swarm.undeliverable', 1))[0]?.text).toBe('lost?');
@@ -109,7 +109,7 @@ describe('an externally managed queue', () => {
     await world.consume({ topology: { queue: 'work', deadQueue: 'work.failed' } });
   });
 
-  test('causes an error that names the mismatch if its arguments differ, but works with Use Existing Queue', async () => {
+  test('with conflicting queue arguments causes an error unless Use Existing Queue is selected', async () => {
     await world.plain.declare('work', { 'x-queue-type': 'classic', 'x-max-priority': 5 });
     await expect(world.consume({})).rejects.toMatchObject({
       ...{ name: 'RejectedError', code: 'conflict' },

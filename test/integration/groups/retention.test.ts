@@ -66,7 +66,7 @@ test.each([
   ['open', 'all', { state: 'open', done: 0, open: 2 }],
   ['closed', 'first_success', { done: 1, open: 1, late: 0 }],
 ] as const)(
-  'replayed children of an expired group run, but do not count toward a newer %s group with the same ID',
+  'when a child of an expired group is replayed, it does not count towards a newer %s group with the same ID',
   async (_how, joinWhen, counts) => {
     const more = { queueId: 'any', groupId: 'weekly' };
     const weekly = () => fanOutFrom(world, undefined, { count: 2, settings: { joinWhen }, more });
@@ -111,7 +111,7 @@ test('a group is kept while its join waits and runs, and its retention begins wh
   expect((await lifeOf(group)).most).toBeLessThanOrEqual(RETENTION);
 });
 
-test('the group of a dead-lettered join is kept as long as the dead letter, and a replay finds it', async () => {
+test('a group is kept while its join task is dead-lettered, so that the replayed join task can read the results', async () => {
   const found: unknown[] = [];
   const parents = await startKeptParents(PARENTS, async () => {
     await parents.settled(1);

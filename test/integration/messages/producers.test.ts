@@ -100,10 +100,13 @@ describe('a task from a third-party producer', () => {
     expect(await itemOf(JSON.stringify(JSON.stringify(sent)))).toMatchObject(sent);
   });
 
-  test.each([0, 2])('may have the expiration 0, with %i fair queues', async (lanes) => {
-    const sent = task();
-    expect(await itemOf(sent, { expiration: '0' }, { lanes })).toMatchObject(sent);
-  });
+  test.each([0, 2])(
+    'runs even if its AMQP expiration is 0, on a trigger with %i fair queues',
+    async (lanes) => {
+      const sent = task();
+      expect(await itemOf(sent, { expiration: '0' }, { lanes })).toMatchObject(sent);
+    },
+  );
 
   test('may have headers of any type, and a numeric idempotency key is treated as a string', async () => {
     const headers = {
@@ -122,7 +125,7 @@ describe('a task from a third-party producer', () => {
     expect(result).toEqual({ kind: 'dropped', state: 'done' });
   });
 
-  test('is dead-lettered with an error that names the header if its idempotency key is not a string or a number', async () => {
+  test('is dead-lettered if its x-idempotency-key header is neither a string nor a number', async () => {
     const headers = { 'x-idempotency-key': { a: 1 } };
     expect(await refusalOf(task(), { headers })).toMatch(/^invalid_header: .*x-idempotency-key/);
   });
@@ -276,7 +279,7 @@ describe('Message Format: Any', () => {
   ];
 
   test.each(foreign)(
-    'accepts a message (%s) that the Task format rejects with a hint to switch to Any',
+    'accepts a message (%s) that the Task format rejects',
     async (_name, body, properties, settings, item) => {
       expect(await itemOf(body, properties, any(settings))).toMatchObject(item);
       expect(await refusalOf(body, properties)).toMatch(

@@ -57,7 +57,7 @@ test('tasks in an overflow queue count towards the queue length and age alerts, 
   expect(others).toEqual([]);
 });
 
-test('without a free overflow queue (spill lane), deferred tasks count as waiting and the lanes_exhausted alert fires', async () => {
+test('the lanes_exhausted alert fires when no overflow queue is free for a busy tenant', async () => {
   await start(0);
   await send('big', 20);
   await send('small', 1);

@@ -146,7 +146,7 @@ describe('a monitor that runs in two processes fires and resolves each alert onl
     expect(running.events).toEqual(['firing no_consumers work', 'resolved no_consumers work']);
   });
 
-  test('when new dead letters arrive, with a quiet period in between', async () => {
+  test('each time a new dead letter arrives after a quiet period', async () => {
     /** Creates a dead letter. Closing the consumer flushes its counters, which would otherwise take up to a second. */
     const poison = async () => {
       const { settled, close } = await world.consume(NO_RETRY);
@@ -258,8 +258,8 @@ describe('an unavailable server raises an alert', () => {
     await running.event('firing no_consumers work');
     await disconnect();
     const began = await running.event('firing rabbitmq_unavailable rabbitmq');
-    // Accept both alert texts: it reports a lost connection if the alert fires before the first reconnect attempt, and
-    // a failure to connect if it fires afterwards.
+    // The alert's text depends on timing, so accept both versions. Before the first reconnect attempt, the alert
+    // reports a lost connection. After that attempt, it reports a failure to connect.
     expect(began.text).toMatch(
       /^RabbitMQ is unavailable: (Cannot connect to RabbitMQ|RabbitMQ) at /,
     );
@@ -274,7 +274,7 @@ describe('an unavailable server raises an alert', () => {
     expect(running.events).toHaveLength(4);
   });
 
-  test('a Redis outage is reported once, even across a monitor restart, and other alerts fire once Redis is back', async () => {
+  test('a Redis outage is reported only once, even if the monitor restarts during the outage', async () => {
     redisServer = await startRedis({ appendOnly: true });
     const redis = standalone(redisServer.port);
     const first = await world.consume({}, undefined, { redis });

@@ -20,7 +20,7 @@ test('a failed task is retried after a delay, until an execution succeeds', asyn
   await world.plain.waitForUnacked('work', 0);
 });
 
-test('after HTTP 429 a task runs again after Retry-After, without using an attempt', async () => {
+test('a task that gets HTTP 429 is retried after the Retry-After delay, without using an attempt', async () => {
   const throttled = failingRuns(2, { httpStatus: 429, retryAfterMs: 500 });
   const { host, settled } = await world.consume({ retry: { ...SOON, attempts: 1 } }, throttled);
   const began = performance.now();
@@ -40,8 +40,8 @@ test('a retry keeps body, properties and headers, and goes only to its own queue
     queue: 'orders',
     topology: { queue: 'orders', exchange },
   });
-  // Only the first execution ends, with a failure. If the retry starts before the consumer closes, it hangs and is
-  // requeued, so the test can still read it from the queue.
+  // The first execution fails, and later executions never end. If the retry has already started, closing the consumer
+  // therefore requeues its message. The test needs to read that message from the queue.
   const host: TestHost = new TestHost(() => (host.runs.length === 0 ? failure() : undefined));
   const topology = { queue: 'eu.orders', exchange };
   const own = await world.consume({ queue: 'eu.orders', topology, retry: SOON }, host);

@@ -27,7 +27,7 @@ test('readTask decodes the stored fields, and returns only those requested', asy
   });
 });
 
-test('for an unknown task, readTask returns no state or timestamps, zero counters and false flags', async () => {
+test('readTask returns default values for an unknown task', async () => {
   const record = await withRedis(world.redis, (redis) =>
     readTask(redis, task, 'state', 'endedAt', 'crashes', 'isIdle', 'usage'),
   );

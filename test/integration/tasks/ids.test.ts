@@ -18,7 +18,7 @@ const CHAT = { conversation: { from: 'data.chat', quietMs: 100 } };
 const ran = (host: TestHost) => itemsOf(host).map(({ task_id }) => task_id);
 
 describe('a task is found', () => {
-  test("by its key, task ID, ref or a duplicate's task ID, through both the engine and the CLI", async () => {
+  test('by any of its identifiers, through both the engine and the CLI', async () => {
     const { send, get, running } = await indexedQueue(world, {}, new TestHost());
     const ref = `s3://{bücher}/a b\n:task:${'x'.repeat(900)}`;
     const { key } = await send({ taskId: 'doc-42', ref });
@@ -33,7 +33,7 @@ describe('a task is found', () => {
     expect(await get('doc-4')).toBeUndefined();
   });
 
-  test('by key in preference to task ID, and not by the ID or ref of an earlier task with the same key', async () => {
+  test('by its key, even if another task uses the same string as its task ID', async () => {
     const { publish, find, running, withRedis, queueId } = await indexedQueue(
       world,
       {},
@@ -77,7 +77,7 @@ describe('a task is found', () => {
       expect(await get(task_id)).toMatchObject({ key, state: 'done' });
   });
 
-  test('by the task ID that an API client sent, while status URLs resolve only by key', async () => {
+  test('by its task ID when it was sent through the HTTP API', async () => {
     const { running, get } = await indexedQueue(world, {}, new TestHost());
     const { queues } = intakeSchema.parse({ queues: { work: { strict: true } }, clients: {} });
     const intake = await Intake.open(queues, world.broker, world.redis);
@@ -106,7 +106,7 @@ describe('a task is found', () => {
     expect(await get(task_id)).toMatchObject({ state: 'running', crashes: 0 });
   });
 
-  test("by ID while it waits for its tenant's limit", async () => {
+  test("by ID while it is held back by its tenant's concurrency limit", async () => {
     const { send, get, host } = await indexedQueue(world, { tenantAtOnce: 1 });
     await send({ tenant: 'acme', ref: 'a' });
     await host.started(1);
@@ -131,7 +131,7 @@ describe('a task is found', () => {
     ]);
   });
 
-  test('by ID for as long as its record exists, even after a retry, a wait or a Cancel extends the TTL', async () => {
+  test("by ID for as long as its record exists, even if the record's TTL is extended", async () => {
     const { publish, host, running, cancel, withRedis, queueId } = await indexedQueue(world, {
       deduplicationMs: 60_000,
       retry: { baseMs: 80_000_000, capMs: 80_000_000 },
@@ -157,7 +157,7 @@ describe('a task is found', () => {
   });
 });
 
-test('cancelling by a task ID that several tasks share fails, lists their keys, and cancels nothing', async () => {
+test('Cancel fails and lists the matching keys if several tasks share the given task ID', async () => {
   const { publish, cancel, get, host } = await indexedQueue(world);
   for (const key of ['a', 'b']) await publish('report', { idempotency_key: key });
   await host.started(2);
@@ -232,7 +232,7 @@ describe('Cancel by ID', () => {
     expect(ran(host)).toEqual(['first']);
   });
 
-  test('by ref does not drop a later task whose key equals that ref, nor (by default) a queued task with that ref', async () => {
+  test('does not drop queued or future tasks by default if the given ID is a ref', async () => {
     const { send, publish, cancel, host, running, consume } = await indexedQueue(
       world,
       {},
@@ -286,7 +286,7 @@ describe('Cancel by ID', () => {
   });
 });
 
-test('a task started by version 1.1.0 is found by ID and listed once the current version has run an attempt', async () => {
+test('a task from version 1.1.0 can be found by ID after the current version has retried it', async () => {
   const release = await loadRelease('1.1.0');
   const options = { retry: { baseMs: 200, factor: 1 } };
   /** Fails the attempt while its consumer closes, so that the next consumer gets the retry. */
@@ -312,7 +312,7 @@ test('a task started by version 1.1.0 is found by ID and listed once the current
   await release.closeIdle();
 });
 
-test('on Redis Cluster, tasks run and are found by ID during a slot migration, and are all listed afterwards', async () => {
+test('a task can be found by ID during a Redis Cluster slot migration', async () => {
   const cluster = await startRedisCluster();
   const own = await newWorld({ kind: 'cluster', nodes: cluster.nodes });
   try {

@@ -42,7 +42,7 @@ test('without a configured time zone, a timestamp keeps the date as written', ()
   expect(readDay('2026-11-01T00:30:00.000+01:00')).toBe('2026-11-01');
 });
 
-test('a month in a range expands to all its days, and a date in the Month field selects its whole month', () => {
+test('a month expands to all its days, both in a date range and in the Month field', () => {
   expect(datesOf({ kind: 'range', from: '2027-11', to: '2028-2' })).toBe('2027-11-01 2028-02-29');
   expect(datesOf({ kind: 'month', text: '2026-11-17T08:00:00' })).toBe('2026-11-01 2026-11-30');
 });

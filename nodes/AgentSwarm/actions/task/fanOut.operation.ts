@@ -340,8 +340,8 @@ export function groupReader(run: GroupRun, form: Form) {
 }
 
 /**
- * Builds a warning that explains why some child tasks could not be published; the node's output only counts them. The
- * warning quotes the error of the first such task among the group's first 100 tasks.
+ * Builds a warning about child tasks that could not be published. The node's output only counts them, so the warning
+ * quotes the first publishing error. Only the group's first 100 tasks are searched for that error.
  */
 async function describeUnsent(
   { withRedis }: Pick<FanOutWork, 'withRedis'>,

@@ -65,7 +65,10 @@ const BARS = {
   waiting: { class: 'children', y: 12.5, height: 7, rx: 2 },
 } as const;
 
-/** Minimum bar widths as fractions of the axis: to stay visible, and to fit the cross that marks a failure. */
+/**
+ * Every bar is at least `MIN_BAR` wide, so that it stays visible. The bar of a failed attempt shows a cross if it is at
+ * least `MIN_CROSSED` wide. Both widths are fractions of the axis.
+ */
 const MIN_BAR = 0.006;
 const MIN_CROSSED = 0.025;
 

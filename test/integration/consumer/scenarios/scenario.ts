@@ -32,12 +32,13 @@ export interface Outcome {
 }
 
 /**
- * How long a scenario waits for its final state after the last activity, in ms. This allows for two slow recoveries:
+ * How long a scenario waits for its final state after the last activity, in ms. This is long enough for two slow cases:
  *
- * - When a chat message has waited 45 s, its backup copy is redelivered 51 s later.
- * - When a process is killed during a callback, the callback is retried after 30 s.
+ * - A chat message has waited 45 s, and its backup copy takes another 51 s to be redelivered.
+ * - A process is killed during a callback, and the callback is retried 30 s later.
  *
- * The scheduler republishes a lost task only after five minutes, so a task that depends on that counts as stalled.
+ * It is not long enough for the scheduler to republish a lost task, which takes five minutes. The scenario reports such
+ * a task as stalled.
  */
 const PATIENCE_MS = 110_000;
 const POLL_MS = 1000;

@@ -33,14 +33,14 @@ import { QUEUE_ID, QueueData, type Snapshot } from '../queueData';
 export const LEASE_MS = 30_000;
 export const DEBOUNCE_MS = 3000;
 /**
- * How long an execution may stay at a Wait node, in ms (the delay of a single delay queue). It is longer than all other
- * waits in the simulation, so that this timeout cannot hide a stalled chat by unblocking it.
+ * How long an execution may stay at a Wait node, in ms. This is the longest timeout in the simulation. A shorter
+ * timeout could unblock a stalled chat and so hide a bug. The exact value matches the delay of one of the delay queues.
  */
 export const WAIT_LIMIT_MS = 3_276_800;
 const TASK_TIMEOUT_MS = 5 * 60_000;
 /**
- * The most that fake timers advance in one jump, in ms. The rest of a longer jump only moves the clock, because
- * intervals would otherwise fire thousands of times.
+ * When the simulation skips ahead in time, timers run for at most this many ms. For the remaining time only the clock
+ * moves. Without this limit, interval timers would fire thousands of times.
  */
 const MAX_TIMER_MS = TASK_TIMEOUT_MS + 1000;
 /**
@@ -213,10 +213,7 @@ export class ChatSimulation {
     await settled();
   }
 
-  /**
-   * Lets the triggers store the sent chat messages, advances the clock past the debounce interval, and lets the
-   * triggers start the resulting tasks.
-   */
+  /** Runs the simulation past the debounce interval, so that the triggers turn the pending chat messages into tasks. */
   async debounce(): Promise<void> {
     await this.work();
     await this.pass(DEBOUNCE_MS + 100);
