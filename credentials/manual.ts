@@ -17,9 +17,11 @@ function readManifest(): Manifest {
 const N8N_HELP = 'https://docs.n8n.io/integrations/community-nodes/using-community-nodes';
 
 /**
- * Returns the URL of a manual page for the installed version. The URL is built from `repository` in package.json, which
- * the release workflow adds. If `repository` is missing, falls back to n8n's help. With no URL at all, the editor would
- * link to the package's name on npm, which could belong to someone else.
+ * Returns the URL of a manual page for the installed version.
+ *
+ * The URL is built from the `repository` field, which the release workflow adds to package.json. If that field is
+ * missing, this function returns n8n's help page. It must return some URL, because the editor's default is to link to
+ * npm, where someone else could own this package name.
  *
  * Nodes set the URL as `documentationUrl` rather than in their metadata file (`*.node.json`). The editor appends a
  * query string to URLs from that file, which would break the anchor.

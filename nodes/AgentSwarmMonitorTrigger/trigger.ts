@@ -120,7 +120,7 @@ const toItems = (context: ITriggerFunctions, events: readonly MonitorEvent[]) =>
   ];
 };
 
-/** After this many ms, n8n is assumed to have saved a new execution to its database, even if it is still running. */
+/** The longest that n8n is expected to take to save a newly started execution to its database, in ms. */
 const SAVED_MS = 60_000;
 
 /**

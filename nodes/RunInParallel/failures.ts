@@ -61,11 +61,12 @@ export function failedChild(child: ChildReport, from: readonly number[]): INodeE
 }
 
 /**
- * Returns a copy of the input, as the node's placeholder output while the execution is suspended. The input array
- * itself must not be returned: n8n needs it to resume, but empties the returned array if the node has an error output.
+ * Returns the node's placeholder output while the execution is suspended. The placeholder is a copy of the input. It
+ * must be a copy, because n8n empties the returned array if the node has an error output. n8n still needs the original
+ * input to resume.
  *
- * Fields named `error` are removed, because they would make Retry On Fail rerun the node immediately. If that rerun
- * collected the results, the suspended execution would never be resumed.
+ * The copy omits fields named `error`. Such a field would make Retry On Fail rerun the node immediately. The rerun
+ * could collect the child tasks' results early, and then nothing would resume the suspended execution.
  */
 export function outputWhileSuspended(context: IExecuteFunctions): INodeExecutionData[] {
   return context.getInputData().map(({ json: { error: _error, ...json }, binary }, item) => ({

@@ -4,10 +4,12 @@ import { flattenFields, propertiesOf, type Property, type Shown, shownIf } from 
 import { retiredFields } from '../shared/retiredFields';
 
 /*
- * The forms of node versions 1, 2 and 2.1 are frozen. n8n does not save values that equal their default, and drops the
- * values of hidden fields, so changing a field's name, default or display condition would alter saved workflows. This
- * folder therefore hard-codes all three. Only labels, descriptions and input ranges are copied from the current field
- * of the same name, because all versions share one implementation, whose errors refer to fields by label.
+ * The forms of node versions 1, 2 and 2.1 are frozen: this folder hard-codes each field's name, default and display
+ * condition. Changing these would alter saved workflows, because n8n saves neither default values nor the values of
+ * hidden fields.
+ *
+ * Labels, descriptions and input ranges are not frozen. They are copied from the field of the same name in the current
+ * version. All versions share one implementation, so their labels must match the labels in its error messages.
  */
 
 type Default = INodeProperties['default'];

@@ -16,8 +16,8 @@ export interface Names {
 }
 
 /**
- * Returns the names that the examples use, or randomised names on an existing server, to avoid collisions with its
- * data.
+ * Chooses the demo's queue names and key prefix. They normally match the example workflows. On a server that the user
+ * supplies, they include a random part so that they do not collide with existing data.
  */
 export function chooseNames({ rabbitmq, redis }: DemoSettings['servers']): Names {
   const suffix = randomBytes(4).toString('hex');

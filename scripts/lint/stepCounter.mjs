@@ -90,7 +90,8 @@ function boundaryTest({ raw }, flags) {
 function matchAt(start, from, run) {
   const choices = [];
   let [state, at] = [start, from];
-  // An iteration that consumes nothing fails, as it does in JavaScript.
+  // True while the current repetition of a quantifier has matched no characters. JavaScript rejects an empty
+  // repetition, so this matcher does too.
   let isEmpty = false;
   for (; run.steps < run.limit; run.steps += 1) {
     let fails = false;

@@ -1,13 +1,14 @@
 /**
  * Sets up a fresh clone for tests, benchmarks and the demo:
  *
- * 1. stages.mjs defines each run's prerequisites, and places.mjs and programs.mjs look for existing installations.
- * 2. `start` lists any prerequisites that cannot be installed automatically (missing.mjs), with commands to fix them.
- * 3. prepare.mjs announces and installs the rest: npm packages, Node 24, n8n, and the servers, as unpacked system
- *    packages or Docker images.
+ * 1. stages.mjs defines the prerequisites.
+ * 2. places.mjs and programs.mjs check which of them are already installed.
+ * 3. missing.mjs finds those that the user must install by hand. `start` prints them, with the commands to run.
+ * 4. prepare.mjs announces and installs the rest: npm packages, Node 24, n8n and the servers. The servers come from
+ *    unpacked system packages or Docker images.
  *
  * Nothing is installed outside node_modules and the cache folder (cache.mjs), and nothing needs root. Tests receive the
- * paths in `AGENT_SWARM_*` variables, which where.mjs prints.
+ * installation paths in `AGENT_SWARM_*` variables, which where.mjs prints.
  */
 import { readFileSync } from 'fs';
 import { nodeRelease } from './nodeRelease.mjs';
@@ -41,12 +42,12 @@ export function formatMissing(faults) {
 }
 
 /**
- * Entry point of `npm test` and `npm run demo`. Reports missing prerequisites before anything is downloaded, or else
- * loads and runs the main module.
+ * Entry point of `npm test` and `npm run demo`. Checks the prerequisites before anything is downloaded, and reports any
+ * that are missing. If none are missing, runs the main module.
  *
- * This file, its importers and their static imports must run on Node 12 (Ubuntu 22.04's version) in order to report
- * that Node is too old. They therefore avoid `?.`, `??` and top-level `await`. On Node 14 and later, the other missing
- * prerequisites are listed too.
+ * The "Node is too old" report must work even on Node 12, which Ubuntu 22.04 ships. So do not use `?.`, `??` or
+ * top-level `await` in this file, in its importers, or in anything that they import statically. On Node 14 and later,
+ * the report also lists the other missing prerequisites.
  *
  * @param command the command that the user typed
  * @param stages stage names, as defined in stages.mjs

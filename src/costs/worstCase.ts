@@ -11,7 +11,10 @@ const UNLIMITED_REASONING = 16_384;
  */
 const TOKENS_PER_TOOL_CALL = 8000;
 
-/** Models that write to the prompt cache only when asked. Other models with a cache write price cache automatically. */
+/**
+ * These models write to the prompt cache only when asked. Any other model that charges for cache writes is assumed to
+ * write automatically.
+ */
 const CACHES_ON_REQUEST = /claude|nova/i;
 
 /**

@@ -53,19 +53,20 @@ export interface DispatchWork {
   round?(index: number): Promise<number>;
   /** The call site, such as the node's name. It distinguishes `dispatch` calls made by the same task or execution. */
   readonly place?: string;
-  /** The part of `place` (the call site) that stays the same when the sender is retried. Defaults to all of `place`. */
+  /** The ID of the calling node. It must stay the same when the sender is retried. Defaults to `place`. */
   readonly node?: string;
   /**
-   * Whether identical items from the same requester are merged into one task. If false, each item becomes a task, and
-   * identical items are numbered to make their idempotency keys unique. A retried sender thus produces the same keys,
-   * even if the item order changes.
+   * Whether identical items with the same `origin` are merged into one task.
+   *
+   * If false, each copy becomes its own task. The copies are numbered to give them different idempotency keys. The
+   * numbers do not depend on other items, so a retry produces the same keys even if the items are reordered.
    */
   readonly mergeEqual?: boolean;
   /** Whether to add `fingerprint` (the content hash) to the results of tasks deduplicated by task ID or custom key. */
   readonly withFingerprint?: boolean;
   /**
-   * Idempotency keys that this node has already used for the same requester, for example in earlier loop iterations. An
-   * identical item gets a new key, so that it is not dropped as a duplicate.
+   * Idempotency keys that this node has already used, for example in earlier loop iterations for the same task. If an
+   * item's generated key is in this set, the item gets a different key so that it is not dropped as a duplicate.
    */
   readonly usedKeys?: ReadonlySet<unknown> | undefined;
   /**
@@ -142,7 +143,8 @@ class Dispatch {
   private readonly broker = new BrokerAvailability();
   private readonly context: SendingContext;
   /**
-   * Serialises delay queue declarations, so that only the first delayed task declares them and the rest hit the cache.
+   * A lock for declaring the delay queues. The first delayed task declares the queues, and later tasks use the cached
+   * result.
    */
   private readonly declaring = new Semaphore(1);
   /**
@@ -152,10 +154,7 @@ class Dispatch {
   private signer: Signer | Error = noRedis('Ref', 'references a stored payload');
   /** Resolves when `signer` has its final value. */
   private signerRead: Promise<unknown> | undefined;
-  /**
-   * True while the initial check of whether Redis is available has had no reply. Optional Redis lookups are skipped
-   * during that time.
-   */
+  /** True until Redis responds to the initial availability check. Optional lookups are skipped while it is true. */
   private isRedisDown = false;
   /** Lower bound on the next task's send timestamp, as Unix time in ms. */
   private earliestSentAt = 0;

@@ -34,7 +34,7 @@ interface ParentTask {
  */
 interface Successor {
   readonly key: string;
-  /** The callback recipients that the successor's message is known to carry. */
+  /** The callback recipients that have definitely been copied into the successor's message. */
   readonly callbacks: readonly string[];
 }
 
@@ -67,9 +67,10 @@ export async function readParentTask(redis: RedisClient, parent: Parent): Promis
 /**
  * Records a fan-out or hand-off in the parent task's record.
  *
- * @param to the group whose join replaces the task, or `HANDED_OFF`; '' if the task is not replaced
- * @param childGroup the group that the task fanned out
- * @throws ValidationError when the run no longer owns the task
+ * @param to what continues the parent's work: a group ID for that group's join task, `HANDED_OFF` for the next agent's
+ *   task, or '' for nothing
+ * @param childGroup the ID of the group that the parent started
+ * @throws ValidationError if this attempt no longer owns the task
  */
 export async function delegate(
   redis: RedisClient,
@@ -122,9 +123,11 @@ function lostTask({ key }: Parent, state = ''): ValidationError {
 }
 
 /**
- * Returns the flags that make a new task keep its parent's tenant, even if the receiving trigger normally takes the
- * tenant from the routing key. A tenant fixed by an API client's configuration is always kept. Any other tenant is kept
- * only if the task is sent directly to a queue.
+ * Returns the flags that make a new task keep its parent's tenant. Without them, the receiving trigger may take the
+ * tenant from the routing key.
+ *
+ * If an API client's configuration sets the tenant, the new task always keeps it. In all other cases, the new task
+ * keeps the tenant only when sent directly to a queue.
  *
  * @param exchange empty for a message that goes directly to a queue
  */

@@ -56,7 +56,7 @@ export async function checkRedis(settings: RedisSettings): Promise<RedisIdentity
 /**
  * Probes every Sentinel or Cluster node, including those that the initial connection did not need.
  *
- * @returns warnings about configured Sentinels and nodes that fail but are redundant
+ * @returns a warning for each configured server that fails the probe, provided that the connection works without it
  * @throws AgentSwarmError when a primary cannot be used
  */
 async function checkOthers(settings: RedisSettings): Promise<string[]> {
@@ -112,8 +112,8 @@ async function checkPermissions(redis: RedisClient, settings: RedisSettings): Pr
 }
 
 /**
- * Warns if the credential has a password but the server requires none. ioredis ignores that error, so the user would
- * wrongly believe that the server is protected.
+ * Warns if the credential has a password but the server requires none. ioredis connects anyway, so without a warning
+ * the user would believe that the server is protected.
  */
 async function unusedPasswordWarning(
   redis: RedisClient,

@@ -82,7 +82,7 @@ const FIELDS = {
   pastMessages: text('past'),
 
   // Fields of a conversation run: the task that combines debounced chat messages
-  /** The conversation ID. It is written once it is decided which chat messages the task will process. */
+  /** The conversation ID. Unset until the task's chat messages have been selected. */
   conversation: text('conversation'),
   /**
    * The value of the task's conversation header. In records from version 1.1, this field lists the task's chat messages
@@ -105,7 +105,7 @@ const FIELDS = {
   leaseUntil: number('lease_until'),
   /** Whether the lease holder released the lease before it expired. */
   isReleased: flag('released'),
-  /** Whether no execution is working on the task, for example because the execution still waits in n8n's own queue. */
+  /** True while no execution is working on the task. For example, its execution may still be queued in n8n. */
   isIdle: flag('idle'),
   /** The task waited too long at a Wait node and must not run again. */
   isTimedOut: flag('timed_out'),
@@ -149,7 +149,7 @@ const FIELDS = {
   retryAt: number('retry_at'),
   /** Status of the stored message copy that Retry Now needs: see `tasks/lua/shared/retries.lua`. */
   retryCopy: text('retry_copy'),
-  /** A JSON copy of the message of a task at a Wait node, from which a retry or dead letter can be published. */
+  /** The task's message as JSON, kept while the task is at a Wait node. Used to publish a retry or dead letter. */
   envelope: text('envelope'),
   /** The task has paused at a Wait node before, so it is not batched with other tasks again. */
   hasWaited: flag('waited'),
@@ -165,7 +165,7 @@ const FIELDS = {
   nextMessage: text('ahead'),
   nextSentAt: number('ahead_sent'),
   nextReservedUntil: number('ahead_until'),
-  /** Pub/Sub channel that wakes deliveries that are blocked because they share this task's idempotency key. */
+  /** Other deliveries with the same idempotency key must wait for this task. This Pub/Sub channel wakes them. */
   wakeChannel: text('call'),
 
   // Fields that link the task to fan-out groups and follow-up tasks.
@@ -191,8 +191,8 @@ const FIELDS = {
   /** The cost in `usage`, in billionths of a dollar. */
   cost: counter(`${USED}cost`),
   /**
-   * The nodes that come after a Wait node and may incur costs, stored with the attempt's fencing token. If n8n does not
-   * save which nodes actually ran after the Wait node, every listed node is reported as having untracked costs.
+   * Lists the nodes after a Wait node that may incur untracked costs. n8n does not always save which of them actually
+   * ran. In that case, all of them are reported. The value also includes the attempt's fencing token.
    */
   unmeteredAfterWait: {
     names: ['after_wait'],

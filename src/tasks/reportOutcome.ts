@@ -39,8 +39,9 @@ export interface ReportResult {
 /**
  * Reports the outcome of a delivery, from any process and at any time. The trigger is notified and settles the task.
  *
- * @throws ValidationError when the run no longer owns the task (Complete is still accepted), when the key now belongs
- *   to another task, or when a result cannot be stored: the task is then dead-lettered
+ * @throws ValidationError if this attempt no longer owns the task, unless the outcome is `complete`
+ * @throws ValidationError if another task has reused the task's key
+ * @throws ValidationError if the result cannot be stored. In this case the task is also dead-lettered.
  * @throws UnavailableError while Redis is unavailable; safe to repeat
  */
 export async function reportOutcome(
@@ -91,9 +92,10 @@ async function recordComplete(
 }
 
 /**
- * Returns whether a cached LLM response may have caused this outcome, in which case the task's whole response cache is
- * cleared before the retry. Any response could be at fault: its tool call may have reported the outcome, or fetched the
- * wrong data.
+ * Returns whether a cached LLM response may have caused this outcome. For example, a response may have called a tool
+ * that failed the task or fetched the wrong data.
+ *
+ * Any of the responses could be at fault, so a result of true clears the task's whole response cache before the retry.
  */
 function doubtsResponses(outcome: NodeOutcome): boolean {
   // `isFree` means that this package postponed the task because of a budget. No LLM response caused that.
@@ -122,10 +124,10 @@ export function reportOutcomeWithRetry(
 }
 
 /**
- * Records how an execution ended, and atomically stores its output as the task's result. Ignored if a node has already
- * reported an outcome. If the run no longer owns the task, only a success is accepted.
+ * Records how an execution ended, and atomically stores its output as the task's result. Does nothing if a node has
+ * already reported an outcome. If the execution no longer owns the task, only a success is accepted.
  *
- * @param as `complete` records the success whatever the task's state, for example after a manual retry in n8n
+ * @param as Pass `complete` to record a success regardless of the task's state, such as after a manual retry in n8n.
  * @throws UnavailableError while Redis is unavailable; safe to retry
  */
 export async function reportExecutionEnd(
@@ -248,8 +250,11 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome');
  * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
  * progress is not interrupted, but its outcome is ignored unless it succeeds.
  *
- * The key of a chat message cancels just that message while it is waiting, and later the whole task that answers it. A
- * chat ID cancels the messages that the chat has sent so far.
+ * `key` can also identify:
+ *
+ * - A chat message. If the message is still waiting, only that message is canceled. If a task has already picked it up,
+ *   that whole task is canceled.
+ * - A chat. The messages that it has sent so far are canceled.
  *
  * @throws ValidationError when the key is ambiguous
  */
@@ -268,7 +273,10 @@ export async function stopTask(redis: RedisClient, task: TaskName): Promise<Canc
   return await cancelQueried(redis, task, true);
 }
 
-/** Like `cancelTask` (or `stopTask` if `stop` is set), but accepts a `scope` that restricts what the key can match. */
+/**
+ * Works like `cancelTask`, or like `stopTask` if `stop` is set. In addition, `task.scope` can specify how to interpret
+ * the task's key, for example as a chat ID.
+ */
 export async function cancelQueried(
   redis: RedisClient,
   task: TaskQuery,

@@ -42,8 +42,8 @@ function pathsOf(properties: readonly INodeProperties[]): string[] {
 }
 
 /**
- * Returns each field's label path in Markdown bold. The manual documents Initial Limits under Limits, because both
- * collections have the same fields.
+ * Returns each field's label path in Markdown bold. The fields inside "Initial Limits" are left out. They are the same
+ * as the fields inside "Limits", so the manual does not repeat them.
  */
 const boldPathsOf = (properties: readonly INodeProperties[]) =>
   pathsOf(properties).map((path) => `**${path.replace(/(?<=Initial Limits) > .*/, '')}**`);
@@ -87,7 +87,7 @@ describe('the node reference', () => {
 /** Options of n8n's own nodes that the manual mentions. */
 const N8N_PATHS = ['Options > Extra Body'];
 
-test('every bold path in the manual that starts with Options exists in a form', () => {
+test('every option that the manual mentions as "Options > ..." exists in a node', () => {
   const ownPaths = [...NODE_PAGES.values()].flatMap(({ properties }) => pathsOf(properties));
   const paths = [...ownPaths, ...N8N_PATHS];
   const unknown = PAGES.flatMap((page) =>
@@ -133,8 +133,8 @@ test('the environment reference lists every variable that the package reads', ()
     /\{ ([A-Z]\w+)\b[^{}]*\} = (?:\w+\.)?env\b/g,
   ].map((pattern) => matchesIn(source, pattern));
   expect(reads).not.toContainEqual([]);
-  // A variable name that ends with an underscore is a prefix that the code completes at run time, so match it without
-  // the closing backtick.
+  // The manual puts each variable name in backticks. A name that ends with an underscore is only the prefix of a longer
+  // name, so do not expect a backtick after it.
   const names = reads.flat().map((name) => (name.endsWith('_') ? `\`${name}` : `\`${name}\``));
   expect(missingIn(textOf('docs/reference/environment.md'), names)).toEqual([]);
 });

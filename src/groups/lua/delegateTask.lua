@@ -8,7 +8,8 @@
 --   2. the group whose join task continues the work, or `HANDED_OFF` ('' for none)
 --   3. the group that the task started ('' for none)
 --   4. the key of the successor, whose outcome the callbacks report ('' for none)
---   5. and later: the callback recipients already in the successor's message (`scheduleCallbacks.lua` handles others)
+--   5. and later: the callback recipients that were copied into the successor's message. `scheduleCallbacks.lua` moves
+--      the task's remaining recipients to the successor.
 -- Reply: 1, or 0 if this attempt no longer owns the task
 -- include callbacks/scheduleCallbacks
 -- include redis/fields

@@ -6,9 +6,14 @@ import { luaScript, pairsOf } from '../../redis/script';
 import { readTask } from '../../redis/taskRecord';
 
 /*
- * The ID index maps a task ID or ref to the keys of the matching tasks. Each ID is a Redis string with lines of the
- * form `<expiry (Unix time in ms)> <JSON>`: up to ten `IdEntry` values, `"more"` if further entries were evicted, and
- * at most one `PendingCancel`. Entries outlive their tasks and keys are reused, so readers check each entry against the
+ * The ID index looks up task keys by task ID or ref. It stores one Redis string per ID. Each line of the string has the
+ * form `<expiry (Unix time in ms)> <JSON>`. The JSON is one of:
+ *
+ * - an `IdEntry` (up to ten per ID)
+ * - `"more"`, which means that further entries were evicted
+ * - a `PendingCancel` (at most one per ID)
+ *
+ * An entry can outlive its task, and another task can reuse the key. Readers therefore check each entry against the
  * task record.
  */
 
@@ -18,9 +23,9 @@ export type IdEntry =
   /** The usual entry, valid as long as the task record contains the indexed ID. */
   | readonly [key: string]
   /**
-   * An ID index entry that is valid as long as the task record has this content hash. It is used when the record does
-   * not contain the indexed ID, because only a duplicate message carried that ID or the record was rebuilt after data
-   * loss.
+   * An entry for an ID that is missing from the task record. This happens if the ID came from a duplicate message, or
+   * if the record was rebuilt after data loss. The entry is valid as long as the record's content hash matches
+   * `fingerprint`.
    */
   | readonly [key: string, proof: 'content', fingerprint: string]
   /** An entry for a chat message, valid as long as Redis stores that message. */

@@ -22,9 +22,10 @@ export interface Flow {
 }
 
 /**
- * Fills an existing queue and measures how fast a two-node workflow drains it, in messages per second. Timing starts
- * when the prefetch window is first full (nothing is acked yet) and ends when no message is ready (all but one window
- * is acked), so the rate is `(messages - prefetch) / elapsed time`.
+ * Fills an existing queue and measures how fast a two-node workflow drains it, in messages per second.
+ *
+ * Timing starts when RabbitMQ has delivered the first `prefetch` messages, and ends when it has delivered the last
+ * message. The rate is therefore `(messages - prefetch) / elapsed time`.
  *
  * @param look takes a sample at the start and at the end of the timed interval
  */

@@ -65,7 +65,7 @@ test.each([
   [502, 'one URL', () => '/hook'],
   [504, 'a URL for each task', (index: number) => `/hook/${index}`],
 ])(
-  'a receiver that responds with %i and no Retry-After gets few requests, although 500 callbacks are due to %s',
+  'status %i without Retry-After throttles a backlog of 500 callbacks that use %s',
   async (status, _urls, pathOf) => {
     const receiver = await senders.receiver(() => status);
     await world.consume({}, undefined, senders.allowing(receiver));

@@ -26,8 +26,8 @@ afterAll(async () => {
 });
 
 /**
- * A script marked `each`, which fails immediately instead of waiting when a slot migration has split its keys across
- * nodes.
+ * A script normally waits if a slot migration has split its keys across nodes. `each: true` makes this script fail
+ * immediately instead.
  */
 const EACH = { ...GREET, name: 'testEach', each: true };
 
@@ -63,7 +63,7 @@ test('pub/sub notifications arrive from every node of the Cluster', async () => 
 });
 
 describe('during a hash slot migration', () => {
-  test('a script whose keys are split across nodes waits for the migration, or fails fast if it can be run key by key', async () => {
+  test('a script with keys on two nodes waits for the migration to end, unless it sets "each: true"', async () => {
     const [there = '', fresh = ''] = keys('torn', 'there', 'fresh');
     await redis.run(GREET, [there], ['hello', '-']);
     const move = await cluster.move(there, await another(there));

@@ -27,7 +27,7 @@ const BY_CLICK = ['n8n-nodes-base.manualTrigger', 'n8n-nodes-agent-swarm.agentSw
 describe.each(readdirSync(FOLDER).filter((file) => file.endsWith('.json')))(
   'the example workflow %s',
   (file) => {
-    it('uses the newest node version, and only values that its forms can show', async () => {
+    it('uses the newest version of our nodes, with parameter values that the editor can display', async () => {
       const ours = (await readExample(file)).nodes.filter(({ type }) => type in OURS);
       expect(ours.length).toBeGreaterThan(0);
       for (const node of ours) {

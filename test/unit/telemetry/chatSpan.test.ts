@@ -69,7 +69,7 @@ test('a request whose retry times out at the rate limiter records only the durat
   expect(recorded.spans).toMatchObject([{ name: 'chat m', failed: true }]);
 });
 
-test('without a valid traceparent, the request span is a child of its rate limit wait span', () => {
+test('if the traceparent is invalid, the span for waiting at the rate limiter becomes the parent of the request span', () => {
   const span = new ChatSpan({ ...call, traceparent: 'x' });
   span.granted(1, 'calls');
   span.ended(undefined);

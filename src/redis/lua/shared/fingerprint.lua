@@ -1,14 +1,14 @@
 -- Helpers for a task's fingerprint, the hash of its content.
 --
 -- `is_other_content(task, fingerprint)` returns whether the task record has a different fingerprint. It compares
--- prefixes, because a delivery token holds only the first digits, as does a record that was rebuilt from a token.
+-- prefixes, because either value may have come from a delivery token, which holds only the first digits.
 --
 -- `set_fingerprint(key, task, fingerprint)` stores the fingerprint if the record has none. That happens only if the
 -- task was canceled before its first delivery, or if version 1.1 wrote `done` after Redis had lost the task.
 --
 -- `is_early_cancel(task)` returns whether the task was canceled before it had a record.
 --
--- `task` must include the field `fingerprint`, or `state` and `fence` for `is_early_cancel`.
+-- The first two functions need `task.fingerprint`. The third needs `task.state` and `task.fence`.
 local function is_other_content(task, fingerprint)
   local known = task.fingerprint
   if not known or known == fingerprint then return false end

@@ -13,8 +13,8 @@ export function taskParams(queue: string, { key, scope = {} }: Omit<TaskQuery, '
 }
 
 /**
- * Parses the URL parameters from `taskParams` that say what a key identifies (a task, a message or a chat). URLs and
- * forms omit empty values, so a missing tenant or client means an empty string.
+ * Reads a key's scope from the URL parameters. The scope says whether the key identifies a task, a message or a chat.
+ * URLs and forms omit empty values, so a missing tenant or client is read as an empty string.
  */
 export function scopeOf({ type, tenant = '', client = '', message }: Fields): KeyScope {
   if (type === 'chat') return { match: type, tenant, client };

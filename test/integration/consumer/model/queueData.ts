@@ -42,7 +42,7 @@ export interface Snapshot {
   readonly keys: readonly [key: Buffer, ttlMs: number, value: Buffer][];
 }
 
-/** Manages the simulated queue's keys in a real Redis. Scripts run through `redis` use the simulated clock. */
+/** Manages the simulated queue's keys in a real Redis. Its `redis` client makes Lua scripts use the simulated clock. */
 export class QueueData {
   readonly redis: RedisClient;
   /** The prefix shared by all of the queue's keys. */

@@ -12,7 +12,7 @@ const taskOf = (messageId = 'm') => ({ messageId, seenBefore: false, arrivedAt: 
 const at = (ms: number) => jest.spyOn(performance, 'now').mockReturnValue(ms);
 afterEach(() => jest.restoreAllMocks());
 
-test("a delivery's waits plus its execution always end at least a minute before RabbitMQ's consumer timeout", () => {
+test("a delivery always finishes waiting and running at least a minute before RabbitMQ's consumer timeout", () => {
   const settings = fc.record({
     holdMs: fc.integer({ min: 0, max: 10 * MINUTE_MS }),
     taskTimeoutMs: fc.oneof(
@@ -34,7 +34,7 @@ test("a delivery's waits plus its execution always end at least a minute before 
   fc.assert(property, { seed: 51, numRuns: 500 });
 });
 
-test('with default settings, a waiting delivery is held for the documented time for each kind of wait', () => {
+test('with default settings, each kind of wait has the documented time limit', () => {
   at(0);
   const settings = { holdMs: MINUTE_MS, taskTimeoutMs: 25 * MINUTE_MS };
   const seconds = WAITS.map((wait) => holdUntil(wait, taskOf(), settings) / 1000);

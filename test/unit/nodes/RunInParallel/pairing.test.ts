@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { representatives } from '../../../../nodes/RunInParallel/pairing';
 
-test('a result of 10,000 input items is paired with only a few of them, which represent the different upstream items', () => {
+test('a result built from 10,000 input items is paired with only a few representative items', () => {
   const [first, second] = [{ json: {} }, { json: {} }];
   const ancestors: Record<string, (item: number) => object> = {
     Trigger: () => first,

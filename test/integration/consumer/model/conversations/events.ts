@@ -66,7 +66,10 @@ async function proceed(
   await FAULTS[fault](simulation, process);
 }
 
-/** The time after which the first delayed backup copy of a chat message is back in the queue, in ms. */
+/**
+ * A chat message has a backup copy in a delay queue. After this many ms, the copy has returned to the task queue for
+ * the first time.
+ */
 const COPY_RETURNS_MS = 7000;
 
 const FAILURE = { name: 'Error', message: 'no' };
