@@ -23,9 +23,8 @@ export function describeUnmatched({ setting, path, task }: UnmatchedPath): strin
 }
 
 /**
- * The minimum time between warnings that a configured path, such as the path to the chat ID, was not found in a
- * message. This can happen often: WhatsApp sends up to three status events per reply, which have a different structure
- * from chat messages.
+ * The minimum time between two "path not found" warnings. A configured path can be missing from many messages. For
+ * example, WhatsApp sends up to three status events per reply, and they are structured differently from chat messages.
  */
 const WARNING_INTERVAL_MS = 10 * MINUTE_MS;
 

@@ -5,11 +5,11 @@ import { outputOf } from '../internals/executionRecord';
 const known = new WeakMap<readonly number[], readonly number[]>();
 
 /**
- * Chooses the input items to list in a result's `pairedItem` when the result could have come from any of `items`.
- * Listing all of them for every result would make the output size quadratic.
+ * Chooses a few of `items` to list as the sources of a result (`pairedItem`). Listing every input item for every result
+ * would make the output size quadratic.
  *
- * At most two items per upstream node are kept. That is enough to preserve the behaviour of n8n's `$('Node').item`,
- * which only needs to know whether the items share one ancestor in that node.
+ * n8n's `$('Node').item` checks only whether all sources descend from the same item of that node. Two sources are
+ * enough to show that they do not, so at most two are chosen per upstream node.
  */
 export function representatives(
   context: IExecuteFunctions,

@@ -29,7 +29,7 @@ export async function probe({ broker, redis }: Servers): Promise<void> {
 
 const LOGIN_CODES = ['authentication_failed', 'vhost_not_found', 'tls'];
 
-/** Returns whether an error is a connection or login failure, so that `probe` can detect when it is resolved. */
+/** Returns whether an error is a connection or login failure. `probe` can check whether such a failure is over. */
 export const isConnectionError = (error: unknown): boolean =>
   error instanceof UnavailableError ||
   (error instanceof RejectedError && LOGIN_CODES.includes(error.code));

@@ -110,8 +110,8 @@ export const RESOURCES: Readonly<Record<string, FrozenOperations>> = {
 const AGENT_SWARM_CREDENTIALS: INodeCredentialDescription[] = [
   {
     ...rabbitMqCredential,
-    // Use `hide` rather than `show` for `operation`. If the credentials' `show` conditions list all values of a field,
-    // the editor treats that field as the authentication selector and hides it.
+    // Use `hide` rather than `show` for `operation`. If every operation were listed under `show` in the credentials,
+    // n8n's editor would mistake the Operation field for an authentication selector and hide it.
     displayOptions: {
       show: { resource: ['task', 'deadLetter'] },
       hide: {

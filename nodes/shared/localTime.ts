@@ -19,7 +19,7 @@ export function readLocalTime(
     const text = new Date(time).toLocaleString('en', { timeZone, timeZoneName: 'longOffset' });
     return readTime(local + (/[+-]\d\d:\d\d/.exec(text)?.[0] ?? 'Z'), label);
   };
-  // The zone's UTC offset depends on the instant, which is first estimated by reading the value as UTC. That can give
-  // the wrong offset near a daylight saving change, so look up the offset a second time.
+  // A time zone's UTC offset changes with daylight saving, so look it up twice. The first lookup treats the local time
+  // as UTC, which can be hours off. The second lookup uses the corrected time.
   return withOffsetAt(withOffsetAt(readTime(`${local}Z`, label)));
 }

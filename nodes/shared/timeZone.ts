@@ -3,8 +3,8 @@ import type { IExecuteFunctions, INode } from 'n8n-workflow';
 import { isTimeZone, UTC } from '../../src';
 
 /**
- * Returns the time zone in which daily and monthly budgets reset: the workflow's time zone from node version 3, and UTC
- * for earlier versions or an unrecognised time zone.
+ * Returns the time zone in which daily and monthly budgets reset. Node versions 3 and later use the workflow's time
+ * zone, or UTC if that zone is not recognised. Earlier versions always use UTC.
  *
  * @param node the node whose version is checked
  */

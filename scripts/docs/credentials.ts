@@ -4,7 +4,7 @@ import { type FormField, formFields } from './forms/formFields';
 import { withGenerated } from './generatedPart';
 import { blocks } from './markdown';
 
-/** docs/reference/credentials.md, with the fields of the Agent Swarm credential. */
+/** Renders docs/reference/credentials.md, which lists the fields of the Agent Swarm credential. */
 export function renderCredentials(): string {
   const fields = formFields(new AgentSwarmApi().properties);
   const sections = [...new Set(fields.map(sectionOf))].flatMap((section) => [

@@ -24,7 +24,7 @@ interface Match {
 interface Rule {
   /** Must have two capture groups: the label (such as `password=`) and the value to mask. */
   readonly pattern: RegExp;
-  /** Returns whether to mask the value, or a replacement string. Without this function, every match is masked. */
+  /** Returns true to mask the value, false to keep it, or a string to replace it. By default, every match is masked. */
   readonly decide?: (match: Match) => boolean | string;
 }
 

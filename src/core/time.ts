@@ -2,7 +2,7 @@ import ms, { type StringValue } from 'ms';
 
 /** How far the Redis clock is ahead of this host's clock, in ms. */
 let aheadMs = 0;
-/** A difference between the Redis clock and this host's clock below this many ms is ignored as network latency. */
+/** The threshold for correcting clock skew, in ms. A smaller difference may be just network latency. */
 const MIN_DIFFERENCE_MS = 1000;
 
 /**
@@ -18,8 +18,8 @@ export function learnTime(now: number, requestedAt: number): void {
 }
 
 /**
- * Returns the Unix time in ms according to Redis, so that processes agree even if a host's clock is wrong. The offset
- * is updated whenever the message-signing secrets are read, every few seconds. A process without Redis uses its own
+ * Returns the Unix time in ms according to Redis, so that processes agree even if a host's clock is wrong. The Redis
+ * clock is read every few seconds, together with the message-signing secrets. A process without Redis uses its own
  * clock.
  */
 export function currentTime(): number {

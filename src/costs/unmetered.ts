@@ -31,8 +31,8 @@ export async function recordUnmetered(
 }
 
 /**
- * Stores a prediction of which nodes will make paid requests that cannot be measured once the execution resumes from a
- * Wait node. The consumer falls back on this prediction if n8n does not save which nodes actually ran.
+ * Stores a list of the unmetered nodes that are expected to run after a Wait node. A node is unmetered if its cost
+ * cannot be measured. The consumer uses this list if n8n does not save which nodes actually ran.
  */
 export async function expectUnmetered(
   withRedis: WithRedis,

@@ -4,10 +4,13 @@ import { expireResult, loadResult } from '../payloads/resultPayloads';
 import type { RedisClient } from '../redis/client';
 
 /*
- * A child task's large result is stored as a separate payload, which must live as long as the child's group. When the
- * group records that the child has ended, the payload gets the group's TTL, which is months while the group is open.
- * When the join task ends, the group's TTL shrinks, and this module shortens the payloads' TTLs to match. The group's
- * Lua scripts cannot do that, because the payloads are in other Redis Cluster slots.
+ * A child task's large result is stored as a separate payload. The payload must live as long as the child's group, so
+ * its TTL is updated twice:
+ *
+ * 1. When the child ends, the payload gets the group's TTL. For an open group, that is months.
+ * 2. When the join task ends, the group's TTL shrinks. This module then shortens the payload's TTL to match.
+ *
+ * The group's Lua scripts cannot update the payloads, which are in other Redis Cluster slots.
  */
 
 /** Number of results loaded concurrently. Each can be up to 1 MiB. */
@@ -15,8 +18,10 @@ const AT_ONCE = 20;
 const PAGE = 500;
 
 /**
- * Loads the full result of each child, and sets separately stored results to expire with the group. Their expiry is
- * normally set when the group's join task ends, but there is no join task if an execution collects the results itself.
+ * Loads the full result of each child.
+ *
+ * Also copies the group's TTL to any result that is stored as a separate payload. That normally happens when the
+ * group's join task ends. But if an execution collects the results itself, the group has no join task.
  */
 export async function withResults<Child extends StoredResult>(
   redis: RedisClient,
@@ -36,7 +41,7 @@ export async function withResults<Child extends StoredResult>(
   return loaded;
 }
 
-/** Sets the payloads that hold a group's results to expire together with the group. Idempotent. */
+/** Copies a group's TTL to its result payloads, so that they expire with the group. Idempotent. */
 export async function expireResults(redis: RedisClient, id: string): Promise<void> {
   const ttlMs = await payloadTtl(redis, id);
   if (ttlMs === undefined) return;

@@ -37,9 +37,10 @@ export const idOf = ({ nonce }: Pick<Position, 'nonce'>, index: number): string 
 export const groupsIn = (childGroups = ''): string[] => childGroups.split(',').filter(Boolean);
 
 /**
- * The groups and children of a swarm that have been loaded so far. Groups are normally found in the swarm's `Ledger`.
- * If that has expired, or version 1.1 or earlier created the groups, they are found by following the links between
- * groups and tasks.
+ * Holds the loaded groups and children of a swarm.
+ *
+ * The swarm's `Ledger` normally lists its groups. But the ledger can expire, and it omits groups from version 1.1 or
+ * earlier. Unlisted groups are found by following the links between groups and tasks.
  */
 export class SwarmTree {
   /** True if a read limit was reached, so groups may be missing. */
@@ -131,8 +132,8 @@ export class SwarmTree {
       const { group, index } = child;
       this.children.set(idOf(group, index), child);
       const state = group.states[index];
-      // Show a child with an open subgroup as `waiting`. Its record may still say `running`, because Run in Parallel
-      // can wait without suspending the execution, or the record may have expired.
+      // Show a child as `waiting` if it has an open subgroup. The child's task record is not reliable here. It may have
+      // expired. It may also still say `running`, because Run in Parallel can wait without suspending the execution.
       const isAwaited = ({ join, closedBy }: GroupHead) =>
         !closedBy && (state === 'unfinished' || (state === 'running' && !join));
       if (this.subgroups(group, index).some(isAwaited)) {

@@ -26,7 +26,7 @@ interface WaitingTasksOptions {
 
 /** Maximum number of tasks per sweep. Each check makes n8n load a whole execution from its database. */
 const MAX = 100;
-/** Delay between an execution's scheduled resume time and its next check, in ms. It may finish soon after resuming. */
+/** An execution often finishes soon after it resumes, so it is checked this many ms after it is due to resume. */
 const RESUMED_MS = 3000;
 /** TTL of the set of waiting tasks, in ms. No task waits longer than `MAX_DELAY_MS`. */
 const TTL_MS = 2 * MAX_DELAY_MS;
@@ -55,9 +55,12 @@ const VANISHED: SavedEnd = {
 };
 
 /**
- * Polls n8n's database for the end of executions that paused at a Wait node, which n8n does not report to the trigger.
- * The interval grows with the wait, so thousands of tasks that wait for days cost little. An execution that waits
- * without being suspended reports its own end, so only its heartbeat is checked.
+ * Detects when waiting executions end.
+ *
+ * Once an execution has paused at a Wait node, n8n does not tell the trigger when it ends. This class therefore polls
+ * n8n's database. The poll interval grows over time, so even thousands of long waits cause little load.
+ *
+ * Some executions stay in memory while they wait. They report their own end, so only their heartbeat is checked.
  */
 export class WaitingTasks extends Sweeper {
   /** The expiry of each heartbeat that was already overdue at the previous check, by task key. */
@@ -120,8 +123,8 @@ export class WaitingTasks extends Sweeper {
             return { kind: 'waiting' };
           })
         : undefined;
-      // An execution that has neither ended nor been suspended (it has no resume time) is either running or has
-      // crashed. n8n's database cannot tell which, so a stopped heartbeat is taken as a crash.
+      // In n8n's database, a crashed execution looks like a running execution: it has no end and no resume time. Treat
+      // such an execution as crashed if its heartbeat has stopped.
       const isUnfinished = !saved || (saved.kind === 'waiting' && saved.untilMs === undefined);
       const end = heartbeat !== undefined && isUnfinished ? VANISHED : saved;
       const waitedMs = currentTime() - (retryAt - waitLimitMs);
@@ -133,8 +136,8 @@ export class WaitingTasks extends Sweeper {
         return;
       }
       const token = tokenOf(queueId, { key, fence }, fingerprint);
-      // Record which nodes ran unmetered before reporting that the execution has ended. In the opposite order, the
-      // task's callback and its fan-out group's result would not list those nodes.
+      // First record the nodes whose cost could not be measured, then report the end of the execution. In the opposite
+      // order, those nodes would be missing from the task's callback and from its group's result.
       const unmetered = end?.readUnmetered
         ? await end.readUnmetered(key)
         : expected?.fence === fence && expected;

@@ -9,10 +9,7 @@ import { until } from './until';
 const run = promisify(execFile);
 const HOST = '127.0.0.1';
 
-/**
- * A hash slot migration in progress. The source node redirects clients to the target node for keys that it does not
- * hold.
- */
+/** A hash slot migration in progress. If the source node lacks a key, it redirects the client to the target node. */
 export interface Move {
   /** Migrates the slot's keys and completes the migration. Returns the number of keys moved. */
   finish(): Promise<number>;

@@ -42,8 +42,8 @@ export function readRequest(
   { charsPerToken, maxOutputTokens }: Estimating,
 ): ModelRequest {
   const settings = fieldsOf(model);
-  // Let `invocation_params` override the user's extra request fields (`modelKwargs`), even with undefined. LangChain
-  // does the same, so a token limit that is overridden here never reaches the provider.
+  // Merge the fields as LangChain does, so that the estimate matches the real request. A field in `invocation_params`
+  // replaces the same field in the user's `modelKwargs`, even if the new value is undefined.
   const request = { ...fieldsOf(settings.modelKwargs), ...params?.invocation_params };
   const sources: Fields[] = [request, settings];
   const tools = [request.tools, request.functions].flatMap((each) =>

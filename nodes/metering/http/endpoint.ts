@@ -5,8 +5,8 @@ import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../nodeMeter';
 
 /**
- * Providers that have their own chat model node. The names must match the chat models' provider names, so that HTTP
- * requests share their rate limits.
+ * Providers that have their own chat model node. Each provider must have the same name here as in its chat model, so
+ * that HTTP requests and the chat model share a rate limit.
  */
 const PROVIDERS: readonly (readonly [provider: string, credentialType: string, host: RegExp])[] = [
   ['anthropic', 'anthropicApi', /^api\.anthropic\.com$/],

@@ -43,7 +43,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
     ...estimated,
     // Estimate at least one token, because even an exhausted budget admits a request with an estimated cost of zero.
     ...(api.kind === 'embeddings' && { input: estimated.input || 1, output: 0, maxOutput: 0 }),
-    // Do not require a price if the request names no model, because the user would have no way to enter one.
+    // Users enter prices by model name, so do not require a price for a request that has no model name.
     mayBeUnpriced: isMedia || named === '',
   };
   const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);

@@ -21,7 +21,11 @@ export interface RateLimitGateOptions {
   readonly rateLimit: TaskRateLimit;
   readonly rateLimiter: RateLimiter;
   readonly queueId: string;
-  /** Called when a task must wait. `why` names the exhausted limit, or is blocked, warming_up, paused or unknown. */
+  /**
+   * Called when a task must wait.
+   *
+   * @param why the name of the exhausted limit, or one of `blocked`, `warming_up`, `paused` and `unknown`
+   */
   waits(key: string, why: string): void;
 }
 
@@ -163,7 +167,7 @@ async function endWithExecution(reservation: RateLimitedCall, run: StartedRun): 
   await reservation.end({ ok: end?.kind !== 'fail' && end?.kind !== 'failed' });
 }
 
-/** Requeues the task if Redis was unavailable for the whole wait or rejected the login. Rethrows other errors. */
+/** Requeues the task if Redis is unavailable or has rejected the login. Rethrows other errors. */
 function laterWithoutRedis(error: unknown): RateLimitVerdict {
   if (!(error instanceof UnavailableError || error instanceof RejectedError)) throw error;
   return REQUEUE;

@@ -31,8 +31,8 @@ else
   extend_ttl(conversation_key, DAY_MS)
 end
 if run and run == conversation.run and conversation.restart_until then
-  -- Stop new messages from restarting this task (restart mode). A restart just before the caller cancels the task
-  -- would move the cancelled messages to a new task, which would process them.
+  -- The caller is about to cancel this task, so stop new messages from restarting it. A restart would move the
+  -- cancelled messages to a new task, and they would be processed after all.
   update({restart_until = 0})
   redis.call('HDEL', task_key(run), 'withdrawing')
 end

@@ -10,7 +10,7 @@ import { type IdEntry, type IdKind, readIdEntries } from './idIndex';
 /** The identifiers by which a task can be looked up. `key` also matches chat message keys and chat IDs. */
 export type NameKind = 'key' | IdKind;
 
-/** The lookup order. Keys come first, so that a task's key wins over another task's identical task ID or ref. */
+/** The lookup order. For example, if "42" is the key of task A and the ID of task B, the lookup finds task A. */
 export const ANY_NAME: readonly NameKind[] = ['key', 'task_id', 'ref'];
 
 /** A task that a lookup found. It can be passed to `queryTask` and `cancelQueried`. */
@@ -20,7 +20,7 @@ export interface TaskMatch extends TaskQuery {
 
 export interface TaskMatches {
   readonly matches: readonly TaskMatch[];
-  /** True if there are more matches than the index holds, which is ten per ID and queue. */
+  /** True if some matches are missing. A queue's index stores at most ten tasks per ID. */
   readonly hasMore: boolean;
 }
 
@@ -87,16 +87,16 @@ export async function resolveTask(
 ): Promise<TaskMatch | undefined> {
   let found = await bestMatches(redis, [queueId], name, kinds);
   if (found === NONE) {
-    // Also search the queue's former IDs, because the task may have been sent before a move to a new RabbitMQ cluster.
-    // `queryTask` does this for keys.
+    // The queue may have had a different ID before a move to a new RabbitMQ cluster, so search its former IDs too. Skip
+    // the lookup by key, because `queryTask` already looks for keys under the former IDs.
     const ids = kinds.filter((kind) => kind !== 'key');
     found = await bestMatches(redis, await earlierQueues(redis, queueId), name, ids);
   }
   if (!isAllowed) return onlyMatch(name, found);
   const matches: TaskMatch[] = [];
   for (const match of found.matches.filter(({ key }) => isAllowed(key))) {
-    // Several chat messages can share a key, and the earlier messages may be from other senders. A caller who is
-    // allowed to read the key may therefore see only the latest message.
+    // If several chat messages share a key, return only the latest. The earlier messages may be from other senders, so
+    // the caller must not see them.
     const message = match.scope?.message;
     if (!message || message === (await findMessage(redis, match))?.name) matches.push(match);
   }
@@ -128,8 +128,8 @@ async function findByKey(redis: RedisClient, task: TaskName): Promise<TaskMatche
     'fingerprint',
     'conversation',
   );
-  // Ignore the placeholder record left by canceling a key before any task arrived. It would hide a real task whose task
-  // ID or ref equals that key.
+  // If a key is cancelled before its task arrives, Redis holds only a placeholder record. Ignore that record, so that
+  // the search can go on to match a real task by task ID or ref.
   const isKnown =
     (fingerprint ?? conversation ?? (state === 'canceled' ? undefined : state)) !== undefined ||
     (await waitsForTenant(redis, task)) ||

@@ -1,4 +1,5 @@
--- Counts the pending retries that an earlier version scheduled, which are listed by message ID but not by task key.
+-- Counts the pending retries that were scheduled by an earlier version of this package. Such retries are indexed only
+-- by message ID, while newer retries are also indexed by task key.
 --
 -- KEYS: `Keys.retrySets`
 -- Reply: the count

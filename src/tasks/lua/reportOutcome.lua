@@ -4,9 +4,11 @@
 --   task is already done (see `shared/result.lua`).
 -- - Other explicit outcomes need the current fencing token, and the first one wins.
 -- - An explicit outcome takes precedence over the end of the execution.
--- - An execution that succeeds after losing the lease counts as `complete`, unless the task was canceled or the run is
---   listed in `not_done`. It is also ignored if it predates the record (after a replay or data loss): its `not_done`
---   entry may be lost, and running the task twice is better than never.
+-- - An execution that succeeds after losing the lease counts as `complete`, with three exceptions:
+--   - The task was cancelled.
+--   - The task record lists the run in `not_done` (see `shared/notDone.lua`).
+--   - The task record is newer than the run, because of a replay or data loss. The run's `not_done` entry may then be
+--     lost, and running the task twice is safer than skipping it.
 -- - Nothing changes if the key has been reused by a task with different content.
 --
 -- KEYS: the task hash, `Keys.pendingOutcomes`, `Keys.ends`

@@ -50,7 +50,11 @@ export const settingsFor = ({ rabbit, redisServer }: Ports, prefix?: string) => 
   }),
 });
 
-/** Starts the compiled `agent-swarm serve`, and waits for the output line with its URL, which `address` matches. */
+/**
+ * Starts the compiled `agent-swarm serve`, and waits until it prints its URL.
+ *
+ * @param address matches the output line that contains the URL
+ */
 export async function startServe(
   { rabbit, redisServer }: Ports,
   address: RegExp,

@@ -41,10 +41,7 @@ describe.each([
   ['fanned out', fanOut],
   ['handed off', handOff],
 ])('a task that has %s', (_how, passOn) => {
-  /**
-   * Starts the consumer of the original task. The task that it creates with Fan Out or Hand Off stays queued until
-   * `goOn` is called.
-   */
+  /** Starts a consumer that fans out or hands off each task. The new tasks stay queued until the test calls `goOn`. */
   async function start(afterwards: () => Promise<void> = async () => undefined) {
     const host = hostOf(async (item) => {
       if (item.intent === 'join') return await finish(item);
@@ -56,7 +53,7 @@ describe.each([
   }
   const goOn = () => world.consume({ queue: CHILDREN }, hostOf(finish), senders.allowing(receiver));
 
-  test('delivers the final result for every duplicate task, whether sent before or after that result exists', async () => {
+  test('also sends its final result to the callback URL of each duplicate, including late duplicates', async () => {
     const { settled } = await start();
     await send('a');
     await settled(1);
@@ -69,7 +66,7 @@ describe.each([
     await expectResultFor('a', 'b', 'c');
   });
 
-  test('delivers the final result to the sender of a duplicate, even if a version 1.1 worker ran the task', async () => {
+  test("sends its final result to a duplicate's callback URL, even if version 1.1 ran the task", async () => {
     const { settled } = await start();
     await send('a');
     await settled(1);
@@ -81,7 +78,7 @@ describe.each([
     await expectResultFor('a', 'b');
   });
 
-  test('delivers the final result for a duplicate sent during the run, even if the original had no callback URL', async () => {
+  test("sends its final result to a duplicate's callback URL, even if it has no callback URL of its own", async () => {
     const { settled } = await start(async () => {
       await send('b');
       await settled(1);
@@ -93,7 +90,7 @@ describe.each([
   });
 });
 
-test('the sender of a duplicate gets the final result after a hand-off followed by a fan-out', async () => {
+test('if a task is handed off and then fanned out, a duplicate of the task still gets the final result', async () => {
   const allowing = senders.allowing(receiver);
   const first = hostOf((item) => handOffFrom(world, item, 'next', '').then(() => SUCCEEDED));
   const next = hostOf((item) =>
@@ -109,7 +106,7 @@ test('the sender of a duplicate gets the final result after a hand-off followed 
   await expectResultFor('a', 'b');
 });
 
-test('the sender of a duplicate gets the result of the conversation that the original task was handed off to', async () => {
+test("if a task is handed off to a conversation, a duplicate of the task gets the conversation's result", async () => {
   const allowing = senders.allowing(receiver);
   const first = hostOf(async (item) => {
     await handOffFrom(world, item, CHILDREN, '', { data: { chat: '7', text: 'hello' } });
@@ -125,7 +122,7 @@ test('the sender of a duplicate gets the result of the conversation that the ori
   await expectResultFor('a', 'b');
 });
 
-test('a callback that waits for a follow-up task fails with an alert if that task has no record after three days', async () => {
+test('a callback fails with an alert after waiting three days for a missing follow-up task', async () => {
   const { event } = await world.consume({}, undefined, senders.allowing(receiver));
   const key = new Keys(world.redis.prefix).callbackFollowers(await senders.queueId());
   const since = String(Date.now() - 4 * DAY_MS);
@@ -136,7 +133,7 @@ test('a callback that waits for a follow-up task fails with an alert if that tas
   expect(await senders.alerts()).toHaveLength(1);
 });
 
-test('the sender of a duplicate gets the result once the original task, paused at a Wait node, completes', async () => {
+test('if a duplicate arrives while the original task is at a Wait node, both senders get the final result', async () => {
   const host = new TestHost(() => ({ kind: 'waiting' }));
   const { settled } = await world.consume({}, host, senders.allowing(receiver));
   await send('a');

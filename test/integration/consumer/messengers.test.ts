@@ -126,7 +126,7 @@ test('Telegram: a captioned album, a message and its edit are combined into one 
   });
 });
 
-test('Slack: retried events are deduplicated before and after their run, but a second "yes" from the user is kept', async () => {
+test('Slack: a resent event is dropped, but a new message with the same text is kept', async () => {
   const trigger = await world.consume(inRunsOf(2, { from: 'data.thread_ts || data.channel' }));
   const say = (ts: string, text: string) => send(`C1:${ts}`, slackEvent('C1', ts, { text }));
   await say('1.1', 'yes');
@@ -163,7 +163,7 @@ describe('Evolution API', () => {
     expect(trigger.happened.map(({ name }) => name)).not.toContain('path_unmatched');
   });
 
-  test('a conversation with only a voice note has an empty data.text and emits path_unmatched for the text path', async () => {
+  test('a voice note without text leaves data.text empty and causes a path_unmatched event', async () => {
     const trigger = await world.consume(inRunsOf(1, PATHS));
     await send('A1', voiceNote);
     expect((await itemOf(trigger.host)).data.text).toBe('');
@@ -193,7 +193,7 @@ test('a hand-off loop through a conversation is rejected after 20 hops, and neve
   expect(last.data).toEqual({ ...data, messages: [expect.objectContaining({ data })] });
 });
 
-test("a run keeps its message's priority and valid headers when other headers cannot be republished", async () => {
+test('a chat message with unusual header values still runs, and keeps its priority and ordinary headers', async () => {
   const { host } = await world.consume(inRunsOf(1));
   const headers = { bytes: Buffer.from('abc'), far: { '!': 'double', value: -1e30 }, kept: 'yes' };
   const task = { task_id: 'm', intent: 'answer', data: { chat: 'a', text: 'hi' } };
@@ -208,7 +208,7 @@ describe('stored payloads', () => {
   const CHAT = { chat: 'a', text: 'see' };
   const payloadsIn = ({ data }: { data: RunData }) => data.messages.map(({ payload }) => payload);
 
-  test("chat messages get their payload, or null if it expired; referencing another sender's payload causes a dead letter", async () => {
+  test('a chat message gets its payload unless the payload has expired or belongs to another sender', async () => {
     const trigger = await world.consume(inRunsOf(3));
     const [first, expired, secret, last] = await Promise.all(['1', '2', '3', '4'].map(store));
     await send('1', CHAT, { ref: first });
@@ -252,7 +252,7 @@ describe('stored payloads', () => {
   });
 });
 
-test('with conversations enabled, a test execution in the editor finds a task that waits in an internal queue (lane)', async () => {
+test("a test execution in the editor also finds tasks in the trigger's sub-queues when conversations are enabled", async () => {
   await (await world.consume(inRunsOf(1))).close();
   await world.plain.publish(laneOf('work', 0), { task_id: 'in the lane', intent: 'answer' });
   const settings = triggerSchema.parse({ topology: { queue: 'work' }, ...inRunsOf(1) });

@@ -44,7 +44,7 @@ test('a Max Wait shorter than the debounce interval is added to that interval', 
   expect(textsOf(host)).toEqual(['one\ntwo\nthree']);
 });
 
-test('messages that arrive while all slots are busy are collected, counted as waiting, and answered together', async () => {
+test('messages that arrive while the trigger is busy are answered together in the next run', async () => {
   const trigger = await world.consume({ conversation, prefetch: 1 }, endless());
   const { host } = trigger;
   await chats.publish('a', 'one');
@@ -63,7 +63,7 @@ test('messages that arrive while all slots are busy are collected, counted as wa
   await until('none waits', async () => (await heldBack()) === 0);
 });
 
-test("after Task: Complete, a chat's next run does not start until the execution has ended", async () => {
+test("a chat's next run waits for the previous execution to end, even if that execution has completed its task", async () => {
   const trigger = await world.consume({ conversation: inRunsOf(1) }, endless());
   const { host } = trigger;
   await chats.publish('a', 'one', 'two');
@@ -94,7 +94,7 @@ test('messages that arrive while a retry is pending are answered together after 
 });
 
 test.each(['answer_next', 'start_again'] as const)(
-  'messages that arrive during a Wait node are answered afterwards, even if the workflow is republished (%s)',
+  'in %s mode, new messages wait for a paused run to finish, even if the workflow is republished',
   async (ifRunning) => {
     const options = { conversation: { ...conversation, ifRunning } };
     const host: TestHost = new TestHost(() => ({
@@ -117,7 +117,7 @@ test.each(['answer_next', 'start_again'] as const)(
   },
 );
 
-test('the Wait node timeout message of a completed task is dropped, even after 80 further tasks in the chat', async () => {
+test('a completed task does not run again when its wait limit expires, even after 80 more tasks in the chat', async () => {
   const host: TestHost = new TestHost(() => ({
     kind: host.runs.length === 0 ? 'waiting' : 'succeeded',
   }));
@@ -159,7 +159,7 @@ test('a message that was dead-lettered alone joins its conversation when it is r
   expect(await chats.get('one')).toMatchObject({ state: 'done' });
 });
 
-test('a large message stored as a payload keeps its order, and schema validation rejects only an invalid message', async () => {
+test('a large message keeps its place in the chat, although its data is stored separately', async () => {
   const schema = { properties: { text: { type: 'string' } }, additionalProperties: false };
   const { settled, host } = await world.consume({
     conversation: { ...inRunsOf(2), from: 'correlation_id' },
@@ -180,7 +180,7 @@ test('a large message stored as a payload keeps its order, and schema validation
   expect(textsOf(host)).toEqual([`${long}\nshort`]);
 });
 
-test("messages whose callback URLs do not fit in one run's headers are split across several runs", async () => {
+test('messages are still answered in order when their callback URLs are too long to fit in a single run', async () => {
   const { receiver, callbacks } = await chats.receiver();
   const { host } = await world.consume({ conversation: inRunsOf(40) }, undefined, { callbacks });
   const texts = Array.from({ length: 80 }, (_, at) => `m${at}`);
@@ -199,10 +199,10 @@ test('a message too large to fit in any run is dead-lettered as too_large', asyn
   expect((await settled(1))[0]?.result).toEqual({ kind: 'dead_lettered', reason: 'too_large' });
 });
 
-describe('a deadline', () => {
+describe("when a message's deadline passes", () => {
   const within = (ms: number) => ({ deadline: new Date(Date.now() + ms).toISOString() });
 
-  test('that passes while a message waits for its run dead-letters only that message', async () => {
+  test('before the message is assigned to a run, only that message is dead-lettered', async () => {
     const trigger = await world.consume({ conversation }, endless());
     const { host } = trigger;
     await chats.dispatch('a', 'one');
@@ -219,7 +219,7 @@ describe('a deadline', () => {
     expect(await chats.get('two')).toMatchObject({ reason: 'deadline_exceeded' });
   });
 
-  test("that passes while the run waits for its tenant's limit does not prevent the run", async () => {
+  test('after the message is assigned to a run, the message is still answered', async () => {
     const { host } = await world.consume({ conversation: inRunsOf(2), tenantAtOnce: 1 }, endless());
     await chats.dispatch('', 'busy', { tenant: 'acme' });
     await host.started(1);

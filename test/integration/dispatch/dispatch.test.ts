@@ -69,7 +69,7 @@ describe('dispatch', () => {
     ['A', 'BA', 'BA'],
     ['A', 'AAB', 'B'],
   ])(
-    'drops consecutive duplicates with one key (a letter per task): after "%s", sending "%s" runs "%s"',
+    'drops consecutive duplicates: if the tasks [%s] have run and [%s] are sent, then [%s] will run',
     async (earlier, updates, expected) => {
       const to = { kind: 'queue', queue: `updates ${updates}` } as const;
       const consumer = await world.consume({ queue: to.queue });
@@ -110,7 +110,7 @@ describe('dispatch', () => {
     );
   });
 
-  it('marks tasks that were already dispatched as duplicates', async () => {
+  it('marks a task as a duplicate if it was dispatched before', async () => {
     const to = { kind: 'queue', queue: 'asked twice' } as const;
     const consumer = await world.consume({ queue: to.queue });
     const task = one({ to, ref: 'r' });

@@ -90,7 +90,7 @@ test('a redelivered message without an ID runs if no trigger had started its tas
   expect(host.runs).toHaveLength(1);
 });
 
-test('a message redelivered while its task is running waits, and is dropped once the task is done', async () => {
+test("if a running task's message is redelivered, the message is held until the task is done and then dropped", async () => {
   const first = await world.consume({ drainMs: 0, leaseMs: 5000 }, endless());
   await world.plain.publish('work', task());
   await first.host.started(1);

@@ -82,7 +82,7 @@ describe('the Redis client', () => {
     expect(back.ms).toBeLessThan(6000);
   });
 
-  test('rejects the commands that are waiting for a connection when it is closed', async () => {
+  test('rejects its pending commands if close() is called during an outage', async () => {
     await proxy.close();
     proxy.cut();
     const waiting = timed(redis.ask((client) => client.ping()));
@@ -113,7 +113,7 @@ describe('the Redis client', () => {
   });
 });
 
-test('a half-open Redis connection is detected after about 10 s by commands and 20 s by subscribers', async () => {
+test('commands and subscriptions both recover from a half-open Redis connection', async () => {
   const listener = await RedisClient.open(proxied(), 'fail_fast');
   const other = await RedisClient.open(direct(), 'fail_fast');
   const publish = () => other.run(GREET, [other.keys.claim('a')], ['hello', 'channel']);

@@ -44,8 +44,10 @@ export function counted(...runs: readonly TaskRun[]): Ledger {
 }
 
 /**
- * Returns a budget that covers exactly the first `requests` successful requests in `calls`, with less than one token's
- * price to spare.
+ * Returns a budget that just covers the first few successful requests in `calls`. The remainder is too small to pay for
+ * another token.
+ *
+ * @param requests the number of requests to cover
  */
 export function budgetFor({ calls }: Pick<TaskRun, 'calls'>, requests: number): number {
   return dollars(answered({ calls: succeeded(calls).slice(0, requests) }).cost_usd + 1e-6);

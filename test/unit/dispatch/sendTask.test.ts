@@ -34,7 +34,7 @@ test('a message body never exceeds 64 KiB, because data above the threshold is o
   );
 });
 
-test('intent and tenant are sent trimmed, but fingerprinted untrimmed as in earlier releases', () => {
+test('intent and tenant are trimmed in the message, but the content hash uses the untrimmed values for compatibility', () => {
   const names = { intent: 'extract ', tenant: ' acme' };
   const to = { kind: 'exchange', exchange: 'agents' } as const;
   const prepared = prepare(request({ ...names, to }), dispatchSchema.parse({}));

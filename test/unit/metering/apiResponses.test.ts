@@ -72,11 +72,11 @@ test.each([
   [false, gemini({}, 'SAFETY')],
   [false, gemini({ inlineData: {} })],
   [false, { promptFeedback: { blockReason: 'OTHER' } }],
-])('isReusable returns %s for the response %j', (expected, body) => {
+])('the check for whether an API response may be cached returns %s for %j', (expected, body) => {
   expect(isReusable(factsOfBody(body))).toBe(expected);
 });
 
-test('request fields echoed in a Responses API reply are removed for caching, and restored from the request', () => {
+test("the cache strips the request's instructions and tools from a Responses API reply, and restores them on reuse", () => {
   const request = { instructions: 'A secret', tools: [{ name: 'secret' }] };
   const body = { ...responses({ text: 'a' }), ...request };
   const stored = storedBody(body, request) as PlainResponse;

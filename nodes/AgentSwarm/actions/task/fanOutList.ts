@@ -61,15 +61,15 @@ export interface ListPermissions {
 }
 
 /**
- * Returns a reader for the Task List field. If the field has its default expression and the input item contains no LLM
- * response, the reader falls back to the only array in that item.
+ * Returns a function that reads the Task List field. By default, the field takes the LLM response from the input item.
+ * If the item has no LLM response, the function looks for a single array in the item instead.
  */
 export function planReader(
   { context, parameters }: Pick<Run, 'context' | 'parameters'>,
   notify: Notify,
 ): Read<unknown> {
-  // Let n8n evaluate the field if it has a custom value, or if the node runs as an AI agent's tool. In a tool, `$json`
-  // refers to the agent's input item, so it cannot be read from this node's input.
+  // Let n8n evaluate the field if the user has changed it, or if the node runs as an AI agent's tool. In a tool,
+  // `$json` means the agent's input, but the code below sees only this node's input.
   if (context.getNode().parameters.children !== LLM_RESPONSE || isTool(context)) {
     return parameters.value('children', LABEL);
   }
@@ -152,8 +152,9 @@ function withoutBlanks(entry: JsonObject): JsonObject {
 }
 
 /**
- * Parses a task list entry that is a JSON object encoded as a string, as LLMs sometimes send in tool calls. Before node
- * version 3, this applies only to objects without custom fields. Any other string is kept and becomes the task's `ref`.
+ * Parses a task list entry if it is a JSON object encoded as a string. LLMs sometimes send such strings in tool calls.
+ * Before node version 3, an object with custom fields is left as a string. An entry that remains a string becomes the
+ * task's `ref`.
  */
 function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unknown {
   const json = typeof entry === 'string' && /^\s*\{/.test(entry) ? tryParse(entry) : undefined;
@@ -181,9 +182,9 @@ function childOfObject(
     const isAllowed = name === 'queue' ? allowed.queues.length > 0 : allowed.fields.includes(name);
     if (value == null || isAllowed) return false;
     if (name === 'priority' && typeof value !== 'number') return true;
-    // The entry sets `queue`, `tenant` or `priority`, but the node does not allow that. In an entry with custom fields,
-    // treat the value as ordinary data. In an entry without custom fields, the value was meant as a setting, and
-    // `checkPermissions` rejects it.
+    // The entry sets `queue`, `tenant` or `priority` without permission. If the entry also has custom fields, such as
+    // `customer`, treat the value as ordinary data. If it has none, the value must be meant as a setting, so
+    // `checkPermissions` will reject it.
     if (isRecord) notify(hasNoEffect(name));
     return isRecord;
   };

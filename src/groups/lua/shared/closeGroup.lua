@@ -1,4 +1,6 @@
--- Shared by the group scripts. Their KEYS are five hashes, of which the last four are keyed by child index:
+-- A group tracks the child tasks of one fan-out. The join is the task that receives their results.
+--
+-- The group scripts take five hashes as KEYS. The last four are keyed by child index:
 --   1. `base`: the group itself
 --   2. `children`: each `RegisteredChild` (JSON). Also `tasks:<index>` (see `admitChild.lua`), `usage:<index>` (see
 --      `addNestedUsage.lua`) and `marks:<n>` (see `marks.lua`).
@@ -8,7 +10,7 @@
 --
 -- Fields of `base`. Timestamps are Unix time in ms, and flags are stored as 1.
 --   - state: `opening`, `open` or `closed`
---   - writer: the random ID of the registration. Its first digits are the group's nonce.
+--   - writer: a random ID for the call that created the group. Its first digits are the group's nonce.
 --   - origin, place: the requester and call site of the fan-out
 --   - total: the number of children
 --   - plan, queue_id: the `JoinSpec` (JSON), and the queue that receives the join
@@ -18,9 +20,11 @@
 --   - stop: flag; the remaining children must not start once the group has closed
 --   - done, dead_lettered, canceled, unpublished, late: counts of children by how they ended
 --   - failures, failure_count: the first 20 failures (JSON) and their number
---   - closed, canceled_at: when the group closed; the second is set only if it was canceled
+--   - closed: when the group closed
+--   - canceled_at: when the group was cancelled, if it was
 --   - join: the `JoinCondition` that the join receives (JSON)
---   - joined, sent: flag that the join was delivered, and when
+--   - joined: flag; the join was delivered
+--   - sent: when the join was delivered
 --   - join_ended: when the join task ended
 --   - waiting: the execution to resume if there is no join task (JSON)
 --   - abandoned: flag; the task or execution that started the group was stopped

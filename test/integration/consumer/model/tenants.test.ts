@@ -117,7 +117,7 @@ test.each([
   ['while processes and connections fail', 50, cases(SOME, { hasFaults: true, losesData: false })],
   ['while Redis also loses its data', 15, cases(SOME, { hasFaults: true, losesData: true })],
 ])(
-  `the invariants of tenants, backlogs and callbacks hold %s (%d %% of ${RUNS} cases, seed ${MODEL_SEED})`,
+  `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${MODEL_SEED})`,
   async (_condition, percent, arbitrary) => {
     await fc.assert(
       fc.asyncProperty(arbitrary, ({ setup, events, ends }) =>
@@ -144,7 +144,7 @@ test.each([
 /** Regression tests for bugs that the random cases found. */
 describe('a tenant stays within its limits when', () => {
   test.each([1, 2])(
-    'a redelivered message waits while its first execution continues after Task: Fail (%i triggers)',
+    'a task is redelivered, and its first execution reports a failure but keeps running (triggers: %i)',
     async (triggers) => {
       await expectRules({ triggers }, async (simulation) => {
         simulation.send({ tenant: 'acme' });
@@ -159,7 +159,7 @@ describe('a tenant stays within its limits when', () => {
     },
   );
 
-  test('another trigger applies a Task: Fail while the execution that reported it is still running', async () => {
+  test('an execution reports a failure but keeps running, and a second trigger handles that failure', async () => {
     await expectRules({ triggers: 2, tenantAtOnce: 2, prefetch: 3 }, async (simulation) => {
       simulation.send({ tenant: 'acme' });
       await simulation.work([simulation.trigger(0)]);
@@ -198,7 +198,7 @@ describe("a tenant's tasks keep their order when", () => {
     );
   });
 
-  test('same-key tasks move to an overflow queue while the newest is being requeued for waiting too long', async () => {
+  test('some move to an overflow queue just as one task is requeued for waiting too long', async () => {
     await expectRules({ tenantAtOnce: 2, backlogCapacity: 5 }, async (simulation) => {
       const send = async (count: number, plan: Partial<TaskPlan> = {}) => {
         for (let sent = 0; sent < count; sent += 1) simulation.send({ tenant: 'acme', ...plan });
@@ -229,7 +229,7 @@ describe("a tenant's tasks keep their order when", () => {
   });
 });
 
-describe('tasks with the same key make progress when no overflow queue (spill lane) is free and', () => {
+describe('without a free overflow queue, tasks that share a key do not deadlock when', () => {
   const NO_LANES = { tenantAtOnce: 0, spillLanes: 0 };
 
   async function sendUpdates(simulation: TenantSimulation): Promise<Execution> {
@@ -247,7 +247,7 @@ describe('tasks with the same key make progress when no overflow queue (spill la
     });
   });
 
-  test("the first task is redelivered after a crash, while its old run still counts toward the tenant's limit", async () => {
+  test("the first task crashes while it holds the tenant's only concurrency slot", async () => {
     await expectRules({ ...NO_LANES, tenantAtOnce: 1 }, async (simulation) => {
       const first = await sendUpdates(simulation);
       for (let sent = 0; sent < 8; sent += 1) simulation.send({ tenant: 'globex', sharedKey: 'x' });
@@ -258,7 +258,7 @@ describe('tasks with the same key make progress when no overflow queue (spill la
   });
 });
 
-test('same-key tasks drain from their overflow queue when the first pauses at a Wait node and another is duplicated', async () => {
+test('a duplicate message does not stall an overflow queue after a task pauses at a Wait node', async () => {
   await expectRules({ prefetch: 1, tenantAtOnce: 0, backlogCapacity: 2 }, async (simulation) => {
     for (let sent = 0; sent < 6; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
     simulation.duplicate(simulation.broker.ready.at(-1) as Message);
@@ -268,7 +268,7 @@ test('same-key tasks drain from their overflow queue when the first pauses at a 
   });
 });
 
-test("a retry held up by its tenant's limit is not moved to the overflow queue behind the tasks that it blocks", async () => {
+test('a retry stays ahead of later tasks with the same key, even if its tenant is at the concurrency limit', async () => {
   await expectRules({ prefetch: 3, backlogCapacity: 1, tenantAtOnce: 2 }, async (simulation) => {
     const send = async (count: number, sharedKey?: string) => {
       for (let sent = 0; sent < count; sent += 1) {
@@ -276,8 +276,8 @@ test("a retry held up by its tenant's limit is not moved to the overflow queue b
         await simulation.work();
       }
     };
-    // Send enough tasks with one key that the third passes through an overflow queue. That task fails below, and its
-    // retry must not be queued behind the later tasks with the key.
+    // Send eight tasks with the same key. The third task passes through an overflow queue and later fails. Its retry
+    // must stay ahead of the remaining five tasks.
     await send(8, 'x');
     for (let ended = 0; ended < 2; ended += 1) {
       await simulation.end(simulation.running[0] as Execution, { kind: 'succeeded' });
@@ -291,7 +291,7 @@ test("a retry held up by its tenant's limit is not moved to the overflow queue b
   });
 });
 
-test("the invariants hold when same-key tasks from an overflow queue are blocked while new tasks fill the trigger's buffer", async () => {
+test("the invariants hold when new tasks fill the trigger's buffer while older tasks are blocked", async () => {
   await expectRules({ triggers: 2, prefetch: 1, spillLanes: 1 }, async (simulation) => {
     const [first, second] = [simulation.trigger(0), simulation.trigger(1)];
     const send = (count: number, tenant: string, sharedKey?: string) => {
@@ -322,7 +322,7 @@ test("the invariants hold when same-key tasks from an overflow queue are blocked
 });
 
 test.each([1, 2])(
-  'an overflow queue is not drained into memory while requeued tasks await slow publisher confirms (%i spill lanes)',
+  'slow publisher confirms do not make the trigger load a whole overflow queue into memory (overflow queues: %i)',
   async (spillLanes) => {
     await expectRules({ spillLanes }, async (simulation) => {
       for (let sent = 0; sent < 25; sent += 1) simulation.send({ tenant: 'acme', sharedKey: 'x' });
@@ -357,10 +357,10 @@ test('a task that ends after a Wait node gets its callback, even if the next tas
   });
 });
 
-describe('a callback reports a late success', () => {
+describe('the last callback reports a task as done', () => {
   /**
-   * Lets an execution succeed, but freezes its trigger before the success is recorded, until another trigger takes the
-   * task over. Returns the second trigger's execution.
+   * Lets an execution succeed, and freezes its trigger before the success is recorded. The trigger stays frozen until a
+   * second trigger takes over the task. Returns the second trigger's execution.
    */
   async function succeedUnrecorded(simulation: TenantSimulation): Promise<Execution> {
     simulation.send({ tenant: undefined });
@@ -388,12 +388,15 @@ describe('a callback reports a late success', () => {
         await simulation.work([second.trigger]);
       },
     ],
-  ])('that is recorded in the same millisecond as %s', async (_end, endOtherwise) => {
-    await expectRules({ triggers: 2 }, async (simulation) => {
-      await endOtherwise(simulation, await succeedUnrecorded(simulation));
-      await simulation.work();
-      await complete(simulation);
-      expect(received.at(-1)).toMatchObject({ state: 'done' });
-    });
-  });
+  ])(
+    'if a delayed success is recorded in the same millisecond as %s',
+    async (_end, endOtherwise) => {
+      await expectRules({ triggers: 2 }, async (simulation) => {
+        await endOtherwise(simulation, await succeedUnrecorded(simulation));
+        await simulation.work();
+        await complete(simulation);
+        expect(received.at(-1)).toMatchObject({ state: 'done' });
+      });
+    },
+  );
 });

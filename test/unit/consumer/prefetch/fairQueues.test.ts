@@ -35,7 +35,7 @@ function takeAll(
   return { taken, largest };
 }
 
-test('Fair Queues shares work evenly among busy sub-queues, to within twice the largest task cost plus one quantum', () => {
+test('Fair Queues takes a roughly equal amount of work from each busy sub-queue', () => {
   const costs = fc.infiniteStream(fc.integer({ min: 1, max: 2000 }));
   const lanes = fc.array(costs, { minLength: 2, maxLength: 12 });
   fc.assert(

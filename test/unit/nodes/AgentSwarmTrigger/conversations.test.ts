@@ -86,7 +86,7 @@ test.each([
   },
 );
 
-test('a test execution warns that Debounce and Max Wait add up if Debounce is the larger', async () => {
+test('a test execution shows a warning if Debounce is longer than Max Wait', async () => {
   const options = { conversationFrom: '={{ $json.chat }}', silenceSeconds: '={{ 30 * 2 }}' };
   expect((await testWith({ options })).hints).toEqual([
     expect.stringMatching(/^Debounce \(60 s\) exceeds Max Wait \(30 s\).* 90 s after/),

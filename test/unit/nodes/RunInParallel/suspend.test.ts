@@ -45,7 +45,7 @@ test('if n8n skips the nodeExecuteAfter hook, no wake-up timer is set and the in
   expect(isMissing('resume_timer')).toBe(true);
 });
 
-test("if n8n saves a copy of the node's execution stack entry, later suspensions get no wake-up timer", async () => {
+test("wake-up timers are disabled if n8n saves a copy of the node's stack entry instead of the original", async () => {
   const timerOfNext = async (savesCopy: boolean) => {
     const { context, entry, save } = runningNode();
     const top = savesCopy ? { ...entry } : entry;

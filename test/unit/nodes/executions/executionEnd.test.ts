@@ -25,7 +25,7 @@ const node = { name: 'OpenAI', parameters: { prompt: 'secret prompt' } } as unkn
 /** An error as n8n stores it: its own fields, without its cause. */
 const stored = (error: Error): object => Object.assign({}, error, { message: error.message });
 
-/** Returns the outcome of an execution whose completion promise n8n rejects with `error`. */
+/** Simulates n8n rejecting an execution's promise with `error`, and returns the execution's outcome. */
 async function rejectedWith(error: Error) {
   const context = {
     emit: () => undefined,
@@ -99,7 +99,7 @@ test.each([
   [30_000, { kind: 'stopped' }],
   [600_000, { kind: 'stopped' }],
 ])(
-  'a resumed execution with a 60 s timeout that is cancelled %i ms after its first start ends as %j',
+  'with a 60 s timeout, cancelling a resumed execution %i ms after it first started gives the outcome %j',
   async (sinceFirstStart, end) => {
     const now = Date.now();
     const ends: unknown[] = [];

@@ -2,8 +2,8 @@ import type { Observation } from '../../../../src/server/dashboard/observation';
 import { Watcher } from '../../../../src/server/dashboard/watcher';
 
 /**
- * Creates a `Watcher` whose status reads stay pending until the test calls `finish`. Each read returns its sequence
- * number as `runningSwarms`, so that tests can tell the reads apart.
+ * Creates a `Watcher` with a mock status query. Each query stays pending until the test calls `finish`. It then returns
+ * its sequence number as `runningSwarms`, so that tests can tell the queries apart.
  */
 function watched() {
   const reads: (() => void)[] = [];
@@ -18,7 +18,7 @@ function watched() {
   return { watcher, finish: () => reads.forEach((end) => end()) };
 }
 
-test('concurrent dashboard requests share one status read, unless it was invalidated after it started', async () => {
+test('concurrent dashboard requests share one status query until invalidate() is called', async () => {
   const { watcher, finish } = watched();
   const statuses = [watcher.status(), watcher.status()];
   watcher.invalidate();
