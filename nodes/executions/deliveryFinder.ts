@@ -48,13 +48,13 @@ export class DeliveryFinder {
   /**
    * Finds the delivery token for an input item, without guessing. The sources are tried in this order:
    *
-   * 1. the Delivery option
-   * 2. the item's own `swarm.delivery`, but only if the execution started with that token, because LLM output or an
-   *    external response could contain any token
-   * 3. the start item that this item is paired with, which also works after an AI Agent or Code node and on an error
-   *    branch
-   * 4. the execution's only token, after nodes that break item pairing, such as Aggregate
-   * 5. in a sub-workflow, the calling execution's only token
+   * 1. The Delivery option.
+   * 2. The item's own `swarm.delivery`. This token is accepted only if the execution started with it, because LLM
+   *    output or an external response could contain any token.
+   * 3. The trigger item that n8n has paired with this item. Pairing also works after an AI Agent or Code node, and on
+   *    an error branch.
+   * 4. The execution's token, if it has only one. This covers nodes that break pairing, such as Aggregate.
+   * 5. In a sub-workflow, the calling execution's token, if it has only one.
    *
    * @returns the token, not yet verified
    * @throws NodeOperationError if no source yields a token
@@ -141,8 +141,8 @@ export class DeliveryFinder {
     const { all, paired } = this.start();
     const items = [this.items[index], paired(index), all.length === 1 ? all[0] : undefined];
     const found = items.flatMap((item) => deliveryOf(item?.json) ?? []);
-    // A token normally counts only if the execution started with it. A manual test run accepts any token, because it
-    // may start in the middle of a workflow and records no outcomes.
+    // Accept a delivery token only if the execution started with that token. Manual test runs skip this check, because
+    // they may start in the middle of a workflow and they never change a task.
     if (found.length === 0 || isTest(this.context)) return found[0];
     const begun = await this.begun();
     return found.find((one) => begun.includes(one));
@@ -228,9 +228,10 @@ export async function genuineToken(
 }
 
 /**
- * Parses and verifies a delivery token, for operations that change the task. In a manual test run, returns a test token
- * instead and shows a hint. This keeps a test from ending a real task, whose token n8n's "Debug in Editor" may have
- * copied into the test data.
+ * Parses and verifies a delivery token, for operations that change the task.
+ *
+ * In a manual test run, returns a test token instead and shows a hint. n8n's "Debug in Editor" can copy a real task's
+ * token into the test data, and the test must not end that task.
  *
  * @throws ValidationError if the token was not issued by a trigger that uses the same Redis
  */

@@ -78,8 +78,8 @@ export async function doTheWork(
   const isDocument = ({ taskId }: Call) => dispatched.has(taskId ?? '');
   const crashing = standIn && crashInTheMiddle(world, standIn, question, isDocument, progress);
   const watching = watch(world, progress, signal);
-  // Wait until the work finishes or stalls. `crashing`, which simulates an n8n crash, is in the race only so that an
-  // error from it is thrown immediately.
+  // Wait until the work finishes or stalls. If the crash simulation (`crashing`) fails meanwhile, throw its error
+  // immediately.
   const stuck = await Promise.race([watching, crashing ? crashing.then(() => watching) : watching]);
   return { references, published, load, silentAt: stuck ? undefined : await crashing, stuck };
 }

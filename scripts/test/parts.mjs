@@ -45,8 +45,8 @@ const check = (name) => ({ name, run: CHECKS[name] });
 const tests = (name, args) => ({ name, run: (write) => runJest(name, args, { write }) });
 
 /**
- * The checks and test suites that `npm test` runs, keyed by its first argument. Each inner list runs concurrently, once
- * all earlier lists have passed.
+ * Maps the first argument of `npm test` to a list of stages. A stage is a list of checks and test suites that run
+ * concurrently. Each stage starts once the previous stage has passed.
  */
 const STAGES = {
   // Start the guarantee tests (`promises`) early, because they mostly wait for servers and use little CPU.

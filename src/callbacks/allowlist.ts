@@ -15,11 +15,12 @@ export interface Allowlists {
 }
 
 /**
- * The result of checking a callback URL against the allowlists. A URL is rejected with:
+ * The result of checking a callback URL against the allowlists. The reasons for rejecting a URL are:
  *
- * - `other_…`: no entry of the sender's allowlist covers the URL, and the named part differs from the closest entry
- * - `ambiguous_path`: the path starts with an entry's path, but a server might resolve it to a path outside the entry
- * - `reserved`: an entry covers the URL, but the URL belongs to another API client
+ * - `other_…`: the sender's allowlist does not cover the URL. For example, `other_port` means that the closest entry
+ *   has a different port.
+ * - `ambiguous_path`: the path starts with an entry's path, but a server might resolve it to a path outside the entry.
+ * - `reserved`: an entry covers the URL, but the URL belongs to another API client.
  */
 export type Verdict =
   | 'allowed'
@@ -56,7 +57,8 @@ export function judge(url: URL, { addresses, clients = [] }: Allowlists, client?
   const covering = entries.filter((entry) => covers(entry, url));
   if (covering.length === 0) return mismatchOf(url, entries);
   if (client === undefined) return 'allowed';
-  // Where the allowlists of two clients overlap, the more specific entry wins. Both clients may use an identical entry.
+  // If a URL matches the allowlists of two clients, it belongs to the client with the more specific entry. If the two
+  // entries are identical, both clients may use the URL.
   const isOverruled = (rival: URL) =>
     own.length > 0 && covering.some((entry) => covers(rival, entry));
   const others = clients.flatMap(({ name, urls }) => (name === client ? [] : urls));

@@ -14,8 +14,8 @@ const LEASE_MS = 30_000;
 const LAST_ATTEMPT_MS = 600_000;
 const MIB = 1024 * 1024;
 /**
- * A queue's pending callbacks may always use this much memory, even when Redis is nearly full, so that callbacks to
- * healthy servers are not evicted.
+ * The lowest possible memory limit for a queue's pending callbacks. Without this minimum, a nearly full Redis would
+ * cause even deliverable callbacks to be dropped.
  */
 const MIN_BYTES = MIB;
 const MAX_BYTES = 256 * MIB;
@@ -86,9 +86,11 @@ export class PendingCallbacks {
   }
 
   /**
-   * Returns the memory limit for the queue's callbacks, which depends on their current size plus Redis's free memory.
-   * The limit is recomputed only when free memory has been measured again. With a stale measurement, each eviction
-   * would reduce the size without adding free memory, and so lower the limit further.
+   * Returns the memory limit for the queue's callbacks. The limit is based on their current size plus the free memory
+   * in Redis.
+   *
+   * The limit is cached until free memory is measured again. Evicting callbacks reduces their size, but an old
+   * measurement does not show the freed memory. Without the cache, every eviction would therefore lower the limit.
    */
   private async maxBytes(bytes: number): Promise<number> {
     if (bytes <= MIN_BYTES) return MAX_BYTES;

@@ -161,8 +161,10 @@ interface UrlFormat {
 
 /**
  * Parses `scheme://user:password@host:port,host:port/path`. `URL` accepts only one host, so each host is parsed
- * separately. The localhost defaults apply only if neither server's URL is given, because a remote RabbitMQ and a local
- * Redis would hold unrelated tasks.
+ * separately.
+ *
+ * RabbitMQ and Redis default to localhost only if both URLs are missing. A single missing URL gets no default, because
+ * a remote server and a local server would hold unrelated tasks.
  */
 function parseUrl(serverUrls: ServerUrls, format: UrlFormat) {
   const { server, variable, local, scheme, example } = format;

@@ -54,7 +54,10 @@ export interface ConsumerStart {
   readonly host: RunHost;
   /** The trigger's workflow, which is named in the failure details of dead letters. */
   readonly workflow: WorkflowName;
-  /** The trigger's ID, used to find the bindings that it created earlier. Triggers without an ID share one record. */
+  /**
+   * The trigger's ID, used to look up the RabbitMQ bindings that the trigger created earlier. Triggers without an ID
+   * share one list of bindings.
+   */
   readonly trigger?: string;
   /** ID of the n8n installation. Needed because the same workflow may be published in several installations. */
   readonly instance?: string;

@@ -18,20 +18,21 @@ import { luaScript } from '../redis/script';
 
 /*
  * A conversation is identified by queue, API client, tenant and chat ID. Its messages wait in a mailbox in Redis, and
- * are debounced into runs. A run is an ordinary task, with its own key, that processes a batch of messages.
+ * are debounced into batches. Each batch is processed by a "run", which is an ordinary task with its own key.
  *
- * | message state | entered when | held in RabbitMQ as |
- * |---|---|---|
- * | waiting | `collect` stores the message, or a new message restarts its run | a backup copy in the delay queues |
- * | sealed | `advance` assigns it to a run, once the debounce interval and the previous run are over | the copy, then the run |
- * | closed | its run ends, or it is cancelled while waiting. It is remembered for deduplication | nothing, or the run's dead letter |
+ * A message is in one of three states:
+ * - Waiting: `collect` has stored the message in the mailbox. RabbitMQ holds a backup copy in its delay queues.
+ * - Sealed: `advance` has assigned the message to a run. This happens once the debounce interval has passed and the
+ *   previous run has ended.
+ * - Closed: the run has ended, or the message was cancelled while waiting. Redis remembers the message to detect
+ *   duplicates. RabbitMQ keeps only the run's dead letter, if there is one.
  *
  * Invariants:
  * - A conversation has at most one unfinished run. The run takes the oldest messages, and its content never changes.
- * - A backup copy is only dropped once its run is published. If Redis loses its data, the message is restored from the
- *   copy.
- * - In restart mode, a new message cancels the run and returns its messages to the mailbox, so their copies are
- *   kept until a run has ended.
+ * - A message's backup copy is kept until the run is published. If Redis loses its data, the message is restored from
+ *   the copy.
+ * - In restart mode, a new message cancels the run, and the run's messages go back to waiting. In this mode, backup
+ *   copies are therefore kept until a run has ended.
  * - Every transition is a single idempotent script that any process may call. No state is kept in process memory.
  */
 
@@ -73,7 +74,7 @@ export type AdvanceResult =
   /** Advance the conversation again after `ms`, which is Infinity if it has no messages. */
   | { readonly kind: 'wait'; readonly ms: number };
 
-/** How long a process has to publish a conversation's task before another process may take over. */
+/** The time limit for publishing a conversation's task. After this time, another process may publish the task. */
 export const PUBLISH_MS = 5000;
 
 /** The mailboxes of a queue's conversations. All methods throw UnavailableError while Redis is unavailable. */

@@ -47,8 +47,8 @@ const CORRECTIONS = [
 ];
 
 /**
- * Rates that make a cost an estimate, because they depend on details missing from the price list or the usage. For
- * example, the list has only the highest of Perplexity's per-request fees.
+ * If a model has any of these rates, its cost is marked as an estimate. The price list or the reported usage lacks the
+ * details for an exact cost. For example, Perplexity has several per-request fees, but only the highest is listed.
  */
 const INEXACT_KEYS = ['requests_kcount', 'output_reasoning_mtok', 'output_citation_mtok'];
 
@@ -110,7 +110,8 @@ function holds({ constraint }: ConditionalPrices, at: number): boolean {
 }
 
 /**
- * Resolves tiered prices for a prompt length. The tier applies to all of the request's tokens, not just to the excess.
+ * Returns the rates for a prompt of `input` tokens. Some prices change once the prompt exceeds a certain length. The
+ * new price then applies to all of the request's tokens.
  */
 function ratesAt(prices: ListedPrices, input: number): Rates {
   const rates = Object.entries(prices).flatMap(([key, price]) => {

@@ -56,8 +56,10 @@ export type AlertType = (typeof ALERT_TYPES)[number];
 const WATCHED = ALERT_TYPES.slice(0, ALERT_TYPES.indexOf('budget_almost_used'));
 
 /**
- * How long a problem must last by default before its alert fires, in ms. Unless the user changes this setting, short
- * pauses after HTTP 429 must recur for longer than this to raise an alert: see `LONG_STREAK_MS` in limitRules.ts.
+ * The default for how long a problem must last before its alert fires, in ms.
+ *
+ * With this default, short pauses after HTTP 429 are an exception. They raise an alert only if they keep recurring for
+ * five minutes (`LONG_STREAK_MS` in limitRules.ts).
  */
 export const DEFAULT_BEGIN_MS = 30_000;
 
@@ -88,8 +90,8 @@ export const monitorSchema = z.object({
   /** Threshold for `tasks_too_old` in ms, from 1 s to 90 days. */
   ageMs: integer(1000, 90 * DAY_MS).default(HOUR_MS),
   /**
-   * Hysteresis: `too_many_tasks`, `tasks_too_old` and `rate_limit_used_up` resolve at this fraction of their threshold,
-   * from 0.1 to 1.
+   * An alert resolves once the measured value falls to this fraction of the alert's threshold. The range is 0.1 to 1.
+   * Applies to `too_many_tasks`, `tasks_too_old` and `rate_limit_used_up`.
    */
   endBelow: z.number().min(0.1).max(1).default(0.8),
   /**
@@ -126,9 +128,15 @@ export interface MonitorEvent {
   readonly ended_at: string | null;
   readonly lasted_seconds: number | null;
   /**
-   * The measured value, whose unit depends on the alert: tasks (`too_many_tasks`, `stalled`), seconds
-   * (`tasks_too_old`), seconds remaining (`rate_limit_blocked`), percent (`rate_limit_used_up`, budgets), executions
-   * (`resume_failed`), or a count of consumers or dead letters.
+   * The measured value. Its unit depends on the alert:
+   *
+   * - `too_many_tasks`, `stalled`: tasks
+   * - `tasks_too_old`: seconds
+   * - `rate_limit_blocked`: seconds remaining
+   * - `rate_limit_used_up` and budget alerts: percent
+   * - `resume_failed`: executions
+   * - `no_consumers`: consumers
+   * - `dead_letters`: dead letters
    */
   readonly value: number | null;
   readonly limit: number | null;

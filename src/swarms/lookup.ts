@@ -96,7 +96,7 @@ export async function listSwarms(scope: Scope, from: number, count: number): Pro
 /**
  * Maps each group that still exists to the display name of its swarm.
  *
- * @param withInput whether the user may see task input, which names can quote
+ * @param withInput whether the user may see task input. If true, a display name may include text from that input.
  */
 export async function swarmNames(
   redis: RedisClient,

@@ -15,8 +15,8 @@ export const WAITS = {
 export type TaskWait = keyof typeof WAITS;
 
 /**
- * Returns what a task is waiting for, if known. A task waits for its tenant's limits before it gets the lease, and for
- * everything else while it holds the lease.
+ * Returns what a task is waiting for, if known. Before a task gets its lease, the only reported reason is its tenant's
+ * limits. The other reasons in `WAITS` apply after the task gets its lease.
  */
 export async function waitOf(
   redis: RedisClient,

@@ -26,10 +26,13 @@ const exists = async (node: RabbitMqNode, vhost: string) =>
   (await evaluate(node.consolePort, `rabbit_vhost:exists(<<"${vhost}">>)`)) === 'true';
 
 /**
- * Returns Erlang code that cleans a vhost. It deletes the destination queues first, then purges the delay queues from
- * longest to shortest, the direction in which messages travel. Messages that expire meanwhile land in the undeliverable
- * queue, which is purged last. A message in transit between queues escapes a purge, so purging repeats until a pass
- * finds nothing.
+ * Returns Erlang code that cleans a vhost in three steps:
+ *
+ * 1. Delete the destination queues.
+ * 2. Purge the delay queues. Start with the longest delay, because messages move from longer to shorter delays.
+ * 3. Purge the undeliverable queue, which receives any messages that expired in the meantime.
+ *
+ * A purge misses messages that are moving between queues, so steps 2 and 3 repeat until they find nothing.
  */
 const clearing = (vhost: string) => `
   VHost = <<"${vhost}">>,

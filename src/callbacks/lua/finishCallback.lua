@@ -1,5 +1,5 @@
--- Records the result of a callback attempt, releases its concurrency permit, and puts failing URLs on hold (pauses
--- them). Idempotent.
+-- Records the result of a callback attempt and releases its concurrency permit. If the URL is failing, callbacks to it
+-- are paused. The script is idempotent.
 --
 -- KEYS: see shared/callbackIndex.
 -- ARGV:
@@ -65,9 +65,9 @@ local function update_health()
     elseif level == URL_LEVEL then
       is_new_child = count_failure(path[level], 1, true)
     elseif health == 'unavailable' then
-      -- Connection errors and HTTP 502 to 504 also count towards pausing the URL's whole group. Timeouts do not: a
-      -- paused group recovers through one probe request at a time, so a hanging URL would block the group's healthy
-      -- URLs.
+      -- Connection errors and HTTP 502 to 504 also count towards pausing the whole group of URLs. Timeouts do not
+      -- count, because a paused group is probed with only one request at a time. If that request went to a hanging URL,
+      -- the group's healthy URLs would have to wait for it.
       is_new_child = count_failure(path[level], FAILING_CHILDREN, is_new_child)
     end
   end

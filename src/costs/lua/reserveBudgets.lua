@@ -1,9 +1,11 @@
--- Reserves an LLM request's estimated cost in all of its budgets, or in none. Repeating the call, or passing no
--- budgets, renews the reservation. It is removed by `recordCosts.lua` or `endReservation.lua`, or expires if it is not
--- renewed.
+-- Reserves an LLM request's estimated `cost` in all of its budgets, or in none.
 --
--- A budget is exhausted when less than `required` is unspent. Otherwise the request waits while other reservations
--- leave less than `cost`. If there are no other reservations, it runs even if `cost` exceeds the remainder.
+-- `required` is the minimum that each budget must have left. If a budget has less, the request is rejected. If a budget
+-- meets that minimum but has no room for `cost`, the request waits for other reservations to end. Once there are no
+-- other reservations, the request runs even if `cost` does not fit.
+--
+-- A reservation expires unless it is renewed. To renew it, repeat the call; the budgets may be omitted.
+-- `recordCosts.lua` and `endReservation.lua` remove reservations.
 --
 -- KEYS:
 -- - `budgets`, `limits`, `running`, `refused`, `sums`, `shares` and `ends` (`Keys.costs`) for the day, then for the
@@ -14,8 +16,11 @@
 -- - reservation ID, `cost` and `required`
 -- - TTL of the reservation, then TTL of the period's keys, in ms
 -- - end of the day, then end of the month, as Unix time in ms
--- - per budget: name; limit; `day`, `month` or the amount its task or swarm has spent; name as escaped in reservation
---   IDs
+-- - four values per budget:
+--   1. its name
+--   2. its limit
+--   3. `day` or `month`; for a task or swarm budget, the amount already spent
+--   4. its name, escaped as in reservation IDs
 -- Reply, one of:
 -- - {'reserved'}
 -- - {'wait'}
@@ -32,8 +37,8 @@ local IN_FLIGHT, FIRST_DAY, FIRST_BUDGET = KEYS[15], 16, 8
 local reservation, cost, required = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local lease_ms, keep_ms = tonumber(ARGV[4]), ARGV[5]
 
--- Reserves in the month as well as the day, so that monthly and per-task budgets still see the reservation after
--- midnight.
+-- Stores the reservation under both the current day and the current month. Monthly and per-task budgets need the
+-- month's entry, because the request may still be running after midnight.
 local function reserve()
   for _, period in pairs(periods) do
     if redis.call('ZADD', period.running, int(now_ms + lease_ms), reservation) == 1 then add_running(period.sums, reservation, 1) end
@@ -79,8 +84,8 @@ for k = FIRST_BUDGET, #ARGV, 4 do
     end
     return {'used_up', int((k - FIRST_BUDGET) / 4), int(spent)}
   end
-  -- Earlier releases store reservations only under the day, so non-daily budgets use the larger of the day's and
-  -- month's sums.
+  -- The month's total can be too low, because earlier releases add their reservations only to the day's total. Every
+  -- budget that is not daily therefore uses the larger of the two totals.
   local reserved = reserved_in(periods.day, ARGV[k + 3])
   if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, ARGV[k + 3])) end
   if reserved > 0 and spent + reserved + cost > limit then must_wait = true end

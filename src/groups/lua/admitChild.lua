@@ -1,5 +1,7 @@
--- Decides whether a child may start, and records the queue and key of its task so that a cancel can find it. These are
--- not known at registration: an exchange may route the child, and a hand-off or join continues it under another key.
+-- Decides whether a child task may start. Also records the child's queue and key, so that it can be cancelled later.
+--
+-- The queue and key cannot be recorded when the group is created. An exchange may choose the queue, and the key changes
+-- if the child hands off or fans out.
 --
 -- KEYS: `Keys.group`
 -- ARGV:

@@ -1,5 +1,7 @@
--- Registers an n8n worker as full, meaning that waiting executions hold all its slots. `register` is rejected if all
--- other workers are already full. `renew` is always recorded, because the worker's executions are already waiting.
+-- Registers an n8n worker as full. A worker is full when all of its slots are taken by executions that are waiting.
+--
+-- A new registration is rejected if all other workers are already full. A renewal is always recorded, because the
+-- worker's executions have already begun to wait.
 --
 -- KEYS: `Keys.fullWorkers` (sorted set, scored by expiry)
 -- ARGV: worker name, total number of workers, TTL (ms), `register` or `renew`

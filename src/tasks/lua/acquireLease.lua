@@ -15,8 +15,8 @@
 --   a. The message ID ('' for none).
 --   b. These values joined by spaces, because each extra argument costs time in the client:
 --      - fingerprint (content hash)
---      - arrival: an ID of the delivery. Appended to the owner prefix it identifies the lease holder, so that a call
---        whose reply was lost can be repeated.
+--      - arrival: an ID of the delivery. The owner prefix and this ID together identify the lease holder. The holder
+--        can therefore repeat the call if the reply is lost.
 --      - sending time (Unix time in ms, or '')
 --      - rank: the timestamp that orders deliveries waiting for the key ('' if another delivery in the same process
 --        goes first)
@@ -89,8 +89,8 @@ local function acquire(key, delivery, is_new)
     'execution', 'past', 'ids', 'ended', 'ahead', 'ahead_sent', 'ahead_until', 'snoozed_at', 'timed_out', 'waited', 'earlier', 'call',
     'not_done', 'answers', 'conversation', 'withdrawn')
   local state, fence, outcome, id = task.state, task.fence, task.outcome, delivery.id
-  -- Reject an ordinary message that reuses the key of a conversation's task. Otherwise the chat messages in that task
-  -- would report this sender's result.
+  -- Reject an ordinary message that reuses the key of a conversation's task. If the message ran, its result would be
+  -- reported as the result of the conversation's chat messages.
   if task.conversation and delivery.lines == '' then return {'conflict', state or 'running'} end
   -- `withdrawn` means that a newer task took over this task's chat messages. Reply `done`, so that this is not counted
   -- as a cancellation.
@@ -117,12 +117,12 @@ local function acquire(key, delivery, is_new)
   local first_seen = task.first_seen or now
   local attempt, snoozed, age, snoozing = attempt_info(task)
   local name, ids = name_of(id, delivery.fingerprint), task.ids or name_of(task.id or '', task.fingerprint or '')
-  -- Whether the delivery is one of this task's own messages. It must not be dropped: after a RabbitMQ restore or a
-  -- purge of the delay queues, it may be the only one left. A message without an ID is included, because it cannot be
-  -- distinguished from a resend.
+  -- Whether the delivered message belongs to this task. Such a message must not be dropped, because it may be the
+  -- task's last copy after a RabbitMQ restore or a purge of the delay queues. A message without an ID cannot be
+  -- checked, so it is assumed to belong to the task.
   local is_own = id == '' or has(ids, name) or is_replay_of(task, delivery, name)
-  -- Detect a retry message that is missing from the record because Redis lost a write, for example in a failover. It
-  -- may be the task's only remaining message.
+  -- Detect a retry message that the task record does not list. This happens when Redis loses a write, for example in a
+  -- failover. The retry may be the task's only remaining message.
   local is_lost_retry = delivery.is_delayed and not has(task.ids, name)
 
   -- Gives the lease to this delivery.
@@ -165,8 +165,8 @@ local function acquire(key, delivery, is_new)
       -- over crashes before applying it.
       return {'outcome_pending', take(true), outcome, task.outcome_data or '', attempt, snoozed, age, snoozing}
     end
-    -- If this delivery is a Wait node's timeout message that the task record does not list, the task reached a Wait
-    -- node but Redis lost that update. Treat the wait as timed out.
+    -- A timeout message proves that the task reached a Wait node. If the task record does not list the message, Redis
+    -- has lost that update. Treat the wait as timed out.
     if delivery.is_wait_limit and not is_own then task.timed_out = redis.call('HSET', key, 'timed_out', 1) end
     if task.timed_out then return {'wait_timed_out', take(), attempt, snoozed, age, snoozing} end
     if is_crash then
@@ -211,8 +211,9 @@ local function acquire(key, delivery, is_new)
       return {'retry_unpublished', task.retry_id, int(math.max(0, retry_at - now_ms)), attempt, snoozed, age, snoozing}
     end
     if now_ms > retry_at + grace then
-      -- The scheduled message is overdue and presumed lost, which is counted as a crash. For a retry, clear the
-      -- previous attempt's execution ID, so that the task's history does not show that execution as crashed.
+      -- The task's retry or timeout message is overdue. Assume that it was lost, and count the loss as a crash. For a
+      -- retry, clear the previous attempt's execution ID, so that the task's history does not show that execution as
+      -- crashed.
       if state == 'retrying' then redis.call('HDEL', key, 'execution') end
       return take_over(true)
     end
@@ -223,9 +224,10 @@ local function acquire(key, delivery, is_new)
 
   if state == 'dead_lettered' then
     if is_replay then return begin(key, delivery, start_next(key, task, true)) end
-    -- Republish the dead letter if RabbitMQ never confirmed it. Normally this happens when the failed message (`from`)
-    -- is redelivered. After a Redis data loss, that message may already be acked, so also republish when a retry
-    -- message arrives that the task record does not list.
+    -- Republish the dead letter if RabbitMQ never confirmed it. Two kinds of delivery cause this:
+    -- - The failed message (`from`) is redelivered. This is the normal case.
+    -- - An unknown retry message arrives after Redis has lost data. The failed message may already be acked, so it may
+    --   never be redelivered.
     if task.published ~= '1' and (is_message(task.from) or is_lost_retry) then
       return {'dead_letter_unpublished', task.dead_id, task.reason, task.failure}
     end

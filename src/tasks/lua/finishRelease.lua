@@ -1,5 +1,6 @@
--- Cleans up after the stored copy of a retry message has been published early, or is no longer needed (see
--- `retryCopies.ts`). The new attempt may already have started, or even failed.
+-- Removes the copy of a retry message from Redis. The copy exists so that the retry can be started early (see
+-- `retryCopies.ts`). This script runs once the copy has been published or is no longer needed. By then, the new attempt
+-- may already have started, or even failed.
 --
 -- KEYS: the task hash, `Keys.retryCopy`, `Keys.retrySets`
 -- ARGV: ID of the retry message, task key, 1 if the copy was published (else 0)

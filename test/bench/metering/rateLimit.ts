@@ -10,8 +10,10 @@ const LATENCY_MS = 500;
 const PREFETCH = 50;
 
 /**
- * Runs a backlog through a workflow that has only the trigger and "Message a Model", with no configured limit. Like
- * OpenAI, the mock provider uses a token bucket that holds one minute of requests, starts full and refills at a
+ * Runs a backlog through a workflow that has only the trigger and a "Message a Model" node. The workflow sets no rate
+ * limit, but the mock provider enforces `perMinute`.
+ *
+ * Like OpenAI, the mock uses a token bucket. The bucket holds one minute of requests, starts full and refills at a
  * constant rate.
  */
 export async function measureRateLimit(world: OwnSwarmWorld, tasks: number, perMinute: number) {
@@ -47,10 +49,7 @@ export async function measureRateLimit(world: OwnSwarmWorld, tasks: number, perM
     ];
     return {
       rejected_share: rounded(rejectedShare, 4),
-      /**
-       * Accepted requests as a fraction of the most that the provider's token bucket could have allowed during the
-       * benchmark.
-       */
+      /** The fraction of the provider's request quota that the benchmark used. Only accepted requests count. */
       limit_used: rounded(limitUsed, 4),
       tasks,
       done,

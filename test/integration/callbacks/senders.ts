@@ -75,7 +75,7 @@ export function sendersIn(world: World) {
       expect(results).toMatchObject([{ ok: true }]);
     },
 
-    /** Writes `count` callbacks that are due immediately to Redis, in the format of a version 1.1 worker. */
+    /** Writes `count` callbacks to Redis, in the format of version 1.1. The callbacks are due immediately. */
     async makeDue(count: number, urlOf: (index: number) => string, fields: object = {}) {
       const [key, now] = [await pendingKey(), Date.now()];
       const entries = Array.from({ length: count }, (_, index) => [

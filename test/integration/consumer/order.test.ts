@@ -10,7 +10,7 @@ import { TestHost, worldForEachTest } from '../../support/world';
 const world = worldForEachTest();
 
 const LANES = 4;
-/** One tenant name that hashes to each of the fair queues. */
+/** One tenant name per fair queue: `TENANTS[i]` is routed to queue `i`. */
 const TENANTS = Array.from({ length: LANES }, (_, lane) => {
   for (let n = 0; ; n += 1) if (laneForTenant(`tenant-${n}`, LANES) === lane) return `tenant-${n}`;
 });
@@ -62,8 +62,8 @@ async function filled(
   await world.plain.waitForDepth('work', 0);
   await fill();
   const { broker } = await event('ready');
-  // Wait until the tasks have moved from the main queue to the internal queues (lanes). RabbitMQ 4 and later needs no
-  // such queues if only priorities are enabled.
+  // Wait until the tasks have moved from the main queue to the internal queues (lanes). Lanes are used for fair queuing
+  // and, before RabbitMQ 4, also for priorities.
   if (settings.lanes > 0 || Number(broker.split('.')[0]) < 4) {
     await world.plain.waitForDepth('work', 0);
     await world.plain.waitForUnacked('work', 0);
@@ -78,7 +78,7 @@ const largeBefore = ({ ran }: OrderedHost, id: string) =>
 
 // `__proto__` checks that a tenant name cannot collide with a property that every object inherits.
 test.each([LARGE, '__proto__'])(
-  'a tenant with few tasks does not wait for the whole backlog of the tenant %s',
+  'a large backlog from a tenant named "%s" does not starve a tenant with few tasks',
   async (large) => {
     const small = laneForTenant(large, LANES) === 1 ? LARGE : SMALL;
     const { host, settled } = await filled(async () => {
@@ -103,7 +103,7 @@ test('fair queues share capacity between tenants by estimated tokens, not by tas
   expect(large).toBeLessThanOrEqual(5);
 });
 
-test('a tenant with weight 3 gets three times the share', async () => {
+test('a tenant with weight 3 runs about three times as many tasks as a tenant with weight 1', async () => {
   const fill = async () => {
     await sendMany(LARGE, 30);
     await sendMany(SMALL, 30);

@@ -48,7 +48,7 @@ test.each([
   ['is dead-lettered', NO_RETRY, 'dead_lettered'],
   ['waits for its retry', { retry: { baseMs: 6000, factor: 1 } }, 'retried'],
 ])(
-  'a success after Task Timeout marks the task as done, even if it %s',
+  'a timed-out task that %s is marked as done if its execution later succeeds',
   async (_how, options, kind) => {
     const host = new TestHost(() => undefined);
     const { settled } = await world.consume({ taskTimeoutMs: 1000, ...options }, host);

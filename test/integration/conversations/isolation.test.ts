@@ -26,7 +26,7 @@ test('two tenants with the same chat ID have two conversations', async () => {
 });
 
 test.each(['in their queue', 'after a Hand Off'])(
-  'two API clients with the same chat ID and tenant get only their own results %s',
+  'messages from two API clients stay separate %s, even with the same chat ID and tenant',
   async (where) => {
     const { receiver, callbacks } = await chats.receiver();
     const queue = where === 'in their queue' ? 'work' : 'experts';
@@ -51,7 +51,7 @@ test.each(['in their queue', 'after a Hand Off'])(
   },
 );
 
-test('without a signed client header, the key prefix separates API clients, and a forged header is ignored', async () => {
+test('if a message has a forged client header, its API client is taken from the prefix of its idempotency key', async () => {
   const { host } = await world.consume(inPairs);
   const post = await chats.server();
   for (const id of ['1', '2']) {

@@ -69,7 +69,7 @@ test('awaitGroup throws when its signal is aborted, and returns when the group d
   await expect(waiting).rejects.toThrow(ClosedError);
 });
 
-test('awaitGroup returns closed for a cancelled group, and abandoned if the parent task was cancelled', async () => {
+test('awaitGroup returns "closed" if the group is cancelled, and "abandoned" if the parent task is cancelled', async () => {
   const [canceled, abandoned] = [await send(), await send()];
   const ends = Promise.all([wait(canceled), wait(abandoned)]);
   await withRedisOf(world.redis)(async (redis) => {
@@ -79,11 +79,11 @@ test('awaitGroup returns closed for a cancelled group, and abandoned if the pare
   expect(await ends).toEqual(['closed', 'abandoned']);
 });
 
-describe('registering a worker as fully occupied by waiting executions', () => {
+describe('tracking which n8n workers are full', () => {
   const worker = (name: string, ttlMs = 60_000) =>
     new FullWorker(withRedisOf(world.redis), 'this n8n', ttlMs, name);
 
-  test('succeeds for only two of three workers, and for the third after another unregisters', async () => {
+  test('at most two of three workers can be registered as full at the same time', async () => {
     const workers = ['a', 'b', 'c'].map((name) => worker(name));
     const granted = await Promise.all(workers.map((one) => one.register(3)));
     expect(granted.filter(Boolean)).toHaveLength(2);
@@ -91,7 +91,7 @@ describe('registering a worker as fully occupied by waiting executions', () => {
     expect(await workers[granted.indexOf(false)]?.register(3)).toBe(true);
   });
 
-  test('cannot be renewed once no free worker remains, and expires after its TTL', async () => {
+  test('a worker that renews its registration is told if no other worker is free', async () => {
     expect(await worker('a', 300).register(2)).toBe(true);
     expect(await worker('a', 300).renew(1)).toBe(false);
     await until('The expiry', () => worker('b').register(2));

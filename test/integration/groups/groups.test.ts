@@ -46,7 +46,7 @@ async function passDeadline(): Promise<void> {
   });
 }
 
-test('with first_success, the join is sent at the first success and the remaining children are cancelled before they run', async () => {
+test('with first_success, the first successful child triggers the join task, and queued children are cancelled', async () => {
   const parents = await startParents(world, { count: 6, settings: { joinWhen: 'first_success' } });
   const children = await consumeWith(
     world,
@@ -78,7 +78,7 @@ test.each([
     { closed_by: 'hopeless', dead_lettered: 3, open: 1 },
   ],
 ])(
-  'with two of four successes required, the join is sent when %s, and the other children still run',
+  'if two of four children must succeed, the join task is sent as soon as %s',
   async (_when, ends, counts) => {
     const settings = { joinWhen: 'at_least', atLeast: 2 } as const;
     const parents = await startParents(world, { count: 4, settings });
@@ -98,7 +98,7 @@ test.each([
   },
 );
 
-test('a join lost in a RabbitMQ restore is sent again when a child is redelivered', async () => {
+test('if RabbitMQ has lost the join task, redelivering a child sends the join task again', async () => {
   const parents = await startParents(world, { count: 1 });
   const id = await parents.group;
   const [child] = await world.plain.take(CHILDREN, 1);
@@ -117,7 +117,7 @@ test('a join lost in a RabbitMQ restore is sent again when a child is redelivere
   expect(await parents.join(2)).toMatchObject({ intent: 'join' });
 });
 
-test('at the deadline the join reports the children that have ended, and later children count as late', async () => {
+test('the join task is sent at the deadline, and a child that ends afterwards is marked as late', async () => {
   const children = await consumeWith(world, CHILDREN, async ({ ref }) =>
     Promise.resolve(ref === 'pg:documents/2' ? undefined : SUCCEEDED),
   );
@@ -229,7 +229,7 @@ test.each([
   ['Complete', { done: 1, open: 0 }],
   ['Fail', { dead_lettered: 1, open: 0 }],
 ] as const)(
-  'a child at a Wait node is counted when %s ends it, even if the reporting process then crashes',
+  'a group records the outcome of a waiting child even if the process crashes during the %s operation',
   async (outcome, counts) => {
     const parents = await startParents(world, { count: 1 });
     const options = { leaseMs: 1000, retry: { ifRunFails: 'dead_letter' } } as const;
@@ -259,7 +259,7 @@ test.each([
   },
 );
 
-test('an execution resumed after a Wait node can fan out before any trigger has processed its pause', async () => {
+test('an execution can fan out after a Wait node, even if no trigger has noticed the wait yet', async () => {
   const { host, close } = await world.consume(
     { queue: PARENTS, drainMs: 0 },
     new TestHost(() => undefined),

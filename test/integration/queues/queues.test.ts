@@ -55,7 +55,7 @@ async function killed(cluster: string, reporter: QueueReporter): Promise<void> {
   await redis.ask((client) => client.hincrby(redis.keys.queueReports(), queueId, -60_000));
 }
 
-it('a queue name resolves to the RabbitMQ cluster where it is currently, or was most recently, consumed', async () => {
+it('a queue name resolves to the RabbitMQ cluster where the queue was most recently consumed', async () => {
   const blue = await consume('blue');
   await blue.end();
   const green = await consume('green');

@@ -102,7 +102,7 @@ test('the overview counts every task of a queue in exactly one column, according
   await sees('', /work – [A-Za-z ]+ 3 2 2 1 2 1 stopped 4 /);
 });
 
-test('the overview marks a queue as failing and shows its last error, even without dead letters, until a task succeeds', async () => {
+test('after a failed attempt, the overview shows the queue as failing until a task succeeds', async () => {
   let isBroken = true;
   const host = new TestHost(() =>
     isBroken ? failure('no such model, sk-123456789012345678901234') : { kind: 'succeeded' },
@@ -162,7 +162,7 @@ test('the overview reports a message that RabbitMQ dead-lettered, even if users 
   expect(await read('')).toContain('Queue "work" has 1 dead letter.');
 });
 
-test('a dead letter whose task ID is a hash is labelled with an excerpt of its data and its tenant', async () => {
+test('a dead letter is labelled with an excerpt of its data if its task ID is a hash', async () => {
   const key = 'ab'.repeat(32);
   await fail([key], { tenant: 'acme', data: { mail: { nr: 7, text: 'Dear shop, my parcel' } } });
   const { read } = await start();
@@ -175,7 +175,7 @@ test('a dead letter whose task ID is a hash is labelled with an excerpt of its d
   expect(await read(`act?queue=${QUEUE}&kind=replay`)).toContain('was retried manually in n8n');
 });
 
-test('the dashboard labels rate limits by model, and does not report a 30 s block as a problem', async () => {
+test('the dashboard warns about a rate limit that is blocked for an hour, but not for 30 seconds', async () => {
   const names = [
     'openai:gpt-5:0123456789ab',
     'openai:gpt-5:ba9876543210',
@@ -443,7 +443,7 @@ test('a replay or discard is rejected if its count, kind or rate is invalid, or 
   expect((await world.plain.depth(DEAD)).ready).toBe(2);
 });
 
-test('behind an authenticating proxy, the audit log records who replayed, stopped a replay and discarded', async () => {
+test('behind an authenticating proxy, the audit log records which user performed each action on dead letters', async () => {
   await fail(['a', 'b', 'c']);
   const header = 'X-Forwarded-User';
   server = await serve({ page: { ...PAGE, signIn: { header, proxies: ['127.0.0.0/30'] } } });

@@ -14,7 +14,7 @@ import type { Json } from '../../../src/core/json';
 const groupId = fc.string({ minLength: 1, maxLength: 60 });
 const nonce = fc.stringMatching(/^[0-9a-f]{8}$/);
 
-test("a child task's group membership and a join task's key both round-trip for any group ID", () => {
+test('group memberships and join task keys can be serialised and parsed back, whatever the group ID', () => {
   const index = fc.nat({ max: 99_999 });
   fc.assert(
     fc.property(

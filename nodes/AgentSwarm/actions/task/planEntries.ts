@@ -32,8 +32,8 @@ export function entriesOf(plan: unknown, notify: Notify): readonly unknown[] {
 }
 
 /**
- * Returns the response text if `list` is an array of OpenAI Responses API messages, as n8n's OpenAI node outputs. The
- * messages must not be mistaken for tasks: the task list is inside their text.
+ * Returns the response text if `list` is an array of OpenAI Responses API messages. n8n's OpenAI node outputs such
+ * arrays. The messages must not be mistaken for tasks: the task list is inside their text.
  */
 function responseIn(list: readonly unknown[]): unknown {
   const last = list.at(-1);

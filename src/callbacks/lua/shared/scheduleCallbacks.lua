@@ -1,7 +1,8 @@
--- `schedule_callbacks(key, callbacks)` schedules one callback per recipient each time a task ends. The scheduled entry
--- is a snapshot of the task, because the task may run again or expire before the receiver responds. A task that has
--- fanned out or handed off has no result of its own, so its recipients move to the task that continues it (see
--- `CallbackFollowers`).
+-- `schedule_callbacks(key, callbacks)` schedules one callback per recipient each time a task ends. Each callback holds
+-- a snapshot of the task, because the task may run again or expire before the callback is delivered.
+--
+-- A task that has fanned out or handed off has no result of its own. Its recipients are passed on to the follow-up task
+-- (see `CallbackFollowers`).
 --
 -- The task's `callbacks` field is a JSON object keyed by recipient (`<URL> <task_id>`). Each value is one of:
 --   - '': the task has not ended yet

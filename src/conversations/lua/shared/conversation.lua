@@ -7,11 +7,13 @@
 -- | field | meaning |
 -- |---|---|
 -- | chat, tenant, client | identify the conversation |
--- | chat_index, chat_task | the keys of its chat ID's index, and of the task hash under its chat ID |
--- | retention, dead_retention | how long a message is remembered after its run has ended, or was dead-lettered (ms) |
+-- | chat_index | the Redis key of the index that lists the conversations with this chat ID |
+-- | chat_task | the Redis key under which earlier releases store this chat's task |
+-- | retention | how long a message is remembered after its run has ended (ms) |
+-- | dead_retention | replaces `retention` if the run was dead-lettered |
 -- | run, fingerprint, messages, sealed_at | the unfinished run: key, fingerprint, space-separated message names, creation time |
 -- | published, publish_at | how many times the run was published, and when it may be published again |
--- | restart_until | with Restart With All Messages, until when a new message cancels and restarts the run |
+-- | restart_until | a new message restarts the run until this time (only with Restart With All Messages) |
 -- | expired | set if the run consists of one message whose deadline has passed |
 -- | renewed_at | when the run's TTLs were last extended |
 -- | previous_run | the last run that was closed, whose execution may still be running |
@@ -90,9 +92,10 @@ local function leave_mailbox(name, position)
   redis.call('ZREM', held_back, name)
 end
 
--- Marks a message as finished, and keeps its record for `retention` ms to detect duplicates. The record is kept longer
--- if RabbitMQ still holds a backup copy of the message. Otherwise, after a long trigger downtime, the copy would be
--- mistaken for a new message.
+-- Marks a message as finished, and keeps its record for `retention` ms to detect duplicates.
+--
+-- The record is kept longer if RabbitMQ still holds a backup copy of the message. That copy can arrive very late if the
+-- trigger is down. Without the record, it would be mistaken for a new message.
 local function close_message(name, retention)
   local key = message_key(name)
   if redis.call('EXISTS', key) == 0 then return end

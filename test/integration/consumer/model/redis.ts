@@ -45,9 +45,11 @@ export async function openRealRedis(date: 'real' | 'simulated' = 'real'): Promis
 }
 
 /**
- * Collects pub/sub messages. A Cluster forwards each message to its other nodes with a delay, so this subscribes on
- * every primary and keeps only the copy from the node that owns the channel's slot. That node is the origin, because
- * scripts publish under the hash tag of their keys.
+ * Collects pub/sub messages.
+ *
+ * In a Redis Cluster, a message appears at once on the node that published it, and later on the other nodes. This
+ * function therefore subscribes on every primary and keeps only the publishing node's copy. The publishing node is the
+ * owner of the channel's slot, because a script's channels and keys share a hash tag.
  */
 async function listen(redis: Redis | Cluster, pattern: string) {
   const received: (Notification & { readonly port: number | undefined })[] = [];

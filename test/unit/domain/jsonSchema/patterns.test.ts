@@ -14,7 +14,7 @@ test.each([
   ['(?is)^a.b$', 'A\nB'],
   ['^[[:alpha:].]+$', 'a.b'],
   ['^[a\\s-_]+$', 'a -_'],
-])('the pattern %s matches %j', (pattern, text) => {
+])('the JSON Schema pattern %s compiles and matches the string %j', (pattern, text) => {
   expect(compilePattern(pattern).test(text)).toBe(true);
   expect(compilePattern(pattern).test('12')).toBe(false);
 });

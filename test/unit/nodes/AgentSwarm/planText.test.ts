@@ -21,7 +21,7 @@ test('a reasoning block ends only at its matching closing tag, ignoring case', (
   expect(jsonInText('<Think>\n["a"]\n</thought>\n["b"]\n</THINK>\n["c"]')).toEqual(['c']);
 });
 
-test('a JSON list after a colon is accepted only on the first line after the reasoning block', () => {
+test('a labelled list such as "Plan: [...]" is accepted only on the first line of the final answer', () => {
   expect(jsonInText('Draft: ["a"]\n</think>\nPlan: ["b"]')).toEqual(['b']);
   expect(() => jsonInText('Draft: ["a"]\n</think>\nPlan\ntags: ["b"]')).toThrow('is not a list');
 });

@@ -12,8 +12,8 @@ const STALL_MS = 3 * 60_000;
 /** The stall limit after a run's message was purged from RabbitMQ and has to be republished, in ms. */
 const STALL_AFTER_PURGE_MS = 12 * 60_000;
 /**
- * How long conversations may make no progress after Redis lost data, in ms. A task at a Wait node may then recover only
- * when its wait times out.
+ * How long conversations may make no progress after Redis has lost data, in ms. It includes the timeout for Wait nodes,
+ * because the loss can leave a waiting task stuck until that timeout.
  */
 const STALL_AFTER_LOSS_MS = WAIT_LIMIT_MS + STALL_AFTER_PURGE_MS;
 const LONG_PAUSE_MS = 6 * 60_000;
