@@ -25,7 +25,7 @@ test.each([
   [1e-9, 0.01, false],
   [1e22, 3, false],
   [1e308, 0.123456789, false],
-])('multipleOf accepts %d as a multiple of %d: %s', (value, multipleOf, isMultiple) => {
+])('checking whether %d is a multiple of %d gives %s', (value, multipleOf, isMultiple) => {
   expect(verdict({ multipleOf }, value)).toBe(
     isMultiple ? 'valid' : `must be multiple of ${multipleOf}`,
   );
@@ -63,7 +63,7 @@ test.each([
     { kind: 'b', n: 0 },
     '"n" must be >= 1',
   ],
-])('the schema %j validates %j with the result: %s', (schema, data, expected) => {
+])('given the schema %j and the data %j, the validator reports: %s', (schema, data, expected) => {
   expect(verdict(schema, data)).toBe(expected);
 });
 
