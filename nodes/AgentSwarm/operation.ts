@@ -24,8 +24,8 @@ export interface OperationTexts {
   readonly action: string;
   readonly description: string;
   /**
-   * The tool description that an AI agent sees. It is a parameter default in every node version, so changing it would
-   * alter existing workflows.
+   * The tool description that an AI agent sees. Changing this text would alter existing workflows, because every node
+   * version uses it as a default value.
    */
   readonly toolDescription: string;
 }
@@ -70,7 +70,7 @@ type Prepare<F extends Form, T> = (
 export function itemOperation<F extends Form>(
   operation: OperationTexts & {
     readonly fields: F;
-    /** The past participle that error messages use for the items that succeeded, such as "stored". */
+    /** The verb for error messages, such as "stored" in "1 of 3 items failed, 2 were stored". */
     readonly done: string;
     readonly prepare: Prepare<F, Output>;
   },
@@ -102,8 +102,8 @@ export function passThroughOperation<F extends Form, O extends Form>(
     /** The operation's own options. The shared option "Include Result" is added automatically. */
     readonly options: O;
     /**
-     * The name of the output field for the result, such as "completed". Error messages also use this word for the items
-     * that succeeded.
+     * The name of the output field for the result, such as "completed". It also appears in error messages: "1 of 3
+     * items failed, 2 were completed".
      */
     readonly result: string;
     /** A phrase that says what the operation's result contains, for the help text of the Include Result option. */
@@ -139,11 +139,12 @@ export function passThroughOperation<F extends Form, O extends Form>(
 }
 
 /**
- * Processes input items sequentially; each may produce several output items. Dead-letter operations need this, because
- * concurrent readers of a queue would each see only some of its messages.
+ * Processes input items one at a time. Each input item may produce several output items.
+ *
+ * Dead-letter operations use this function, because concurrent readers of a queue would each see only some messages.
  *
  * @param prepare called once per node run; returns the function that processes each item
- * @param labels maps the engine's setting names to form labels, for validation errors
+ * @param labels the form label for each internal setting name, for validation errors
  */
 export async function oneByOne(
   context: IExecuteFunctions,

@@ -21,9 +21,10 @@ import { type InPlace, prepareInPlace } from './waitInPlace';
 /**
  * Sends the child tasks, waits for them to finish, and returns one item per task.
  *
- * Normally the execution is suspended while it waits. On resume, the node runs again with the same input and finds the
- * groups it has already sent; a retry of the parent task finds them in the same way. If a caller needs the workflow's
- * final output, the node waits in place instead: it blocks without suspending the execution.
+ * Normally the node suspends the execution while it waits. When the execution resumes or the parent task is retried,
+ * the node runs again with the same input. It then finds the existing child tasks instead of sending new ones.
+ *
+ * If the workflow's caller needs the final output, the node waits "in place", without suspending the execution.
  */
 export async function runInParallel(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   refuseEngine2(context);

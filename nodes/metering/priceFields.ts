@@ -60,8 +60,8 @@ export function readPrices(
   const form = fieldsOf(requireValue(raw, given, pricesField.displayName));
   const read = (name: keyof typeof priceFields) => {
     const label = labelOf(name);
-    // `requireValue` rejects a blank price only if it comes from an expression. If the whole Prices parameter is one
-    // expression, treat that expression as the source of each price.
+    // An expression that returns a blank price is an error, so `requireValue` needs the unevaluated text. That text is
+    // normally in the price's own field, but a single expression can also set the whole Prices parameter.
     const source = typeof raw === 'string' && name in form ? raw : fieldsOf(raw)[name];
     return readDollars(requireValue(source, form[name], label), label);
   };

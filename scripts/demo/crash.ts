@@ -7,9 +7,12 @@ import type { World } from './world';
 const TIMEOUT_MS = 300_000;
 
 /**
- * Kills and restarts n8n once a third of the documents are done. The kill is timed so that one document has stored its
- * summary, but n8n has not yet received the response. That document is retried, so exactly one summary is stored twice.
- * All other documents in flight, and the swarm's first agents, are still waiting for the mock LLM.
+ * Waits until a third of the documents are done, starts a research swarm, and then kills and restarts n8n.
+ *
+ * At the moment of the kill:
+ * - One document's summary has been stored, but n8n has not received the confirmation. That document is retried, so
+ *   exactly one summary is stored twice.
+ * - The other documents in flight and the running research agents are waiting for the mock LLM.
  *
  * @returns the time at which the mock LLM stopped responding, as Unix time in ms
  */

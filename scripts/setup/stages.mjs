@@ -2,12 +2,12 @@ import { planProgram } from './programs.mjs';
 import { planServers } from './servers.mjs';
 
 /**
- * The prerequisites of each stage (a kind of test run, or the demo), besides node_modules.
+ * What each stage needs besides node_modules. A stage is the demo or a kind of test run.
  *
  * - `node`: a Node version that is new enough for n8n.
  * - `n8n`: an n8n installation.
  * - `servers`: RabbitMQ and Redis, in Docker or as local processes.
- * - `urls`: servers that are already running at an exported URL.
+ * - `urls`: servers that are already running. Their URLs come from environment variables.
  * - `programs`: local executables. Docker is not an option, because tests kill, freeze and cluster the processes.
  */
 const STAGES = {

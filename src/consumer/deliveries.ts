@@ -34,8 +34,10 @@ export interface SessionChannel extends DeliveryChannel {
 const RETURN_AFTER_MS = 30_000;
 
 /**
- * Processes and tracks a consumer's deliveries. Every delivery is settled or returned to its queue, even if a bug in
- * this package makes processing throw, because it would otherwise occupy a prefetch slot forever. No method rejects.
+ * Processes and tracks a consumer's deliveries.
+ *
+ * An unacked delivery would occupy a prefetch slot forever. This class therefore settles or requeues every delivery,
+ * even after an unexpected exception. Its methods never return a rejected promise.
  */
 export class Deliveries {
   readonly inFlight: InFlight;

@@ -135,9 +135,10 @@ export function readRequest(given: DispatchRequest): ReadRequest {
 }
 
 /**
- * Returns a request's delay in ms, rounded up by at most 1 % or to the next 100 ms.
+ * Returns a request's delay in ms. The delay may be rounded up slightly: see `roundDelay`.
  *
- * @throws ValidationError if the destination is an exchange, because the delay queues can only deliver to a queue
+ * @throws ValidationError if a delayed task is sent to an exchange, because the delay queues can only deliver to a
+ *   queue
  */
 export function readDelay({
   to,
@@ -318,17 +319,20 @@ export type Origin =
     };
 
 /**
- * Returns a task's idempotency key. A queue runs tasks with the same key and content only once. An intent alone,
- * without ref and data, is not enough to recognise a duplicate.
+ * Returns a task's idempotency key. A queue runs tasks with the same key and content only once.
  *
- * | Deduplicate By | requested by | key is derived from |
- * |---|---|---|
- * | content | an external event | the fingerprint; without ref and data, the task ID |
- * | content | a task | the fingerprint and that task, so its retry produces the same key |
- * | content | a schedule or a user | the fingerprint and that execution, so a daily schedule runs its task daily |
- * | content, without ref and data | a task, a schedule or a user | as above, plus `place` |
- * | task_id | | the task ID |
- * | custom | | the given value |
+ * The key depends on the Deduplicate By setting:
+ * - `task_id`: the task ID.
+ * - `custom`: the value of Custom Key.
+ * - `content`: a hash of the task's content.
+ *
+ * With `content`, it also matters who dispatched the task:
+ * - An external event: only the content is hashed.
+ * - Another task: the hash includes that task's identity, so a retry of that task produces the same key.
+ * - A schedule or a user: the hash includes the execution, so a daily schedule gets a new key each day.
+ *
+ * A task without `ref` or `data` has too little content to identify it. If an external event dispatched such a task,
+ * the key is the task ID. In the other two cases, `place` is added to the hash.
  *
  * @param place the call site, such as item 3 of a particular node
  * @throws ValidationError when `custom` has no value

@@ -82,11 +82,10 @@ export async function joinKeyOf(redis: RedisClient, group: string): Promise<stri
 }
 
 /**
- * Registers a group and all of its children in Redis. If the same fan-out has already registered the group, nothing
- * changes.
+ * Registers a group and all of its children in Redis. Repeating the call for the same fan-out changes nothing.
  *
  * @returns the children's messages, or undefined if the group already existed
- * @throws ValidationError if the ID belongs to another fan-out's group whose join has not ended
+ * @throws ValidationError if another fan-out is using the group ID. An ID is in use until the group's join task ends.
  */
 export async function register(
   redis: RedisClient,
@@ -169,10 +168,10 @@ function registered(
 }
 
 /**
- * Handles a group that was closed or overwritten while its children were being registered. If the cause is that the
- * parent task was canceled, returns as if the group already existed.
+ * Handles a group that was closed or overwritten while its children were being registered.
  *
- * @throws RejectedError otherwise, because a concurrent fan-out has taken the group over
+ * @returns undefined if the group was closed because its parent task was canceled, which is not an error
+ * @throws RejectedError if a concurrent fan-out has taken over the group
  */
 async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
   const [base = ''] = redis.keys.group(group);

@@ -26,15 +26,17 @@ export interface ChildCompletion {
   /** Why the child did not succeed, such as its dead-letter reason. */
   readonly reason?: string | undefined;
   readonly message?: string | undefined;
-  /** The stored payloads that readers of the result may load. Defaults to every payload that the result refers to. */
+  /**
+   * The child's result can refer to stored payloads. This lists the payloads that may be loaded; by default, all may.
+   */
   readonly claims?: readonly string[] | undefined;
   /** How the result was obtained. Undefined if the workflow reported it explicitly. */
   readonly source?: 'automatic' | 'missing' | undefined;
   /** The child's LLM usage at the time it ended. */
   readonly usage?: UsageReport | undefined;
   /**
-   * The times of the child's first delivery and end (Unix time in ms), and its number of attempts. The dashboard
-   * timeline uses them after the task record has expired.
+   * When the child was first delivered, when it ended, and how many attempts it took. Times are Unix time in ms. The
+   * dashboard timeline uses these values after the task record has expired.
    */
   readonly span?: readonly [from: number, to: number, attempts: number] | undefined;
 }
@@ -62,8 +64,8 @@ const MAX_MESSAGE = 200;
  */
 export class GroupProgress {
   /**
-   * @param keepDeadMs how long a group is at least kept after its join task is dead-lettered, so that the task can be
-   *   replayed
+   * @param keepDeadMs the minimum time to keep a group after its join task is dead-lettered. A replay of the join task
+   *   needs the group.
    */
   constructor(
     private readonly redis: RedisClient,

@@ -11,8 +11,8 @@ interface Convention extends Pick<ProviderLimits, 'refill' | 'counts'> {
   /** The output tokens that the provider counts for a request without an output limit. Defaults to 0. */
   readonly withoutMaximum?: number;
   /**
-   * The period that the provider's request limit headers refer to, in seconds: 10 means "requests per 10 s". Set only
-   * for providers that enforce the request limit second by second.
+   * The time window of the reported request limit, in seconds. For example, 10 means "requests per 10 s". It is set
+   * only for providers that enforce the limit second by second.
    */
   readonly requestsOfSeconds?: number;
 }
@@ -111,7 +111,8 @@ export function readProviderLimits(
     ) as [number, number];
     limits.requests = { limit, remaining, evenly: true };
   }
-  // If there is no combined token limit, Anthropic reports the sum of the input and output limits, which is redundant.
+  // Ignore a total token limit that is at least the input limit plus the output limit. Anthropic reports that sum when
+  // there is no real total limit.
   if (input && output && total && total.limit >= input.limit + output.limit) delete limits.total;
   let hasGatewayLimit = false;
   for (const amount of ['requests', 'total'] as const) {
@@ -172,9 +173,9 @@ function toCount(text = ''): number | undefined {
 }
 
 /**
- * Detects a daily limit, which OpenAI reports for some accounts in the same headers as a per-minute limit. A limit is
- * daily if its reset time matches a 24-hour refill rate: at 10,000 requests per day, for example, one used request
- * resets after 8.64 s.
+ * Returns whether a limit is per day rather than per minute. OpenAI uses the same headers for both kinds, depending on
+ * the account, so the reset time is used to tell them apart. For example, a limit of 10,000 requests per day refills by
+ * one request every 8.64 s.
  */
 function isDaily(limit: number, remaining: number, resetMs: number): boolean {
   const ofDay = ((limit - remaining) / limit) * DAY_MS;

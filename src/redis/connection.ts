@@ -15,9 +15,10 @@ const MAX_DELAY_MS = 1000;
 const CLOSE_WAIT_MS = 500;
 
 /**
- * Returns the options shared by all connections. `socketTimeout` is not used: ioredis 5.9.3 leaves that timer running
- * when a connection breaks, and it then destroys the next, healthy connection (reproduced). Instead, `RedisClient`
- * drops a connection on which a command has timed out.
+ * Returns the options shared by all connections.
+ *
+ * `socketTimeout` is omitted because of a reproduced bug in ioredis 5.9.3: the timer of a broken connection keeps
+ * running, and destroys the next connection. Instead, `RedisClient` drops a connection when a command times out.
  */
 function baseOptions(settings: RedisSettings): RedisOptions {
   const { tls } = settings;
@@ -64,8 +65,8 @@ function backoff(times: number): number {
 export type RedisConnection = Redis | Cluster;
 
 /**
- * Creates the command client without connecting. It reconnects forever and has no offline queue, because `RedisClient`
- * decides which calls wait.
+ * Creates the client for Redis commands, without connecting it. The client reconnects forever. It does not queue
+ * commands while offline, because `RedisClient` decides whether a call should wait for the connection or fail.
  */
 export function openClient(settings: RedisSettings): RedisConnection {
   return settings.kind === 'cluster' ? openCluster(settings) : new Redis(singleOptions(settings));
@@ -119,14 +120,14 @@ export function useLogin(client: RedisConnection, settings: RedisSettings): void
     Object.assign(client.options, login);
     return;
   }
-  // Update both places: nodes discovered later copy `redisOptions`, while known nodes already have their own copy.
+  // ioredis copies `redisOptions` for each Cluster node that it discovers. Update the original and all existing copies.
   Object.assign(client.options.redisOptions ?? {}, login);
   for (const node of client.nodes()) Object.assign(node.options, login);
 }
 
 /**
- * Drops connections that may be half-open, so that ioredis reconnects instead of losing every later call too. In a
- * Cluster all connections are dropped, because detecting each dead one would cost another timeout.
+ * Forces a reconnect when a connection may be half-open, because every call on such a connection would time out. In a
+ * Cluster, all connections are dropped at once. Finding the dead connections individually would take one timeout each.
  */
 export function dropConnections(client: RedisConnection): void {
   if (client instanceof Redis) client.disconnect(true);
@@ -187,8 +188,8 @@ function fixNodes(cluster: Cluster): void {
     node.asking = (async () => await asking().catch(() => undefined)) as typeof node.asking;
   });
   cluster.on('-node', () => {
-    // When an old connection closes late, ioredis removes its replacement from the pool without closing it. Close such
-    // orphans, or they would stay open forever.
+    // An old connection can close after a new one has replaced it. ioredis then removes the new connection from its
+    // pool, but leaves it open forever. Close every connection that is missing from the pool.
     const listed = new Set(cluster.nodes());
     for (const node of open) if (!listed.has(node) && node.status !== 'end') node.disconnect();
   });
@@ -211,12 +212,12 @@ export class ConnectionState {
       this.failure = error;
       onFailure(error);
     };
-    // Without a listener ioredis prints each error. Callers receive the errors of their own calls.
+    // This listener also stops ioredis from printing every error. A failed command still reports its error to the
+    // caller.
     events.on('error', (error: Error & { command?: { name: string } }) => {
       // Do not let a generic "no connection" error replace an earlier error that gives the actual reason.
       if (!this.failure || !hasNoReason(error)) record(error);
-      // If the SELECT command that ioredis sends on connecting fails, ioredis ignores the error and would continue in
-      // database 0.
+      // ioredis sends SELECT when it connects. If SELECT fails, reconnect, or ioredis would carry on in database 0.
       if (error.command?.name !== 'select') return;
       this.hasWrongDatabase = true;
       client.disconnect(true);

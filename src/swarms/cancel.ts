@@ -23,7 +23,8 @@ export async function cancelWholeSwarm(
     groups.map(({ group }) => group),
     options,
   );
-  // Also cancel started children directly, because versions up to 1.1 do not record them in their group.
+  // Versions up to 1.1 do not record in a group which children have started, so canceling the group can miss them.
+  // Cancel those children individually.
   const started = tree.knownChildren.flatMap(({ current }) =>
     current?.record.state && !isFinished(current.record.state) ? current : [],
   );

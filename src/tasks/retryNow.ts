@@ -80,8 +80,8 @@ export async function retryKeyOf(redis: RedisClient, query: TaskQuery): Promise<
   if (!target) return query.key;
   const conversation = await readConversation(redis, query.queueId, target.conversation);
   const run = target.message?.run ?? conversation?.run ?? (await legacyRunOf(redis, query, target));
-  // If the conversation has no task, return its ID. Returning the chat ID could select another tenant's task that has
-  // the chat ID as its key.
+  // If no task is found, fall back to the internal conversation ID. The caller's chat ID would be unsafe, because
+  // another tenant could have a task with that key.
   return run ?? conversation?.lastEnd ?? target.conversation;
 }
 
@@ -113,7 +113,7 @@ export function describeRetryNow({ counts, startsTrial }: RetryNowResult): strin
   return startsTrial ? [...lines, trial] : lines;
 }
 
-/** Converts the result of Retry Now to the JSON that the node and the CLI output. */
+/** Formats the result of Retry Now as JSON, for the node and the CLI. */
 export function reportRetryNow(result: RetryNowResult) {
   const verdicts = Object.keys(RETRY_VERDICTS) as RetryVerdict[];
   const countOf = (verdict: RetryVerdict) => result.counts[verdict] ?? 0;
@@ -140,8 +140,8 @@ async function conclude(redis: RedisClient, queueId: string, verdicts: Map<strin
 }
 
 /**
- * Makes all of a queue's pending retries run now. All keys are read first. Otherwise a task that fails again at once
- * could be picked up a second time, and use up two attempts.
+ * Runs all of a queue's pending retries now. The scan for tasks finishes before any retry starts. Otherwise a task
+ * could fail again during the scan, be found a second time, and use up two attempts.
  */
 async function releaseAll(redis: RedisClient, queueId: string, cause: ReleaseCause) {
   const set = redis.keys.retries(queueId);

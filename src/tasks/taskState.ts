@@ -15,11 +15,17 @@ import type { IdWriter } from './ids/idWriter';
 import type { ListWriter } from './lists/listWriter';
 
 /*
- * A lease puts a task in the state `running`. From there it moves to `retrying` or `waiting` (at a Wait node) and back,
- * or ends as `done`, `dead_lettered` or `canceled`. A late success can still turn the last two into `done`.
+ * A task becomes `running` when it is leased. It can then move to `retrying` or `waiting` (at a Wait node) and back. It
+ * ends as `done`, `dead_lettered` or `canceled`. A dead-lettered or canceled task can still become `done` if its
+ * execution succeeds later.
  *
- * A retry or dead letter is first recorded in Redis, then published, then marked as published, and only then is the
- * delivery acked. After a crash at any step, the redelivery finds the record and publishes the same message if needed.
+ * Retrying or dead-lettering a task takes four steps:
+ * 1. Record the new message in Redis.
+ * 2. Publish the message.
+ * 3. Mark the message as published.
+ * 4. Ack the original delivery.
+ *
+ * After a crash at any step, RabbitMQ redelivers the task. The consumer then publishes the recorded message if needed.
  */
 
 export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
@@ -60,8 +66,8 @@ export interface RetryRequest {
   /** The entry to append to the task's history, as JSON. */
   readonly entry: string;
   /**
-   * The minimum delay in ms if the retry is sent early because an outage has ended. Undefined if the retry must wait
-   * its full delay.
+   * A retry can run early when an outage ends. This is the shortest delay allowed in that case, in ms. Undefined if the
+   * retry must wait its full delay.
    */
   readonly releaseMs?: number | undefined;
   readonly by: TaskOutcomeKind;
@@ -86,8 +92,10 @@ export class TaskStateStore {
   constructor(private readonly options: TaskStateStoreOptions) {}
 
   /**
-   * Marks a task as done. Returns `recorded`, or the reason why not: a different task has reused the key (`other`), or
-   * a node's explicit outcome takes precedence (`outcome_pending`, `outcome_settled`).
+   * Marks a task as done, and returns `recorded`. Any other return value says why the task was not marked:
+   * - `other`: a different task has reused the key.
+   * - `outcome_pending`: a node has reported another outcome, such as a failure, which the caller must apply instead.
+   * - `outcome_settled`: another outcome was already applied, or the execution skipped the task.
    */
   async finish(task: Task, lease: Lease, by: TaskOutcomeKind): Promise<Finished> {
     const result = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));
@@ -152,8 +160,8 @@ export class TaskStateStore {
   }
 
   /**
-   * When an outage ends, a delayed retry is run early by publishing a copy of its message. Returns whether this message
-   * is the original of such a copy, and can therefore be dropped.
+   * Returns whether a delayed retry message can be dropped because a copy has replaced it. Such copies are published
+   * when an outage ends, so that retries run early.
    */
   async isRedundantOriginal(task: Task): Promise<boolean> {
     const { redis, queueId, waitForRedis } = this.options;

@@ -12,7 +12,7 @@ export interface Seen {
    * node.
    */
   readonly what: 'llm' | 'effect' | 'completed';
-  /** The task ID. If one workflow run handles several chat messages, its request is logged once per message. */
+  /** The task ID. A request that covers several chat messages gets a separate log entry for each message. */
   readonly task: string;
   /**
    * A unique ID of the workflow run. The fencing token alone is not unique, because tasks that are leased together

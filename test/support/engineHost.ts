@@ -1,7 +1,7 @@
 import { startEngine, type Task } from './engine';
 import { serve } from './forked';
 
-/** The child process that `engineProcess.ts` starts to run n8n's execution engine outside Jest. */
+/** Runs n8n's execution engine outside Jest. `engineProcess.ts` starts this file as a child process. */
 void serve(async () => {
   const engine = await startEngine();
   return (task: Task) => engine.run(task);

@@ -22,9 +22,11 @@ const NOBODY = 65_534;
 const isRoot = () => process.getuid?.() === 0;
 
 /**
- * Builds the command for a PostgreSQL program. PostgreSQL refuses to run as root, so if the tests run as root, the
- * command switches to the user `nobody`. The binaries may be in a folder that only root can read, so the process keeps
- * the Linux capability to read all files, including in access(2) checks.
+ * Builds the command for a PostgreSQL program.
+ *
+ * PostgreSQL refuses to run as root. If the tests run as root, the command therefore switches to the user `nobody`. The
+ * process keeps root's capability to read all files, because the binaries may be in a root-only folder.
+ * `no_setuid_fixup` makes the access(2) system call honour that capability too.
  */
 function commandOf(program: string, args: readonly string[]): [string, string[]] {
   const path = join(postgresBin(), program);

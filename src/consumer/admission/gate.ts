@@ -2,10 +2,10 @@ import type { DeadLetterCause } from '../../domain/task';
 import type { Permit, Ticket } from './ticket';
 
 /**
- * An admission check that a task must pass before it runs. A gate may keep the delivery waiting, up to the limits in
- * `holdTimes.ts`. `createAdmission.ts` lists the gates in order.
+ * A gate is an admission check that a task must pass before it runs. It may make the task wait, up to the limits in
+ * `holdTimes.ts`. The order of the gates is defined in `createAdmission.ts`.
  *
- * @throws ClosedError when `ticket.signal` aborts. The caller then has nothing to release for this gate.
+ * @throws ClosedError when `ticket.signal` aborts. A gate that throws this error leaves no resources to release.
  */
 export type Gate<R extends Refusal, Context = void> = (
   ticket: Ticket,
@@ -32,8 +32,8 @@ export interface Spill {
 }
 
 /**
- * The decision that a task must never run. Recording it requires the task's lease, so only admission checks that run
- * with the lease held may return it.
+ * The task must never run. An admission check may reject a task only while the task's lease is held, because the
+ * rejection cannot be recorded without the lease.
  */
 export type Reject =
   | { readonly kind: 'canceled' }

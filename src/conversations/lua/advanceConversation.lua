@@ -1,5 +1,6 @@
--- Advances a conversation: closes its finished run (the task that processes a batch of its messages), creates the next
--- run when it is due, and schedules the next check. Any process may call this at any time.
+-- Advances a conversation. Its messages are processed in batches, and the task for one batch is called a run.
+-- The script closes the current run if it has finished, and creates the next run if one is due. It then schedules the
+-- next check of the conversation. Any process may call it at any time.
 --
 -- KEYS: see shared/conversation.
 -- ARGV, as name-value pairs:
@@ -22,10 +23,9 @@ local given = named_arguments()
 local max_messages = tonumber(given.max_messages)
 local HOUR_MS = 3600000
 local MAX_RUN_BYTES = 1024 * 1024
--- A conversation stops waiting for more messages this long before a message's deadline, so that its task starts in
--- time.
+-- Stop collecting chat messages 1 s before any of them reaches its deadline, so that their task starts in time.
 local BEFORE_DEADLINE_MS = 1000
--- A task's RabbitMQ message is considered lost once it is this overdue. acquireLease has the same grace period.
+-- A task's RabbitMQ message is considered lost once it is five minutes late. acquireLease uses the same limit.
 local GRACE_MS = 300000
 
 local function wait_until(at)
@@ -130,9 +130,10 @@ local function seal(messages, is_expired)
   return publish()
 end
 
--- Returns the time (Unix time in ms) until which the conversation's next task must wait, or 0. The previous task's n8n
--- execution can outlive that task and still send a chat reply, so the next task waits for it. The wait is capped at one
--- lease period, in case the execution's process crashed.
+-- Returns the earliest start of the conversation's next task as Unix time in ms, or 0 if there is no need to wait.
+--
+-- An n8n execution can still send a chat reply after its task has ended. The next task therefore waits for the previous
+-- execution to finish. It waits at most one lease period, because that execution may have crashed.
 local function occupied_until()
   local run = conversation.previous_run and read_fields(task_key(conversation.previous_run), 'occupied', 'ended') or {}
   return run.occupied and run.ended and run.ended + given.lease or 0

@@ -12,14 +12,16 @@ export function avoidAjvDefects(given: JsonObject, tracksEvaluated: boolean): Js
   // `minItems`, so that empty arrays are rejected first.
   const needsItem = 'contains' in given && given.minContains !== 0 && !given.minItems;
   const bounded = needsItem ? { ...given, minItems: 1 } : given;
-  // Ajv bug: next to `prefixItems`, it skips `contains` and `uniqueItems` if the array is too short to have the first
-  // item that `prefixItems` constrains. Move those keywords into `allOf`, where they are always checked.
+  // Ajv bug: if a schema has `prefixItems`, Ajv skips `contains` and `uniqueItems` for short arrays. This happens when
+  // the array ends before the first constrained position. Move the skipped keywords into `allOf`, where they are always
+  // checked.
   const schema =
     'prefixItems' in given
       ? moveToAllOf(bounded, ['contains', 'minContains', 'maxContains', 'uniqueItems'])
       : bounded;
   if (!tracksEvaluated) return schema;
-  // Ajv marks the fields in `if` as evaluated even when `if` fails, and never marks them when there is no `then`.
+  // Ajv bug: for `unevaluatedProperties`, the fields in `if` should count as evaluated exactly when `if` matches. Ajv
+  // counts them even when `if` fails, and never counts them when `then` is missing.
   const { if: condition, then = true } = schema;
   const withThen =
     condition === undefined

@@ -48,8 +48,8 @@ async function senders(world: SwarmWorld): Promise<Record<string, Node[]>> {
 }
 
 /**
- * Declares the queue `tasks`, and activates a workflow for each path: a Webhook node, the publishing node, and a 202
- * response.
+ * Declares the queue `tasks`, and activates one workflow per webhook path. Each workflow receives a request, runs the
+ * nodes that `senders` returns for its path, and responds with 202.
  */
 export async function publishWebhooks(world: SwarmWorld, paths: readonly string[]): Promise<void> {
   await world.plain.declare('tasks');

@@ -89,7 +89,7 @@ async function send(
   return {
     charge,
     /**
-     * Simulates the process losing its Redis connection until its in-flight record and its reservation have expired.
+     * Simulates a long disconnection from Redis, during which the request's in-flight record and reservation expire.
      */
     async vanish() {
       isCutOff = true;
@@ -150,7 +150,10 @@ test('for any sequence of request events, the recorded costs match the expected 
       const paid: PaidCall[] = [];
       let hasReported = false;
       const sweep = () => bookAbandonedRequests(withRedisOf(world.redis));
-      /** The expected unmetered nodes: one name per unmetered node run whose cost was not reported later. */
+      /**
+       * The node names that should be listed as unmetered. Each unmetered run adds a name. Reporting the run's cost
+       * removes that name.
+       */
       const unmetered: string[] = [];
       const change = (added: string[], removed: string[]) =>
         recordUnmetered(withRedisOf(world.redis), [task], {
@@ -234,7 +237,7 @@ test('for any sequence of request events, the recorded costs match the expected 
   await fc.assert(play, { numRuns: RUNS, seed: 1, endOnFailure: true });
 }, 120_000);
 
-test('if a crash interrupts an LLM request, the next request records its estimated cost, even without a budget', async () => {
+test('after a crash, the next LLM request records an estimated cost for the interrupted request, even without a budget', async () => {
   const crashed = await send({}, undefined);
   await crashed.vanish();
   const next = await send({}, undefined);
@@ -244,7 +247,7 @@ test('if a crash interrupts an LLM request, the next request records its estimat
   await crashed.charge.release();
 });
 
-test('a budget admits unpriced image requests until the costs reported for them exhaust it', async () => {
+test('image requests without a known price are allowed until their reported costs use up the budget', async () => {
   const ofImages = costs({ perDay: 10 * CENT }, { prices: undefined });
   const generate = () => ofImages.reserve({ ...requestOf(), mayBeUnpriced: true }, AT_ONCE);
   const report = { model: undefined, cost: 5 * CENT, requests: 1, input: 0, cached: 0, output: 0 };
@@ -370,7 +373,7 @@ describe('budgets for requests without an output token limit', () => {
     await expect(sending).rejects.toThrow('the request may cost $1.00');
   });
 
-  test('a response with more output tokens than were reserved makes later requests reserve more', async () => {
+  test('later requests reserve more output tokens after a response exceeds its reservation', async () => {
     const more = { unboundedOutput: 100, workflow: { id: 'learns', name: '' } };
     const [first, second] = [
       await send(budget, undefined, more),
@@ -449,7 +452,7 @@ test('a daily budget resets at midnight in its own time zone', async () => {
   await (await send({ perDay: DOLLAR }, 100, { timeZone })).charge.release();
 });
 
-test('a per-task budget accounts for a concurrent request that is billed in the middle of a reservation', async () => {
+test('a per-task budget counts a cost that is recorded while another request is reserving budget', async () => {
   const [task] = (await runningTasks(1)) as [LiveToken];
   const first = await send({ perTask: DOLLAR }, 60, { tasks: { tasks: [task], isAlone: true } });
   let operations = 0;

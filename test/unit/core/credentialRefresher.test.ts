@@ -18,7 +18,7 @@ test.each([
   [new UnavailableError('unreachable', 'away', 'wait'), false],
   [new Error('x'), false],
 ])(
-  'the error %o decides whether the credential is reloaded (expected: %s)',
+  'the credential is reloaded only after a refused login (error: %o, reloaded: %s)',
   async (error, isRead) => {
     const reload = jest.fn(async () => settingsOf({ username: 'other', password: 'new' }));
     const login = new CredentialRefresher(OLD, reload);
@@ -36,7 +36,7 @@ test('a reloaded credential updates the login, but not the hosts or virtual host
   expect(login.settings).toEqual(settingsOf({ password: 'new' }));
 });
 
-test('a shared connection tries the credential of each workflow that uses it until it finds a new password', async () => {
+test("a shared connection looks for a new password in each workflow's credential in turn", async () => {
   const login = new CredentialRefresher(OLD);
   const [edited, unchanged, ended] = ['new', 'old', 'gone'].map(
     (password) => async () => settingsOf({ password }),

@@ -101,7 +101,7 @@ test.each([
   expect((await requestTo(model)).quote()).toEqual({ kind });
 });
 
-test('while Redis is unavailable, the quote for a model missing from the bundled list carries the Redis error', async () => {
+test('a price quote includes the Redis error if the model has no built-in price and Redis is unavailable', async () => {
   const unavailable = new UnavailableError('unreachable', 'Redis is down', '');
   const { quote } = await requestTo('openai gpt-6.9-sol', {}, undefined, unavailable);
   expect(quote()).toEqual({ kind: 'unpriced', unavailable });

@@ -81,16 +81,13 @@ test('a dead letter that is nested 10,000 levels deep can be written as JSON', (
 test.each([
   [{ '!': 'timestamp', value: 1_700_000_000 }, '2023-11-14T22:13:20.000Z'],
   [{ value: 1e300 }, null],
-])(
-  'a message dead-lettered by RabbitMQ takes its reason from x-death, with the time %j read as %s',
-  (time, at) => {
-    const headers = { 'x-death': [{ queue: 'q', reason: 'maxlen', time }] };
-    const shown = { queue: 'q', reason: 'maxlen', failed_at: at };
-    expect(readDeadLetter(delivery({ headers }))).toMatchObject(shown);
-  },
-);
+])("the failure time %j in RabbitMQ's x-death header is shown as %s", (time, at) => {
+  const headers = { 'x-death': [{ queue: 'q', reason: 'maxlen', time }] };
+  const shown = { queue: 'q', reason: 'maxlen', failed_at: at };
+  expect(readDeadLetter(delivery({ headers }))).toMatchObject(shown);
+});
 
-test('a dead letter without a message ID has the same ID each time it is read', () => {
+test('a dead letter without a message ID is given a stable generated ID', () => {
   const { id } = readDeadLetter(delivery({ properties: {} }));
   expect(id).toMatch(/^body-[0-9a-f]{32}$/);
   expect(readDeadLetter(delivery({ properties: {} })).id).toBe(id);
@@ -145,7 +142,7 @@ describe('editing a dead letter', () => {
   });
 });
 
-test('dead letters are counted under at most 200 truncated error names, and the rest under "(others)"', () => {
+test('dead letters are counted by error name, and names beyond the first 200 are grouped as "(others)"', () => {
   const counts = new DeadLetterCounts();
   for (let at = 0; at < 1000; at += 1) {
     counts.add({ ...readDeadLetter(delivery()), error: `error ${at} ${'x'.repeat(1000)}` });
@@ -201,7 +198,7 @@ test("all keys of a queue's dead-letter index share one Redis Cluster slot", () 
   expect(new Set(all.map((key) => /\{(.*?)\}/.exec(key)?.[1])).size).toBe(1);
 });
 
-test("a dead letter's callback URLs have their query masked in the header, the body and conversation messages", () => {
+test('the query string of a callback URL is masked wherever the URL appears in a dead letter', () => {
   const task = (url: string) => ({ task_id: 'why?', intent: 'a', callback_url: url });
   const bodyWith = (url: string) => ({
     ...task(url),

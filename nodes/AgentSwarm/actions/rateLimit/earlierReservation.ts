@@ -8,8 +8,8 @@ import { operationOf } from '../../operationOf';
 const WAIT = 'rateLimit.waitForCapacity';
 
 /**
- * The rate limit reservations for which usage has already been reported. Only the first report may refer to a
- * reservation. If a later report did so too, its tokens would not be counted.
+ * The rate limit reservations whose usage has already been reported. The rate limiter counts only one usage report per
+ * reservation. Further reports must therefore omit the reservation, or their tokens would be ignored.
  */
 const settled = new WeakSet<object>();
 

@@ -14,7 +14,7 @@ export function rateLimitOperation<F extends Form>(
   operation: OperationTexts & {
     /** The form, which must include a `rateLimitField` named `rateLimit`. */
     readonly fields: F;
-    /** The past participle that error messages use for the items that succeeded, such as "paused". */
+    /** The verb for error messages, such as "paused" in "1 of 3 items failed, 2 were paused". */
     readonly done: string;
     /** The action name for the audit log. If set, one entry is written per distinct rate limit. */
     readonly act?: string;

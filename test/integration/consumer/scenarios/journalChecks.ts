@@ -1,8 +1,10 @@
 import type { Attempt, Journal } from './journal';
 
 /*
- * Checks the attempts recorded in the journal. Each check returns its violations. Once Redis has been emptied,
- * duplicate and out-of-order answers are allowed, so the checks for them cover only earlier attempts.
+ * Checks the attempts recorded in the journal. Each check returns the violations that it finds.
+ *
+ * Deduplication and ordering are not guaranteed after Redis loses its data. The checks for those two guarantees
+ * therefore skip attempts that started after Redis was emptied.
  */
 
 export function journalViolations(journal: Journal): string[] {

@@ -16,7 +16,7 @@ test.each([
   ['4.3.0', 25, 30, 4, undefined],
   ['5.0.0', 25, 30, 0, 30 * MINUTE],
 ])(
-  'RabbitMQ %s, Task Timeout %d min, broker timeout %d min and %i sub-queues give a requested consumer timeout of %p ms',
+  'the trigger requests its own consumer timeout only where supported (RabbitMQ %s, Task Timeout %d min, broker timeout %d min, %i sub-queues; requested ms: %p)',
   (version, taskMinutes, brokerMinutes, lanes, ms) => {
     expect(consumerTimeout(settingsOf(taskMinutes, brokerMinutes, lanes), version)).toBe(ms);
   },

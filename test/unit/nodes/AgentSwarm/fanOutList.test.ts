@@ -4,7 +4,7 @@ const ALL = { fields: ['tenant', 'priority'], queues: ['other'] };
 const NONE = { fields: [], queues: [] };
 const form = { to: { kind: 'queue', queue: 'pages' }, intent: 'extract', tenant: 'acme' } as const;
 
-test('Task List accepts objects and strings, and uses a string as the ref', () => {
+test('a Task List entry can be an object with task fields, or a string that sets the "ref" field', () => {
   expect(
     childrenOfList(
       [
@@ -81,7 +81,7 @@ describe('the queue, tenant and priority columns of a Task List record', () => {
     );
   });
 
-  test('apply to the task if the node allows them, but an unlisted queue is rejected', () => {
+  test("set the task's queue, tenant and priority if the node allows those values", () => {
     const to = { kind: 'queue', queue: 'other' };
     expect(childrenOfList([record], form, ALL)).toEqual([
       { ...form, to, tenant: 'vip', priority: 9, data: { subject: 'Refund' } },
@@ -90,7 +90,7 @@ describe('the queue, tenant and priority columns of a Task List record', () => {
   });
 });
 
-test('in version 3, a string or number entry becomes data.text, and also the ref if it is a valid ref', () => {
+test("in node version 3, a string or number in the Task List becomes the task's data.text", () => {
   const read = (...entries: unknown[]) => childrenOfList(entries, form, NONE, { withText: true });
   const claim = 'claim:0b0e6c3e-7a52-4f0b-9d55-3f1f7f6f2a10';
   expect(read('Tea', 7, claim, LONG, 'claim: tea is healthy')).toEqual([
@@ -110,40 +110,37 @@ test('a Task List serialises as in release 1.1, so that a fan-out retried after 
   );
 });
 
-describe.each([false, true])(
-  'Task List entries, with the parsing rules of node version 3 set to %s',
-  (withText) => {
-    const childOf = (entry: unknown) => childrenOfList([entry], form, ALL, { withText })[0];
+describe.each([false, true])('parsing a Task List (node version 3: %s)', (withText) => {
+  const childOf = (entry: unknown) => childrenOfList([entry], form, ALL, { withText })[0];
 
-    test.each([
-      [
-        { ref: '', intent: ' ', task_id: '', queue: '', tenant: '', priority: '', data: { q: 1 } },
-        { data: { q: 1 } },
-      ],
-      ['{"ref": "a", "data": {"q": 1}}', { ref: 'a', data: { q: 1 } }],
-      [
-        { ref: 'a', priority: ' 9', queue: 'other ' },
-        { ref: 'a', priority: 9, to: { kind: 'queue', queue: 'other' } },
-      ],
-      [{ topic: 'a', tenant: ' ' }, { data: { topic: 'a' } }],
-    ])('the entry %j sets the task fields %j', (entry, fields) => {
-      expect(childOf(entry)).toEqual({ ...form, ...fields });
-    });
+  test.each([
+    [
+      { ref: '', intent: ' ', task_id: '', queue: '', tenant: '', priority: '', data: { q: 1 } },
+      { data: { q: 1 } },
+    ],
+    ['{"ref": "a", "data": {"q": 1}}', { ref: 'a', data: { q: 1 } }],
+    [
+      { ref: 'a', priority: ' 9', queue: 'other ' },
+      { ref: 'a', priority: 9, to: { kind: 'queue', queue: 'other' } },
+    ],
+    [{ topic: 'a', tenant: ' ' }, { data: { topic: 'a' } }],
+  ])('the entry %j sets the task fields %j', (entry, fields) => {
+    expect(childOf(entry)).toEqual({ ...form, ...fields });
+  });
 
-    test('an entry given as a JSON string cannot bypass the restriction on setting the tenant', () => {
-      expect(() => childrenOfList(['{"tenant": "vip"}'], form, NONE, { withText })).toThrow(
-        'sets tenant in entry 0',
-      );
-    });
+  test('an entry given as a JSON string cannot bypass the restriction on setting the tenant', () => {
+    expect(() => childrenOfList(['{"tenant": "vip"}'], form, NONE, { withText })).toThrow(
+      'sets tenant in entry 0',
+    );
+  });
 
-    test("only version 3 parses a record given as a JSON string, and drops a record's blank task fields", () => {
-      const record = { ...form, data: { topic: 'a' } };
-      expect(childOf('{"topic": "a"}')).toEqual(
-        withText ? record : { ...form, ref: '{"topic": "a"}' },
-      );
-      expect(childOf({ topic: 'a', ref: '' })).toEqual(
-        withText ? record : { ...form, data: { topic: 'a', ref: '' } },
-      );
-    });
-  },
-);
+  test('only node version 3 turns the JSON string {"topic": "a"} into task data', () => {
+    const record = { ...form, data: { topic: 'a' } };
+    expect(childOf('{"topic": "a"}')).toEqual(
+      withText ? record : { ...form, ref: '{"topic": "a"}' },
+    );
+    expect(childOf({ topic: 'a', ref: '' })).toEqual(
+      withText ? record : { ...form, data: { topic: 'a', ref: '' } },
+    );
+  });
+});

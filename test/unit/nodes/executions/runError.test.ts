@@ -120,7 +120,7 @@ test('a stored error includes no node parameters, request headers or bodies', ()
 });
 
 test.each(REFUSALS.map((each) => [each.name, each] as const))(
-  'a provider rejection is classified with its retry delay: %s',
+  'the rejection reason and any retry delay are read from the provider error "%s"',
   (_name, refusal) => {
     const { status, means, ofModel = means, waitMs } = refusal;
     const { body, headers } = answerOf(refusal, NOW);

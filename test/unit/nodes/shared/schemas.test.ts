@@ -15,12 +15,12 @@ function node(typeVersion: number, hasOutputPane = true) {
 
 const EXAMPLE = { city: 'Berlin' };
 
-test('version 3 rejects example JSON as a Data Schema', () => {
+test('node version 3 rejects a Data Schema that is sample data rather than a JSON Schema', () => {
   expect(() => node(3).read(EXAMPLE)).toThrow(/^Data Schema checks nothing/);
 });
 
 test.each([1, 2, 2.1])(
-  'version %d accepts example JSON as a Data Schema, with a single hint for all items',
+  'node version %d accepts sample data as a Data Schema, but shows one warning',
   (version) => {
     const { read, told } = node(version);
     expect([read(EXAMPLE), read(EXAMPLE)]).toEqual(
@@ -30,14 +30,14 @@ test.each([1, 2, 2.1])(
   },
 );
 
-test('a published trigger logs the Data Schema warning, because it has no output pane for hints', () => {
+test('a published trigger writes Data Schema warnings to the log, because it cannot show them in the editor', () => {
   const { read, told } = node(2.1, false);
   read(EXAMPLE);
   expect(told).toEqual([expect.stringMatching(/^log: .*"Trigger": Data Schema checks nothing/)]);
 });
 
 test.each([undefined, {}])(
-  'the default Data Schema %j means no validation, even in version 3',
+  'an empty Data Schema (%j) turns validation off, even in node version 3',
   (schema) => {
     expect(node(3).read(schema)).toBeUndefined();
   },
@@ -49,7 +49,7 @@ test.each([
   [3, undefined, 'invalid'],
   [3, false, 'valid'],
 ])(
-  'in version %d with x-assert-formats %s, a malformed IPv4 address is treated as %s',
+  'in node version %d, when the schema\'s "x-assert-formats" flag is %s, a malformed IPv4 address counts as %s',
   (version, flag, kind) => {
     const schema = { format: 'ipv4', ...(flag !== undefined && { 'x-assert-formats': flag }) };
     expect(checkData('no address', dataSchema.parse(node(version).read(schema))).kind).toBe(kind);

@@ -10,6 +10,9 @@ test.each([
   ['2001:db8:1:2::1', '2001:db8:1:3::1', false],
   ['192.0.2.1', '192.0.2.2', false],
   ['::ffff:192.0.2.1', '::ffff:192.0.2.2', false],
-])('failed logins from %s and %s share a counter: %s', (first, second, isShared) => {
-  expect(throttleKey(first) === throttleKey(second)).toBe(isShared);
-});
+])(
+  'failed logins are counted per IPv4 address or IPv6 /64 network (%s and %s counted together: %s)',
+  (first, second, isShared) => {
+    expect(throttleKey(first) === throttleKey(second)).toBe(isShared);
+  },
+);

@@ -6,11 +6,14 @@ import { nameIn, type TenantTask } from './tasks';
 
 const MINUTE_MS = 60_000;
 /**
- * A case counts as stalled if no task starts for this long, in ms. This allows for three waits in a row: the expiry of
- * a tenant's concurrency slot, a requeue delay and the per-minute limit.
+ * The simulation counts as stalled if no task starts for this many ms. A task may have to wait for three things in a
+ * row: a tenant's concurrency slot to expire, a requeue delay to pass, and the per-minute limit to reset.
  */
 const STALL_MS = 4 * MINUTE_MS;
-/** The stall limit after a Redis data loss, in ms. Deliveries may then be waiting for a task whose record is gone. */
+/**
+ * Replaces `STALL_MS` after Redis has lost data. It is longer, because a delivery may be waiting for a task whose
+ * record is gone.
+ */
 const STALL_AFTER_LOSS_MS = 12 * MINUTE_MS;
 
 /**
@@ -47,8 +50,8 @@ export async function complete(
     const isDone = open.length === 0 && !isDelayed;
     if (isDone) open.push(...(await callbacks.findMissing()));
     if (isDone && open.length === 0) return;
-    // If only callbacks are outstanding, allow for their retry backoff, which is up to three quarters of the time since
-    // the task ended.
+    // If only callbacks are outstanding, wait long enough for their next retry. A callback's retry delay is at most 75
+    // % of the time since its task ended.
     const backoffMs = isDone ? 0.75 * (broker.now - idleMs) : 0;
     if (idleMs > Math.max(stallMs, backoffMs + TICK_MS))
       throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
@@ -94,8 +97,8 @@ export async function expectFreePermits(simulation: TenantSimulation): Promise<v
 }
 
 /**
- * Checks that other tenants' backlogs do not block a new tenant while a slot is free. Skipped if tasks share keys,
- * because keeping their order may block the queue.
+ * Checks that a new tenant can use a free concurrency slot, even when other tenants have backlogs. The check is skipped
+ * if any tasks share an idempotency key. Such tasks must run in order, so they may block the queue.
  */
 export async function expectNewTenantToStart(simulation: TenantSimulation): Promise<void> {
   const { setup, tasks, isCalm } = simulation;
