@@ -20,9 +20,9 @@ function recordedRuns(context: object, node: string): number {
 }
 
 /**
- * Records that the LLM usage of one run of this node was metered. Unmetered runs are detected later by comparing this
- * count with the number of runs that n8n recorded. Call this as often as n8n records a run: once per node or tool
- * invocation, chat model request or embeddings call.
+ * Adds one to the node's count of metered runs. Unmetered runs are detected later by comparing this count with the
+ * number of runs that n8n recorded. So call this function whenever n8n records a run: once per node or tool invocation,
+ * chat model request or embeddings call.
  *
  * @param name the node's name. Pass it if known, because `getNode` makes a deep copy.
  */
@@ -31,14 +31,15 @@ export function markMetered(
   name = context.getNode().name,
 ): void {
   const counts = countsOf(context, METERED_RUNS);
-  // A node is reported as unmetered if n8n recorded more runs than are counted here. n8n records all Retry On Fail
-  // attempts as one run, so cap this count at n8n's count plus the current run. A surplus would cancel out a later
-  // unmetered run.
+  // With Retry On Fail, every attempt calls this function, but n8n records only one run. Counting every attempt would
+  // hide a later unmetered run. So never count more runs than n8n has recorded, plus the current run.
   const most = runningNode(context)?.name === name ? recordedRuns(context, name) + 1 : Infinity;
   counts[name] = Math.min((counts[name] ?? 0) + 1, most);
 }
 
-/** Marks all runs of a node so far as accounted for, because the workflow has reported their usage itself. */
+/**
+ * Records that the workflow itself has reported a node's LLM usage. The report covers all of the node's runs so far.
+ */
 export function markMeteredByName(context: object, node: string): void {
   countsOf(context, REPORTED_RUNS)[node] = recordedRuns(context, node);
   // Restart the count of automatically metered runs, which covers only the runs since the workflow last reported usage

@@ -108,7 +108,7 @@ const evaluated = new WeakMap<object, Map<string, unknown>>();
  * - Max Cost per Task and Max Cost per Swarm, from any node
  * - the remaining limits, from nodes with the same Budget Name
  *
- * @param payer identifies the tasks and the tenant of the request, on which expressions may depend
+ * @param payer identifies the request's tasks and tenant. A budget expression may have a different value per payer.
  * @throws ValidationError naming the invalid field
  */
 export function readBudgets(context: Context, itemIndex: number, payer: string): BudgetSettings[] {

@@ -1,14 +1,14 @@
 /**
- * The variables that tests, benchmarks and the demo inherit from the shell. This is an allowlist because the CLI,
- * n8n-core, LangChain and the providers' SDKs each read URLs and keys from variables of their own: with
- * LANGSMITH_TRACING exported, for example, tests of the chat models would upload their traces.
+ * Tests, benchmarks and the demo inherit only these variables from the shell. An allowlist is needed because the CLI,
+ * n8n-core, LangChain and the providers' SDKs all read URLs and keys from the environment. For example,
+ * LANGSMITH_TRACING would make the chat model tests upload their traces.
  */
 const INHERITED = [
   // System and terminal settings.
   /^(PATH|HOME|USER|LOGNAME|SHELL|TMPDIR|TMP|TEMP|TZ|LANG|LC_\w+|XDG_\w+|(DY)?LD_LIBRARY_PATH)$/,
   /^(TERM|COLORTERM|NO_COLOR|FORCE_COLOR|CI|GITHUB_ACTIONS|DEBUG|PWDEBUG|DISPLAY)$/,
   /^NODE_(OPTIONS|EXTRA_CA_CERTS|V8_COVERAGE)$/,
-  // Tests of the installation run npm, which must reach the user's registry.
+  // The installation tests use npm, which needs these settings to reach the user's registry.
   /^(npm_\w+|https?_proxy|SSL_CERT_(FILE|DIR))$/i,
   // Keep the Docker settings, so that tests use the same Docker daemon that servers.mjs checked.
   /^DOCKER_(HOST|CONTEXT|CONFIG|API_VERSION)$/,

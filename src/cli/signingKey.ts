@@ -32,8 +32,8 @@ interface Flags extends ServerFlags {
 /** The default for `--accept`, in ms. It is extended if a trigger retains dead-letter payloads for longer. */
 const ACCEPT_MS = 90 * DAY_MS;
 /**
- * How long work signed with the old key can remain unfinished, in ms. Three limits have this value: the longest
- * deadline of a fan-out, the longest time a task can be postponed, and the default retention of dead-letter payloads.
+ * How long the old signing key may still be needed, in ms. A fan-out can last 30 days, and a task can be postponed for
+ * 30 days. Dead-letter payloads are also kept for 30 days by default.
  */
 const LONGEST_MS = 30 * DAY_MS;
 

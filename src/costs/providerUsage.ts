@@ -70,7 +70,8 @@ export class ResponseUsage {
    */
   add(bodyOrEvent: unknown): this {
     const outer = fieldsIn(bodyOrEvent);
-    // The response is nested inside the stream event in OpenAI's Responses API and in Anthropic's first event.
+    // Some stream events wrap the response. OpenAI's Responses API puts it in `response`, and Anthropic's first event
+    // puts it in `message`.
     const wrapped = typeof outer.type === 'string' ? (outer.response ?? outer.message) : undefined;
     const body = wrapped === undefined ? outer : fieldsIn(wrapped);
     const usage = fieldsIn(body.usage ?? body.usageMetadata ?? fieldsIn(body.x_groq).usage);

@@ -73,8 +73,8 @@ export function parseMembership(text: unknown): GroupMembership | undefined {
 const JOIN_KEY = /^join-(.+)-([0-9a-f]{8})$/s;
 
 /**
- * Returns the idempotency key and message ID of a group's join task. A join that is sent twice is therefore
- * deduplicated.
+ * Returns the idempotency key of a group's join task, which is also its message ID. The key depends only on the group,
+ * so a join task that is sent twice is deduplicated.
  */
 export function joinKey({ group, nonce }: GroupName): string {
   return `join-${group}-${nonce}`;
@@ -104,7 +104,7 @@ export interface GroupCounts {
 }
 
 /**
- * TTL of a fan-out group until its join task (which receives the results) has ended, in ms. It is generous because that
- * task may sit in a queue that has no consumer.
+ * How long a fan-out group is kept while its join task is unfinished, in ms. The TTL is long because the join task may
+ * sit in a queue that has no consumer.
  */
 export const GROUP_TTL_MS = 90 * 24 * 3_600_000;

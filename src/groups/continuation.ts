@@ -24,9 +24,12 @@ export interface TakenGroup extends Pick<JoinSpec, 'asked'> {
 }
 
 /**
- * Marks a finished (closed or timed-out) group as received by the execution that waits for it. The group stays in
- * Redis, so that a retry can reuse the results if a later node fails. If the group is still open, registers the
- * execution to be resumed when the group closes.
+ * Hands a group of child tasks over to the execution that is waiting for their results.
+ *
+ * If the group has closed or timed out, it is marked as received. It stays in Redis, so that a retry can reuse the
+ * results if a later node fails.
+ *
+ * If the group is still open, the execution is registered and will be resumed when the group closes.
  *
  * @returns the stored details of the group; undefined if the execution has to wait
  */
@@ -42,8 +45,8 @@ export async function takeGroup(
   )) as [string, string?, string?];
   if (plan === '') return undefined;
   await unlistClosedGroup(redis, group);
-  // Remove the group from the set of groups that triggers check. A trigger normally removes the entry, but this n8n
-  // installation may have no trigger.
+  // The group needs no more completion checks, so remove it from the `joins` set. A trigger normally does this, but
+  // this n8n installation may have no trigger.
   if (installation) await redis.ask((client) => client.zrem(redis.keys.joins(installation), group));
   return { ...(JSON.parse(plan) as JoinSpec), ...(abandoned && { isAbandoned: true }) };
 }
@@ -56,8 +59,9 @@ interface SharedDispatcherOptions extends JoinDispatcherOptions {
 }
 
 /**
- * Lease on one check of a suspended execution, in ms. It does not follow the trigger's lease setting, because a stopped
- * execution must be noticed within a minute.
+ * How long a process may take to check whether a suspended execution was stopped, in ms. After that, another process
+ * can take over the check. The trigger's lease setting is not used here, because a stop must be noticed within a
+ * minute.
  */
 const SUSPENDED_LEASE_MS = 15_000;
 
@@ -71,9 +75,9 @@ interface SharedDispatcher {
 const shared = new WeakMap<RedisClient, Map<string, SharedDispatcher>>();
 
 /**
- * Returns the dispatcher that resumes an installation's waiting executions. All triggers in this process that use the
- * same Redis share one, because otherwise every closing group could wake hundreds of dispatchers. It uses the callbacks
- * of the oldest trigger.
+ * Returns the dispatcher that resumes an installation's waiting executions. Triggers in this process share a dispatcher
+ * if they use the same Redis. Without sharing, hundreds of dispatchers could wake each time a group closes. The shared
+ * dispatcher calls the handlers of the oldest trigger.
  */
 export function sharedDispatcher(
   options: SharedDispatcherOptions,

@@ -43,7 +43,10 @@ export interface JoinDispatcherOptions extends Pick<
   DueSetOptions,
   'redis' | 'leaseMs' | 'onUnavailable'
 > {
-  /** ID of the queue that receives the join tasks, or of the installation whose executions wait for the groups. */
+  /**
+   * The ID of the queue that receives the join tasks. To resume waiting executions instead, pass the ID of their n8n
+   * installation.
+   */
   readonly queueId: string;
   readonly deliver: Deliver;
 }

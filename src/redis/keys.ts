@@ -24,7 +24,7 @@ export class Keys {
   /** Hash: a task's cached LLM responses from earlier attempts. Not under `:task:`, so that `anyTask` skips it. */
   readonly answers = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:answers:${short(key)}`;
-  /** Set: IDs of further groups that a task has fanned out, which do not fit in its record's `child_groups` field. */
+  /** Set: holds the remaining IDs of a task's fan-out groups once the task's `child_groups` field is full. */
   readonly furtherGroups = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:further-groups:${short(key)}`;
   /**
@@ -44,7 +44,9 @@ export class Keys {
 
   /** Sorted set: the tasks in a state, scored by when they entered it (Unix time in ms). See `relist.ts`. */
   readonly taskList = (queueId: string, state: string) => `${this.ofQueue(queueId)}:list:${state}`;
-  /** Sorted set: the tenants that appear in the task lists, scored by their latest task (Unix time in ms). */
+  /**
+   * Sorted set: the tenants in the task lists. The score is when the tenant last had a task listed (Unix time in ms).
+   */
   readonly listedTenants = (queueId: string) => `${this.ofQueue(queueId)}:list:tenants`;
   /** The stored inputs of tasks. `shared/inputs.lua` describes them. */
   inputs(queueId: string): readonly [hash: string, order: string] {
@@ -129,7 +131,10 @@ export class Keys {
    * Hash: assigns each overflow queue to the tenant or idempotency key whose tasks it holds. See `lendSpillLanes.lua`.
    */
   readonly spillLanes = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
-  /** The KEYS of every conversation script: its hash (see `shared/conversation.lua`) and `dueConversations`. */
+  /**
+   * The KEYS of every conversation script: the conversation's hash and the `dueConversations` set. See
+   * `shared/conversation.lua`.
+   */
   conversation(queueId: string, id: string): readonly [hash: string, dueSet: string] {
     return [`${this.ofQueue(queueId)}:conversation:${id}`, this.dueConversations(queueId)];
   }
@@ -141,19 +146,21 @@ export class Keys {
     `${this.conversation(queueId, id)[0]}:mailbox`;
   /** Hash: one message of a conversation. The Lua scripts derive this name too. */
   readonly message = (queueId: string, name: string) => `${this.ofQueue(queueId)}:message:${name}`;
-  /** String: maps an idempotency key to the name of the latest conversation message that had it. */
+  /** String: the name of the latest conversation message with the given idempotency key. */
   readonly messageIndex = (queueId: string, key: string) =>
     `${this.ofQueue(queueId)}:message-key:${short(key)}`;
   /** Sorted set: the conversations with a given chat ID, scored by expiry (Unix time in ms). */
   readonly chatIndex = (queueId: string, chat: string) =>
     `${this.ofQueue(queueId)}:chat:${short(chat)}`;
-  /** Set: keys of tasks that paused at a Wait node and have since reported an outcome, which a trigger must process. */
+  /** Set: keys of tasks that reported an outcome after a Wait node. A trigger still has to process these outcomes. */
   readonly pendingOutcomes = (queueId: string) => `${this.ofQueue(queueId)}:pending-outcomes`;
   /** Sorted set: tasks paused at a Wait node, scored by their next check (Unix time in ms). */
   readonly waits = (queueId: string) => `${this.ofQueue(queueId)}:waits`;
   /**
-   * Sorted set: groups to check for completion, scored by their next check (Unix time in ms). `queueId` is the queue
-   * that receives their join tasks, or the ID of the n8n installation whose executions wait for them.
+   * Sorted set: fan-out groups to check for completion. The score is the time of the next check (Unix time in ms).
+   *
+   * A group is normally listed under the queue that receives its join task. If an execution waits for the group
+   * instead, `queueId` is the ID of the n8n installation.
    */
   readonly joins = (queueId: string) => `${this.ofQueue(queueId)}:joins`;
   /**
@@ -164,8 +171,8 @@ export class Keys {
   /** Channel: announces groups of child tasks whose join task is ready to be sent. */
   readonly joinsDue = (queueId: string) => `${this.ofQueue(queueId)}:joins-due`;
   /**
-   * Sorted set, scored by expiry: n8n workers in which every concurrency slot is held by an execution that is waiting
-   * for child tasks.
+   * Sorted set: full n8n workers, scored by expiry. A worker is full when it has no free concurrency slot and all its
+   * executions are waiting for child tasks.
    */
   readonly fullWorkers = (installation: string) =>
     `${this.base}:{workers|${short(installation)}}:full-workers`;
@@ -175,14 +182,20 @@ export class Keys {
    * Channel: announces that a callback is due. `scheduleCallbacks.lua` also builds this name and the `callbacks` key.
    */
   readonly callbacksDue = (queueId: string) => `${this.callbacks(queueId)}-due`;
-  /** String: marks a queue that has had pending callbacks. Lua scripts also use it as the prefix of the index keys. */
+  /**
+   * String: exists if the queue has had pending callbacks. Its name is also the prefix of all keys in the callback
+   * index. See `shared/callbackIndex.lua`.
+   */
   readonly callbackIndex = (queueId: string) => `${this.ofQueue(queueId)}:callback-index`;
   /**
-   * Sorted set: callback recipients whose task passed its work to a follow-up task (by Fan Out or Hand Off). Scored by
-   * when to check next whether the follow-up task has ended (Unix time in ms).
+   * Sorted set: callback recipients that are waiting for a follow-up task to end. Fan Out and Hand Off create such
+   * tasks. The score is the time of the next check (Unix time in ms).
    */
   readonly callbackFollowers = (queueId: string) => `${this.ofQueue(queueId)}:callback-followers`;
-  /** Channel: announces new members of `callbackFollowers`. `scheduleCallbacks.lua` derives both names itself. */
+  /**
+   * Channel: announces new members of the `callbackFollowers` set. `scheduleCallbacks.lua` also builds the names of
+   * this channel and that set.
+   */
   readonly callbackFollowersDue = (queueId: string) => `${this.callbackFollowers(queueId)}-due`;
   /** String: exists while callbacks to a URL origin are paused because the server asked the sender to back off. */
   readonly receiverPause = (origin: string) => `${this.base}:{receiver|${short(origin)}}:pause`;
@@ -217,8 +230,13 @@ export class Keys {
   }
 
   /**
-   * The KEYS of every rate limit script: two hashes (the rate limit and its counters) and three sorted sets (usage,
-   * scored by when it leaves the sliding window; reservations, scored by expiry; and waiting requests).
+   * The KEYS of every rate limit script:
+   *
+   * 1. Hash: the rate limit itself.
+   * 2. Hash: its counters.
+   * 3. Sorted set: recent usage. The score is the time when an entry leaves the sliding window.
+   * 4. Sorted set: reservations, scored by expiry.
+   * 5. Sorted set: waiting requests.
    */
   rateLimit(name: string): readonly string[] {
     const base = this.ofRateLimit(name);
@@ -245,8 +263,8 @@ export class Keys {
   readonly rateLimitWait = (queueId: string, name: string) =>
     `${this.ofQueue(queueId)}:rate-limit-wait:${short(name)}`;
   /**
-   * Set: names of the rate limits that a workflow has used. This is the version 1.0 form of `queueRateLimits`; workflow
-   * IDs can collide between installations that share a Redis.
+   * Set: names of the rate limits that a workflow has used. This key dates from version 1.0. Unlike `queueRateLimits`,
+   * it is ambiguous if two n8n installations share a Redis, because they may use the same workflow ID.
    */
   readonly workflowRateLimits = (workflowId: string) =>
     `${this.base}:{workflow|${short(workflowId)}}:rate-limits`;
@@ -260,8 +278,8 @@ export class Keys {
   /** Hash: names of RabbitMQ clusters. */
   readonly clusters = () => `${this.base}:clusters`;
   /**
-   * The costs and budgets of a day (`2026-12-24`) or a month (`2026-12`). `recordCosts.lua` describes them. All periods
-   * share a hash tag, so that one script checks and counts all budgets.
+   * The keys for the costs and budgets of a day (`2026-12-24`) or a month (`2026-12`). See `recordCosts.lua`. All
+   * periods share a hash tag, so that a single script can check and update every budget.
    */
   costs(period: string) {
     const base = `${this.base}:{costs}:costs:${period}`;
@@ -285,9 +303,9 @@ export class Keys {
       sums: `${base}:sums`,
       /** Sorted set: budgets that have a limit, scored by the fraction used. */
       shares: `${base}:shares`,
-      /** Hash: when the period ends for each budget (Unix time in ms). A budget without an entry follows UTC. */
+      /** Hash: when each budget's day or month ends (Unix time in ms). Without an entry, it ends at midnight UTC. */
       ends: `${base}:ends`,
-      /** Sorted sets: by tenant, how many requests had no price, and how many had an estimated cost. */
+      /** Sorted sets that count each tenant's requests: unpriced requests, and requests with an estimated cost. */
       unpricedTenants: `${base}:unpriced-tenants`,
       estimatedTenants: `${base}:estimated-tenants`,
     };
@@ -312,8 +330,8 @@ export class Keys {
   }
 
   /**
-   * String: records that an LLM request whose process died has been charged at its estimated cost. There is one key for
-   * the daily costs and, with `task`, one for that task's costs.
+   * String: marks an LLM request as charged at its estimated cost. This happens if the process dies during the request.
+   * With `task`, the marker applies to that task's costs. Without `task`, it applies to the daily costs.
    */
   costEstimate(id: string, task?: { queueId: string; key: string }): string {
     return task
@@ -321,7 +339,7 @@ export class Keys {
       : `${this.base}:{costs}:cost-estimate:${id}`;
   }
 
-  /** Sorted set: the time zones in which costs are recorded, scored by their last request (Unix time in ms). */
+  /** Sorted set: the time zones used for recording costs. The score is when a zone was last used (Unix time in ms). */
   readonly costTimeZones = () => `${this.base}:{costs}:time-zones`;
 
   /** Hash: the price list that an operator has loaded. */
@@ -329,20 +347,22 @@ export class Keys {
   /** Hash: the costs that an LLM gateway has reported, by model. */
   readonly gateway = (urlHash: string) => `${this.base}:gateway:${urlHash}`;
 
-  /** Hash: which days of costs are rolled up into their month, or lost. `surveyDays.lua` describes it. */
+  /**
+   * Hash: records which daily costs have been added to the monthly totals, and which were lost. See `surveyDays.lua`.
+   */
   readonly costHistory = () => `${this.base}:{costs}:history`;
 
   /** Hash: a stored payload. */
   readonly claim = (id: string) => `${this.base}:{${id}}:claim`;
   /** Set: the tasks, groups and payloads that an AI agent has created through its tools. */
   readonly created = (creator: string) => `${this.base}:{${short(creator)}}:created`;
-  /** Sorted set of warnings, scored by expiry. Each names an internal n8n API that a running process lacks. */
+  /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
-  /** Sorted set: reports that a required internal n8n API is missing in a running process, scored by expiry. */
+  /** Sorted set of warnings, scored by expiry. Each warning names an internal n8n API that a running process lacks. */
   readonly missingInternals = () => `${this.base}:missing-internals`;
   /** Hash: for each trigger that failed to start, the reason. */
   readonly startFailures = () => `${this.base}:start-failures`;
-  /** Health data on resuming executions that wait at Run in Parallel. `resumeHealth.lua` describes the keys. */
+  /** These keys track whether executions are successfully resumed after Run in Parallel. See `resumeHealth.lua`. */
   readonly resumeHealth = (part: 'resumers' | 'unattended' | 'failures' | 'cause') =>
     `${this.base}:{resumes}:${part}`;
   /** Hash: the secrets that sign messages and delivery tokens. */

@@ -15,9 +15,9 @@ import {
 } from './historyEntries';
 
 /*
- * Reconstructs a task's list of attempts for display. The stored history has an entry for every attempt except the
- * last, and for every pause at a Wait node. The last attempt is derived from the other fields of the record, so a task
- * that succeeds first time stores no history.
+ * Reconstructs a task's list of attempts for display. The task record stores a history of earlier attempts and of
+ * pauses at Wait nodes. The last attempt is not in that history: it is derived from the record's other fields. So a
+ * task that succeeds on its first attempt stores no history.
  */
 
 /** `snoozed` and `crashed` do not use up an attempt. */

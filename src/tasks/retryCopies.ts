@@ -25,8 +25,8 @@ import { parseWaitingTask, serializeWaitingTask } from './pendingOutcomes';
  */
 const MAX_MEMORY_SHARE = 0.7;
 /**
- * After Retry Now, a tombstone makes the consumer drop the original retry message. It is kept for this many ms past the
- * due time, because the original may sit in a long or paused queue.
+ * After Retry Now, a tombstone makes the consumer drop the original retry message. That message may arrive late if its
+ * queue is long or paused. So the tombstone is kept for this many ms after the message is due.
  */
 const REMEMBER_ORIGINAL_MS = 7 * DAY_MS;
 const REDUNDANT = 'released';

@@ -1,12 +1,17 @@
 /**
- * Measures the agent task throughput of one real n8n (single mode, SQLite). It alternates between the `agent-batches`
- * example, with its rate limit and outcomes, and the same agent behind n8n's built-in RabbitMQ Trigger, which runs one
- * execution per message. Both use the same prefetch, quorum queues, and a mock model that takes 0.5 to 1.5 s and fails
- * 5 % of the tasks once.
+ * Measures how many agent tasks one real n8n can process (single mode, SQLite). The benchmark alternates between two
+ * workflows with the same agent:
+ *
+ * - The `agent-batches` example, which applies a rate limit and reports task outcomes.
+ * - A workflow with n8n's built-in RabbitMQ Trigger, which runs one execution per message.
+ *
+ * Both use quorum queues and the same prefetch. The mock model takes 0.5 to 1.5 s, and fails once for 5 % of the tasks.
+ *
+ * Results:
  *
  * - rates: tasks answered per second, from the first delivery until 95 % are answered
  * - cpu_ms: n8n's CPU time per task
- * - calls_twice: LLM requests that the example repeated for tasks that already had a response
+ * - calls_twice: how often the example repeated an LLM request although the task already had a response
  *
  * Arguments: --tasks 1500 (for the example; the built-in trigger gets a fifth) --rounds 1 --json (print only the
  * result)

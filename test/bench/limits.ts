@@ -17,8 +17,9 @@
  * - prefetch_only: the workload and provider of `rpm`, throttled only by the prefetch
  * - tpm_strict, tpm_learned: a token limit. Tokens count when a response ends, and its length is not known in advance
  * - requests_halved: the request limit is halved after a minute, with and without Retry-After
- * - fair: 10,000 tasks of one tenant are queued ahead of 100 of another, with fair queuing and a prefetch that follows
- *   the rate limit. Compares the small tenant's wait with its wait when alone on half the concurrency limit
+ * - fair: 10,000 tasks of a large tenant are queued ahead of 100 tasks of a small tenant. Fair queuing is on, and the
+ *   prefetch follows the rate limit. As a baseline for its wait time, the small tenant also runs alone, with half the
+ *   concurrency limit
  *
  * Two more scenarios run afterwards, one at a time:
  *

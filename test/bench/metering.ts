@@ -1,17 +1,21 @@
 /**
  * Checks that the trigger meters the LLM requests of unmodified workflows in a real n8n, and measures the overhead. The
- * log of a mock provider is the reference. Every missed target is listed in `misses` and sets the exit code to 1.
+ * metered `usage` is compared with the log of a mock provider. Every missed target is listed in `misses` and sets the
+ * exit code to 1.
  *
- * - shapes: each kind of workflow ("shape") runs a plain task, a task that is retried, and a task whose budget is too
- *   small. `counted_vs_answered` is the number of requests in `usage` divided by the number that the provider answered.
- *   Responses with HTTP 429 or 500 count on both sides, without tokens, and each shape lists them as `rejected` and
- *   `failed`
+ * Results:
+ *
+ * - shapes: each kind of workflow ("shape") runs a plain task, a retried task, and a task with too small a budget
  * - beside_limited_model: the same checks for workflows with Rate-Limited Chat Model
- * - unmetered_shapes: sub-workflows and resumed executions without a node of this package, which `usage` must list as
+ * - unmetered_shapes: sub-workflows and resumed executions that have no node of this package. `usage` must list them as
  *   unmetered
- * - not_available: shapes that need a node which this n8n version lacks
+ * - not_available: shapes that cannot run because this n8n version lacks one of their nodes
  * - cpu: the CPU time that metering adds to an agent execution, in regular mode
- * - rate_limit: a backlog for "Message a Model" against a provider with a request limit, in regular mode
+ * - rate_limit: a "Message a Model" node works through a backlog while the provider limits requests, in regular mode
+ *
+ * For each shape, `counted_vs_answered` is the number of metered requests divided by the number of provider responses.
+ * Both numbers include errors, which use no tokens. Errors are also listed as `rejected` (HTTP 429) and `failed` (HTTP
+ * 500).
  *
  * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 100 (for
  * cpu) --baseline unmetered|rate_limited|metered (for cpu) --tasks 500 --rpm 150 (for rate_limit) --json (print only

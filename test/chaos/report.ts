@@ -113,7 +113,10 @@ export function report(facts: Facts) {
   };
 }
 
-/** Formats a task's logged requests as `<kind> <request time> (<lease time>)`, in seconds since its first request. */
+/**
+ * Formats each logged request of a task as `<kind> <requested at> (<lease acquired at>)`. Both times are in seconds
+ * since the task's first request.
+ */
 function historyOf(task: string, seen: readonly Seen[]): string {
   const own = seen.filter((one) => one.task === task);
   const after = (at: number) => rounded((at - (own[0]?.at ?? 0)) / 1000);

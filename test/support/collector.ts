@@ -72,8 +72,8 @@ function readSpans(request: Buffer): ReceivedSpan[] {
 }
 
 /**
- * Returns every length-delimited field (string, bytes or nested message) of a protobuf message that has the field
- * number `wanted`.
+ * Returns all values of field number `wanted` in a protobuf message. Only length-delimited values are returned:
+ * strings, bytes and nested messages.
  */
 function fieldsOf(message: Buffer, wanted: number): Buffer[] {
   const found: Buffer[] = [];

@@ -32,7 +32,7 @@ export function seen(message: ConsumeMessage | GetMessage): PlainMessage {
   return { body, text, content, properties, headers, exchange, routingKey, redelivered };
 }
 
-/** Consumes and acks `count` messages. If fewer arrive in time, rejects and leaves them in the queue. */
+/** Consumes and acks `count` messages. On timeout, throws an error and leaves all messages in the queue. */
 export async function takeFrom(
   open: () => Promise<Channel>,
   queue: string,

@@ -41,7 +41,7 @@ export interface SwarmWorld {
   stop(): Promise<void>;
 }
 
-/** A fixture with a dedicated n8n, RabbitMQ and Redis, all of which tests may kill. */
+/** A fixture with its own n8n, RabbitMQ and Redis. A test may kill any of these servers. */
 export interface OwnSwarmWorld extends SwarmWorld {
   readonly n8n: N8nHost;
   readonly broker: RabbitMq;

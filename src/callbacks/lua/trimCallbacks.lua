@@ -1,6 +1,9 @@
--- Abandons indexed callbacks that expired without a final attempt, and evicts callbacks while they exceed the memory
--- limit. Eviction follows the largest node at each index level down to its largest callback, so a receiver that is down
--- loses its own callbacks before other receivers lose any.
+-- Removes pending callbacks that have expired without a final attempt. Then evicts callbacks until the rest fit within
+-- the memory limit.
+--
+-- Callbacks are indexed in a tree, by receiver and then by URL. To choose a callback to evict, the script walks down
+-- the tree and always takes the branch that uses the most memory. So if callbacks pile up for a receiver that is down,
+-- that receiver's callbacks are evicted first.
 --
 -- KEYS: see shared/callbackIndex.
 -- ARGV:
@@ -8,7 +11,9 @@
 --   2. the error message for an expired callback
 --   3. the memory limit in bytes
 --   4. the error message for an evicted callback
--- Reply: 1 when work is left, otherwise 0; a list of {recipient, error message}, one per removed callback.
+-- Reply:
+--   1. whether work is left (1 or 0)
+--   2. a list of {recipient, error message}, one per removed callback
 -- include callbacks/callbackIndex
 -- include callbacks/callbackResult
 local BATCH = 100

@@ -24,7 +24,7 @@ export interface WaitingRoomOptions {
   readonly emit: EmitEvent;
   readonly slots: Slots;
   readonly backlog: Backlog;
-  /** Wait queues, each named after the Redis key of a task or tenant. Change notifications carry the same name. */
+  /** One wait queue per task or tenant, named after its Redis key. A Pub/Sub message with that name wakes the queue. */
   readonly waitQueues: WaitQueues;
   /** The admission checks that a delivery must pass before it requests its task's lease. */
   readonly gates: readonly Gate<Requeue | Spill>[];
@@ -40,19 +40,22 @@ export type Entered =
 /** How often waiting tasks poll Redis. Pub/sub notifications may be lost, and earlier package versions send none. */
 const POLL_INTERVAL_MS = 2000;
 /**
- * How long the next task for an idempotency key waits before the key counts as stalled. This applies only while the
- * earlier task with that key is not running in this process.
+ * Tasks with the same idempotency key run one at a time. The key counts as stalled once the next task in line has
+ * waited this long, unless the task ahead of it is running in this process.
  */
 const STALLED_MS = 1000;
 
 /**
  * Holds deliveries until they can acquire the lease of their task. A delivery waits in one of two ways:
  *
- * - If another process holds the lease, the delivery keeps a concurrency slot and counts toward its tenant's limits.
- * - If this process holds the lease, or an earlier task with the same idempotency key has not ended, the delivery waits
- *   in the `Backlog` and counts toward neither limit. Tasks with the same key proceed in send order.
+ * - If another process holds the lease, the delivery counts toward the concurrency limit and its tenant's limits.
+ * - If this process holds the lease, the delivery waits in the `Backlog` and does not count toward these limits.
  *
- * Waiters are woken by Redis notifications and by polling. They are requeued at the deadlines in `holdTimes.ts`.
+ * A delivery also waits in the `Backlog` until earlier tasks with the same idempotency key have ended. Such tasks run
+ * in the order in which they were sent.
+ *
+ * Waiting deliveries are woken by Redis notifications and by polling. They are requeued at the deadlines in
+ * `holdTimes.ts`.
  */
 export class WaitingRoom {
   private readonly stopListening: () => void;
@@ -64,8 +67,8 @@ export class WaitingRoom {
       waitQueues.wake(key),
     );
     this.pollTimer = setInterval(() => {
-      // Skip waiters whose task this process has already leased. If Redis had lost its data, their poll would obtain a
-      // second lease for the same task.
+      // Do not wake a delivery if this process already holds the lease of its task. After a data loss in Redis, the
+      // delivery would obtain a second lease for the same task.
       waitQueues.wakeDue((key) => taskLeases.find(key) !== undefined);
       slots.wakeAll();
       backlog.poll();

@@ -29,10 +29,13 @@ export interface LaneScheduler {
 }
 
 /**
- * Surplus round robin: every non-empty lane gets the same total cost, regardless of what individual tasks cost. This is
- * a variant of deficit round robin for costs that are only known after a task has been dequeued. Each round adds one
- * quantum to the balance of every non-empty lane. A lane is served until its balance is spent, and any overdraft
- * carries over to its next rounds. Capacity that a lane leaves unused goes to the other lanes immediately.
+ * Shares capacity equally between the non-empty lanes, measured by task cost rather than by number of tasks.
+ *
+ * Each round adds `quantum` to the balance of every non-empty lane. A lane is served until its balance is spent. A
+ * negative balance carries over to the next round. Unused capacity goes to the other lanes immediately.
+ *
+ * This algorithm is called surplus round robin. Unlike deficit round robin, it does not need to know a task's cost
+ * before dequeuing the task.
  */
 export class WeightedRoundRobin implements LaneScheduler {
   private readonly balances: number[];

@@ -1,12 +1,14 @@
--- Records that a group's join task has ended. After a success or cancellation, the group expires `remember_ms` after
--- the first call. If the join was dead-lettered, the group is kept for a replay. The nonce protects a later group that
--- reuses the ID.
+-- Records that a group's join task has ended. If the join task succeeded or was cancelled, the group expires after
+-- `remember_ms`. Repeating the call does not extend that time. If the join task was dead-lettered, the group is kept
+-- for a replay.
+--
+-- Group IDs can be reused, so the script does nothing unless the nonce matches.
 --
 -- KEYS: `Keys.group`
 -- ARGV:
 --   1. the group's nonce
 --   2. state of the join task: `done`, `canceled` or `dead_lettered`
---   3. minimum TTL of the group if the join was dead-lettered (ms)
+--   3. minimum TTL of the group if the join task was dead-lettered (ms)
 -- Reply: 1 if the group was updated, else 0
 -- include redis/clock
 -- include redis/fields

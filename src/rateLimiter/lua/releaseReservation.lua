@@ -1,4 +1,5 @@
--- Refunds the reservations of requests that were definitely not sent, or removes them from the wait queue. Idempotent.
+-- Refunds the capacity reserved for requests that were definitely not sent. A request that is still waiting is only
+-- removed from the wait queue. Idempotent.
 --
 -- KEYS: the rate limit's keys (see shared/window.lua).
 -- ARGV: reservation IDs.

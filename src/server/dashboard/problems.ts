@@ -48,8 +48,8 @@ const SEVERE: readonly Problem['alert'][] = [
 export const isSevere = ({ alert }: Problem): boolean => SEVERE.includes(alert);
 
 /**
- * How many consecutive failures mark a queue as failing if it has also completed tasks in the last hour. Isolated
- * failures are normal.
+ * A queue is reported as failing after this many consecutive failures, because isolated failures are normal. If the
+ * queue has completed no task in the last hour, one failure is enough.
  */
 const MIN_FAILURES = 3;
 
@@ -139,8 +139,8 @@ function withCause(problem: Problem, { snapshot, deadLetters }: Observation): Pr
 }
 
 /**
- * Reports a queue whose latest executions failed and that still has work, unless an outage or a dead letter already
- * explains the failures.
+ * Reports a queue as failing if its latest executions failed and it still has tasks. Reports nothing if an outage or a
+ * dead letter already explains the failures.
  */
 function failing(
   { queueId, queue, now, outage }: QueueSnapshot,

@@ -81,7 +81,7 @@ async function dispatch(taskId: string, callbackUrl: string) {
   return await dispatchAll(world.broker, [request], withRedisOf(world.redis));
 }
 
-test("a callback names its client and is signed with that client's secret, or else with the shared secret", async () => {
+test("a callback is signed with its API client's secret, or with the shared secret if there is no client secret", async () => {
   await world.consume({}, new TestHost(), settings());
   const { post } = await startApi(CLIENTS);
   for (const client of Object.keys(CLIENTS)) await post(client, task('7', `${client}?t=1#part`));
@@ -110,7 +110,7 @@ test("a client cannot use another client's callback URL, even if the shared allo
   expect(host.runs).toHaveLength(0);
 });
 
-test('without a shared allowlist only the listed clients get callbacks', async () => {
+test('if there is no shared allowlist, an API client needs its own allowlist to get callbacks', async () => {
   await world.consume({}, new TestHost(), settings({}, ''));
   const { post } = await startApi(CLIENTS);
   expect(await post('guest', task('7', 'shop'))).toMatchObject({ status: 400 });
@@ -137,7 +137,7 @@ test('a crafted URL, task ID or idempotency key cannot attribute a callback to a
   ]);
 });
 
-test('a callback keeps its API client and secret when its task is handed off, fanned out, rejected or replayed', async () => {
+test("a callback is still signed with its API client's secret after a hand-off, fan-out, rejection or replay", async () => {
   let hasFailed = false;
   const host = hostOf(async (item) => {
     if (item.task_id === 'fan-out') await fanOutFrom(world, item, { count: 1 });
@@ -159,7 +159,7 @@ test('a callback keeps its API client and secret when its task is handed off, fa
   expect(received()).toEqual(ids.map((id) => `/shop ${id} shop shop`));
 });
 
-test('each message of a conversation gets a callback with its own client and secret', async () => {
+test('the callback for a conversation message is signed with the secret of the API client that sent the message', async () => {
   const conversation = { from: 'data.chat', maxMessages: 2, quietMs: 60_000, maxWaitMs: 60_000 };
   await world.consume({ conversation }, new TestHost(), settings());
   const { post } = await startApi(CLIENTS);
@@ -187,7 +187,7 @@ test('the trigger rechecks the allowlist and skips a callback whose URL was reas
   expect(receiver.calls).toHaveLength(0);
 });
 
-test("a malformed secret delays only that client's callbacks, which are sent once the secret is corrected", async () => {
+test('if one API client has a malformed secret, only its callbacks are delayed until the secret is corrected', async () => {
   const broken = await world.consume({}, new TestHost(), settings({ secret: 'too-short' }));
   const { post } = await startApi(CLIENTS);
   for (const client of ['shop', 'desk']) await post(client, task('7', client));
@@ -208,7 +208,7 @@ test('a token in a callback URL is hidden in the dead letter, and still sent aft
   const { post } = await startApi(CLIENTS);
   await post('shop', task('7', 'shop?token=abc123'));
   await world.plain.waitForDepth('work.dead', 1);
-  // Replay with the masked callback URL, as a user would who edits the dead letter as it is displayed.
+  // A user who edits the dead letter sees only the masked callback URL. Submit that URL with the replay.
   await replayed(world, { edit: { ref: 'page:2', callback_url: at('shop?***') } });
   await receiver.waitFor(2);
   expect(received()).toEqual(Array(2).fill('/shop?token=abc123 7 shop shop'));

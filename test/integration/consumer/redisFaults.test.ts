@@ -134,8 +134,8 @@ describe('a task that waits for a rate limit', () => {
         redis,
         reloadCredentials: {
           broker: () => Promise.resolve(world.broker),
-          // The credential is reloaded once a second. Return the old password twice, like an operator who updates n8n a
-          // few seconds after Redis.
+          // Simulate an operator who changes the Redis password and updates the n8n credential a few seconds later. The
+          // credential is reloaded once a second, and the first two reloads return the old password.
           redis: () => Promise.resolve({ ...redis, password: (reads += 1) > 2 ? 'new' : 'old' }),
         },
       },

@@ -76,7 +76,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
     return { closed };
   }
 
-  test("a tenant's concurrency slot held by one version blocks that tenant in the other version until it is released", async () => {
+  test("a task running in one version counts towards its tenant's concurrency limit in the other version", async () => {
     const host = manualHost();
     const { dispatch, task } = clientFor(second);
     const { closed } = await takeOver({ tenantAtOnce: 1 }, host, async () => {
@@ -96,7 +96,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
     await closed;
   });
 
-  test("a tenant's backlog left by one version runs exactly once in the other, within the tenant's concurrency limit", async () => {
+  test("the second version takes over a tenant's backlog and runs each task exactly once", async () => {
     const host = new GatedHost();
     const { tasks, messages } = backlogsOf(world);
     const options = { tenantAtOnce: 1, prefetch: 5 };
@@ -182,7 +182,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
     }
   });
 
-  test("a task from the current HTTP API keeps its API client's tenant and its callback when the other version retries it", async () => {
+  test('an HTTP API task keeps its tenant and callback when it fails in one version and is retried in the other', async () => {
     const receiver = await startReceiver();
     try {
       const env = { AGENT_SWARM_CALLBACK_URLS: receiver.url };
@@ -204,7 +204,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
     }
   });
 
-  test('an execution suspended at Run in Parallel by one version is resumed by the other, with the results from both', async () => {
+  test('one version can resume an execution that the other version suspended at Run in Parallel', async () => {
     const refs = ['a', 'b'];
     const waiting = { execution: '17', node: 'parallel', secret: 'secret of 17' };
     const host = manualHost();
@@ -261,7 +261,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
       expect(await ask(second, retry, 'Write')).toBe('Write, by the second');
     });
 
-    test('a retry never gets an incomplete long response, an empty response, or the response to a merely similar prompt', async () => {
+    test('a retry in another version reuses a cached response only if it is complete and the prompt is identical', async () => {
       const { host } = await consume(first, { retry: { baseMs: 100 } }, manualHost());
       await clientFor(first).dispatch('work', { taskId: 'report' });
       const attempt = await runOf(host, 'report');
@@ -314,8 +314,8 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
 });
 
 /**
- * Version 1.1.0 cannot read the Redis mailboxes in which the current build collects messages. An upgrade therefore
- * keeps all conversation guarantees, but a rollback only guarantees that no message is lost.
+ * An upgrade from 1.1.0 keeps all conversation guarantees. A rollback guarantees only that no message is lost, because
+ * 1.1.0 cannot read the messages that the current build collects in Redis.
  */
 describe('a conversation handled by release 1.1.0', () => {
   let release: Release;
@@ -348,7 +348,7 @@ describe('a conversation handled by release 1.1.0', () => {
     expect(textsOf(host).slice(2)).toEqual(['one\ntwo', 'three', 'four']);
   });
 
-  test('holds back later messages while its retry is recorded in Redis but not yet published', async () => {
+  test('does not process new messages while the retry of a failed run is waiting to be published', async () => {
     const { host, event } = await consume(today, {
       conversation: { from: 'data.chat', quietMs: 0 },
     });
@@ -389,7 +389,7 @@ describe('a conversation handled by release 1.1.0', () => {
     expect([textsOf(old.host), textsOf(joined.host)]).toEqual([['one\ntwo\nthree\nfour'], []]);
   });
 
-  test('receives, after a rollback, the messages that the current build left in Redis or in an internal queue', async () => {
+  test('loses no pending messages after a rollback from the current build', async () => {
     const options = { conversation: { from: 'data.chat', quietMs: 0 }, prefetch: 1, drainMs: 0 };
     const leaving = await consume(today, options, manualHost());
     await say('a', 'running');

@@ -68,7 +68,7 @@ test('Deduplicate By Content: a task with neither ref nor data uses its task ID 
   }
 });
 
-test('Deduplicate By Content: identical tasks share a key only within one execution, and only if they have a ref', () => {
+test('Deduplicate By Content: identical tasks get different keys if different executions send them', () => {
   for (const given of [{ taskId: 'a' }, { taskId: 'a', ref: 'r' }]) {
     const [one, other] = [{ name: 'execution 1' }, { name: 'execution 2' }];
     expect(keyOf(given, one)).toBe(keyOf({ ...given, taskId: 'b' }, one));
@@ -96,7 +96,7 @@ test.each([{ a: NaN }, { a: 10n }])(
   },
 );
 
-test('Deduplicate By Task ID and Custom use the given value as the key, regardless of content', () => {
+test('when deduplicating by task ID or by a custom key, that value becomes the idempotency key', () => {
   expect(keyOf({ deduplicateBy: 'task_id', taskId: 'a', ref: 'r' })).toBe('a');
   expect(keyOf({ deduplicateBy: 'custom', customKey: 'c', ref: 'r' })).toBe('c');
   expect(() => keyOf({ deduplicateBy: 'custom' })).toThrow(

@@ -37,7 +37,7 @@ test('an excerpt truncates a long string, so that later fields still fit', () =>
   });
 });
 
-test('an excerpt never shows the start of a secret, wherever it is truncated', () => {
+test('an excerpt does not reveal part of a secret when the input is cut off in the middle of that secret', () => {
   for (let length = 1900; length < 3100; length += 7) {
     for (const before of ['x '.repeat(length / 2), 'a1'.repeat(length / 2)]) {
       const { value } = excerptOf(
@@ -48,7 +48,7 @@ test('an excerpt never shows the start of a secret, wherever it is truncated', (
   }
 });
 
-test('an excerpt exceeds its size limit by less than 10 %', () => {
+test('an excerpt is always smaller than 110 % of its size limit', () => {
   fc.assert(
     fc.property(
       fc.array(fc.jsonValue({ stringUnit: 'binary' }), { minLength: 100, maxLength: 300 }),

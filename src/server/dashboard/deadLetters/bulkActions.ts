@@ -39,8 +39,8 @@ const MAX_KEYS = 1000;
 const MAX_ACTIONS = 100;
 
 /**
- * Runs replays and discards in the background. Each action is printed to stdout and recorded in the audit log, with the
- * user's name.
+ * Replays or discards dead letters in the background. Each action is printed to stdout and recorded in the audit log,
+ * with the user's name.
  */
 export class BulkActions {
   private readonly actions = new Map<

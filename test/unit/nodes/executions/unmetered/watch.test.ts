@@ -73,7 +73,7 @@ const changes = () =>
       ...removed.map((name) => `-${name}`),
     ]);
 
-test('a workflow without paid nodes and sub-workflows gets no hook and writes nothing', async () => {
+test('a workflow is not watched for unmetered usage if it has neither paid nodes nor sub-workflows', async () => {
   const { handlers } = await start([nodeOf('Local', `${AI}lmChatOllama`)]);
   expect([handlers, changes()]).toEqual([[], []]);
 });
