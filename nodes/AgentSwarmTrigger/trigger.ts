@@ -195,8 +195,8 @@ function describeLeft(left: ConsumerEvents['queue_left'], queue: string): string
  * @throws AgentSwarmError if the queue does not exist or its message cannot be parsed
  */
 export async function readTestItem(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
-  // Adapt the context to the trigger signature of `getNodeParameter`, which has no item index, by always passing index
-  // 0.
+  // Trigger code calls `getNodeParameter` without an item index, but this context requires the index. Wrap the context
+  // so that it always uses item 0.
   const form = Object.create(context, {
     getNodeParameter: {
       value: (name: string, otherwise?: object, options?: IGetNodeParameterOptions) =>

@@ -58,8 +58,8 @@ function whyHidden(caller: IExecuteFunctions): InternalId | undefined {
     return 'execution_record';
   if (!isStartedByTask(caller)) return undefined;
   if (!caller.getExecutionContext?.()?.parentExecutionId) return 'trigger_items';
-  // This is a sub-workflow, which finds its task through the calling execution. That execution may have ended and been
-  // deleted, so report a missing API only if this n8n cannot look up executions at all.
+  // A sub-workflow finds its task by looking up the calling execution. The lookup can fail simply because that
+  // execution has been deleted. So blame the n8n version only if it cannot look up executions at all.
   return canLookUpExecutions(caller) ? undefined : 'execution_lookup';
 }
 

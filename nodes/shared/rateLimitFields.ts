@@ -17,9 +17,9 @@ import { retiredLimits } from './retiredFields';
 const DEFAULTS = rateLimitSchema.parse({});
 
 /**
- * The default time that a request may wait for its rate limit. Exceeding this time does not cost the task an attempt,
- * but exceeding Task Timeout does. The value is therefore low enough for several waits to fit in the default Task
- * Timeout of 25 minutes.
+ * How long a request may wait for its rate limit by default. The value is well below the default Task Timeout of 25
+ * minutes, so that a task can wait more than once. Exceeding Task Timeout costs the task an attempt, but exceeding this
+ * wait does not.
  */
 export const MAX_WAIT_MINUTES = 10;
 

@@ -14,8 +14,8 @@ import type { Servers } from './servers';
 import type { DemoSettings } from './settings';
 
 /**
- * Connects to RabbitMQ and Redis. If the user supplied the servers, also registers shutdown steps with `closing` that
- * delete everything the demo created on them.
+ * Connects to RabbitMQ and Redis. If these are the user's own servers, also arranges for the demo's data to be deleted
+ * from them at shutdown.
  */
 export async function connectCleaning(
   { rabbitmq, redis }: Servers,

@@ -16,8 +16,8 @@ export const isNewEnough = (version) => Number(/^v?(\d+)/.exec(version)?.[1]) >=
 
 /**
  * @typedef {object} NodeInstallation
- * @property {string} bin the executable
- * @property {string} dir contains bin/ and include/, with which native modules are compiled
+ * @property {string} bin the path of the `node` executable
+ * @property {string} dir the folder that contains bin/ and include/. It is needed to compile native modules.
  */
 
 /** @type {(bin: string) => NodeInstallation} */

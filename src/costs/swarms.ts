@@ -44,15 +44,15 @@ export interface Lineage {
 /** The swarm that an LLM request is charged to, with the data needed to check its budget. */
 export interface Swarm extends Pick<Lineage, 'swarm' | 'limit'> {
   /**
-   * The swarm's root task, if that task is making the request. Needed because, until its first fan-out, its cost is
-   * stored only in its own task record.
+   * The swarm's root task. Set only if the root itself is making the request. Until the root first fans out, its cost
+   * must be read from its task record.
    */
   readonly root?: TaskName | undefined;
 }
 
 /**
- * How long a swarm's cost total is kept after its last LLM request if it has no cost limit, in ms. It is short because
- * most executions never fan out.
+ * TTL of a swarm's cost total if the swarm has no cost limit, in ms since the last LLM request. The TTL is short
+ * because most executions never fan out.
  */
 const UNLIMITED_MS = HOUR_MS;
 /**
@@ -67,7 +67,7 @@ const idOf = (...identity: readonly unknown[]): string =>
 /**
  * Returns the swarm ID for an n8n execution and the tasks that it fans out.
  *
- * @param name identifies the execution, with the same uniqueness requirements as the `Origin` type
+ * @param name uniquely identifies the execution. Executions with the same name would share a swarm.
  */
 export const swarmOfExecution = (name: string): string => idOf(name);
 
@@ -135,8 +135,8 @@ export async function swarmOfRootExecution(
 }
 
 /**
- * Builds the lineage (swarm, cost limit and ancestors) of a new fan-out group. The limit is also stored for the
- * starter, so it applies to the starter's later requests too.
+ * Builds the lineage (swarm, cost limit and ancestors) of a new fan-out group. Also stores the cost limit for the task
+ * or execution that fans out, so that its own later LLM requests are limited too.
  *
  * @param starter the task that fans out, or the execution's name if there is no task
  * @param declared the fan-out's Max Cost per Swarm
@@ -176,8 +176,8 @@ export async function costOfSwarm(redis: RedisClient, { swarm, root }: Swarm): P
 /**
  * Adds a cost to a swarm's total.
  *
- * @param tracking identifies the request. If its process was presumed dead, this ensures that its estimated cost is
- *   added or subtracted only once
+ * @param tracking identifies the LLM request. When a process is presumed dead, its requests are charged an estimated
+ *   cost. `tracking` prevents an estimate from being added twice or undone twice.
  */
 export async function addToSwarm(
   redis: RedisClient,

@@ -19,7 +19,7 @@ export interface GroupSource {
   readonly titles?: { readonly input?: unknown } | undefined;
 }
 
-/** Display information about a group, stored as JSON in the `about` field of its hash. */
+/** The details that the dashboard shows for a group. Stored as JSON in the `about` field of the group's Redis hash. */
 export interface GroupDescription extends Omit<GroupSource, 'titles'> {
   readonly title?: string | undefined;
   readonly tenant?: string | undefined;

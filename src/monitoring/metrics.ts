@@ -21,11 +21,13 @@ export interface Price {
 type Labels = Record<string, string>;
 
 /**
- * Renders a snapshot in the Prometheus text format (0.0.4). Label cardinality is bounded by the queues, virtual hosts,
- * rate limits, models, reasons and constraints, and at most 100 tenants per rate limit. Unknown values are omitted, and
- * `agent_swarm_source_up` shows which data source is unavailable.
+ * Renders a snapshot in the Prometheus text format (0.0.4). Unknown values are omitted, and `agent_swarm_source_up`
+ * shows which data source is unavailable.
  *
- * @param prices keyed by rate limit or model; enables the rate limit and tenant cost metrics
+ * The number of time series is bounded. Labels name queues, virtual hosts, rate limits, models, reasons and
+ * constraints. Tenant labels are capped at 100 per rate limit.
+ *
+ * @param prices token prices, keyed by rate limit or model. They are needed to export costs per rate limit and tenant.
  */
 export function metricsText(
   snapshot: Snapshot,

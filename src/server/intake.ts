@@ -227,7 +227,10 @@ interface QueueLength {
   /** When the read started (monotonic clock, in ms). */
   readonly at: number;
   readonly read: Promise<number>;
-  /** The estimated queue length. Undefined until `read` resolves, unless a recent value was carried over. */
+  /**
+   * The estimated queue length. While `read` is pending, this holds the previous estimate, or undefined if there is no
+   * recent estimate.
+   */
   known: number | undefined;
 }
 

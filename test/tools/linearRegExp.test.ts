@@ -65,7 +65,7 @@ const errorsOf = (at: number) =>
   results.map((messages) => messages.filter((one) => one.line === at + 2 && one.severity === 2));
 
 test.each(CASES.map(([name, , id], at) => [name, id ?? 'nothing', at] as const))(
-  'for %s, the regular expression lint rule reports %s in every folder of the package',
+  'linting %s gives the result "%s" in every source folder',
   (_name, id, at) => {
     const ids = errorsOf(at).map((errors) =>
       errors
@@ -79,7 +79,7 @@ test.each(CASES.map(([name, , id], at) => [name, id ?? 'nothing', at] as const))
 test.each([
   [0, 'regexp/no-super-linear-move'],
   [1, 'regexp/no-super-linear-backtracking'],
-])('the slow pattern in case %d is also reported by the rule %s', (at, ruleId) => {
+])('the slow regular expression in CASES[%d] violates the lint rule %s', (at, ruleId) => {
   expect(errorsOf(at)).toEqual(
     FILES.map((): unknown => expect.arrayContaining([expect.objectContaining({ ruleId })])),
   );

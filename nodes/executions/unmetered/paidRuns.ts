@@ -75,7 +75,7 @@ export const labelOf = (node: string, workflow?: WorkflowGraph): string =>
 /** The nodes at which a suspended execution will resume. */
 export type Pending = ReturnType<typeof pendingNodes>;
 
-/** A sub-workflow execution that could not be monitored until it finished, and must be looked up in n8n's database. */
+/** A sub-workflow execution that must be looked up in n8n's database, because its end was not observed. */
 export interface SavedCall {
   readonly executionId?: string | undefined;
   readonly workflowId?: string | undefined;
@@ -95,8 +95,8 @@ export class SavedCalls {
   private readonly workflows = new Set<string>();
 
   /**
-   * @param isMetered whether LLM metering is on in the calling execution. If so, a sub-workflow is metered from the
-   *   first of this package's nodes that it runs.
+   * @param isMetered whether LLM metering is on in the calling execution. If so, metering starts in a sub-workflow as
+   *   soon as a node from this package runs there.
    */
   constructor(private readonly isMetered: boolean) {}
 

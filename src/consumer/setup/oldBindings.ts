@@ -60,7 +60,10 @@ const nameOf = ({ trigger, instance }: BoundTrigger): string =>
 const topologiesOf = (redis: RedisClient, queueId: string): Promise<Record<string, string>> =>
   redis.ask((client) => client.hgetall(redis.keys.topologies(queueId)));
 
-/** Returns the other queues in this virtual host that the trigger used to consume and is still registered on. */
+/**
+ * Returns the trigger's previous queues in this virtual host. A queue counts only while Redis still lists the trigger
+ * for it.
+ */
 async function queuesBefore(trigger: BoundTrigger): Promise<RegisteredQueue[]> {
   const { redis, cluster, broker, queueId } = trigger;
   const others = (await registeredQueues(redis)).filter(
@@ -75,10 +78,10 @@ async function queuesBefore(trigger: BoundTrigger): Promise<RegisteredQueue[]> {
 }
 
 /**
- * Unbinds a queue that the trigger used to consume from its exchange. The bindings from the delay queues stay, because
- * pending retries have nowhere else to go.
+ * Removes the bindings between a trigger's previous queue and its exchange. The bindings from the delay queues stay,
+ * because pending retries have nowhere else to go.
  *
- * @param until the deadline (`performance.now()`) after which a queue that still has a consumer counts as in use
+ * @param until when to stop waiting for the queue's consumers to close, as a `performance.now()` time
  * @returns undefined if the queue is still in use, by the same workflow in another installation or by another
  *   application
  */
@@ -98,9 +101,9 @@ async function leaveQueue(
     const work = [before.queue, ...lanes];
     const { queues } = await readQueues(connection, [...work, deadQueue(before)]);
     const isShared = Object.keys(others).length > 0;
-    // Normally, unbind the old queue only once it has no consumers. Skip that wait if other triggers share the queue
-    // and this trigger has an installation ID. Without that ID, a remaining consumer could be a copy of this trigger in
-    // another n8n installation, which still needs the bindings.
+    // Normally, wait until the old queue has no consumers before unbinding it. If other triggers share the queue, their
+    // consumers will stay, so do not wait. This shortcut requires an installation ID. Without the ID, a consumer could
+    // be a copy of this trigger in another n8n installation, and that copy still needs the bindings.
     const isKnown = isShared && trigger.instance !== undefined;
     if (isKnown || !queues.get(before.queue)?.consumers) {
       const without = { ...before, exchange: undefined };

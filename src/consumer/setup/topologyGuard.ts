@@ -36,7 +36,7 @@ export interface TopologyGuardOptions {
 }
 
 const CHECK_EVERY_MS = 10_000;
-/** AMQP cannot test whether a binding exists, so bindings are redeclared once per this many topology checks. */
+/** Every 30th topology check redeclares the bindings, because AMQP cannot test whether a binding exists. */
 const CHECKS_PER_REBIND = 30;
 /** Minimum pause after an on-demand topology check, because every rejected publish requests another check. */
 const REQUEST_PAUSE_MS = 1000;

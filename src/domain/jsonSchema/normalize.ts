@@ -58,7 +58,7 @@ interface Target {
   readonly inPlace: Set<Target>;
 }
 
-/** @throws SchemaError if a reference cannot be resolved, or forms a cycle that never descends into the data */
+/** @throws SchemaError if a reference cannot be resolved, or if a reference cycle would make validation loop forever */
 export function normalize(document: JsonObject): NormalizedSchema {
   const references = new References(document);
   const ignored = isDraft7OrOlder(document) ? AFTER_DRAFT_7 : [];
@@ -97,8 +97,8 @@ export function normalize(document: JsonObject): NormalizedSchema {
       } else {
         const target = targetOf(references.resolve(keyword, at, scope), scope);
         if (isInPlace) owner.inPlace.add(target);
-        // Keep `$ref` if the schema uses `unevaluated*`, because Ajv does not track evaluated fields through custom
-        // keywords.
+        // Do not use `MEMOIZED_REF` if the schema has `unevaluatedProperties` or `unevaluatedItems`. For those, Ajv
+        // must track which fields were validated, and it cannot do so inside a custom keyword.
         const isMemoized = !tracksEvaluated && target.index <= owner.index;
         referred.push({ [isMemoized ? MEMOIZED_REF : '$ref']: nameOf(target) });
       }

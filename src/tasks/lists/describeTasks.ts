@@ -11,8 +11,8 @@ export interface TaskDescription extends TaskName {
   /** Undefined if the task ID equals the key, or if an earlier version ran the task. */
   readonly taskId: string | undefined;
   /**
-   * The task's `ref`, with secrets masked. Only users who may see task input get it, because Fan Out can store a task's
-   * text as its `ref`.
+   * The task's `ref`, with secrets masked. Fan Out can store a task's input text as its `ref`, so this is undefined
+   * unless the user may see task input.
    */
   readonly ref: string | undefined;
   readonly name: string;
@@ -26,7 +26,7 @@ export interface TaskDescription extends TaskName {
 }
 
 export interface InputAccess {
-  /** Whether the user may see input, and names that are taken from it. */
+  /** Whether the user may see task input. This also covers task names that quote the input. */
   readonly mayReadInput: boolean;
 }
 

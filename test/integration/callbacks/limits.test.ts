@@ -70,7 +70,7 @@ test('when callbacks exceed a quarter of Redis memory, only the largest backlog 
   );
 });
 
-test('pending callbacks are dropped above 80 % Redis memory usage, and a healthy receiver still gets its callback', async () => {
+test('pending callbacks to a failing receiver are dropped when Redis is more than 80 % full', async () => {
   const dead = await senders.receiver(() => 502);
   const healthy = await senders.receiver(() => 200);
   await world.consume({}, undefined, senders.allowing(dead, healthy));
@@ -85,7 +85,7 @@ test('pending callbacks are dropped above 80 % Redis memory usage, and a healthy
   await healthy.until(() => healthy.requests.length === 1);
 });
 
-test('without an allowlist, pending callbacks stay within their memory limit and expire after three days', async () => {
+test('callbacks do not pile up in Redis when a missing allowlist prevents them from being sent', async () => {
   const { settled, event } = await world.consume({});
   await publishWithCallback('a', 'https://shop.invalid/');
   await settled(1);
@@ -153,7 +153,7 @@ test('after Redis loses the signing key, a queued task still runs and its callba
   });
 }, 60_000);
 
-test('an invalid signature with a malformed callback header does not stop the task from running, and raises no alert', async () => {
+test('a task runs without raising an alert even if its signature and callback header are both invalid', async () => {
   const { settled, event } = await world.consume({});
   const signature = `${(await world.signer()).signText('').split('.')[1]}.invalid`;
   const headers = { 'x-swarm-signature': signature, 'x-swarm-callbacks': ['nowhere#<%> a', 7] };

@@ -44,7 +44,7 @@ test('the reservation is released when a task misses its deadline without runnin
   expect(await state(({ calls }) => calls === 0)).toMatchObject(unused);
 });
 
-test('a missing rate limit is created from the Initial Limits setting; if that is empty, the task is requeued', async () => {
+test('the trigger creates a missing rate limit only if Initial Limits is set', async () => {
   const initialLimits: RateLimitOptions = { minute: { requests: 7 } };
   const created = await world.consume(reserving({ initialLimits }));
   await send('a');
@@ -79,7 +79,7 @@ test('in wait_while_blocked mode, tasks wait until the rate limit is unblocked, 
 });
 
 test.each(['reserve', 'wait_while_blocked'] as const)(
-  'while a rate limit is blocked, tasks wait for Max Hold Time and are then requeued with a long delay (%s)',
+  'in %s mode, a task is requeued with a long delay if the rate limit is still blocked after Max Hold Time',
   async (use) => {
     await create({ minute: { requests: 1 } });
     await limit.rateLimits.block(RATE_LIMIT, 100_000);
@@ -88,7 +88,8 @@ test.each(['reserve', 'wait_while_blocked'] as const)(
     const began = performance.now();
     await Promise.all(Array.from({ length: 40 }, (_, at) => send(String(at))));
     const [first] = await settled(11);
-    // Each of the ten slots holds a task for one second, so the eleventh task is requeued after two seconds.
+    // The trigger takes ten tasks at a time and holds them for one second before requeueing them. The eleventh task is
+    // in the second round, so it is requeued after two seconds.
     expect(performance.now() - began).toBeGreaterThan(1900);
     expect(first?.result).toMatchObject({ kind: 'requeued' });
     // The delay is about a minute, after which the blocked rate limit admits one probe request.
@@ -112,7 +113,7 @@ test('the prefetch adapts to the number of tasks that the rate limit admits', as
   expect(host.runs).toHaveLength(15);
 });
 
-test('a queue is reported as waiting for a rate limit only if its LLM request actually waits', async () => {
+test('a queue is not reported as waiting for a rate limit when an LLM request gives up without waiting', async () => {
   await create({});
   await limit.rateLimits.block(RATE_LIMIT, 86_400_000);
   const stopped = new AbortController();

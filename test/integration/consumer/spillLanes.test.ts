@@ -191,7 +191,8 @@ describe("a tenant's backlog", () => {
 
   test('is overtaken by the retry of an earlier task', async () => {
     const { host } = await start({ retry: SOON, tenantAtOnce: 2 });
-    // Send the task that will fail on its own first. Its retry can only overtake tasks sent in a later millisecond.
+    // Send the first task, which will fail, and let the clock advance before sending the rest. A retry only overtakes
+    // tasks that were sent at least 1 ms after the original task.
     await tasks('t', 1);
     await host.ran('t', 1);
     const startedAt = Date.now();
@@ -211,7 +212,7 @@ describe("a tenant's backlog", () => {
     ['with IDs', false],
     ['without IDs', true],
   ])(
-    'keeps its order when messages %s are requeued for having stayed unacked too long',
+    'keeps its order when the trigger requeues messages %s after Max Hold Time',
     async (_name, withoutId) => {
       const trigger = await start({ holdMs: 400 });
       const sent = await tasks('t', 60, { withoutId });
@@ -221,7 +222,7 @@ describe("a tenant's backlog", () => {
     },
   );
 
-  test("shows a task in the overflow queue as waiting for its tenant's limit, until the task runs", async () => {
+  test("is reported as waiting for the tenant's limit while it is in an overflow queue", async () => {
     const { host } = await start();
     await tasks('t', 100);
     await inLane(0, 98);
@@ -317,7 +318,7 @@ describe('a backlog in an overflow queue (spill lane)', () => {
 });
 
 describe('when no overflow queue (spill lane) is available', () => {
-  test("with a Task Timeout above the broker's consumer timeout, tasks already in a lane return to the main queue", async () => {
+  test("tasks move back to the main queue if Task Timeout exceeds RabbitMQ's consumer timeout", async () => {
     const first = await start({ drainMs: 0 });
     await tasks('t', 60);
     await inLane(0, 58);
@@ -338,7 +339,7 @@ describe('when no overflow queue (spill lane) is available', () => {
     newer.stop();
   });
 
-  test('with all lanes in use, a new backlog is requeued, the shortage is reported, and every task runs once', async () => {
+  test('a new backlog is requeued if other backlogs occupy all overflow queues', async () => {
     const trigger = await start({ spillLanes: 1 });
     const { host } = trigger;
     const inLane = await tasks('a', 80);

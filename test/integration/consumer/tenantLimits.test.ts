@@ -52,7 +52,7 @@ test('a tenant limited to two concurrent tasks runs them in queue order without 
   await settled(45);
 });
 
-/** Records the peak concurrency of the tenant `large`. Runs block until two of its tasks are running together. */
+/** Records the peak concurrency of the tenant `large`. No task finishes until that peak has reached two. */
 class CountingHost extends TestHost {
   private running = 0;
   most = 0;
@@ -86,7 +86,8 @@ test.each([
 test('two processes share the limits of a tenant, and keep the order of its tasks', async () => {
   const consumers = [await start({ tenantAtOnce: 1 }), await start({ tenantAtOnce: 1 })];
   const sent = Array.from({ length: 12 }, (_, n) => `t/${n}`);
-  // Across processes tasks are ordered by their arrival in whole ms, so no two may arrive at the same time.
+  // Make each task arrive in a different millisecond. Tasks in different processes are ordered by arrival time, which
+  // is recorded in whole milliseconds.
   for (const id of sent) {
     await send(id, 't');
     await until(`the arrival of ${id}`, async () =>
@@ -199,7 +200,7 @@ test.each([
   ['at once', { tenantAtOnce: 2 }],
   ['per minute', { tenantPerMinute: 2 }],
 ])(
-  "tasks that share a key and keep running after Task: Complete count separately toward the tenant's limit (%s)",
+  'a tenant limit of two tasks %s counts tasks with the same key separately, even after Task: Complete',
   async (_name, limits) => {
     // Use two consumers, so that the limit has to be enforced in Redis rather than in memory.
     const host = new TestHost(() => undefined);

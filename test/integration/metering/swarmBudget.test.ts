@@ -156,7 +156,7 @@ test('a swarm budget still applies after the record of the parent task is delete
   expect(await allowedOf(tokens)).toBe(2);
 });
 
-test('a request shared by tasks of two swarms is rejected if one swarm lacks the budget, but both tasks keep running', async () => {
+test("an LLM request shared by two swarms is rejected if it exceeds one swarm's budget, without failing their tasks", async () => {
   const { parents, parent } = await startParent('poor');
   await fanOutFrom(world, parent, { count: 1, more: { swarmLimit: CENT } });
   await fanOutFrom(world, (await startParent('rich', parents)).parent, { count: 1 });

@@ -71,7 +71,7 @@ test.each([
   },
 );
 
-test('a large task is published with its data and the configured tenant; if it is invalid, the error names the field', async () => {
+test('a large task is validated and published like any other task', async () => {
   const data = { text: 'ä'.repeat(100_000) };
   expect(await post(JSON.stringify({ intent: 'a', tenant: 'other', data }))).toMatchObject({
     status: 202,

@@ -57,8 +57,8 @@ const mismatch = (what: string, actual: object | undefined, expected: object | u
     : [`${what} is ${JSON.stringify(actual)}, not ${JSON.stringify(expected)}`];
 
 /**
- * Reports the chat messages for which the Task: Get operation does not return the final state of the task that handled
- * them. Messages whose key is a content hash are skipped, because several of them share a key.
+ * Looks up each chat message with Task: Get and reports any wrong status. The status must be the final state of the
+ * task that handled the message. Messages keyed by a content hash are skipped, because their keys are not unique.
  */
 export function wrongStatuses(world: World, journal: Journal): Promise<string[]> {
   return withRedis(world.redis, async (redis) => {
@@ -73,8 +73,8 @@ export function wrongStatuses(world: World, journal: Journal): Promise<string[]>
 }
 
 /**
- * Reports missing or wrong callbacks. Each must carry the run's final state, except for a `dead_lettered` callback
- * before a replay.
+ * Reports missing or wrong callbacks. A callback must carry its task's final state. If the task was dead-lettered and
+ * then replayed, an additional `dead_lettered` callback is allowed.
  */
 export function wrongCallbacks(receiver: Receiver, journal: Journal): string[] {
   return [...journal.sent.keys()].flatMap((id) => {

@@ -131,7 +131,7 @@ test.each<[isUnavailable: boolean, error: Partial<RunError>]>([
   expect(isServerUnavailable(errorWith(error))).toBe(isUnavailable);
 });
 
-test('Retry Now during a probe task that then fails allows the next probe immediately, and resets the backoff', () => {
+test('if Retry Now is used while a trial task is running, the next trial is due as soon as that task fails', () => {
   const breaker = new CircuitBreaker((tries) => 1000 * tries);
   for (let task = 0; task < 20; task += 1)
     breaker.end(breaker.begin(), `${task}`, 'unavailable', 0);

@@ -56,7 +56,7 @@ test.each([
   expect(() => readNumber(value, 'Limit')).toThrow(`Limit is not a number: ${shown}`);
 });
 
-test('readNumber returns undefined for blanks, rejects a list, and truncates a long string in its error', () => {
+test('readNumber treats a blank value as unset, but rejects invalid values with a short error message', () => {
   for (const blank of [undefined, null, '', ' \u00a0\u200b'])
     expect(readNumber(blank, 'Limit')).toBeUndefined();
   expect(() => readNumber([], 'Limit')).toThrow('Limit is not a number: a list');

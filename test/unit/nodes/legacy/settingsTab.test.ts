@@ -33,8 +33,8 @@ const parametersOf = (
   );
 
 /**
- * Returns parameter sets that each give one version 2 option an empty-looking value (`''`, 0 or `false`), which n8n is
- * most likely to drop as unset.
+ * Returns test parameters for the options of node version 2. Each entry sets a single option to a value such as `''`, 0
+ * or `false`. n8n is most likely to drop these values, because they look unset.
  */
 function optionsOf(description: INodeTypeDescription, shown: INodeParameters) {
   const fields = description.properties.filter(
@@ -82,8 +82,8 @@ test.each(NODES)(
 );
 
 /**
- * Lists a node's collections with their option names and, for each option, the sibling options that its display
- * conditions refer to.
+ * Lists a node's collections. In each entry, `names` holds the collection's option names. `conditions[i]` names the
+ * options that control whether option `i` is shown.
  */
 const collectionsOf = ({ properties }: INodeTypeDescription) =>
   properties
@@ -99,7 +99,7 @@ const collectionsOf = ({ properties }: INodeTypeDescription) =>
     });
 
 test.each(NODES)(
-  'the display conditions of $displayName options resolve within their collection, as n8n before 2.35 requires',
+  'an option of $displayName depends only on sibling options that exist, as required before n8n 2.35',
   (description) => {
     for (const { names, conditions } of collectionsOf(description)) {
       expect(names).toEqual(expect.arrayContaining(conditions.flat()));
@@ -113,7 +113,7 @@ test.each([
   ['deadLetter', 'replay', { dryRun: false }],
   ['task', 'dispatch', { taskId: '' }],
 ])(
-  'in version 2.1, the operation %s: %s has its main option added by default',
+  'in version 2.1, the "%s: %s" operation starts with an option already added',
   (resource, operation, options) => {
     const node = { typeVersion: 2.1 } as INode;
     const given = { resource, operation };
