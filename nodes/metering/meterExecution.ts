@@ -36,8 +36,8 @@ const meters = new WeakMap<object, ExecutionMeter>();
  */
 const running = new Map<string, ExecutionMeter>();
 /**
- * Caches the lookup of the meter that an execution inherits, by `executionKey`. The lookup may query n8n's database for
- * calling executions.
+ * Caches each execution's search for a meter to inherit, by `executionKey`. A search may have to read parent executions
+ * from n8n's database.
  */
 const searches = new WeakMap<object, Promise<void>>();
 

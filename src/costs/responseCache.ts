@@ -14,6 +14,8 @@ import { luaScript } from '../redis/script';
  * | a `similar` key | the `exact` key under which the response is stored |
  * | `turn:<key>` | JSON records of the requests that produced a chat memory turn, each followed by a comma |
  * | `bytes` | the number of bytes written to the hash |
+ *
+ * `<fence>` is the fencing token of the task run that stored the response.
  */
 
 /** TTL of the cache after its last write, in ms. Normally the cache is deleted sooner, when its task ends. */

@@ -80,9 +80,11 @@ export function clientOf({ delivery, key, reference }: Task): string {
 }
 
 /**
- * Returns whether a message has lost the routing key that identifies its chat or tenant. The delay queues overwrite the
- * routing key, and the signed header that preserves it is stripped if Redis has lost the signing key. Without this
- * check, all such messages would be merged into one conversation.
+ * Returns whether a message has lost the routing key that identifies its chat or tenant. Without this check, all such
+ * messages would be merged into one conversation.
+ *
+ * Delay queues overwrite the routing key, so a signed header keeps a copy of the original. If Redis loses the signing
+ * secret, that header is stripped.
  */
 export function hasLostOrigin(
   { headers }: Delivery,

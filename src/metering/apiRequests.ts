@@ -70,7 +70,10 @@ export const flatOptionsOf = (body: Fields): Fields => ({
   ...fieldsIn(body.generationConfig ?? body.generation_config ?? body.options),
 });
 
-/** Request fields that rule out caching, because they make the provider use stored state, search or echo the prompt. */
+/**
+ * A request that sets any of these fields cannot be cached. They tell the provider to use stored state, to run a
+ * search, or to echo the prompt.
+ */
 const STATEFUL_FIELDS = [
   ...['conversation', 'previous_response_id', 'background', 'cachedContent', 'cached_content'],
   ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],

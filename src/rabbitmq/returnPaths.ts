@@ -87,9 +87,10 @@ export class ReturnPaths {
   }
 
   /**
-   * Declares the queues and exchanges that `planFor` returns, and caches the result under `name` for `maxAgeMs`.
-   * `level` is the number of the longest delay queue needed. A higher level than before bypasses the cache, and a
-   * redeclaration always covers the highest level so far.
+   * Declares the queues and exchanges that `planFor` returns. The declaration is cached under `name` for `maxAgeMs`.
+   *
+   * Delay queues are numbered from the shortest delay to the longest, and `level` is the highest number needed. A
+   * cached declaration is reused only if it covers `level`. A new declaration also covers the previously cached levels.
    */
   private async ensure(
     name: string,

@@ -33,7 +33,7 @@ const MODELS: readonly (readonly [string, number, string, object])[] = [
 ];
 
 test.concurrent.each(MODELS)(
-  '%s embeddings requests are counted, cached for a retry, resent after a 429, and rejected when stopped or over budget',
+  'embeddings requests made through "%s" are metered, cached and subject to the task\'s budget',
   async (name, requests, rateLimit, usage) => {
     const report = (await host.ask(['follow', name])) as EmbeddingsReport;
     expect(report).toMatchObject({
@@ -54,7 +54,7 @@ test.concurrent.each(MODELS)(
 );
 
 test.concurrent.each(['OpenAI', 'Cohere'])(
-  'with %s embeddings, a request that LangChain retries is counted and cached, and a provider error reaches the node',
+  'with %s embeddings, a request is still metered and cached when LangChain retries it',
   async (name) => {
     expect(await host.ask(['retry', name])).toEqual({
       requests: 3,

@@ -115,7 +115,7 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'a result over 16 KiB reaches the parent even from a suspended, unsaved execution; one over 1 MiB is "too_large"',
+    'a large result reaches the parent through nested Run in Parallel nodes, unless it exceeds 1 MiB',
     async () => {
       await worker('pages', [set('Page', "{ page: 'x'.repeat($json.data.size) }")]);
       const nested = parallel('pages', { data: '={{ $json.data }}' });
@@ -130,7 +130,7 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'each task of a batch gets the items of its own branch, or no result if the last node merged them',
+    'each task in a batch gets its own output items as its result, unless the items of several tasks were merged',
     async () => {
       const { node } = world;
       const merge = builtIn('Merge', 'aggregate', 1, { aggregate: 'aggregateAllItemData' });
@@ -214,7 +214,7 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'Task: Complete stores its item without the swarm field, and dead-letters a result over 1 MiB without a retry',
+    'Task: Complete stores its input item as the result, but dead-letters the task if the item exceeds 1 MiB',
     async () => {
       const { node, witness } = world;
       const grow = builtIn('Grow', 'set', 3.4, {
@@ -269,7 +269,7 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'if a child task ends with Fan Out, its result is the output of the join task that follows its own children',
+    'a child task that ends with Fan Out gets its result from the join task of that fan-out',
     async () => {
       const { node, credentials } = world;
       await worker('leaves', [node.forget()]);

@@ -12,8 +12,8 @@ const PRICES = { input: 0, output: 100 };
 const HANGS = 'task_id: hangs';
 
 /**
- * Defines the tests that a swarm (a parent task and all its descendants) shares one budget and is cancelled as a whole.
- * Each test has its own queues and model, so the tests run concurrently.
+ * Defines the tests for swarms. A swarm is a parent task and all its descendants: they must share one budget and be
+ * cancelled together. Each test has its own queues and model, so the tests run concurrently.
  */
 export function testSwarmUnit(mode: SharedMode): void {
   let world: AgentWorld;

@@ -10,7 +10,7 @@ jest.setTimeout(240_000);
 let world: SwarmWorld;
 afterAll(() => world?.stop());
 
-test('Task: Get and Task: Cancel accept the task ID from Dispatch, and Cancel works while the task is still queued', async () => {
+test('a task can be looked up or cancelled by the task ID that Dispatch returned', async () => {
   world = await joinSwarmWorld('single');
   const { n8n, credentials, witness, plain } = world;
   const nodes = nodesOf(credentials, witness.url);

@@ -100,29 +100,26 @@ async function ended(key: string, state: string, queue: string) {
   return { ...task, requests: world.provider.calls.filter(({ taskId }) => taskId === key).length };
 }
 
-test.concurrent(
-  'the trigger prices all models, links its queue to their rate limit, and summarises the requests in a hint',
-  async () => {
-    expect(await run('both', 'done')).toMatchObject({
-      requests: 2,
-      usage: { calls: 2, output_tokens: 2000, cost_usd: 0.2 },
-    });
-    const queueId = await withRedis(world.redis, (redis) => queueIdOfQueue(redis, 'own'));
-    expect(await world.rateLimits.ofQueue(queueId)).toContainEqual(
-      expect.stringMatching(/^openai_compatible:own-model:/),
-    );
-    const saved = await until('the saved execution', async () =>
-      (await world.n8n.api.executions({ workflowId, status: 'success' })).find(({ data }) =>
-        JSON.stringify(data?.resultData.runData.Trigger).includes('"both"'),
-      ),
-    );
-    const hints = [
-      { type: 'warning', message: expect.stringContaining('this request has no tenant') },
-      { message: expect.stringMatching(/^Metered by "Trigger": 1 LLM request, \$0\.10/) },
-    ];
-    expect(saved.data?.resultData.runData['Plain Model']).toMatchObject([{ hints }]);
-  },
-);
+test.concurrent('the trigger meters the requests of every chat model in its workflow', async () => {
+  expect(await run('both', 'done')).toMatchObject({
+    requests: 2,
+    usage: { calls: 2, output_tokens: 2000, cost_usd: 0.2 },
+  });
+  const queueId = await withRedis(world.redis, (redis) => queueIdOfQueue(redis, 'own'));
+  expect(await world.rateLimits.ofQueue(queueId)).toContainEqual(
+    expect.stringMatching(/^openai_compatible:own-model:/),
+  );
+  const saved = await until('the saved execution', async () =>
+    (await world.n8n.api.executions({ workflowId, status: 'success' })).find(({ data }) =>
+      JSON.stringify(data?.resultData.runData.Trigger).includes('"both"'),
+    ),
+  );
+  const hints = [
+    { type: 'warning', message: expect.stringContaining('this request has no tenant') },
+    { message: expect.stringMatching(/^Metered by "Trigger": 1 LLM request, \$0\.10/) },
+  ];
+  expect(saved.data?.resultData.runData['Plain Model']).toMatchObject([{ hints }]);
+});
 
 test.concurrent("the trigger's budget also applies to a Rate-Limited Chat Model", async () => {
   expect(await run('binds', 'dead_lettered', { data: { limit: 0.15 } })).toMatchObject({
@@ -174,35 +171,32 @@ test.concurrent('stopping a task aborts its request', async () => {
   expect(failed.data?.resultData.error?.message).toContain('This task was stopped');
 });
 
-test.concurrent(
-  'each task in a batch pays for its own requests, and the budget of an unused Rate-Limited Chat Model still applies',
-  async () => {
-    const trigger = world.node.trigger('batch', {
-      prices: PRICES,
-      batchSize: 2,
-      batchWaitMs: 60_000,
-    });
-    const loop = {
-      name: 'Loop',
-      type: 'n8n-nodes-base.splitInBatches',
-      typeVersion: 3,
-      parameters: { batchSize: 1, options: {} },
-    };
-    const unused = chain('Unused', undefined, { budget: { maxCostPerDay: 0.25 } });
-    await publishAs('batch', [trigger, loop], joined(chain('Each'), unused), [
-      ...inTurn('Trigger', 'Loop'),
-      { from: 'Loop', output: 1, to: 'Each' },
-      ...inTurn('Each', 'Loop'),
-    ]);
-    for (const id of ['a', 'b']) await send('batch', id);
-    for (const id of ['a', 'b']) {
-      const { usage } = await ended(id, 'done', 'batch');
-      expect(usage).toMatchObject({ calls: 1, cost_usd: 0.1 });
-      expect(usage).not.toHaveProperty('is_estimated');
-    }
-    for (const id of ['c', 'd']) await send('batch', id);
-    expect(await ended('c', 'dead_lettered', 'batch')).toMatchObject({
-      message: expect.stringContaining('Max Cost per Day of "Unused Limits"'),
-    });
-  },
-);
+test.concurrent('each task in a batch is charged for its own LLM requests', async () => {
+  const trigger = world.node.trigger('batch', {
+    prices: PRICES,
+    batchSize: 2,
+    batchWaitMs: 60_000,
+  });
+  const loop = {
+    name: 'Loop',
+    type: 'n8n-nodes-base.splitInBatches',
+    typeVersion: 3,
+    parameters: { batchSize: 1, options: {} },
+  };
+  const unused = chain('Unused', undefined, { budget: { maxCostPerDay: 0.25 } });
+  await publishAs('batch', [trigger, loop], joined(chain('Each'), unused), [
+    ...inTurn('Trigger', 'Loop'),
+    { from: 'Loop', output: 1, to: 'Each' },
+    ...inTurn('Each', 'Loop'),
+  ]);
+  for (const id of ['a', 'b']) await send('batch', id);
+  for (const id of ['a', 'b']) {
+    const { usage } = await ended(id, 'done', 'batch');
+    expect(usage).toMatchObject({ calls: 1, cost_usd: 0.1 });
+    expect(usage).not.toHaveProperty('is_estimated');
+  }
+  for (const id of ['c', 'd']) await send('batch', id);
+  expect(await ended('c', 'dead_lettered', 'batch')).toMatchObject({
+    message: expect.stringContaining('Max Cost per Day of "Unused Limits"'),
+  });
+});

@@ -19,9 +19,11 @@ import { until } from '../support/until';
 import { publish } from '../support/workflowNodes';
 
 /**
- * How many seconds executions keep running while the main process is down, and again after it restarts. This is longer
- * than two lease durations. `AGENT_SWARM_RUN_SECONDS=180` also selects the default lease, and gives the scenario in
- * docs/background/guarantees.md.
+ * How many seconds the restart test waits while executions are running. It waits once while the main process is down,
+ * and once after the last restart. Each wait is longer than two lease durations.
+ *
+ * To reproduce the scenario in docs/background/guarantees.md, set `AGENT_SWARM_RUN_SECONDS=180`. Setting this variable
+ * also selects the default lease duration.
  */
 const RUN_SECONDS = Number(process.env.AGENT_SWARM_RUN_SECONDS ?? 12);
 const LEASE = process.env.AGENT_SWARM_RUN_SECONDS ? {} : { leaseDurationSeconds: 5 };

@@ -26,7 +26,8 @@ export interface CallLength {
 }
 
 /**
- * Generates a request whose output length is log-normal (median 300 tokens, at most 4,096) and takes 20 ms per token.
+ * Generates a request with a random output length. The length is log-normal, with a median of 300 tokens and a maximum
+ * of 4,096. Each output token takes 20 ms.
  */
 export function longTailed(chance: () => number, sigma = 1): CallLength {
   const normal = Math.sqrt(-2 * Math.log(1 - chance())) * Math.cos(2 * Math.PI * chance());

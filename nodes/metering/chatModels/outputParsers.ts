@@ -6,9 +6,10 @@ import { runningNode } from '../../internals/workflowNodes';
 import type { Adapter } from '../adapter';
 
 /**
- * Matches the AI Agent node types. An output parser is monitored only if it is attached directly to an agent. Parsers
- * elsewhere are skipped: a chain has no chat memory to store the parsed output, and an Auto-fixing Output Parser may
- * still repair a failed parse.
+ * Matches the AI Agent node types. An output parser is monitored only if it is attached directly to an agent.
+ *
+ * A parser attached to a chain is skipped, because a chain has no chat memory to store the parsed output. A parser
+ * attached to an Auto-fixing Output Parser is skipped, because that node may still repair a failed parse.
  */
 const AGENT = /\.agent(?:Tool)?$/;
 

@@ -13,8 +13,9 @@ import { type BookedRequest, bookedRequests } from './bookedRequests';
  * Works out which LLM requests a Report Usage node describes. They are assumed to come from the nearest upstream node
  * that could have made a request. If those requests were metered, the reported cost replaces the recorded cost.
  *
- * Replacing the wrong request's cost would understate spending. So the more likely it is that a node in between caused
- * the reported cost, the fewer requests may be replaced:
+ * Replacing the wrong request's cost would understate spending. Other nodes may lie between the upstream node and
+ * Report Usage, and one of them may be the real source of the reported cost. The more likely that is, the stricter
+ * the rule:
  *
  * | nodes in between | `Reach` | the report may replace the cost of |
  * |---|---|---|

@@ -9,7 +9,7 @@
 --   1. ms until the next callback is due (-1 for none, 0 when work is left)
 --   2. the size of the indexed callbacks in bytes
 --   3. the number of pending callbacks
---   4. 1 if Redis still has the data of earlier sweeps, otherwise 0
+--   4. 1 if Redis still has the index from earlier runs of this script, otherwise 0
 --   5. a list of {permit, entry}, one per leased callback
 -- include callbacks/callbackIndex
 local wanted, lease_until, keep_ms = tonumber(ARGV[1]), int(now_ms + ARGV[2]), tonumber(ARGV[3])
@@ -26,7 +26,8 @@ redis.call('ZREMRANGEBYSCORE', in_flight, '-inf', int(now_ms))
 local arrived = redis.call('ZRANGEBYSCORE', pending, 0, int(now_ms), 'LIMIT', 0, BATCH)
 for _, entry in ipairs(arrived) do
   local callback = decode_callback(entry)
-  -- Treat the callback as at most `keep_ms` old, so that it is attempted once even if its retry period is already over.
+  -- The retry period starts when the task ends. If the task ended more than `keep_ms` ago, move its end time forward,
+  -- so that the callback still gets one attempt.
   local ended_ms = math.max(tonumber(callback.ended) or now_ms, now_ms - keep_ms)
   add_to_index(entry, path_of(callback.to), ended_ms, now_us)
 end
@@ -41,8 +42,9 @@ for _, permit in ipairs(read_permits()) do count_request(permit.path) end
 -- just served go to the back of the line.
 local turn, next_turn, is_blocked = now_us, math.huge, {}
 
--- Searches the index for the next callback that may be sent, and returns its path and its ticket (ID). If the search
--- meets an empty node, it returns that node in place of the ticket, for the caller to remove.
+-- Searches the index, a tree of URL parts, for the next callback that may be sent. Returns the callback's path and
+-- ticket (ID). If the search reaches an empty tree node, it returns that node instead of a ticket. The caller then
+-- removes the node.
 local function find(path, is_probing)
   local level, node = #path, path[#path]
   local skipped = 0

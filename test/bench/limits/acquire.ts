@@ -60,8 +60,8 @@ export async function measureWaiting(settings: RedisSettings, forMs: number): Pr
 }
 
 /**
- * Compares the latency of a rate limit reservation with that of a PING, alternating on one connection, while a thousand
- * callers wait for another rate limit in the same Redis.
+ * Compares the latency of a rate limit reservation with the latency of a PING. The two commands take turns on one
+ * connection. Meanwhile, a thousand callers wait for a different rate limit in the same Redis.
  */
 export async function measureAcquire(settings: RedisSettings, forMs: number): Promise<Figures> {
   const redis = await RedisClient.open(settings, 'fail_fast');

@@ -21,7 +21,7 @@ const program = (...args: string[]) =>
 const acts = async () =>
   (await withRedis(world.redis, (redis) => readAuditLog(redis, 9))).map(({ act }) => act).reverse();
 
-test('top, doctor, metrics and alerts report a queue as paused, and the audit log records the pause and the resume', async () => {
+test('a paused queue is reported as paused in the CLI, in metrics and in alert checks', async () => {
   const trigger = await world.consume({});
   await controlsOf(world).state();
   expect(await program('queue', 'pause', 'work')).toMatchObject({
@@ -57,7 +57,7 @@ test('top, doctor, metrics and alerts report a queue as paused, and the audit lo
   );
 });
 
-test('retry-now releases tasks by task ID or chat ID, reports unknown IDs, and releases the rest with --all', async () => {
+test('the retry-now command retries the tasks selected by task ID, chat ID or --all', async () => {
   const conversation = { from: 'data.chat', quietMs: 100 };
   const trigger = await world.consume({ ...LATE, conversation }, failingRuns(3));
   await world.plain.publish('work', { task_id: 'doc-42', intent: 'ask', idempotency_key: 'key' });

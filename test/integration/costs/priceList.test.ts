@@ -40,7 +40,7 @@ async function newProcess(provider = 'openai', address?: string) {
   return {
     redis,
     quote: async (model: string) => (await pricing()).quote(request(model)),
-    /** Quotes a request whose price is required, as it is when a budget applies. */
+    /** Like `quote`, but for a request that must have a price because a budget applies. */
     require: async (model: string) => (await pricing(request(model))).quote(request(model)),
     async price(model: string, used: Partial<CallUsage> = {}) {
       const price = (await pricing()).price(request(model), {
@@ -48,8 +48,8 @@ async function newProcess(provider = 'openai', address?: string) {
         by: 'provider',
         ...used,
       });
-      // Pricing stores what it learns about a gateway in the background. Redis replies in order, so that write is done
-      // once this ping returns.
+      // Wait for the background write that saves the gateway's details to Redis. Redis replies in order, so the write
+      // has finished when this ping returns.
       await redis.ask((client) => client.ping());
       return price;
     },
@@ -96,7 +96,7 @@ test('a running process picks up a newly loaded price list, and falls back to th
   expect(await (await newProcess()).price('gpt-9')).toBeUndefined();
 });
 
-test('a complete price list is dated by the modification time of its file, and is cached between requests', async () => {
+test("a price list that includes every bundled model takes its date from the file's modification time", async () => {
   const all = (await bundledProviders()).map((each) =>
     each.id === 'openai' ? { ...each, models: [NEW_MODEL, ...each.models] } : each,
   );
@@ -141,7 +141,7 @@ describe('pricing behind an LLM gateway', () => {
   const at = (address = 'http://litellm:4000/v1') => newProcess('openai_compatible', address);
   const STATED = { cost: 0.002, isFromLiteLlm: true };
 
-  test('all processes recognise a LiteLLM gateway once it has reported a cost, and no Redis key contains its URL', async () => {
+  test('all processes recognise a LiteLLM gateway once it has reported a cost', async () => {
     const first = await at();
     expect(await first.quote('smart')).toEqual({ kind: 'unpriced' });
     expect(await first.price('smart', STATED)).toEqual({ cost: 2_000_000, isEstimate: false });
@@ -152,7 +152,7 @@ describe('pricing behind an LLM gateway', () => {
     expect(await first.redis.ask((client) => client.keys('*litellm*'))).toEqual([]);
   });
 
-  test('a request under a budget sees immediately that another process has found that the gateway reports costs', async () => {
+  test('once a gateway has reported a cost, other processes recognise the gateway immediately if a budget applies', async () => {
     const [first, second] = [await at(), await at()];
     expect(await second.require('fast')).toEqual({ kind: 'unpriced' });
     await first.price('smart', STATED);

@@ -5,8 +5,8 @@ import { worldForEachTest } from '../../support/world';
 const world = worldForEachTest();
 
 /**
- * The number of dead letters to ack in one burst. Far more than 32, the number of pending quorum queue commands after
- * which RabbitMQ starts to buffer them.
+ * The number of dead letters to ack in one burst. RabbitMQ starts to buffer commands for a quorum queue once 32 are
+ * pending, and this number is well above that threshold.
  */
 const ACKED = 150;
 
@@ -65,7 +65,7 @@ describe('acknowledged dead letters do not return to the queue', () => {
     expect((await remainingIds(rest.length)).sort()).toEqual(rest);
   });
 
-  test('when new dead letters arrive during the scan, and the remaining messages keep their order', async () => {
+  test('when new dead letters arrive during the scan', async () => {
     await publish(['a', 'b']);
     const visitor = ackInBurst(() => publish(['c', 'd', 'e']));
     await scanDeadLetters(queueOf(world), visitor);

@@ -52,7 +52,7 @@ async function completeAll(count: number): Promise<void> {
   await consumer.close();
 }
 
-test('the output schemas that the editor previews match the real output of their operations', async () => {
+test("each operation's real output matches the output schema shown in the editor", async () => {
   const found: Record<string, Schema> = {};
   const run = async (path: string, parameters: IDataObject = {}, jsons: IDataObject[] = [{}]) => {
     const [resource, operation] = path.split('/');

@@ -57,7 +57,7 @@ test('workflows that dispatch tasks to each other in a loop are stopped after 20
   expect(stopped?.description).toContain('raise Max Rounds');
 });
 
-test('node version 1 only warns about a dispatch loop by default, and the round header of an unsigned message is ignored', async () => {
+test('by default, node version 1 warns about a dispatch loop instead of stopping it', async () => {
   const host = new TestHost(() => undefined);
   const headers = (round: number) => ({ 'x-swarm-round': [round] });
   await world.consume({ queue: 'circle' }, host);

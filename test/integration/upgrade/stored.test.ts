@@ -107,8 +107,8 @@ test.each(RELEASES)(
     const fair = await world.consume({ ...FAIR, leaseMs: 1000 });
     const { group, deliveries } = stored.notes;
 
-    // Complete a waiting task with a delivery token issued by the old release, as a human approval after the upgrade
-    // would.
+    // Simulate a person who approves a waiting task after the upgrade. The approval uses a delivery token that the old
+    // release issued.
     const { approved = '' } = deliveries;
     await today.checkToken(withRedis, approved);
     const token = today.readToken(approved) as LiveToken;

@@ -73,7 +73,7 @@ const handedOff = (run: Task, added: object = {}, headers: Headers = {}) =>
     ...headers,
   });
 
-test('a task that combines chat messages is based on the last message, joins all texts, and may access all their payloads', () => {
+test('combining chat messages gives one task with the fields of the last message and the text of every message', () => {
   const [one, two] = ['claim:one', 'claim:two'];
   const run = runOf([
     taskOf(said('see this', { ref: one }), { [HEADER.claims]: one }, { replyTo: 'first' }),
@@ -151,7 +151,7 @@ test("after two Hand Off operations, a conversation's task lists each message on
   });
 });
 
-test("after the Hand Off operation, a chat keeps its ID and texts even if they come from the sender's own data.messages", () => {
+test('the chat ID and message texts survive a Hand Off operation, even if they are read from data.messages', () => {
   const settings = settingsOf({ from: 'data.messages[0].from', textFrom: 'data.messages[0].body' });
   const [one, two] = ['one', 'two'].map((body) => ({ messages: [{ from: 'ada', body }] }));
   const first = runOf([taskOf(event(one as object)), taskOf(event(two as object))], settings);
@@ -176,7 +176,7 @@ test.each<[string, object[], Headers]>([
   ['of a task that was handed off', [{ role: 'user', content: 'hi' }], hopsOf(1)],
   ['that resemble conversation entries', [{ task_id: 't', intent: 'i', sent_at: 'then' }], {}],
 ])(
-  "the sender's data.messages %s are not merged into the conversation's message list",
+  'the data.messages items %s are not mistaken for earlier messages of the conversation',
   (_which, messages, headers) => {
     expect(dataOf(runOf([taskOf(event({ messages }), headers)]))).toMatchObject({
       messages: [{ data: { messages } }],

@@ -72,7 +72,7 @@ test.each<[string, 'declare' | 'verify', boolean, string[]]>([
   ['may not write to the default exchange', 'declare', false, [ANY, '^(work|swarm\\.).*']],
   ['may not read an existing lane', 'verify', true, [ANY, ANY, '^work(\\.dead)?$']],
 ])(
-  'a trigger whose RabbitMQ user %s runs all tasks without an overflow queue (spill lane) and reports why',
+  'if the RabbitMQ user %s, the trigger runs all tasks without an overflow queue (spill lane)',
   async (_what, mode, hasLane, rights) => {
     if (hasLane) await world.plain.declare(LANE);
     await grant(...rights);
@@ -97,7 +97,7 @@ test('a trigger without permission to declare overflow queues (spill lanes) uses
   expect(ran(running)).toEqual(ids);
 });
 
-test('with Verify Only, an alert and the doctor command report a missing overflow queue, which is used once it exists', async () => {
+test('in Verify Only mode, a missing overflow queue is reported by an alert and by the doctor command', async () => {
   await grant();
   const running = await start('verify');
   const ids = await send('big', BACKLOG);

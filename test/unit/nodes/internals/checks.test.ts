@@ -90,7 +90,7 @@ test.each<[path: string, reported: InternalId, check: (context: never) => void, 
   ['executeData', 'workflow_nodes', checkExecutionStart],
   ['parentNode', 'parent_node', checkSubNode],
 ])(
-  'if n8n lacks the property %s, the internal API %s is logged once as missing, with its effect and the n8n version',
+  'if n8n lacks the property %s, one error is logged about the internal API %s',
   (...[path, id, check, mode]) => {
     const { context, error, reported } = contextWithout(path, mode);
     check(context);

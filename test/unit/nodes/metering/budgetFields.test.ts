@@ -114,7 +114,7 @@ describe('budget inheritance: a model node', () => {
     expect(inherited({ name: 'other' })).toEqual([{ ...from, perTask: DOLLAR, name: 'other' }]);
   });
 
-  test('inherits nothing from a disabled node, and can opt out of a limit with an expression that returns null', () => {
+  test('does not inherit a limit if the source node is disabled, or if its own expression for that limit returns null', () => {
     expect(execution({ Own: {}, Planner: planner }, ['Planner'])('Own')).toHaveLength(1);
     const run = execution({
       Own: { maxCostPerDay: '={{ limit }}' },

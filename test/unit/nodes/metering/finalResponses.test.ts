@@ -69,7 +69,7 @@ test('a tool call response is evicted from the cache if it was the last response
   expect(found).toEqual(['second']);
 });
 
-test("when Task: Complete rejects an agent's result, that tool call and the final response are evicted from the cache", async () => {
+test("when Task: Complete rejects a result, the cache evicts the agent's call to that tool and the agent's final response", async () => {
   const now = jest.spyOn(Date, 'now').mockReturnValue(1);
   const failures: string[] = [];
   const found = await askedAgain(async (answers, end, context) => {
@@ -102,7 +102,7 @@ test.each([
 });
 
 test.each([true, false])(
-  "a beforeExecutionEnd handler runs before the execution's end is reported (registered first: %s)",
+  'a beforeExecutionEnd handler runs before an onExecutionEnd handler (beforeExecutionEnd registered first: %s)',
   async (isFirst) => {
     const { context, end } = newExecution();
     const happened: string[] = [];
