@@ -14,7 +14,7 @@ import { executionDeadline, runningWorkflow, workflowSettings } from './executio
 import { callerIn, isRecordOf, MAX_CALLERS } from './executionRecord';
 import { reportMissing } from './report';
 
-/** The state in n8n's database of an execution that was suspended at a Wait node. */
+/** The state of an execution that was suspended at a Wait node, as read from n8n's database. */
 export type SavedExecution =
   /** `record` is undefined if n8n is configured not to save executions with this outcome. */
   { readonly record?: IRunExecutionData } & (

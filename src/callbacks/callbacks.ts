@@ -59,7 +59,10 @@ export class Callbacks {
     this.sender?.stop();
   }
 
-  /** Registers the callback recipients in a task's message headers, to be notified when the task ends. Idempotent. */
+  /**
+   * Reads the callback recipients from a task's message headers and registers them. They are notified when the task
+   * ends. Idempotent.
+   */
   async expect({ delivery, key, fingerprint }: Task, signal?: AbortSignal): Promise<void> {
     const recipients = callbacksIn(delivery.headers);
     if (recipients.length === 0) return;
@@ -142,8 +145,8 @@ export class Callbacks {
 
   private async requestOf(callback: DueCallback): Promise<CallbackRequest> {
     const { options } = this;
-    // Keep the result payload for the whole retry period. If a duplicate message requested this callback after the task
-    // ended, the payload's TTL may be shorter than that.
+    // Extend the result payload's TTL to cover all retries of this callback. The current TTL may be too short if the
+    // callback was requested by a duplicate message after the task ended.
     const keepMs = Number(callback.ended) + GIVE_UP_MS - currentTime();
     const result = await options.loadResult(resultOf(callback.result), keepMs);
     return callbackRequest(callback, options, result);

@@ -31,8 +31,8 @@ export async function readToday(
 }
 
 /**
- * How many budgets `readCurrentBudgets` fetches when it must read again, because its first page was partly filled with
- * budgets whose day or month has already ended.
+ * How many budgets `readCurrentBudgets` fetches in its second read. It reads a second time if the first page was full
+ * and included expired budgets.
  */
 const CANDIDATES = 500;
 

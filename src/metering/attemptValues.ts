@@ -26,8 +26,8 @@ export interface CurrentAttempt {
 const MARK = '\0';
 
 /**
- * When a prompt contains the trigger's `swarm` object as JSON, how many characters after its `delivery` field to search
- * for the closing brace. Only an object with a very long `hops` list exceeds this.
+ * The maximum number of characters to scan for the end of a `swarm` JSON object in a prompt. The scan starts after the
+ * object's `delivery` field. Only an object with a very long `hops` list exceeds this limit.
  */
 const MAX_SWARM_LENGTH = 20_000;
 /** Matches a delivery token at the start of a string: base64url, optionally followed by a signature. */
@@ -46,8 +46,9 @@ const ATTEMPT_FIELDS = [
 ];
 
 /**
- * Matches a date with a time, as n8n's `$now` and most formats write it, or a Unix time in ms that is not part of a
- * name or path.
+ * Matches a timestamp in either of two forms:
+ * - a date and time such as `2025-01-31T09:30:00`, as produced by n8n's `$now`
+ * - a Unix time in ms, unless it is part of a name or path
  */
 const TIME =
   /\b(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(\.\d{1,9})?)?(?: ?(Z|[+-]\d\d:?\d\d))?|(?<![^\s(:"'])\d{13}(?![\w/-]|\.\w)/g;
@@ -79,8 +80,8 @@ export class AttemptValues {
   }
 
   /**
-   * Replaces the parts of a prompt that change with each attempt by fixed placeholders. These are the task's
-   * `swarm.delivery` token and neighbouring fields such as `swarm.attempt`.
+   * Replaces attempt-specific values in a prompt with fixed placeholders. These values are the task's `swarm.delivery`
+   * token and neighbouring fields such as `swarm.attempt`.
    */
   mask(text: string): string {
     const escaped = text.replaceAll(MARK, MARK + MARK);

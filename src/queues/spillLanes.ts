@@ -2,7 +2,10 @@ import type { LaneShortage } from '../domain/events';
 import type { RedisClient } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
 
-/** Which tenant or idempotency key each of a queue's spill lanes (overflow queues for waiting tasks) is assigned to. */
+/**
+ * The state of a queue's spill lanes. A spill lane is an overflow queue that holds the waiting tasks of one tenant or
+ * idempotency key.
+ */
 export interface SpillLaneState {
   /** The owner (a tenant or idempotency key) of each recently used overflow queue, by lane index. '' means free. */
   readonly groups: ReadonlyMap<number, string>;
@@ -10,7 +13,10 @@ export interface SpillLaneState {
   readonly shortage: LaneShortage | undefined;
 }
 
-/** The advice that logs and alerts show when no spill lane (overflow queue) is available, by reason. */
+/**
+ * What the operator should do when no spill lane (overflow queue) is available, keyed by cause. Shown in logs and
+ * alerts.
+ */
 export const SHORTAGE_REMEDIES: Readonly<Record<LaneShortage, string>> = {
   all_in_use: 'All lanes are in use: raise Spill Lanes in the trigger.',
   not_declared:

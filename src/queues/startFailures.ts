@@ -50,8 +50,8 @@ export async function recordStartFailure(
 /**
  * Returns the recorded failures of triggers that cannot start, oldest first.
  *
- * @param vhost limits the result to this virtual host. Virtual hosts with no registered queue are included too, because
- *   the failing trigger's credential may simply have misspelt `vhost`.
+ * @param vhost limits the result to this virtual host. A failure is also included if its virtual host has no registered
+ *   queue, because that name may be a typo in the trigger's credential.
  */
 export async function readStartFailures(
   redis: RedisClient,

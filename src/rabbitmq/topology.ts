@@ -57,8 +57,8 @@ export function lanePlan(settings: TopologySettings, lanes: number): Declaration
 }
 
 /**
- * Returns the declaration of an exchange that only serves to identify a RabbitMQ cluster without a configured name. If
- * an operator names the cluster later, the exchange proves that it is the same cluster.
+ * Returns the declaration of a marker exchange, whose only purpose is to identify an unnamed RabbitMQ cluster. If an
+ * operator names the cluster later, the marker proves that the cluster is still the same.
  */
 export function clusterMark(cluster: string): Declaration {
   return { kind: 'exchange', name: markOf(cluster), type: 'fanout', arguments: {} };

@@ -13,9 +13,10 @@ import { wordOf } from './delayQueues';
 const MAX_SKIPPED = 900;
 
 /**
- * Republishes a queue's retries, delayed tasks and dead letters that ended up in `swarm.undeliverable` because a queue
- * or binding on their route was missing. A crash between publish and ack leaves two messages with the same ID, of which
- * only one runs.
+ * Republishes a queue's messages from `swarm.undeliverable`. Retries, delayed tasks and dead letters end up there when
+ * a queue or binding on their route is missing.
+ *
+ * A crash between publish and ack leaves two messages with the same ID. Only one of them runs.
  *
  * @param prepare called before the first publish, to restore the route
  * @returns the number of republished messages

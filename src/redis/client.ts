@@ -52,7 +52,7 @@ const REPEAT_MS = 50;
  * everything since the primary lost its replicas. `min-replicas-to-write` limits the loss but cannot prevent it. The
  * effects are:
  *
- * - A lost lease of a live run is rewritten by the next renewal.
+ * - If the lease of a running task is lost, the next renewal restores it.
  * - If the end of a task is lost, the task stays `running` until its lease expires, and a later duplicate runs again.
  * - If the record of a retry is lost, the retry message waits for the old lease to expire, and then runs.
  * - A lost outcome is treated as never reported.

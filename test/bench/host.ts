@@ -1,11 +1,14 @@
 /**
- * Compares the throughput of n8n's built-in RabbitMQ Trigger and Agent Swarm Trigger in one real n8n (single mode,
- * SQLite), each followed by a No-Op node. Both read the same small messages from a prefilled quorum queue with prefetch
- * 100, and ack after the execution succeeds. Agent Swarm Trigger has deduplication on. `host/throughput.ts` defines how
- * the rate is calculated.
+ * Compares the throughput of Agent Swarm Trigger with n8n's built-in RabbitMQ Trigger. Both run in one real n8n (single
+ * mode, SQLite), followed by a No-Op node. They read the same small messages from a prefilled quorum queue with
+ * prefetch 100, and ack after the execution succeeds. Agent Swarm Trigger has deduplication on. `host/throughput.ts`
+ * defines how the rate is calculated.
  *
- * Arguments: --messages 2000 (built-in and batch size 1) --batched 20000 (batch sizes 25 and 100) --rounds 3 --json
- * (print only the result)
+ * Arguments, with their defaults:
+ * - `--messages 2000`: the number of messages for the built-in trigger and for batch size 1
+ * - `--batched 20000`: the number of messages for batch sizes 25 and 100
+ * - `--rounds 3`: the number of measurements per variant
+ * - `--json`: print only the result
  */
 import { builtInTrigger, createBuiltInCredential } from '../support/builtInTrigger';
 import { median } from '../support/median';

@@ -85,8 +85,8 @@ export const aiNode = (
 });
 
 /**
- * Builds an OpenAI Chat Model node. The model is named after the rate limit, so that a test can find its own requests
- * among those that the mock provider recorded.
+ * Builds an OpenAI Chat Model node that uses `rateLimit` as its model name. A test can use that name to find its own
+ * requests in the mock provider's log.
  */
 export function openAiModel(
   { openAi: openAiApi }: AgentWorld,

@@ -65,7 +65,7 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
     return world.witness.bodies(key).map((body) => JSON.parse(body) as unknown);
   }
 
-  test('sends each result once to the main output, and each failed task or invalid task list once to the error output', async () => {
+  test('sends results to the main output and failures to the error output, without duplicates', async () => {
     const split = {
       name: 'Split',
       type: 'n8n-nodes-base.splitOut',
@@ -119,7 +119,7 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
     expect(execution?.status).toBe('success');
   });
 
-  test('descendant tasks inherit the tenant across Wait nodes and sub-workflows, and a tenant limit of 1 does not deadlock', async () => {
+  test('nested child tasks inherit the tenant, and do not deadlock when the tenant may run only one task at a time', async () => {
     const children = '={{ [$json.next] }}';
     const below = [node.called(), parallel({ queue: 'tree', children }, { typeVersion: 2 })];
     const sub = await publish(world.n8n, draft('below', below, inTurn('Called', 'Parallel')));

@@ -156,7 +156,7 @@ const resultOf = async (key: string): Promise<string[]> => {
   return (JSON.parse(result) as { result: string[] }).result;
 };
 
-/** The entry points to the agent. Each function sends a prompt and returns the tool responses. */
+/** The two ways to call the agent. Each function sends a prompt and returns the tool responses. */
 const WAYS: Record<string, (text: string) => Promise<string[]>> = {
   async rabbitmq(text) {
     await world.plain.publish('agents', { task_id: 'plain', intent: 'ask', data: { text } });

@@ -107,7 +107,7 @@ test.concurrent.each<[string, () => NodeDraft[], calls: number, cost: number, un
     0,
   ],
 ])(
-  'when updating the request count and cost of a task, the Report Usage operation %s',
+  'the Report Usage operation %s',
   async (name, nodes, ...usage) => {
     expect(await run(name.replaceAll(' ', '-'), nodes())).toEqual(['done', ...usage]);
   },
@@ -136,7 +136,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  "Report Usage prices a model from the trigger's Prices, and adds to the cost that a tool reported",
+  "Report Usage calculates a model's cost from the trigger's Prices setting",
   async () => {
     const trigger = { prices: { models: [{ model: 'mine', input: 10, output: 0 }] } };
     const others = [

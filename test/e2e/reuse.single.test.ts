@@ -141,7 +141,7 @@ test('an agent with a chat memory and an output parser reuses its response on a 
   expect(world.provider.calls.filter(({ model }) => model === 'formatted')).toHaveLength(1);
 });
 
-test('a retry does not reuse a response that refers to a file that a tool created in an earlier attempt', async () => {
+test('a retry does not reuse a response if it names a file created by a tool in an earlier attempt', async () => {
   const { node, n8n } = world;
   const create = setNode('Create', "({ file: 'report-' + Date.now() })");
   const { id } = await publish(
@@ -174,7 +174,7 @@ test.each([
   expect(await secondOutput(queue, { path: [chain('Write.')], model })).toBe('fine');
 });
 
-test("a retry does not reuse a response that led to Task: Fail through the node's error output", async () => {
+test('a retry does not reuse an unparsable response if the workflow handled the error with Task: Fail', async () => {
   const schema = { schemaType: 'fromJson', jsonSchemaExample: '{"sum": 4}' };
   const task = await runTask('parsed', {
     path: [{ ...chain('Add.', { hasOutputParser: true }), onError: 'continueErrorOutput' }],

@@ -71,7 +71,10 @@ export interface StoredData {
   readonly keys: Readonly<Record<string, StoredKey>>;
 }
 
-/** The key prefix with which fixtures are recorded. Some values contain whole key names. */
+/**
+ * The Redis key prefix used when recording fixtures. It also appears inside values that refer to other keys, so it must
+ * be replaced there when a fixture is restored.
+ */
 export const RECORDED_PREFIX = 'swarm';
 
 /** Reads all messages in the given queues, then requeues them. */
@@ -148,8 +151,10 @@ const DAY_MS = 24 * HOUR_MS;
 
 /**
  * Returns a function that moves the timestamps in recorded Redis data forward by `ageMs`, so that the data looks
- * freshly written. It shifts Unix times in ms, and the hour and minute buckets of charts. It leaves signed messages
- * unchanged, and also fencing tokens, which only have to increase.
+ * freshly written. It shifts Unix times in ms, and the hour and minute buckets of charts.
+ *
+ * Signed messages are not changed. Fencing tokens need no shift, because a new token only has to be larger than the old
+ * one.
  */
 export function timeShift(ageMs: number): (text: string) => string {
   const hours = Math.floor(ageMs / HOUR_MS);

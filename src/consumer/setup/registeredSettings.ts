@@ -45,12 +45,14 @@ export const fitsBrokerTimeout = ({
   taskTimeoutMs + TIMEOUT_MARGIN_MS <= brokerTimeoutMs;
 
 /**
- * Returns the consumer timeout to request: how long a delivery may stay unacked before RabbitMQ closes the channel and
- * redelivers all of its messages.
+ * Returns the consumer timeout to request from RabbitMQ. If a delivery stays unacked for longer, RabbitMQ closes the
+ * channel and redelivers all of the channel's messages.
  *
- * Since RabbitMQ 4.3, a consumer of a quorum queue can set its own timeout. Older versions ignore the argument
- * (measured on 4.0) and apply the server's `consumer_timeout`, 30 minutes by default. The server's value also applies
- * to lanes on every version, because they are read with `basic.get`, which takes no arguments.
+ * Since RabbitMQ 4.3, a consumer of a quorum queue can request its own timeout. Older versions ignore the request
+ * (measured on 4.0) and apply the server's `consumer_timeout`, 30 minutes by default.
+ *
+ * Lanes (auxiliary queues) always use the server's timeout. They are read with `basic.get`, which cannot request a
+ * timeout.
  *
  * @returns the timeout in ms, or undefined if requesting it would have no effect
  * @throws ValidationError when the task timeout does not fit within the server's timeout

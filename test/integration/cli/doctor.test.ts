@@ -205,7 +205,7 @@ describe('agent-swarm doctor', () => {
     );
   });
 
-  it('detects a wrong Redis key prefix, and reports the n8n settings as unknown if none are given', async () => {
+  it('detects a wrong Redis key prefix', async () => {
     world = await newWorld();
     const { code, level } = await examined({ world });
     expect(code).toBe(1);

@@ -103,7 +103,7 @@ test('metrics report the requests, tokens and costs of a rate limit, in total an
   });
 });
 
-test('--price matches a rate limit by model name, and warns if nothing matches', async () => {
+test('the --price flag accepts a model name, and warns if the name is unknown', async () => {
   const automatic = 'openai_compatible:llama3:8b:f3abf2a6cc4f';
   await useRateLimit(world, automatic);
   const known = await program({ flags: ['--price', 'llama3:8b=1/10'] });

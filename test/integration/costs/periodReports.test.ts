@@ -94,7 +94,7 @@ test('Cost: Get warns about an outdated price list, and about a period with no r
   expect(hints).toEqual([expect.stringContaining('No LLM requests were recorded from')]);
 });
 
-test("top and the dashboard show today's costs in the workflows' time zone, and the dashboard also shows monthly costs", async () => {
+test('the "top" command and the dashboard show today\'s costs in the workflows\' time zone', async () => {
   const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
   expect(out).toContain(`LLM usage today (${timeZone}): cost $0.90`);
   expect(out).toContain(`The price list dated ${listDate} is more than`);

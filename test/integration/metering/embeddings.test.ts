@@ -115,8 +115,8 @@ test('Simple Vector Store uses the embedding model connected to it, never the mo
   shared.embeddings = { of: 'another execution' };
   expect(first.embeddings).toBe(model);
 
-  // A store must also keep an unmetered model. Models from LangChain Code, or from a node that wraps another model,
-  // bypass the metering adapters.
+  // The vector store must use its own model even if that model is not metered. A model is not metered if it comes from
+  // LangChain Code, or from a node that wraps another model.
   const unmetered = new Embeddings();
   expect((await supplyStore('Second', { embeddings: unmetered })).embeddings).toBe(unmetered);
 });

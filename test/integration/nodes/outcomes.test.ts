@@ -464,7 +464,7 @@ describe('Task: Get', () => {
 });
 
 describe('Task: Cancel', () => {
-  it('cancels a task by queue and key, so that a later failure is not retried, and passes the item through', async () => {
+  it('cancels a task identified by its queue and key', async () => {
     const { queue, applied } = await world.deliveries(1, AT_ONCE);
     const asked = [{ json: { key: 't0' } }, { json: { key: 't0' } }];
     const parameters = { task: 'key', queue, key: 't0', ...result };
@@ -490,7 +490,7 @@ describe('Task: Cancel', () => {
     [2, { stopExecution: false }, undefined],
     [NEWEST_VERSION, {}, '1'],
   ])(
-    "in node version %s with the parameters %j, stops the task's execution only if Stop Execution is on",
+    'respects the Stop Execution setting or its default in node version %s, given the parameters %j',
     async (typeVersion, form, stop) => {
       const { items, tasks } = await world.deliveries(1, AT_ONCE);
       await world.run(

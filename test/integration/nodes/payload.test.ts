@@ -18,7 +18,7 @@ describe('the Payload resource', () => {
     onError?: 'continueRegularOutput',
   ) => n8n.run({ parameters: { resource: 'payload', operation, ...parameters }, items, onError });
 
-  it('stores the whole item by default, loads it, and reports only the first delete as successful', async () => {
+  it('can store, load and delete a whole item', async () => {
     const stored = await payload('store', {}, [{ json: { a: [1, null] } }, { json: { b: 'ä' } }]);
     const claims = stored.items.map(({ json }) => json.claim as string);
     expect(stored.items[0]).toMatchObject({
@@ -123,7 +123,7 @@ describe('the Payload resource', () => {
     expect(error?.message).toBe(`The ${name} credential is not selected`);
   });
 
-  it('lets an agent access a payload that it stored, but denies an execution with the same ID in another n8n', async () => {
+  it("does not share an agent's payload with another n8n installation, even if the execution IDs are equal", async () => {
     const agentIn = (resumeToken: string) =>
       new Reach({
         isToolExecution: () => true,

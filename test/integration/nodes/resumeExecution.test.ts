@@ -8,7 +8,7 @@ import { resumeExecution } from '../../../nodes/internals/resume';
 import { newAuthority } from '../../support/authority';
 import { listenOnLoopback } from '../../support/loopback';
 
-test("resuming over local HTTPS accepts a certificate issued for n8n's public host name, and an HTTP error includes the URL", async () => {
+test("a resume request over local HTTPS accepts a certificate issued for n8n's public host name", async () => {
   const authority = await newAuthority();
   const own = await authority.issue('n8n.example.com', 'DNS:n8n.example.com');
   const asked: string[] = [];
@@ -85,7 +85,7 @@ describe('resuming an execution when n8n has separate webhook processes', () => 
   });
 });
 
-test('with N8N_PORT=0, resuming finds n8n among the HTTP servers of the process by its webhook route', async () => {
+test("with N8N_PORT=0, the resume request goes to the local HTTP server that has n8n's webhook route", async () => {
   const asked: string[] = [];
   const serve = async (path: string) => {
     const handler: http.RequestListener = (_request, response) => {

@@ -311,7 +311,7 @@ describe('in a queue with conversations', () => {
     await world.consume({ queue: 'chats', conversation: { from: 'data.chat', quietMs: 0 } }, host);
   });
 
-  test('Task: Get and Cancel use the Tenant option, even when empty, to tell apart chats with the same ID', async () => {
+  test('the Get and Cancel operations use the Tenant option to distinguish chats with the same ID', async () => {
     await say('42', 'of the clinic', 'clinic');
     await say('42', 'of nobody');
     const ask = (operation: string, options: IDataObject) =>
@@ -323,7 +323,7 @@ describe('in a queue with conversations', () => {
     expect((await ask('get', { keyType: 'key' })).json).toMatchObject({ state: 'unknown' });
   });
 
-  test('an agent can cancel its own message, but cannot access a chat or a later message that has the same ID', async () => {
+  test("an agent cannot access another sender's chat or message by sending a message with the same ID", async () => {
     await say('victim', 'private');
     const agent = await given({ task_id: 'curious' });
     const send = async (customKey: string) => {
@@ -351,7 +351,7 @@ describe('in a queue with conversations', () => {
   });
 });
 
-test("an agent can access its own task by task ID, and learns nothing about other senders' tasks with that ID or ref", async () => {
+test('an agent that looks up a task ID finds only its own task, even if other senders use the same ID', async () => {
   const agent = await given({ task_id: 'by-id' });
   for (const key of ['theirs-1', 'theirs-2'])
     await given({ task_id: 'memo', idempotency_key: key, ref: 'their-ref' }, 'notes');
@@ -380,7 +380,7 @@ test("an agent can access its own task by task ID, and learns nothing about othe
   await given({ task_id: 'not-sent-yet', idempotency_key: 'theirs-3' }, 'notes');
 });
 
-test('before node version 3, a lookup by task ID requires the Key Type option, which never falls back to matching keys', async () => {
+test('before node version 3, a task is found by its ID only if the Key Type option is set to Task ID', async () => {
   const item = await given({ task_id: 'order-7', idempotency_key: 'hash-7' }, 'payments');
   const run = async (operation: string, key: string, typeVersion: number, options = {}) =>
     (await node(item, ['task', operation], { ...byKey('payments', key), options }, { typeVersion }))

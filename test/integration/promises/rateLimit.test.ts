@@ -75,7 +75,7 @@ test('a task that could never fit in the rate limit is dead-lettered, stating it
   expect(host.runs).toHaveLength(0);
 });
 
-test('after an LLM request gets a 429, new tasks wait while the rate limit is blocked for Retry-After', async () => {
+test('after an LLM request gets a 429, new tasks wait for the Retry-After period', async () => {
   await create({ minute: { requests: 100 } });
   const { rateLimits } = limit;
   const reservations = reservationRenewer(rateLimits, () => undefined);

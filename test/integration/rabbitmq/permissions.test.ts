@@ -21,8 +21,8 @@ jest.setTimeout(60_000);
 const QUEUE = 'documents';
 
 /**
- * Finds every line of a documentation page that starts with `command`, and returns its arguments, unquoted as by a
- * shell.
+ * Searches a documentation page for lines that start with `command`. Returns the arguments on each line, with their
+ * single quotes removed.
  */
 function documented(command: string, page = 'operations/servers.md'): string[][] {
   const text = readFileSync(join(__dirname, '../../../docs', page), 'utf8');
@@ -112,7 +112,7 @@ test('the permissions in docs/operations/servers.md are enough for a trigger', a
   await expectTasksToRun('declare');
 });
 
-test('the documented permissions for Topology: Verify Only allow running tasks, but not declaring queues', async () => {
+test('with the documented permissions for "Verify Only" mode, a trigger can run tasks but cannot declare queues', async () => {
   const first = await startConsumer(world, { queue: QUEUE, lanes: 2 }, new TestHost());
   await first.close();
   await grant(CHECK);
@@ -120,7 +120,7 @@ test('the documented permissions for Topology: Verify Only allow running tasks, 
   await expectTasksToRun('verify');
 });
 
-test('the documented dead-letter permissions allow list, replay and discard, but not reading the task queue', async () => {
+test('the documented dead-letter permissions let a user manage dead letters, but not read the task queue', async () => {
   const host = new TestHost(() => ({ kind: 'failed', error: { name: 'E', message: 'no' } }));
   const losing = await startConsumer(world, { queue: QUEUE, ...NO_RETRY }, host);
   for (const task_id of ['a', 'b']) {

@@ -83,7 +83,7 @@ export function memory(flow: Flow, parent: string): void {
   flow.attach(ai('Memory', 'memoryBufferWindow', 1.3, parameters), parent, 'ai_memory');
 }
 
-/** Appends an agent with memory that calls a tool once, and so makes two LLM requests. */
+/** Appends an agent with a chat memory and a tool. The agent calls the tool once, so it makes two LLM requests. */
 export function agent(flow: Flow, version?: number, model?: ModelOptions): void {
   const root = bareAgent(flow, version);
   chatModel(flow, root, model);

@@ -19,9 +19,7 @@ interface TriggerOptions extends ProcessOptions {
  */
 export class Trigger extends SimulatedProcess {
   channels: AmqpChannel[] = [];
-  /**
-   * Maps each channel that stopped consuming because the queue was paused to the time of that pause (Unix time in ms).
-   */
+  /** When each channel stopped consuming because the queue was paused, as Unix time in ms. */
   readonly pausedAt = new Map<AmqpChannel, number>();
   private readonly stopping = new AbortController();
 
