@@ -132,7 +132,7 @@ function attempt<T>(read: () => T): T | undefined {
 /** An execution that called this sub-workflow, directly or indirectly. */
 export interface Caller extends ExecutionIdentity {
   readonly id: string;
-  /** Returns the items that the caller started with. */
+  /** Returns the input items of the calling execution. */
   startItems(): INodeExecutionData[];
   /**
    * The calling execution's `getContext('flow')` data, as saved in n8n's database. Empty until that execution suspends

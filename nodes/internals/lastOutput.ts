@@ -163,8 +163,8 @@ function traceOrigins(runs: readonly NodeRun[], trigger: string, everyone: Origi
     const outputs = data?.main ?? [];
     const anyInput = union(source.flatMap(itemsFrom));
     const unknown = anyInput.size > 0 ? anyInput : everyone;
-    // If a node returns a single unpaired item, n8n pairs it with the first input item, even though it may summarise
-    // all of the input.
+    // A node's only output item may be a summary of all its input items. If the node does not set `pairedItem`, n8n
+    // links the output to the first input item alone, so that link is unreliable.
     const isSummary = outputs.length === 1 && outputs[0]?.length === 1;
     const originsOf = (item: INodeExecutionData, at: number): Origins => {
       if (run.node === trigger) return new Set([at]);

@@ -8,13 +8,14 @@ import { type BlockingCallback, fieldsOf } from './langchain';
 const attached = new WeakMap<unknown[], Map<string, BlockingCallback>>();
 
 /**
- * Prepends a callback to a model's callbacks, or replaces the callback that the same node added earlier.
+ * Adds a callback at the start of a model's callback array. If the same node added a callback earlier, replaces that
+ * callback instead.
  *
- * Mutates the existing arrays instead of assigning a new one, because binding tools clones the model from its
- * constructor fields, which still reference the original array. If a node in between, such as Model Selector, has
- * assigned its own array, both arrays are updated.
+ * The array is changed in place. When an agent binds its tools, the model is cloned from its constructor arguments, so
+ * the clone sees only the original array. Another node, such as Model Selector, may have given the model a second
+ * array. In that case, both arrays are updated.
  *
- * @throws ValidationError if the model has no callback array, without which its requests cannot be delayed
+ * @throws ValidationError if the model has no callback array. The requests of such a model cannot be delayed.
  */
 export function addCallback(model: unknown, node: string, callback: BlockingCallback): void {
   for (const list of callbackLists(model)) {

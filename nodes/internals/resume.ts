@@ -121,12 +121,14 @@ async function post(url: URL, isOwn: boolean): Promise<number> {
  * Handles the webhook that resumes an execution, and makes the waiting node run again with its original input. The node
  * then collects its results, or suspends again if they are not ready.
  *
- * By default, n8n disables the waiting node and uses the webhook's return value as its output, so this function
- * re-enables the node. A placeholder stack entry (see `resumeTimer.ts`) needs no handling: n8n skips it because it has
- * no input.
+ * By default, n8n disables the waiting node and uses the webhook's return value as the node's output. This function
+ * re-enables the node.
  *
- * @throws NodeOperationError if n8n has not disabled the node yet. n8n might still disable it afterwards, which would
- *   pass the node's input on as if it were the results.
+ * `resumeTimer.ts` may have put a placeholder on top of n8n's execution stack. That is harmless: the placeholder has no
+ * input, so n8n skips it.
+ *
+ * @throws NodeOperationError if n8n has not disabled the node yet. If n8n disabled it later, the node would output its
+ *   input instead of its results.
  */
 export function runAgain(context: IWebhookFunctions): IWebhookResponseData {
   const next = undeclared(context).runExecutionData?.executionData?.nodeExecutionStack[0];

@@ -10,7 +10,7 @@ export interface Release {
   readonly earlyMs: number;
 }
 
-/** Adds the header that marks a message as an early copy of the retry `retryId`. */
+/** Adds the `released` header, which marks the task's message as a retry that is sent ahead of schedule. */
 export function withRelease(task: Task, retryId: string, { cause, earlyMs }: Release): Task {
   const { delivery } = task;
   const headers = { ...delivery.headers, [HEADER.released]: [retryId, cause, String(earlyMs)] };

@@ -133,9 +133,9 @@ export class BrokerConnection extends EventEmitter<ConnectionEvents> {
   }
 
   /**
-   * Runs `use` on a temporary second connection to the same host, to protect the main connection. Declaring or
-   * consuming a quorum queue that is temporarily unavailable can make RabbitMQ close the whole connection. The call
-   * also hangs while the queue has no leader.
+   * Runs `use` on a temporary second connection to the same host. This protects the main connection when declaring or
+   * consuming a quorum queue. If the queue is unavailable, RabbitMQ may close the whole connection. If the queue has no
+   * leader, the operation hangs.
    *
    * @param signal closes the temporary connection
    */
@@ -282,9 +282,10 @@ export class BrokerConnection extends EventEmitter<ConnectionEvents> {
 }
 
 /**
- * Returns the heartbeat interval to request, in seconds (0 disables heartbeats). amqplib drops a silent server after
- * two to three intervals, so requesting two thirds of `seconds` detects a dead server within twice `seconds`. At the
- * minimum interval of 1 s, detection may take 3 s.
+ * Returns the heartbeat interval to request, in seconds. 0 disables heartbeats.
+ *
+ * A dead server should be detected within `2 * seconds`. amqplib needs up to three intervals for that, so the result is
+ * two thirds of `seconds`. The shortest interval is 1 s, with which detection may take 3 s.
  */
 export function requestedHeartbeat(seconds: number): number {
   return seconds === 0 ? 0 : Math.max(1, Math.floor((seconds * 2) / 3));

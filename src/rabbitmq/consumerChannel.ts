@@ -12,9 +12,11 @@ export interface Held {
 }
 
 /**
- * Batches a channel's acks per event loop tick. It sends one cumulative ack for all tags below the oldest unacked
- * delivery, and individual acks for the rest. amqplib sends one packet per frame, which is the most expensive part of
- * an ack for both client and server (measured).
+ * Collects a channel's acks and sends them once per event loop tick. One cumulative ack covers all tags below the
+ * oldest unacked delivery. Higher tags are acked individually.
+ *
+ * This saves network packets, because amqplib sends each ack in its own packet. In measurements, the packet was the
+ * main cost of an ack for both client and server.
  */
 export class Acks {
   /** The unacked deliveries by tag, with their arrival time and consumer. Insertion order keeps the tags sorted. */
@@ -156,8 +158,10 @@ const REQUEUE_WAIT_MS = 500;
 let epochs = 0;
 
 /**
- * An AMQP channel for consuming. Its prefetch is the sum over several consumers, so that it can be resized (see
- * `resize`). Unacked deliveries return to their queue when the channel closes, and later acks are ignored.
+ * An AMQP channel for consuming. It can have several consumers, and its prefetch is the sum of their prefetch counts.
+ * `resize` changes that sum by adding or cancelling consumers.
+ *
+ * When the channel closes, unacked deliveries return to their queue, and later acks are ignored.
  */
 export class ConsumerChannel {
   readonly epoch = ++epochs;
@@ -229,17 +233,15 @@ export class ConsumerChannel {
   }
 
   /**
-   * Changes the channel's total prefetch by adding or cancelling consumers, because a quorum queue cannot change the
-   * prefetch of an existing consumer.
+   * Changes the channel's total prefetch by adding or cancelling consumers. A quorum queue cannot change the prefetch
+   * of an existing consumer. Calls must not overlap.
    *
-   * - An increase adds a consumer. At `MAX_CONSUMERS`, the new consumer replaces the consumer with the smallest
-   *   prefetch.
+   * - An increase adds a consumer. At `MAX_CONSUMERS`, the consumer with the smallest prefetch is cancelled first.
    * - A decrease cancels the newest consumers.
    *
-   * A cancelled consumer's unacked deliveries stay on the channel, in addition to the new prefetch. Calls must not
-   * overlap.
+   * A cancelled consumer's deliveries stay unacked, so the channel may hold more than `prefetch` deliveries.
    *
-   * @param maxUnacked a limit on all unacked deliveries (`capacity`), which takes precedence over `prefetch`
+   * @param maxUnacked limits an increase, so that the channel's `capacity` does not grow beyond this number
    */
   async resize(prefetch: number, maxUnacked = Infinity): Promise<void> {
     const { consumers } = this;
@@ -334,13 +336,13 @@ export class ConsumerChannel {
 
   /**
    * Requeues the unacked deliveries in their original order. Use it for messages fetched with `pull` from a queue
-   * without consumers. Just closing the channel would sort their tags as strings: 1, 10, 11, 2 (seen on RabbitMQ 3.10).
+   * without consumers. Just closing the channel would requeue them in the order 1, 10, 11, 2 (seen on RabbitMQ 3.10).
    *
-   * Messages are nacked in batches, each after the previous batch is back in the queue, because a quorum queue loses
-   * their order once 32 commands are pending (rabbit_fifo_client, `unsent_commands`). The first batch is a single
-   * message, sent after the pending acks.
+   * A quorum queue reorders messages once 32 commands are pending (see `unsent_commands` in rabbit_fifo_client). This
+   * method therefore nacks a small batch, waits until the batch is back in the queue, and repeats. Pending acks are
+   * sent first, and the first batch has only one message.
    *
-   * @param signal stops early; closing the channel then requeues the rest, which is faster but unordered
+   * @param signal stops the requeuing early. Closing the channel then requeues the rest, faster but out of order.
    */
   async requeue(signal?: AbortSignal): Promise<void> {
     if (!this.open) return;

@@ -9,8 +9,11 @@ export interface Script {
   readonly name: string;
   readonly lua: string;
   /**
-   * Whether the script handles each key independently. During a Cluster slot migration, a script fails if its keys are
-   * split across nodes. With `each`, the caller then runs it once per key; other scripts wait for the migration to end.
+   * Whether the script handles each key independently.
+   *
+   * This matters during a Cluster slot migration, when a script fails if its keys are on different nodes. If `each` is
+   * true, the call fails at once, so that the caller can rerun the script one key at a time. If not, the call waits for
+   * the migration to end.
    */
   readonly each?: boolean | undefined;
 }

@@ -7,8 +7,8 @@ import { type DueSetOptions, scheduleCheckScript } from '../redis/dueSet';
 import { abandonGroups } from './cancelSwarm';
 
 /*
- * n8n emits no event when a user stops a suspended execution. The triggers therefore poll n8n's database for the
- * executions that are waiting for groups, and cancel the groups of any that was stopped.
+ * A suspended execution may be waiting for groups of child tasks. If a user stops the execution, those groups must be
+ * cancelled. n8n emits no event in that case, so the triggers poll n8n's database to find stopped executions.
  */
 
 const MIN_POLL_MS = 2000;
@@ -17,7 +17,7 @@ const MIN_POLL_MS = 2000;
  * loads a whole execution from n8n's database.
  */
 const MAX_POLL_MS = 30_000;
-/** The poll interval is this fraction of the group's age. */
+/** Polling slows down over time: an execution whose fan-out began 20 s ago is polled again after 10 s. */
 const BACKOFF_FACTOR = 0.5;
 
 /**

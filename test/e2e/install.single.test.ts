@@ -172,7 +172,7 @@ test('a published trigger keeps working after a later version is installed from 
   await runTask('second');
 });
 
-test('tasks wait while the package is uninstalled, and run once after it is reinstalled', async () => {
+test('tasks sent while the package is uninstalled run exactly once when it is reinstalled', async () => {
   const { plain, witness } = world;
   await uninstall();
   expect(await knownNodes()).toEqual([]);

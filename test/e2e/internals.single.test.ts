@@ -225,7 +225,7 @@ test('Run in Parallel fails instead of passing its input through if n8n changes 
   expect(world.witness.counts().get('after')).toBeUndefined();
 });
 
-test('agent-swarm doctor and the dashboard name the n8n version and the feature disabled by a missing internal API', async () => {
+test('if n8n lacks an internal API, "agent-swarm doctor" and the dashboard say which feature is affected', async () => {
   await publish(world.n8n, draft('without execution_lookup', [node().trigger('lookup')], []));
   const finding = await reported('getRunExecutionData');
   expect(finding).toMatchObject({ level: 'problem', hint: expect.stringContaining('Update') });

@@ -134,7 +134,7 @@ async function resume(name: string): Promise<void> {
 }
 
 test.concurrent(
-  'with a version 2.1 trigger, exactly the paid nodes that ran unmetered are listed and show a budget warning',
+  'with a version 2.1 trigger, a budget warning appears only on the paid nodes that ran unmetered',
   async () => {
     const { node } = world;
     const always = node.when('', 'a', 'a').parameters.conditions;
@@ -189,7 +189,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'a task completed in mid-execution already lists its unmetered nodes, and shows no warning without a budget',
+  'a task lists its unmetered nodes as soon as the Complete operation ends the task',
   async () => {
     const path = [vendor('Vendor'), world.node.task('Complete', 'complete'), world.node.stop()];
     const task = await sendTo('off', { meterRequests: false }, path);
@@ -202,7 +202,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'paid nodes that run before metering starts in a nested, failed or unsaved sub-workflow are listed as unmetered',
+  'a task lists the unmetered nodes of nested sub-workflows, even if a sub-workflow fails',
   async () => {
     const { node } = world;
     const inner = await sub('Inner', [vendor('Vendor'), never(), vendor('Skipped')], {
@@ -229,7 +229,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'the unmetered node list covers sub-workflows that are not awaited, and nodes that ran before Task: Dead-Letter',
+  'a dead-lettered task lists the unmetered nodes of its sub-workflows, even if it did not wait for them',
   async () => {
     const { node } = world;
     const detached = node.call(await sub('Detached', [node.wait(), vendor('Later')]));
@@ -273,7 +273,7 @@ test.concurrent.each([
   ['all', ['After all / Vendor', 'Vendor']],
   ['none', ['After none / Skipped', 'After none / Vendor', 'Skipped', 'Vendor']],
 ])(
-  'if metering never resumes after a Wait node and execution saving is "%s", the unmetered nodes are %j',
+  'when n8n saves %s of the successful executions, a task lists these unmetered nodes after a Wait node: %j',
   async (kept, names) => {
     const queue = `alone-${kept}`;
     const settings = { saveDataSuccessExecution: kept };
@@ -295,7 +295,7 @@ test.concurrent.each([
 );
 
 test.concurrent(
-  "a sub-workflow's unmetered nodes are listed when it pauses at a Wait node, and those after the Wait node when it ends",
+  'a task lists the unmetered nodes that run before and after a Wait node in a sub-workflow',
   async () => {
     const id = await sub('Approval', [vendor('Draft'), ...waitFor('approval'), vendor('Send')]);
     const task = await sendTo('approval', {}, [world.node.call(id)]);

@@ -7,8 +7,8 @@ import { flowContextOf } from '../../internals/executionRecord';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 
 /**
- * A metered request whose recorded cost a later Report Usage node may replace. Stored as plain data, so that it
- * survives a Wait node.
+ * A metered LLM request. A Report Usage node may later replace the request's recorded cost. The object holds only plain
+ * data, so that it survives a Wait node.
  */
 export interface BookedRequest {
   readonly node: string;
@@ -49,8 +49,8 @@ const reportsCosts = ({ parameters: { operation, model, cost = '' } }: INode): b
   operation === 'reportUsage' && (Boolean(model) || cost !== '');
 
 /**
- * Returns whether a Report Usage node could run in this workflow, a caller or a sub-workflow. Only that node reads the
- * list of metered requests, so the list is not stored otherwise.
+ * Returns whether a Report Usage node could run in this workflow, a calling workflow or a sub-workflow. If not, there
+ * is no need to store the list of metered requests, because no other node reads it.
  */
 function mayBeReported(context: Context): boolean {
   const nodes = nodesOfWorkflow(context);

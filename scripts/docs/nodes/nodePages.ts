@@ -9,7 +9,7 @@ import { withGenerated } from '../generatedPart';
 import { renderNode } from './nodePage';
 import { renderOperations } from './operationsPage';
 
-/** The current form of each node, by the path of its page below docs/. */
+/** Maps the path of each reference page in docs/ to the description of the node's latest version. */
 export const NODE_PAGES: ReadonlyMap<string, INodeTypeDescription> = new Map([
   ['reference/nodes/agent-swarm.md', agentSwarmDescription],
   ['reference/nodes/agent-swarm-trigger.md', triggerDescription],

@@ -18,7 +18,7 @@ export interface LaneAccess {
   create(lane: number): Promise<boolean>;
 }
 
-/** Timeout for creating a spill lane (overflow queue). Until it exists, the waiting tasks block the task queue. */
+/** Timeout for creating an overflow queue. Tasks that need to move there block the main queue in the meantime. */
 const CREATE_LIMIT_MS = 30_000;
 
 /**

@@ -17,9 +17,11 @@ function pathOf({ instancePath, params }: ErrorObject): Path {
 }
 
 /**
- * Picks the most useful error to report. Ajv stops at the first failing keyword, so multiple errors come from the
- * branches of an `anyOf` or `oneOf`, followed by that keyword's own error. The branch that fails deepest in the data is
- * probably the intended branch. Failures of `const` or `enum` rank lower, because those usually act as discriminators.
+ * Picks the most useful error to report.
+ *
+ * Ajv normally returns a single error. For `anyOf` and `oneOf`, it returns the errors of all branches, followed by a
+ * summary error. The error that lies deepest in the data wins, because the user probably meant that branch. `const` and
+ * `enum` errors rank lower, because they usually show that the user meant a different branch.
  */
 export function mostSpecific(errors: readonly ErrorObject[]): ErrorObject {
   const last = errors.at(-1) as ErrorObject;

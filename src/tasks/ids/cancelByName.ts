@@ -15,10 +15,12 @@ export interface CanceledByName extends Canceled {
 }
 
 /**
- * Cancels a task, interpreting `task.key` as any of `kinds` (key, task ID or ref). Queued messages cannot be searched,
- * so the cancellation is also recorded under the ID, and triggers drop messages with that ID that were sent before it.
+ * Cancels the task whose ID is given in `task.key`. `kinds` says what that ID may be: a key, a task ID or a ref.
  *
- * @throws ValidationError if several known tasks have the ID; nothing is canceled then
+ * The task may still be in RabbitMQ, where messages cannot be searched. The ID and the time of the cancellation are
+ * therefore also stored in Redis. Triggers drop a message with that ID if it was sent before that time.
+ *
+ * @throws ValidationError if several known tasks have the ID. Nothing is cancelled in that case.
  */
 export async function cancelByName(
   redis: RedisClient,
@@ -35,8 +37,8 @@ export async function cancelByName(
   await writeIds(
     redis,
     queueId,
-    // Many queued tasks may share a `ref`, so cancel them by `ref` only if `ref` is the only kind of ID that the caller
-    // asked for.
+    // Many queued tasks may share a `ref`. To avoid cancelling them all by accident, skip `ref` when the caller allows
+    // several kinds of ID.
     idKinds
       .filter((kind) => kind !== 'ref' || kinds.length === 1)
       .map((kind) => ({ kind, id, entry })),
@@ -54,8 +56,8 @@ export async function cancelByName(
   const mayBeKey =
     kinds.includes('key') ||
     (kinds.includes('task_id') && !(await resolveTask(redis, task, ['key'])));
-  // Treat the ID as a key, and cancel that key in advance, only if no known task matched the ID. Cancelling the key
-  // after a match would also drop an unrelated later task that uses it.
+  // If no known task has this ID, treat the ID as the key of a task that is still queued, and cancel that key. Skip
+  // this step if a task was found, because an unrelated task might use the key later and be dropped.
   const early = mayBeKey && !result ? await cancelQueried(redis, task, stop) : undefined;
   // Let the clock advance, so that a task sent right after this call is newer than the cancellation and is not dropped.
   if (currentTime() <= entry.at) await sleep(2);

@@ -44,8 +44,10 @@ export async function relist(
 }
 
 /**
- * Repairs a queue's task lists. Checks all running tasks, and the oldest entries of the other lists, whose records
- * expire first. Ignores errors, because the caller may have read-only access to Redis and verifies each listed task
+ * Repairs a queue's task lists. The `running` list is checked in full. In the other lists, only the oldest tasks are
+ * checked, because their records expire first.
+ *
+ * Errors are ignored, because the caller may have read-only access to Redis. The caller verifies each listed task
  * anyway.
  */
 export async function reconcile(redis: RedisClient, queueId: string): Promise<void> {

@@ -30,7 +30,7 @@ const send = (...sent: string[]) =>
     })),
   );
 
-test('a topic exchange sends each intent to the queues that are bound to it', async () => {
+test("a topic exchange routes each task to the queue whose binding matches the task's intent", async () => {
   const extract = await bound('extract', 'topic', ['extract', 'read.*']);
   const invoices = await bound('invoices', 'topic', ['invoice.#']);
   await send('extract', 'read.page', 'invoice.check.tax', 'invoice.pay');

@@ -49,7 +49,7 @@ test.each<[string, IDataObject, Partial<Task>]>([
   ['Run in Parallel 2 with a list', LIST, { node: 'runInParallel', typeVersion: 2 }],
   ['Run in Parallel 3', {}, { node: 'runInParallel' }],
 ])(
-  "each child inherits its parent's tenant, even in a batch whose items another node replaced (%s)",
+  'in a batch of parent tasks, %s gives each child task the tenant of its own parent',
   async (name, parameters, more) => {
     const { run, tenantsOfChildren } = await startParents(name, ['acme', undefined, 'beta']);
     await run(parameters, more);
@@ -85,7 +85,7 @@ test('children inherit the tenant even if Fan Out runs in another execution that
   expect(await tenantsOfChildren(1)).toEqual([['0', 'acme']]);
 });
 
-test('the inherited tenant is excluded from the hash of a fan-out, so a retry recognises a group created by 1.1', async () => {
+test("inheriting a tenant does not change a fan-out's hash, so the hash stays compatible with release 1.1", async () => {
   const { parents, run } = await startParents('retried', ['acme']);
   const attempt = (execution: string) =>
     until('The results', async () => {
@@ -114,7 +114,7 @@ test.each([
   ['a tenant from the routing key', {}, 'by key', 'routed'],
   ["a client's fixed tenant", { [HEADER.fixedTenant]: [1] }, 'acme', 'acme'],
 ])(
-  'with Tenant Source: Routing Key, children, grandchildren and the join task inherit the tenant (%s)',
+  'child tasks inherit %s when Tenant Source is set to Routing Key',
   async (name, headers, tenant, throughExchange) => {
     const queue = tenant === 'acme' ? 'fixed' : tenant;
     const options = { tenantFrom: 'routing_key' } as const;
@@ -152,7 +152,7 @@ test.each([
   ["a client's fixed", 'queue', 'acme', { [HEADER.fixedTenant]: [1] }],
   ["a client's fixed", 'exchange', 'acme', { [HEADER.fixedTenant]: [1] }],
 ])(
-  'with Tenant Source: Routing Key, Hand Off of a task with %s tenant to the target %s yields the tenant "%s"',
+  'when routing keys set the tenant, a task with %s tenant is handed off to another %s and arrives with the tenant "%s"',
   async (kind, destination, tenant, headers) => {
     const name = `${kind} ${destination}`;
     const idle = () => Promise.resolve(undefined);

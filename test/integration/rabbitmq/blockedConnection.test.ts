@@ -57,7 +57,7 @@ async function open(waitMs?: number) {
   return { connection, publisher, close };
 }
 
-test('during a memory alarm, a publish with onBlocked is notified, waits past the timeout, and is sent exactly once', async () => {
+test('with an onBlocked callback, publish() waits for a memory alarm to clear instead of timing out', async () => {
   await plain.declare('work');
   const WAIT_MS = 3000;
   const { publisher, close } = await open(WAIT_MS);

@@ -90,7 +90,7 @@ test.each([
   ['others', 0.93, 0.02, 150],
   ['halved', 0.93, 0.02, 150],
 ] as const)(
-  "in the scenario %s, a rate limit with no configured values uses at least %d of the provider's limit",
+  'in the "%s" scenario, the rate limiter learns the provider\'s limit and reaches a utilisation of at least %d',
   async (name, used, refused, wayMs) => {
     const figures = await measure(llmScenarios[name], wayMs);
     expect(figures.used).toBeGreaterThanOrEqual(used);
@@ -109,27 +109,30 @@ describe('with a provider that does not report its limits', () => {
       false,
       { used: 0.8, rejected: 0.01, most: 2 },
     ],
-  ])('a rate limit %s (strict: %s)', async (_what, strict, expected) => {
-    const minutes = 5;
-    const start = time.now;
-    const provider = slidingProvider({ tokensPerMinute: TOKENS_PER_MINUTE });
-    const limits = { minute: { total: TOKENS_PER_MINUTE }, strict };
-    const { name, processes } = await newRateLimit(limits);
-    const seen = await runTraffic(time, provider, processes, name, {
-      ...{ callers: 100, forMs: minutes * MINUTE_MS },
-      ask: (id, { input }) => ({ id, input, output: 4096, learn: 'answers' }),
-    });
-    const accepted = seen.filter(({ rejected }) => !rejected);
-    // Exclude the first minute, during which the rate limiter learns the typical response length.
-    const counted = accepted.filter(
-      ({ ended }) => ended > start + MINUTE_MS && ended <= start + minutes * MINUTE_MS,
-    );
-    const tokens = counted.reduce((sum, call) => sum + call.tokens, 0);
-    const used = tokens / TOKENS_PER_MINUTE / (minutes - 1);
-    expect(used).toBeGreaterThanOrEqual(expected.used);
-    expect(1 - accepted.length / seen.length).toBeLessThanOrEqual(expected.rejected);
-    expect(maxInAMinute(accepted) / TOKENS_PER_MINUTE).toBeLessThanOrEqual(expected.most);
-  });
+  ])(
+    'with 100 concurrent callers, the rate limiter %s when the strict option is %s',
+    async (_what, strict, expected) => {
+      const minutes = 5;
+      const start = time.now;
+      const provider = slidingProvider({ tokensPerMinute: TOKENS_PER_MINUTE });
+      const limits = { minute: { total: TOKENS_PER_MINUTE }, strict };
+      const { name, processes } = await newRateLimit(limits);
+      const seen = await runTraffic(time, provider, processes, name, {
+        ...{ callers: 100, forMs: minutes * MINUTE_MS },
+        ask: (id, { input }) => ({ id, input, output: 4096, learn: 'answers' }),
+      });
+      const accepted = seen.filter(({ rejected }) => !rejected);
+      // Exclude the first minute, during which the rate limiter learns the typical response length.
+      const counted = accepted.filter(
+        ({ ended }) => ended > start + MINUTE_MS && ended <= start + minutes * MINUTE_MS,
+      );
+      const tokens = counted.reduce((sum, call) => sum + call.tokens, 0);
+      const used = tokens / TOKENS_PER_MINUTE / (minutes - 1);
+      expect(used).toBeGreaterThanOrEqual(expected.used);
+      expect(1 - accepted.length / seen.length).toBeLessThanOrEqual(expected.rejected);
+      expect(maxInAMinute(accepted) / TOKENS_PER_MINUTE).toBeLessThanOrEqual(expected.most);
+    },
+  );
 
   test.each<[string, RateLimitOptions, LimitOptions, LimitOptions, number, number]>([
     [
@@ -157,23 +160,26 @@ describe('with a provider that does not report its limits', () => {
       // 20 concurrent requests of 2 s each make 600 requests per minute.
       0.7 * 600,
     ],
-  ])('a rate limit %s', async (_what, limits, before, then, rejected, perMinute) => {
-    const start = time.now;
-    const changes = 2 * MINUTE_MS;
-    const provider = slidingProvider(before);
-    const { name, processes } = await newRateLimit(limits);
-    const seen = await runTraffic(time, provider, processes, name, {
-      ...{ callers: before.concurrentLimit ? 100 : 60, forMs: 7 * MINUTE_MS, retryAfter: false },
-      length: (chance) => ({ input: 10, output: 10, takesMs: 2000 * (0.5 + chance()) }),
-      ask: (id) => ({ id }),
-      meanwhile: (after) => after(changes, () => provider.setLimits(then)),
-    });
-    const after = seen.filter(({ arrived }) => arrived > start + changes);
-    const accepted = after.filter((call) => !call.rejected);
-    const late = accepted.filter(({ arrived }) => arrived > start + changes + MINUTE_MS);
-    expect(1 - accepted.length / after.length).toBeLessThanOrEqual(rejected);
-    expect(late.length / 4).toBeGreaterThanOrEqual(perMinute);
-  });
+  ])(
+    'under sustained load from many callers, the rate limiter %s',
+    async (_what, limits, before, then, rejected, perMinute) => {
+      const start = time.now;
+      const changes = 2 * MINUTE_MS;
+      const provider = slidingProvider(before);
+      const { name, processes } = await newRateLimit(limits);
+      const seen = await runTraffic(time, provider, processes, name, {
+        ...{ callers: before.concurrentLimit ? 100 : 60, forMs: 7 * MINUTE_MS, retryAfter: false },
+        length: (chance) => ({ input: 10, output: 10, takesMs: 2000 * (0.5 + chance()) }),
+        ask: (id) => ({ id }),
+        meanwhile: (after) => after(changes, () => provider.setLimits(then)),
+      });
+      const after = seen.filter(({ arrived }) => arrived > start + changes);
+      const accepted = after.filter((call) => !call.rejected);
+      const late = accepted.filter(({ arrived }) => arrived > start + changes + MINUTE_MS);
+      expect(1 - accepted.length / after.length).toBeLessThanOrEqual(rejected);
+      expect(late.length / 4).toBeGreaterThanOrEqual(perMinute);
+    },
+  );
 });
 
 describe("with a configured limit far below the provider's reported limit", () => {
@@ -187,7 +193,7 @@ describe("with a configured limit far below the provider's reported limit", () =
     ['openai', 'stays the same', REPORTED],
     ['openai', 'doubles', 2 * REPORTED],
   ] as const)(
-    'with the provider %s, the configured limit applies in every minute while the reported limit %s',
+    'the rate limiter keeps to the configured limit when the limit reported by %s %s',
     async (countsAs, _change, tokensPerMinute) => {
       const scenario = { ...llmScenarios.openai, countsAs, input: 900, maxOutput: 100 };
       const provider = new Limits(() => time.now, scenario, { tokensPerMinute: REPORTED });
@@ -233,7 +239,8 @@ describe("with a configured limit far below the provider's reported limit", () =
       });
       const later = seen.filter(({ arrived }) => arrived > loweredAt);
       const share = later.reduce((sum, { tokens }) => sum + tokens, 0) / CONFIGURED;
-      // Without a limit, these callers would use four times `CONFIGURED`. OpenAI's token bucket also refills meanwhile.
+      // Without a limit, these callers would use four times `CONFIGURED`. The upper bound is higher for OpenAI, because
+      // its token bucket refills during the minute.
       expect(share).toBeLessThanOrEqual(countsAs === 'azure' ? 1.1 : 2);
       expect(share).toBeGreaterThan(0.5);
     },

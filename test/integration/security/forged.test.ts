@@ -89,7 +89,7 @@ test('a forged group header cannot mark a child of that group as finished', asyn
   expect(await inRedis((redis) => getGroup(redis, 'nightly'))).toEqual(before);
 });
 
-test('a message that imitates the key of a join task cannot finish the join, even when it is retried', async () => {
+test("a message with a forged idempotency key cannot mark a group's join task as finished", async () => {
   const others = endless();
   await world.consume({ queue: 'others' }, others);
   const retry = { attempts: 2, baseMs: 1, capMs: 100 };
@@ -154,7 +154,7 @@ test('a dead letter that is moved to a queue by hand loses access to its payload
   const opened = { payload: 'payroll', swarm: { group: 'nightly' } };
   expect(host.runs.at(-1)?.items[0]).toMatchObject(opened);
 
-  // A trigger that consumes the dead-letter queue directly does get the payload.
+  // A dead letter keeps access to its payload when a trigger consumes it straight from a dead-letter queue.
   await world.plain.declare('work.dead');
   for (const queue of ['review', 'work.dead']) {
     const dead = await world.consume({ topology: { queue, mode: 'use_existing' } });
@@ -293,8 +293,8 @@ describe('rotating the signing key', () => {
     await one.signer.rotate(0);
     const fresh = one.signer.sign(message).headers;
     expect(fresh['x-swarm-signature']).not.toBe(old['x-swarm-signature']);
-    // An unknown key ID makes the other process reload its cached signing keys. Check that it still accepts the rotated
-    // key immediately after seeing a bogus ID.
+    // A made-up key ID makes the other process reload its signing keys. Immediately afterwards, that process must
+    // accept both the new key and the old key.
     expect(await seen({ ...old, 'x-swarm-signature': 'made.up' })).toBeUndefined();
     expect([await seen(fresh), await seen(old)]).toEqual([2, 2]);
     for (const [id, key] of Object.entries(await world.keys.hash(signingKeys()))) {
@@ -347,7 +347,7 @@ describe('rotating the signing key', () => {
     expect(validMs).toBeLessThan(HOUR_MS);
   });
 
-  test('keeps pending work valid by default; a short --accept lists the affected work and asks for confirmation', async () => {
+  test('asks for confirmation if the --accept period is too short for the pending tasks', async () => {
     const deadLetterPayloadMs = 100 * DAY_MS;
     const { host, settled } = await world.consume({ prefetch: 1, deadLetterPayloadMs }, endless());
     await world.plain.publish('work', 'no task');

@@ -23,7 +23,7 @@ function taskOf(given: Delivery, now = NOW): Task {
 }
 
 describe('the AMQP expiration of a delivered message', () => {
-  test('limits only retries and not the first attempt, even after a requeue', () => {
+  test('sets a deadline for retries but not for the first attempt, even if the message is requeued', () => {
     const { headers } = requeuedMessage(taskOf(delivery('0')), 'work', 'all headers');
     const moved = taskOf(delivery(undefined, headers), NOW + 5000);
     expect(moved).toMatchObject({ deadline: undefined, retryDeadline: NOW });

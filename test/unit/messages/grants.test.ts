@@ -12,7 +12,7 @@ test.each([
   ['this version', RIGHTS],
   ['version 1.0, without x-swarm-rights', { ...RIGHTS, 'x-swarm-rights': undefined }],
 ])(
-  'withGrantsAgain restores the access rights of a dead letter from %s, even after two withoutGrants calls',
+  'for a dead letter written by %s, withGrantsAgain restores the access rights that withoutGrants removed',
   (_version, rights) => {
     const once = withoutGrants({ ...OTHERS, ...DEAD, ...rights });
     const twice = withoutGrants({ ...once, ...DEAD });

@@ -1,18 +1,21 @@
--- The index of a queue's pending callbacks, which decides which callback is sent next and which is dropped first.
+-- The index of a queue's pending callbacks. It decides which callback is sent next and which is dropped first.
 --
 -- KEYS of every script that includes this file:
 --   1. the pending callbacks (sorted set)
 --   2. the key prefix of the index
 --   3. the queue's counters (hash)
 --
--- A callback stays in the sorted set until it is delivered or abandoned, so that a trigger of version 1.1 can deliver it,
--- too. Its score is one of:
+-- A callback stays in KEYS[1] until it is delivered or abandoned, so that a trigger from release 1.1 can also deliver
+-- it. The callback's score shows its state:
 --
 -- | score | meaning |
 -- |---|---|
--- | a past time (Unix time in ms) | new, or its lease expired: the next sweep adds it to the index |
--- | a future time | a process is sending it, or version 1.1 retries it then |
--- | a negative ticket | indexed. A ticket is a unique ID: roughly the task's end time in microseconds, negated |
+-- | a past time (Unix time in ms) | waiting to be indexed, because it is new or its lease has expired |
+-- | a future time | being sent, or scheduled for a retry by release 1.1 |
+-- | a negative number | indexed |
+--
+-- The negative number is the callback's unique ID in the index, called its ticket. Its absolute value is roughly the
+-- task's end time in microseconds.
 --
 -- The index is a tree of the parts of the URLs. For `https://shop.example/hooks/a7/done?task=12` the levels are:
 --
@@ -25,9 +28,14 @@
 -- | 5 first ID | `a7`, which often names a customer |
 -- | 6 URL | the whole URL. Its children are the tickets of its callbacks |
 --
--- A node is a sorted set with two members for each child: `<child>`, scored by its due time (Unix time in microseconds), and
--- `#<child>`, scored by the negative size of its callbacks in bytes. A `path` is a list of node IDs, starting at the root.
--- Version 1.1 takes callbacks without updating the index, so a ticket may have no callback. It is removed when due.
+-- A node is a sorted set with two members for each child:
+--   `<child>`: the score is the child's due time (Unix time in microseconds)
+--   `#<child>`: the score is the total size of the child's callbacks in bytes, negated
+--
+-- A `path` is a list of node IDs, starting at the root.
+--
+-- Release 1.1 sends callbacks without updating the index, which leaves stale tickets. A stale ticket is removed when it
+-- becomes due.
 -- include redis/clock
 -- include redis/fields
 local pending, index, counts = KEYS[1], KEYS[2], KEYS[3]
@@ -39,12 +47,13 @@ local INDEX_TTL_MS = 3 * 86400000 + 3600000
 local OVERHEAD_BYTES = 1000
 
 local function key_of(node) return index .. ':' .. node end
--- Returns the key of an index node's health hash, which finishCallback writes. Fields: `failures` (consecutive),
--- `held_until` (end of the pause, Unix time in ms) and `reason`.
+-- Returns the key of the hash in which finishCallback records an index node's failed requests. `failures` counts
+-- consecutive failures. If the node's callbacks are paused, `held_until` says until when (Unix time in ms), and
+-- `reason` says why.
 local function health_of(node) return index .. ':health:' .. node end
 
--- Decodes a callback entry. Falls back to an empty recipient so that the entry is still delivered if cjson cannot
--- decode it: cjson rejects unpaired surrogates, which JavaScript accepts.
+-- Decodes a callback's JSON. This can fail, because cjson rejects unpaired surrogates. The result then has an empty
+-- recipient, so that the callback can still be indexed. JavaScript accepts such JSON, so the callback is still sent.
 local function decode_callback(entry)
   local is_json, callback = pcall(cjson.decode, entry)
   return is_json and type(callback) == 'table' and type(callback.to) == 'string' and callback or {to = ''}

@@ -1,4 +1,4 @@
-/** Suggests what the user should do about retrying tasks, based on their error message. */
+/** Returns advice for the user on how to fix a task's error. */
 export function adviceFor(error: string): string {
   if (/\b40[13]\b|unauthori[sz]ed|authori[sz]ation failed|api key|credential/i.test(error))
     return 'Fix the credential in n8n, then retry.';

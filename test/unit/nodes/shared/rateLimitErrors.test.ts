@@ -43,10 +43,13 @@ test.each<[message: string, refusal: Refusal]>([
     'Add Initial Limits to this node, or choose another rate limit: "b" does not exist',
     { kind: 'unknown' },
   ],
-])('a request that the rate limiter rejects fails with the message: %s', (message, refusal) => {
-  expect(errorOf(refusal).message).toBe(message);
-  expect(errorOf(refusal).description).toMatch(/\.$/);
-});
+])(
+  'when the rate limiter rejects a request, the error message explains why: %s',
+  (message, refusal) => {
+    expect(errorOf(refusal).message).toBe(message);
+    expect(errorOf(refusal).description).toMatch(/\.$/);
+  },
+);
 
 /** The shapes in which a model's error may reach the trigger. */
 test.each<[string, (error: NodeOperationError) => unknown]>([
