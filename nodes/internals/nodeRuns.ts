@@ -63,9 +63,9 @@ export function consumerOf(
 ): string | undefined {
   const node = source[0]?.previousNode;
   if (node === undefined || !relays.includes(node)) return node;
-  // Find the matching run of the intermediate node (such as Model Selector) by time, because `previousNodeRun` does not
-  // identify that run (observed in n8n 2.40). The intermediate node's run overlaps the model's run, but either may
-  // start first.
+  // `node` only forwards the model, as Model Selector does. Use timestamps to find which run of `node` forwarded it,
+  // because `previousNodeRun` does not identify that run (observed in n8n 2.40). That run overlaps the model's run, but
+  // either may start first.
   const endTime = startTime + (executionTime || 1);
   const relayed = runsIn(record, node).findLast((run) => run && run.startTime < endTime);
   const others = relays.filter((relay) => relay !== node);

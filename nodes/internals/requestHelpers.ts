@@ -51,7 +51,8 @@ function wrapMethod(
 }
 
 /**
- * Routes all HTTP requests of this node run through `intercept`. Returns false if some helpers could not be wrapped.
+ * Passes every HTTP request that the running node makes to `intercept`. Returns false if some of n8n's request helpers
+ * could not be wrapped.
  */
 export function interceptRequests(
   context: Context,
@@ -131,8 +132,8 @@ export function modelInForm({ _streams: parts }: Fields): unknown {
 }
 
 /**
- * Returns whether a request can be resent. It cannot if its body contains a stream, which sending consumes; a
- * `form-data` body is also a stream.
+ * Returns whether a request can be resent. A body that contains a stream can be sent only once. A `form-data` body
+ * counts as a stream.
  */
 export function canSendAgain({ body, formData }: Fields): boolean {
   const files = Object.values(fieldsOf(formData)).flat();

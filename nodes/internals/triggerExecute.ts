@@ -30,8 +30,8 @@ export function triggerExecuteCheck(context: ITriggerFunctions): (item: Delivery
     if (Date.parse(task.first_seen ?? '') > (token.since ?? Infinity)) return;
     if (task.execution === undefined) misses += 1;
     if (task.execution !== undefined || misses === MAX_MISSES) state = 'decided';
-    // Report that n8n does not call the trigger's `execute`, unless n8n's lifecycle hooks are known to be missing. This
-    // check relies on those hooks, so without them the report could be a false alarm.
+    // n8n does not seem to call the trigger's `execute`, so report the problem. Skip the report if n8n's lifecycle
+    // hooks are missing: this check relies on them, and could raise a false alarm.
     if (misses === MAX_MISSES && !isMissing('execution_hooks')) {
       reportMissing(context, 'trigger_execute');
     }

@@ -63,8 +63,8 @@ export function decode(
     task: {
       delivery: isForeign(headers, message) ? withNames(delivery, sent) : delivery,
       reference,
-      // With the `requeued` header, the message originally had no ID and got a random one when it was requeued. Ignore
-      // that ID, because it does not match the task record.
+      // The `requeued` header marks a message that was sent without an ID and was given a random ID when it was
+      // requeued. Ignore the random ID, because it does not match the task record.
       messageId: requeued ? '' : (properties.messageId ?? ''),
       key: key === '' ? (reference.idempotency_key ?? reference.task_id) : String(key),
       fingerprint: fingerprintIn(headers) ?? fingerprint(sent),
@@ -136,10 +136,11 @@ function check(json: unknown): ReadBody {
 }
 
 /**
- * Returns whether a message is in a third-party format, in which case its body becomes the task's `data`.
+ * Returns whether a message is in a third-party format. The body of such a message becomes the task's `data`.
  *
- * A queue that accepts any format can still receive tasks sent by this package, which carry the signed `firstSeen`
- * header. A republished third-party message is recognised by its `names` header, which is checked first.
+ * This package's own tasks are recognised by the signed `firstSeen` header, even on a queue that accepts any format.
+ * However, a third-party message also gets that header when it is republished. The `names` header is therefore checked
+ * first, because only third-party messages have it.
  */
 export function isForeign(headers: Headers, { format }: MessageSettings): boolean {
   if (headers[HEADER.names] !== undefined) return true;
@@ -195,8 +196,8 @@ function fingerprintIn({ [HEADER.fingerprint]: header }: Headers): string | unde
 }
 
 /**
- * Returns the task's round: the length of the chain of tasks that led to it, or 0 if no other task sent it. It reveals
- * loops, whichever queues and exchanges they pass through. Retries and replays do not increase it.
+ * Returns the task's round. If task A sends task B, and B sends C, their rounds are 0, 1 and 2. The round is used to
+ * detect loops, even across several queues and exchanges. Retries and replays do not increase it.
  */
 function roundOf(headers: Headers): number {
   const header = headers[HEADER.round];
@@ -205,9 +206,12 @@ function roundOf(headers: Headers): number {
 }
 
 /**
- * Returns a task's tenant, from the body (`named`) or from the original routing key, as `from` specifies. The body
- * always wins if the tenant was fixed by an API client's configuration or inherited from a parent task, because the
- * routing key of such a task is just a queue name.
+ * Returns a task's tenant. `from` selects the source: the message body or the original routing key.
+ *
+ * If the tenant was set by an API client's configuration or inherited from a parent task, it is always taken from the
+ * body. In those cases the routing key is just a queue name.
+ *
+ * @param named the tenant in the message body
  */
 export function tenantOf<T>({ headers, routingKey }: Delivery, named: T, from: TenantFrom) {
   if (from === 'message' || HEADER.fixedTenant in headers) return named;

@@ -3,14 +3,15 @@ import { isReusable, type ResponseFacts } from './storedResponses';
 import type { OpenTaskRequest } from './taskRequests';
 
 /*
- * Links output parser results to the LLM requests behind them, for the response cache (see memoryTurns.ts). An agent's
- * chat memory stores the parser's result instead of the raw response, and the parser may drop fields or prose, split a
- * list, or have another model rewrite the text. A retry can only recognise that turn if the parsed form has been
- * recorded too.
+ * Records the result of an output parser for the LLM request whose response was parsed.
  *
- * A parser receives only the response text. If several pending requests have identical text, each result is recorded
- * for all of them: an extra record only causes a cache miss, whereas a missing record could make one chat match
- * another.
+ * When a task is retried, the response cache must recognise the task's earlier responses in the agent's chat memory
+ * (see memoryTurns.ts). The memory stores parsed responses, which can differ from the raw text. For example, a parser
+ * may drop fields or prose, split a list, or have another model rewrite the text.
+ *
+ * A parser receives only the response text, so requests with identical responses cannot be told apart. Each result is
+ * then recorded for all of those requests. This is the safer choice: an extra record only causes a cache miss, but a
+ * missing record could make the cache confuse two chats.
  */
 
 /**

@@ -20,10 +20,11 @@ const amountsOf = (amount: (name: (typeof REPLACED)[number]) => number): Amounts
   ({ calls: 0, ...Object.fromEntries(REPLACED.map((name) => [name, amount(name)])) }) as Amounts;
 
 /**
- * Records user-reported usage, either as new requests or as a correction to requests that were already metered.
+ * Records user-reported usage, either as new requests or as a correction to requests that were already metered. A
+ * correction replaces their tokens and cost, and leaves the request count unchanged.
  *
- * @param earlier the recorded requests whose tokens and cost the report replaces, or undefined for new requests. With
- *   any array, even an empty one, the request count is left unchanged
+ * @param earlier the requests to correct, or undefined to record new requests. An empty array still counts as a
+ *   correction.
  * @returns the resulting cost of the requests, or undefined if it is unknown
  */
 export async function bookReport(

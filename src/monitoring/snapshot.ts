@@ -82,8 +82,8 @@ export interface QueueSnapshot extends Pick<
   /** Whether the trigger's rate limit, or any rate limit that the queue's executions use, is blocked or paused. */
   readonly isRateLimited?: boolean | undefined;
   /**
-   * Estimated age of the oldest waiting task in seconds, or 0 if no task is waiting. This upper bound is the age of the
-   * most recently started task or of the oldest backlogged task.
+   * Estimated age of the oldest waiting task in seconds, or 0 if no task is waiting. The real age may be lower, because
+   * tasks that are still in RabbitMQ are assumed to be as old as the most recently started task. See `ageOfOldest`.
    */
   readonly oldest?: number | undefined;
   readonly counts: Counts;
@@ -266,8 +266,8 @@ const sum = (all: readonly (number | undefined)[]): number =>
   all.reduce<number>((total, one) => total + (one ?? 0), 0);
 
 /**
- * Returns the names of all overflow queues (spill lanes) configured for a trigger that has reported such a queue as
- * missing or forbidden. Returns an empty list for any other trigger.
+ * Returns the names of the overflow queues (spill lanes) that a trigger is configured to use. The list is empty unless
+ * the trigger has reported that an overflow queue is missing or forbidden.
  */
 function wantedLanesOf({ queue, consumer, laneShortage }: KnownQueue): string[] {
   const { first = 0, count = 0 } = (laneShortage === 'not_declared' && consumer?.spillLanes) || {};

@@ -20,7 +20,7 @@ const once: TaskReport = {
 };
 
 test.each(CHAT_MODELS)(
-  'requests to the %s chat model are priced, cached for a retry, resent after a 429, and rejected for a stopped task',
+  'the %s chat model supports cost tracking, response caching, retries and task cancellation',
   async (name) => {
     expect(await host.ask(name)).toEqual({
       plain: once,

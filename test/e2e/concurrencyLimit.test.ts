@@ -45,7 +45,7 @@ describe('in regular mode with a concurrency limit of 1', () => {
     expect(await world.keys.client.keys(`${world.keys.prefix}*{group|*`)).toEqual([]);
   });
 
-  test('Run in Parallel version 2.1 suspends so that its tasks can run, and warns that the webhook gets no results', async () => {
+  test('Run in Parallel version 2.1 completes its tasks, but warns that a webhook caller will not receive the results', async () => {
     const hook = steps.webhook('lastNode');
     const parallel = steps.parallel(['old'], { typeVersion: 2.1 });
     const { id } = await steps.line([hook, parallel, steps.report]);

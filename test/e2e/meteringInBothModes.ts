@@ -150,7 +150,7 @@ export function testMeteringInBothModes(mode: SharedMode): void {
     const run = await flow.run();
     expect(run).toMatchObject({ task: { state: 'done' }, effects: 1 });
     expect(new Set(unmeteredNodes(run))).toEqual(new Set(unmetered.unmetered));
-    // Exclude the two unmetered requests: the first is in the sub-workflow, and the third follows the Wait node.
+    // Exclude the unmetered requests. Request 0 is made in the sub-workflow, and request 2 just after the Wait node.
     const calls = run.calls.filter((_, index) => index !== 0 && index !== 2);
     expect(calls).toHaveLength(1 + FEW_KINDS.requests);
     expect(counted(run)).toEqual(answered({ calls }));

@@ -261,7 +261,7 @@ test('if the provider is unavailable, the fallback model handles the request and
   expect((await world.rateLimits.state('second'))?.minute.requests).toBe(CALLS_OF_AN_AGENT);
 });
 
-test("the fallback model handles requests if the primary model's rate limit is blocked and it is set not to wait", async () => {
+test('the fallback model takes over if the primary model is rate-limited and configured not to wait', async () => {
   await world.rateLimits.block(await newRateLimit('full'), 50_000);
   const before = callsOf('second').length;
   const limited = world.node.limitedModel('full', { ifFull: 'fail' });
@@ -270,7 +270,7 @@ test("the fallback model handles requests if the primary model's rate limit is b
   expect(callsOf('second').length - before).toBe(CALLS_OF_AN_AGENT);
 });
 
-test('a Fixed-mode prompt that contains an expression is rejected, but an evaluated prompt that quotes one is sent', async () => {
+test('a prompt that contains {{ ... }} is rejected only if the prompt field is in Fixed mode', async () => {
   const ran = async (name: string, root: NodeDraft, parameters: object) => {
     const rateLimit = await newRateLimit(name);
     const { data } = await world.run(

@@ -14,8 +14,8 @@ import { closeForm, ndvOf, openNode } from './editorSteps';
 let world: SwarmWorld;
 let node: ReturnType<typeof nodesOf>;
 let resources: Resources;
-// Start with the current build and then roll back: release 1.1.0 lacks the credential type of node version 3, so that
-// credential must be created first.
+// Start n8n with the current build, create the credentials, and then roll back to release 1.1.0. Version 3 nodes need a
+// type of credential that cannot be created with 1.1.0.
 beforeAll(async () => {
   resources = await startOwning(async (all) => {
     const folder = await temporaryFolder('n8n');

@@ -117,7 +117,7 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
     /** Builds a Set node that replaces the item's data, removing all task fields. */
     forget: () =>
       base('Forget', 'n8n-nodes-base.set', 3.4, { mode: 'raw', jsonOutput: '{"other": true}' }),
-    /** Builds an If node that routes a task's first attempt to output 0, and retries to output 1. */
+    /** Builds an If node that routes a task's first attempt to output 0 and all later attempts to output 1. */
     firstAttempt: () => when('First?', '={{ $json.swarm.attempt }}', 1),
     when,
     wait: () => base('Wait', 'n8n-nodes-base.wait', 1.1, { resume: 'webhook', options: {} }),

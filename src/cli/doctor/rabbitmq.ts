@@ -263,9 +263,11 @@ export function checkLimits(
 const NO_LIMIT = 1_000_000;
 
 /**
- * Returns a queue's effective delivery limit, the lower of its policy and its argument, or undefined if unlimited. The
- * default is unlimited before RabbitMQ 4.0, and 20 from 4.0. A value of -1 means unlimited only from 4.0; on older
- * versions the first redelivery exceeds it.
+ * Returns a queue's delivery limit, or undefined if it has none. If both a policy and a queue argument set a limit, the
+ * lower value applies.
+ *
+ * From RabbitMQ 4.0, the default limit is 20, and -1 means unlimited. Older versions have no default limit, and treat
+ * -1 as a limit that allows no redelivery.
  */
 function deliveryLimit(settings: QueueSettings, version: string): number | undefined {
   if (settings.type !== 'quorum') return undefined;

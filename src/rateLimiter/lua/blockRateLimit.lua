@@ -1,6 +1,7 @@
 -- Blocks a rate limit after the provider has rejected a request, so that no requests are granted for a while. If the
 -- provider gives no retry delay, the block lasts 1 s and doubles with each rejection, up to 60 s, until a request
--- succeeds. Only the response to a request granted after the previous rejection can shorten a block.
+-- succeeds. A new rejection can always extend a block. It can shorten the block only if the rejected request was
+-- granted after the previous rejection.
 --
 -- A block longer than a minute comes from a daily limit, exhausted credits, or an error that may not affect every
 -- request. During such a block, one probe request is allowed after a minute and then every ten minutes. A successful

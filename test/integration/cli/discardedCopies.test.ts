@@ -98,7 +98,7 @@ test('discard fails and deletes nothing if its output goes to a closed pipe or e
   }
 });
 
-test('show, discard and the dashboard download preserve JSON numbers exactly, and viewers do not get the raw message', async () => {
+test('the CLI and the dashboard export the JSON numbers in a dead letter exactly as they were sent', async () => {
   const numbers = '[1.0,1e400,-0,0.12345678901234567890123]';
   const body = `{"id": 9007199254740993, "n": ${numbers}, "callback_url": "https://a.example/?token=1"}`;
   await world.plain.publish(DEAD, body, { messageId: 'a' });

@@ -132,7 +132,7 @@ test('daily costs written by 1.1.0 are included, and the first cost recorded aft
   expect(await world.keys.client.pttl(keysOf(daysAgo(1)).usage)).toBeGreaterThan(428 * DAY_MS);
 });
 
-test('a month is reported as incomplete if some of its daily costs expired before the upgrade', async () => {
+test('a month is reported as incomplete if some of its daily costs expired before an upgrade from 1.1.0', async () => {
   await payInRelease(daysAgo(36), 1);
   await expire(daysAgo(36));
   await payInRelease(daysAgo(34), 2);
@@ -210,7 +210,7 @@ describe('the cost history of 3,000 tenants', () => {
   });
 });
 
-test('a revoked cost estimate does not make the cost history appear incomplete', async () => {
+test('recording an estimated cost and then undoing it does not mark the cost history as incomplete', async () => {
   const estimate = {
     ...{ tasks: [], budgets: [], tenant: '', provider: 'openai', model: 'm', day: daysAgo(0) },
     workflow: { id: 'w1', name: 'Agents' },

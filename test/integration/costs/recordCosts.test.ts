@@ -91,7 +91,7 @@ test('a task is not charged for the requests of a different task with the same k
   expect(await usageOf(':task:a')).toMatchObject({ calls: 1 });
 });
 
-test('daily totals record usage per queue, workflow and model, and cost per tenant, task and budget', async () => {
+test('LLM requests are added to the daily totals of their queue, workflow, model, tenant, task and budget', async () => {
   const { host } = await world.consume({ prefetch: 2 }, new TestHost(() => undefined));
   for (const id of ['a', 'b']) {
     await world.plain.publish('work', { task_id: id, intent: 'x' }, { messageId: id });
@@ -133,7 +133,7 @@ test.each([
   [['acme', 'other'], []],
   [[], []],
 ])(
-  'an LLM request of a node whose input items have the tenants %j is charged to %j',
+  'if the input items belong to the tenants %j, the tenants charged for an LLM request are %j',
   async (tenants, payers) => {
     const callbacks: BlockingCallback[] = [];
     const items = tenants.map((tenant) => ({ json: { tenant } }));

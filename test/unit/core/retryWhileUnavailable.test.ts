@@ -21,7 +21,7 @@ test('a request is retried while its server is unavailable, and each failure is 
   expect([answer, attempts, reported]).toEqual(['here', 3, ['away', 'away']]);
 });
 
-test('a rejected request throws by default, and is retried with refused: "wait"', async () => {
+test('a request that the server rejects is retried only if the "refused" option is set to "wait"', async () => {
   await expect(retryWhileUnavailable(() => Promise.reject(refused()))).rejects.toThrow('no');
   let attempts = 0;
   const act = () => (++attempts < 2 ? Promise.reject(refused()) : Promise.resolve(attempts));

@@ -37,7 +37,10 @@ afterAll(async () => {
   await real.close();
 });
 
-/** Publishes a task, runs `play`, and checks that every task then ends without further intervention. */
+/**
+ * Runs the scenario `play` in a simulation that starts with one published task. Then checks that all tasks end without
+ * further intervention.
+ */
 async function expectEachTaskToEnd(
   play: (simulation: Simulation) => Promise<void>,
   ends: readonly RunEnd[] = [{ kind: 'succeeded' }],
@@ -99,7 +102,7 @@ describe('a task ends exactly once when', () => {
     await simulation.notify(false);
   }
 
-  test('its execution ends while the trigger is still recording that it started an in-process wait', async () => {
+  test('its execution finishes before the trigger has recorded the start of an in-process wait', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       await simulation.waitInPlace(simulation.run());
@@ -110,7 +113,7 @@ describe('a task ends exactly once when', () => {
   });
 
   test.each([0, 1, 2, 3, 4])(
-    'a process crashes after %i steps of Retry Now, and the delayed retry arrives after the task record is gone',
+    'a process crashes after step %i of starting a scheduled retry early',
     async (steps) => {
       await expectEachTaskToEnd(async (simulation) => {
         await simulation.take(0, 1);
@@ -155,13 +158,13 @@ describe('a task ends exactly once when', () => {
       'a failure was reported after its Wait node',
       { kind: 'fail', error: { name: 'Error', message: 'no', httpStatus: 400 } },
     ],
-  ])('its execution was waiting, %s, and', (_what, outcome) => {
+  ])('it must be dead-lettered because %s, but', (_what, outcome) => {
     const waitTooLong = async (simulation: Simulation) => {
       await waitAndReport(simulation, outcome);
       await simulation.pass(WAIT_LIMIT_MS + 1000);
     };
 
-    test('the Redis reply to the lease request is lost', async () => {
+    test('a process requests the lease and never receives the reply from Redis', async () => {
       await expectEachTaskToEnd(async (simulation) => {
         await waitTooLong(simulation);
         await simulation.take(1, 0);
@@ -173,7 +176,7 @@ describe('a task ends exactly once when', () => {
       });
     });
 
-    test("the process that handles the Wait node's timeout message crashes", async () => {
+    test('a process crashes while handling the wait timeout', async () => {
       await expectEachTaskToEnd(async (simulation) => {
         await waitTooLong(simulation);
         await simulation.take(1, 1);
@@ -187,7 +190,7 @@ describe('a task ends exactly once when', () => {
   });
 
   test.each(['is requeued', 'is redelivered after a crash'])(
-    "a message without an ID repeats an earlier task's content, finds its key held by another task, and %s",
+    'its message has no ID, looks like a duplicate of an earlier task, and %s',
     async (how) => {
       await expectEachTaskToEnd(async (simulation) => {
         await simulation.take(0, 1);
@@ -217,7 +220,7 @@ describe('a task ends exactly once when', () => {
     },
   );
 
-  test('a delayed lease request succeeds after another process has already acked the message', async () => {
+  test('one process acquires the lease late, after another process has acked the message', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 0);
       simulation.process(0).loseChannel();
@@ -236,7 +239,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('a stale run succeeds after a corrected task with the same key has started', async () => {
+  test('an old run succeeds after a new task has reused the idempotency key', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       const late = simulation.run();
@@ -253,7 +256,7 @@ describe('a task ends exactly once when', () => {
   });
 
   test.each([1, 2, 3, 4])(
-    'the lease holder and a second process both crash %i steps into requeuing its message',
+    'two processes hold its message, and both crash after step %i of requeuing the message',
     async (steps) => {
       await expectEachTaskToEnd(async (simulation) => {
         await simulation.take(0, 1);
@@ -268,7 +271,7 @@ describe('a task ends exactly once when', () => {
   );
 
   test.each([1, 2])(
-    'Redis loses the record of retry %i, whose message still arrives',
+    'the message for retry %i arrives after Redis has lost its record of that retry',
     async (lost) => {
       await expectEachTaskToEnd(async (simulation) => {
         let before: Hash = {};
@@ -289,7 +292,7 @@ describe('a task ends exactly once when', () => {
     },
   );
 
-  test('Redis is emptied before its dead letter is recorded, and RabbitMQ loses the dead letter', async () => {
+  test('Redis loses all data during the run, and RabbitMQ later loses the dead letter', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       simulation.backUp();
       await simulation.take(0, 1);
@@ -299,7 +302,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('Redis is rolled back to before the task reached a Wait node, so the wait timeout must dead-letter it', async () => {
+  test('Redis loses the record that the execution is paused at a Wait node', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       const running = await simulation.hashOf('a');
@@ -315,7 +318,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('its process crashes before publishing the dead letter, and a corrected task arrives before the redelivery', async () => {
+  test('a crash interrupts dead-lettering, and a new task then reuses the idempotency key', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       await simulation.end(failed(400), 2);
@@ -327,7 +330,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('its retry message is purged, it is sent again and dead-lettered, and RabbitMQ loses the dead letter', async () => {
+  test('it is resent to replace a purged retry, and RabbitMQ later loses its dead letter', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       await simulation.end(failed(), 5);
@@ -341,7 +344,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('a run that lost its lease records a dead letter in an emptied Redis, and crashes', async () => {
+  test('Redis loses all data, and a process with an expired lease then crashes while dead-lettering the task', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       const stale = simulation.run();
@@ -356,7 +359,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('its retry runs although Redis has lost the failed attempt, and a RabbitMQ restore brings back its first message', async () => {
+  test('Redis and RabbitMQ are each rolled back to the time of its first attempt', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       simulation.backUp();
@@ -370,7 +373,7 @@ describe('a task ends exactly once when', () => {
     });
   });
 
-  test('a corrected task with the same key arrives before its dead letter is published', async () => {
+  test('it is still being dead-lettered as a new task with the same idempotency key arrives', async () => {
     await expectEachTaskToEnd(async (simulation) => {
       await simulation.take(0, 1);
       // The first Redis call reads the task's earlier attempts. The second records the dead letter, but its reply is

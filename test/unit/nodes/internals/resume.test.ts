@@ -39,7 +39,7 @@ test.each([
     { N8N_DISABLE_PRODUCTION_MAIN_PROCESS: 'true' },
     PUBLIC,
   ],
-])('the resume URL of a waiting execution matches where n8n listens %s', (_how, env, base) => {
+])('the URL for resuming an execution is correct %s', (_how, env, base) => {
   const { url, isOwn } = resumeUrl(WAITING, PUBLIC, env);
   expect(url.href).toBe(`${base}/17/a1b2?signature=f00d`);
   expect(isOwn).toBe(base !== PUBLIC);
@@ -91,7 +91,7 @@ test.each([
   ['true ', true],
   ['yes', true],
 ])(
-  'with N8N_DISABLE_PRODUCTION_MAIN_PROCESS=%j, the resume request goes to the main process: %s',
+  'with N8N_DISABLE_PRODUCTION_MAIN_PROCESS=%j, it is %s that resume requests go to the main process',
   (value, isOwn) => {
     const env = { N8N_DISABLE_PRODUCTION_MAIN_PROCESS: value };
     expect(resumeUrl(WAITING, PUBLIC, env).isOwn).toBe(isOwn);
@@ -124,7 +124,7 @@ test.each<[string, string, object | undefined, WaitingExecution?]>([
   ['has no token and another start', 'foreign', tokenless, since(6)],
   ['has no token and was stored by 1.1.0', 'ready', tokenless, since()],
 ])(
-  'the resume readiness of an execution that %s is "%s"',
+  'if an execution %s, the check before resuming it returns "%s"',
   async (...[, readiness, record, waiting = WAITING]) => {
     const context = { additionalData: { getRunExecutionData: () => Promise.resolve(record) } };
     expect(await readinessOf(context as unknown as ITriggerFunctions, waiting)).toBe(readiness);

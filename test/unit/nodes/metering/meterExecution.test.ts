@@ -29,7 +29,7 @@ function start(type: object, more = {}) {
   return { context, workflow, registry, getByNameAndVersion };
 }
 
-test('metering wraps a node type for its execution, and changes neither the loaded type nor the registry', () => {
+test('metering wraps a node type without modifying the original type or the shared registry', () => {
   const execute = () => Promise.resolve([]);
   const type = { description: {}, execute };
   const { workflow, registry, getByNameAndVersion } = start(type);
@@ -54,7 +54,7 @@ test.each([
   ['chainLlm', false],
   ['outputParserAutofixing', false],
 ])(
-  'an output parser attached to %s returns its result unchanged (wrapped by metering: %s)',
+  'for an output parser attached to the %s node, it is %s that metering intercepts its calls',
   async (parent, expected) => {
     const parser = {
       separator: ',',

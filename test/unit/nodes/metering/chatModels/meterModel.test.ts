@@ -12,7 +12,7 @@ const attachTo = (model: unknown, node = 'Model') => {
   return made;
 };
 
-test('a node that supplies its model twice rate-limits each request only once', async () => {
+test('a request counts toward the rate limit only once, even if a node supplies the same model twice', async () => {
   const callbacks: unknown[] = [tracing];
   attachTo({ callbacks });
   const { asked } = attachTo({ callbacks });
@@ -94,7 +94,7 @@ test.each<[type: string, fields: object, account: string]>([
     'https://a.b',
   ],
 ])(
-  'the automatic rate limit of a %s model is named after the model and a hash of the account: %j',
+  'for the model type %s with the fields %j, the generated rate limit name contains a hash of the account',
   (type, fields, account) => {
     const name = limitNameOf({ _llmType: () => type, ...fields }, 'gpt-5');
     expect(name).toMatch(/^[\w.]+:gpt-5:[0-9a-f]{12}$/);
