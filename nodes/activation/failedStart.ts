@@ -91,9 +91,9 @@ export class FailedStart {
     if (!(await this.mayStartNow(attempt, servers))) return;
     await restartTriggers(id);
     this.restartedAt = performance.now();
-    // Remember the current credential settings, so that the next check does not detect the same change and restart the
-    // trigger again. The restarted trigger may not record them here, because it runs in another process if n8n's leader
-    // has changed.
+    // Remember the current credential settings. Without this, the next check would see the same change and restart the
+    // trigger again. The restarted trigger cannot be relied on to update this object: if n8n's leader has changed, the
+    // trigger runs in another process.
     if (this.isCurrent(attempt)) this.attempt = { ...attempt, servers };
   }
 

@@ -14,8 +14,8 @@ import { CANCELLATION, canFollowExecution, retriedExecution } from './execution'
 import { reportMissing, type ReportContext } from './report';
 
 /*
- * Run-time checks that the n8n internals this package relies on are present, one check per entry point. The checks only
- * read properties, and never throw.
+ * This package relies on n8n internals. These functions check at run time that the internals exist, with one function
+ * per entry point. They only read properties, and never throw.
  */
 
 /** Whether each undocumented n8n API that the package relies on is available, by ID. */
@@ -74,8 +74,8 @@ export function checkNode(context: IExecuteFunctions | ISupplyDataFunctions): vo
   const record = undeclared(context).runExecutionData;
   const rootMode =
     additionalData(context).rootExecutionMode ?? record?.parentExecution?.executionContext?.source;
-  // Require the top-level execution's mode only in a sub-workflow of a task. Other callers, such as MCP tools, never
-  // provide that mode.
+  // `rootMode` is the mode of the top-level execution. It is required only if a task called this sub-workflow. Other
+  // callers, such as MCP tools, never provide it.
   const rootTrigger = context.getExecutionContext?.()?.triggerNode?.type;
   const isCalledByTask = mode === 'integrated' && rootTrigger?.endsWith('.agentSwarmTrigger');
   report(context, {

@@ -10,7 +10,7 @@ import type {
 import { recordOf } from './nodeRuns';
 import { nodesOfWorkflow } from './workflowNodes';
 
-/** An item of an earlier node that an input item derives from. */
+/** The source of an input item: an item that an upstream node emitted. */
 export interface Ancestor {
   readonly node: INode;
   readonly json: IDataObject;

@@ -49,9 +49,9 @@ type ExecuteWorkflow = IWorkflowExecuteAdditionalData['executeWorkflow'];
 /**
  * Notifies `observer` when any sub-workflow of this execution starts or returns, at any depth.
  *
- * This wraps the execution's own `additionalData.executeWorkflow`. n8n reads that property just before it starts a
- * sub-workflow, to pass the function on (observed in n8n 2.0 to 2.40). A getter uses that moment to find the
- * sub-workflow among n8n's active executions, which works even if the execution is never saved.
+ * This function wraps the execution's `additionalData.executeWorkflow`. Just before a sub-workflow starts, n8n copies
+ * that property to the sub-workflow (observed in n8n 2.0 to 2.40). A getter on the property therefore detects the
+ * start. The getter looks the sub-workflow up among n8n's active executions, so even unsaved executions are found.
  *
  * @returns false if this n8n version starts sub-workflows differently
  */
@@ -85,8 +85,8 @@ export function observeSubExecutions(context: object, observer: SubExecutionObse
       try {
         const result = await executeWorkflow(info, passed, options);
         identify(result.executionId);
-        // The sub-workflow's execution is normally looked up when it starts. A fire-and-forget call returns before
-        // that, so look it up here too.
+        // `find` normally runs when the sub-workflow starts. Call it here too, because a fire-and-forget call returns
+        // before the sub-workflow has started.
         find();
         return result;
       } catch (error) {

@@ -15,7 +15,7 @@ import {
 export interface CallbackSettings extends Allowlists {
   /** The shared signing secret. If it is empty, callbacks are not signed. */
   readonly secret: Buffer;
-  /** Further shared secrets during a rotation. Each adds a signature. */
+  /** Additional signing secrets, used while `secret` is being rotated. A callback gets one signature per secret. */
   readonly moreSecrets?: readonly Buffer[] | undefined;
   readonly clients?: readonly ClientCallbacks[] | undefined;
 }

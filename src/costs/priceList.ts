@@ -59,7 +59,7 @@ export interface PriceList {
   findProvider(by: GenaiPrices.ProviderFindOptions): ListedProvider | undefined;
 }
 
-// Loaded lazily, because loading takes 80 ms (measured) and not every process prices requests.
+// Load the library lazily, because loading takes 80 ms (measured) and some processes never need prices.
 // eslint-disable-next-line @typescript-eslint/no-require-imports
 const library = () => require('@pydantic/genai-prices') as typeof GenaiPrices;
 

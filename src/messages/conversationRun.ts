@@ -34,7 +34,9 @@ export interface StoredMessage {
   /** References to the stored payloads that the message may load. */
   readonly claims: readonly string[];
   readonly grants: readonly string[];
-  /** AMQP properties and headers. The combined task inherits them from its last message. */
+  /**
+   * AMQP properties and headers. When messages are combined into a task, the task inherits both from the last message.
+   */
   readonly properties: MessageProperties;
   readonly headers: Headers;
   /** Set if the Hand Off operation forwarded a whole batch of chat messages. `data.messages` then holds the batch. */
@@ -113,9 +115,10 @@ function readable(value: Json, levels: number): Json {
 }
 
 /**
- * Returns the text of a batch of chat messages that the Hand Off operation forwarded. Normally returns `data.text`,
- * which joins all their texts, because the configured `textFrom` path holds only the last message's text. If Hand Off
- * overwrote the value at `textFrom`, returns that value instead.
+ * Returns the text of a batch of chat messages that was forwarded by the Hand Off operation.
+ *
+ * This is normally `data.text`, the joined text of all messages. The configured path `textFrom` would give only the
+ * last message's text. That path is used only if Hand Off wrote a new value there.
  */
 function textOfRun(textFrom: string, delivery: Delivery, data: JsonObject): string | undefined {
   const found = valueAt(textFrom, delivery, data);
@@ -150,7 +153,10 @@ function isUnsafeNumber(value: unknown): boolean {
   return typeof value === 'number' && !Number.isSafeInteger(value) && !(Math.abs(value) < 2 ** 50);
 }
 
-/** Returns how many bytes a chat message adds to the combined task's headers, whose size AMQP limits. */
+/**
+ * Returns how many bytes a chat message adds to a task's headers when it is combined into that task. AMQP limits the
+ * total size of the headers.
+ */
 export function headerBytesOf({ claims, grants }: StoredMessage, { delivery }: Task): number {
   return Buffer.byteLength([...claims, ...grants, ...callbacksIn(delivery.headers)].join('","'));
 }

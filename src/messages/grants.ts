@@ -20,8 +20,8 @@ export function claimsWithin(value: unknown): string[] {
 }
 
 /**
- * Returns the stored payloads that a reader of a task's result may load: those that the result mentions and the task
- * itself could access. For results from version 1.0, which did not record access, returns every payload mentioned.
+ * Returns the stored payloads that a reader of a task's result may load. The result must mention the payload, and the
+ * task must have had access to it. Version 1.0 did not record access, so for its results a mention is enough.
  */
 export function claimsOfResult(ended: {
   readonly result?: unknown;

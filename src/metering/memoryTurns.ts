@@ -14,7 +14,7 @@ import { type PromptMessage, textOfContent } from './promptMessages';
  * - Its history contains T, and T has the same user message as the current request.
  * - The messages before T equal H. A sliding memory window may have dropped the oldest messages, but not all.
  * - Every turn after T was added by this task.
- * - Both attempts had added the same turns of their own before making the request.
+ * - If either attempt added turns before making this request, the other attempt added identical turns.
  * - No other recorded history matches.
  */
 
@@ -155,8 +155,8 @@ function canonicalJson(text: string): string {
 }
 
 /**
- * Finds the chat history to use for a request's response cache lookup, ignoring turns added by earlier attempts where
- * that is safe. The rules are at the top of this file.
+ * Chooses the chat history under which a request is looked up in the response cache. Earlier attempts of the task may
+ * have added turns to the history. Those turns are ignored if the rules at the top of this file allow it.
  *
  * @param records the stored records for `conversation.turns`, by turn key
  */
@@ -184,9 +184,10 @@ export function originOf(
 }
 
 /**
- * Whether a recorded history matches the current request's, allowing for old messages dropped by the memory window.
+ * Returns whether a record's chat history matches `before`. The oldest messages may be missing from `before`, because
+ * chat memory keeps only a window of recent messages.
  *
- * @param before the hashes of the current request's messages that precede the recorded turn
+ * @param before the current request's chat history up to the recorded turn, as message hashes
  */
 function fits({ history, recurs }: TurnRecord, before: string): boolean {
   return history === before || (before !== '' && !recurs && history.endsWith(before));

@@ -40,8 +40,9 @@ export function missingRateLimit(name: string, isKnown: boolean): AlertCheck {
 const SHORT_BLOCK_MS = 60_000;
 const LONG_STREAK_MS = 5 * 60_000;
 /**
- * After a pause caused by HTTP 429 ends, the rate limit still counts as blocked for this many ms, or until an LLM
- * request succeeds. Repeated short pauses therefore add up to an alert, but a single short pause does not.
+ * HTTP 429 pauses a rate limit. After the pause, the limit still counts as blocked for this many ms, or until an LLM
+ * request succeeds. Repeated short pauses therefore count as one long block, which raises an alert. A single short
+ * pause raises no alert.
  */
 const STREAK_GAP_MS = 3 * 60_000;
 

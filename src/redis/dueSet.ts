@@ -38,7 +38,9 @@ const MAX = 100;
  * future, so another process picks it up if this one crashes. Each member is therefore handled at least once.
  */
 export class DueSet extends NotifiedSweeper {
-  /** Maps each job that this process has declined to the time until which it skips the job (`performance.now()`). */
+  /**
+   * The jobs that this process has declined. Each job is skipped until the stored time, a `performance.now()` value.
+   */
   private readonly declined = new Map<string, number>();
 
   constructor(private readonly options: DueSetOptions) {

@@ -50,10 +50,10 @@ export function checkTenants(evidence: Evidence, queues: TenantQueues): Findings
 }
 
 /**
- * Finds task starts that exceed a tenant's per-minute limit. The excess is acceptable in two cases:
+ * Finds moments at which a tenant started more tasks per minute than its limit allows. This is acceptable in two cases:
  *
- * - Redis lost its record of the earlier starts.
- * - A fault delayed the first task in the window, so that the starts appear closer together.
+ * - Redis lost its record of the tasks that had already started.
+ * - A fault delayed the first task of the minute, so the tasks appear to have started closer together.
  */
 function findEarlyStarts(calls: readonly Seen[], faults: readonly FaultTime[]): Finding[] {
   const starts = [...new Map(calls.map((call) => [call.run, call])).values()]

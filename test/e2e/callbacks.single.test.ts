@@ -137,7 +137,7 @@ function acceptedWith({ text, headers }: ReceivedCall): string[] {
   });
 }
 
-test('an API client of "agent-swarm serve" has its own tenant and allowlist, and both its secrets sign its callbacks', async () => {
+test('an API client of "agent-swarm serve" can have its own tenant, callback allowlist and signing secrets', async () => {
   const { n8n, credentials, redis, broker } = world;
   const { vhost } = world.brokerDraft().data as { vhost: string };
   const complete = {

@@ -5,7 +5,7 @@ const TASKS = 60;
 
 jest.setTimeout(600_000);
 
-test('simultaneous n8n, RabbitMQ, Redis and network failures lose nothing and cause no unexplained rerun or limit breach', async () => {
+test('no task is lost when n8n, RabbitMQ, Redis and the network fail at the same time', async () => {
   const { examples, ...result } = await runChaos({
     tasks: TASKS,
     faults: ['together'],

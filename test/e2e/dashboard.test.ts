@@ -155,7 +155,7 @@ test.each([
   },
 );
 
-test('with the keyboard alone, a user finds the cause of dead letters, replays one, and then the others', async () => {
+test('a user can inspect and replay dead letters with the keyboard alone', async () => {
   let end = FAILED;
   const { settled, host } = await consume('pages', new TestHost(() => end));
   await send('pages', 'page', 5);
@@ -189,7 +189,7 @@ test('with the keyboard alone, a user finds the cause of dead letters, replays o
   await page.getByText('Everything works').waitFor();
 });
 
-test('live updates preserve typed text and focus, pause while rows are selected, and report connection failures', async () => {
+test('live updates do not interrupt a user who is typing or selecting rows', async () => {
   const { host, settled } = await consume('live', new TestHost(() => undefined));
   const page = await open('tasks?state=running&queue=live');
   const filter = page.getByPlaceholder('Filter by name');

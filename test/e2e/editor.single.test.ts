@@ -67,7 +67,7 @@ test('the node search finds the nodes by keywords such as "rabbitmq" and "retry"
   }
 });
 
-test('the node search ranks the relevant node in the top three, and Dispatch is the first task action', async () => {
+test('searching for a keyword such as "budget" lists the relevant node in the top three results', async () => {
   await openPanel(page);
   await page.getByTestId('node-creator-item-name').getByText('Trigger manually').click();
   await goOnFrom(page, START);
@@ -117,7 +117,7 @@ test('a trigger can be added in the editor, tested with custom JSON and with a q
   await plain.waitForDepth('documents', 0, 60_000);
 });
 
-test('a new node gets the newest version, and the next node offers its output fields before any execution', async () => {
+test('the editor lists the output fields of a new Task: Get node before the node has run', async () => {
   await openPanel(page);
   await page.getByTestId('node-creator-item-name').getByText('Trigger manually').click();
   await goOnFrom(page, START);
@@ -139,7 +139,7 @@ test('a new node gets the newest version, and the next node offers its output fi
   await closeForm(page);
 });
 
-test('a Task: Get node added after an executed Dispatch node finds the task when the user clicks Execute step', async () => {
+test('when nodes are executed one step at a time, Task: Get finds the task that Dispatch sent', async () => {
   const { n8n, credentials, witness, plain } = world;
   const node = nodesOf(credentials, witness.url);
   const queue = 'stepwise';
@@ -166,7 +166,7 @@ test('a Task: Get node added after an executed Dispatch node finds the task when
   await closeForm(page);
 });
 
-test('a workflow that plans, runs five agents in parallel and writes a report can be built on an empty canvas', async () => {
+test('a user can build a workflow with five parallel agents, starting from an empty canvas', async () => {
   const provider = await startProvider({ answer: answerAboutBees });
   try {
     const data = { apiKey: 'any', url: provider.url };

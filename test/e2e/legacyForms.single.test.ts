@@ -53,8 +53,8 @@ const asReleased = (nodes: readonly INode[]) =>
   });
 
 /**
- * Opens the Parameters and Settings tabs of the `opened` nodes, renames a spare node to make the editor save the
- * workflow, and checks that no parameter has changed.
+ * Checks that saving a workflow in the editor changes no parameters. First opens the Parameters and Settings tabs of
+ * each node in `opened`. Then renames a spare node, which makes the editor save.
  */
 async function openAndSave(
   workflow: WorkflowDraft,
@@ -91,7 +91,7 @@ async function openAndSave(
 }
 
 test.each(LEGACY_VERSIONS)(
-  'a workflow of version %d opens in the editor, is saved and runs unchanged',
+  'nodes of version %d behave the same after their workflow is saved in the editor',
   async (typeVersion) => {
     const { n8n, plain, witness, credentials } = world;
     const node = nodesOf(credentials, witness.url);

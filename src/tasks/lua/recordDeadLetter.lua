@@ -21,8 +21,8 @@ local other = end_run(key, task, fence, fingerprint, ARGV[8], ttl)
 if other then return other end
 redis.call('HSET', key, 'state', 'dead_lettered', 'fence', fence, 'dead_id', dead_id, 'reason', ARGV[3], 'failure', ARGV[4], 'from', ARGV[5],
   'fingerprint', fingerprint, 'published', 0, 'ended', int(now_ms))
--- If Redis had lost the task record, store the message ID again. If the dead letter then fails to reach RabbitMQ, the
--- ID is needed to publish it when the original message is redelivered.
+-- Restore the message ID if Redis had lost the task record. Publishing the dead letter may still fail. RabbitMQ then
+-- redelivers the original message, which must be recognised by its ID so that the publish is retried.
 if not task.state then redis.call('HSET', key, 'id', ARGV[5]) end
 -- Keep the cached LLM responses if a budget or memory limit caused the failure, so that a replay after raising the
 -- limit does not pay for them again. They expire soon anyway.

@@ -100,7 +100,7 @@ test('the dashboard shows daily costs and nearly exhausted budgets, and escapes 
   }
 });
 
-test('metrics report requests, tokens and cost per queue and model, and budget alerts identify the budget', async () => {
+test('LLM spending appears in the metrics and raises budget alerts', async () => {
   const servers = ['--rabbitmq', world.vhostUrl, ...redisOf(world)];
   const { out } = await runCli(['metrics', ...servers]);
   const labels = `queue="work",vhost="${world.broker.vhost}",provider="openai",model="gpt-5-mini"`;

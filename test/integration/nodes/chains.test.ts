@@ -283,7 +283,7 @@ describe('deduplication of identical items, as described in the node notices', (
     ['Fan Out', op('fanOut', { joinQueue: 'Fan Out' }), {}],
     ['Run in Parallel', {}, { node: 'runInParallel' }],
   ])(
-    'the %s operation sends identical items again for each webhook event, but only once per parent task',
+    '%s deduplicates items when the same parent task runs twice, but not across separate webhook events',
     async (queue, parameters, more) => {
       await idle(queue);
       const step = { ...parameters, queue };
@@ -352,7 +352,7 @@ describe('fields that changed in node version 3', () => {
       { deadline: '2090-07-01T09:00:00-04:00' },
     ],
   ])(
-    'the parameters %j produce the expected message with the node setup %j',
+    'a node with the parameters %j and the settings %j publishes a message with the expected field values',
     async (parameters, more, body) => {
       await output([parameters], undefined, more);
       expect(await world.plain.take(queue, 1)).toMatchObject([{ body }]);

@@ -12,8 +12,8 @@ import { newWorld, TestHost, type RunningConsumer, type World } from '../../supp
 type Settled = ConsumerEvents['settled'];
 
 /**
- * A set of delivered tasks. Their mock executions keep running until the test ends them, so any earlier outcome must
- * have come from a node.
+ * A set of delivered tasks. Their mock executions keep running until the test ends them. If a task finishes before its
+ * execution ends, a node must therefore have reported the task's outcome.
  */
 export interface Deliveries {
   readonly running: RunningConsumer;

@@ -50,7 +50,7 @@ test.concurrent.each<[string, Partial<Task>]>([
   ['with Always Output Data', { settings: { alwaysOutputData: true } }],
   ['with Retry On Fail', { settings: { retryOnFail: true, waitBetweenTries: 1 } }],
 ])(
-  'Run in Parallel %s suspends again if woken early, and returns the task results at its deadline',
+  'a Run in Parallel node %s goes back to waiting if it is woken before its deadline',
   async (execution, more) => {
     const { names, wake } = await suspend(execution, more);
     const early = await wake();

@@ -25,7 +25,7 @@ test.each([
   expect(check(ORDER, data)).toEqual({ kind: 'invalid', problem });
 });
 
-test('Clean Data fills in defaults, converts types and removes unknown fields, in a copy', () => {
+test('Clean Data returns a copy with defaults filled in, types converted and unknown fields removed', () => {
   const given = { pages: '3', more: 1, lines: [{ sku: 7, more: 1 }], at: new Date(0) };
   expect(check(ORDER, given, true)).toEqual({
     kind: 'valid',

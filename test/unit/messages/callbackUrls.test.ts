@@ -24,7 +24,7 @@ test.each<[string, string, object?]>([
   expect(shown).not.toContain('abc123');
 });
 
-test('editing a dead letter keeps a callback URL that is sent back masked, and applies a URL that was changed', () => {
+test('editing a dead letter does not overwrite the real callback URL with the masked URL that the user saw', () => {
   const messages = ['1', '2'].map((id) => ({ ...TASK, task_id: id, callback_url: URL + id }));
   const message = messageOf(json({ ...TASK, data: { messages } }));
   const edited = (edit: JsonObject): unknown => JSON.parse(patchBody(message, edit).toString());

@@ -18,7 +18,10 @@ import { RELEASES, unpackRelease } from '../../support/release';
 
 type Read = (context: ITriggerFunctions) => object;
 
-/** For each trigger: the file and export name of its settings reader in a released package, and the current reader. */
+/**
+ * The function that reads each trigger's settings. `file` and `name` locate the function in a released package. `read`
+ * is its current version.
+ */
 const SETTINGS: Readonly<Record<string, readonly [file: string, name: string, read: Read]>> = {
   agentSwarmTrigger: ['AgentSwarmTrigger/settings', 'readConsumerSettings', readConsumerSettings],
   agentSwarmMonitorTrigger: [

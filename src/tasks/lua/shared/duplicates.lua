@@ -1,5 +1,6 @@
--- Deduplication and ordering for `acquireLease.lua`, whose `window`, `grace`, `is_strict` and `channel` it uses. One
--- idempotency key can be used by several tasks in sequence, such as successive updates to one customer.
+-- Deduplicates and orders tasks that share an idempotency key. Several tasks can use one key in sequence, such as
+-- successive updates to one customer. `acquireLease.lua` includes this file, and defines the variables `window`,
+-- `grace`, `is_strict` and `channel`.
 --
 -- `order_of(key, delivery, task)` compares a delivery with the task that currently has the key:
 --
@@ -11,15 +12,17 @@
 -- | next | a different task that can start now, or the same content sent after the deduplication window |
 -- | conflict state | a different task, and reusing a key is configured as an error |
 --
--- While the record exists, messages are recognised by ID and content together, because some producers use the ID of the
--- changed entity as the message ID. A redelivery without an ID is recognised by its content.
+-- Each key has one task record in Redis. While that record exists, a message is recognised by its ID and content
+-- together. The ID alone is not enough, because some producers use an entity's ID for every message about that entity.
+-- A redelivery without an ID is recognised by its content.
 --
--- Of the deliveries that wait for a key in one process, only the first may be next: the others have an empty
--- `delivery.rank`.
+-- Several deliveries in one process may wait for the same key. Only the first of them can be next in line. The others
+-- have an empty `delivery.rank`.
 --
--- `start_next(key, task, is_replay)` resets the record for the next task, and returns its fencing token and TTL. The
--- old task's messages are remembered in `past`, unless it never ended: then one of them may still arrive and must not
--- be dropped. A replay also keeps the history and LLM usage, so that users see the earlier attempts and the total cost.
+-- `start_next(key, task, is_replay)` resets the record for the next task, and returns a new fencing token and a TTL.
+-- If the old task ended, its messages are added to the `past` list, which marks them as duplicates. If it never ended,
+-- its messages may still arrive and must not be dropped. For a dead-letter replay, the record also keeps its history
+-- and LLM usage, so that users see the earlier attempts and the total cost.
 -- include tasks/endTask
 -- include redis/fingerprint
 -- include tasks/history
@@ -29,7 +32,7 @@ local MAX_PAST = 4000
 -- Tasks with the same idempotency key run one at a time. The task that is next in line loses its place if it does not
 -- poll for this many ms.
 local AHEAD_MS = 60000
--- How long a recent queue pause delayed messages, in ms. The caller passes `grace` as five minutes plus this delay.
+-- If the queue was paused recently, its messages are late by this many ms. `grace` is five minutes plus this delay.
 local late_ms = math.max(0, grace - 300000)
 local POLL_MS = 1000
 
@@ -47,8 +50,8 @@ end
 -- arrives.
 local function marker_of(key, id) return string.match(key, '^.*}') .. ':ended-message:' .. id end
 
--- Returns whether a cancellation made before the task had a record applies to this delivery. It applies to the first
--- message that arrives, and to every message sent before the cancellation.
+-- Returns whether an early cancellation applies to this delivery. A cancellation is early if the task had no record in
+-- Redis yet. It applies to the first message that arrives, and to every message sent before the cancellation.
 local function is_canceled_early(task, delivery, is_later)
   if not is_early_cancel(task) then return false end
   if not task.fingerprint then return not is_later end
@@ -62,8 +65,8 @@ local function order_of(key, delivery, task)
   local same_content = task.fingerprint and not is_other_content(task, delivery.fingerprint)
   local name = name_of(id, delivery.fingerprint)
   local current = task.ids or name_of(task.id or '', task.fingerprint or '')
-  -- Whether this delivery is next in line. A message without an ID is stored in `ahead` as `#<hash>`, but requeuing
-  -- gives it an ID and so the name `<id>#<hash>`. Comparing suffixes matches both forms.
+  -- `task.ahead` names the message that is next in line. Compare only the end of the name, because a message without an
+  -- ID gets an ID when it is requeued. Its name then changes from `#<hash>` to `<id>#<hash>`.
   local is_ahead = task.ahead and string.sub(name, -#task.ahead) == task.ahead
   local is_past = delivery.is_marked or delivery.replays == '' and (id ~= '' or delivery.seen) and has(task.past, name) and not is_ahead
   if is_past and not has(current, name) and not (same_content and is_replay_of(task, delivery, name)) then
@@ -79,9 +82,9 @@ local function order_of(key, delivery, task)
     if not has(task.ids, name) and #ids <= MAX_PAST then redis.call('HSET', key, 'ids', ids) end
     return 'duplicate', state
   end
-  -- Version 1.1 could record `done` without a content hash, so it is unknown which task with this key succeeded. Assume
-  -- it was this message's task only for a retry or timeout message, which proves that the task has run. Any other
-  -- message may belong to a task that has not started.
+  -- Version 1.1 could record `done` without a content hash. Such a record does not say which task with this key
+  -- succeeded. A retry or timeout message proves that its task has run, so assume that the record belongs to that task.
+  -- Do not assume this for other messages, because their tasks may not have started.
   if state == 'done' and not task.fingerprint and delivery.is_delayed then
     set_fingerprint(key, task, delivery.fingerprint)
     return nil
@@ -92,8 +95,7 @@ local function order_of(key, delivery, task)
 
   local rank = tonumber(delivery.rank)
   if is_ahead and not rank then
-    -- This delivery was next in line for the idempotency key, but another delivery in its process must go first. Clear
-    -- its reservation.
+    -- This delivery loses its place as next in line, because another delivery in the same process must go first.
     redis.call('HDEL', key, 'ahead')
     wake_waiters(key, task)
     task.ahead, is_ahead = nil, false
@@ -108,8 +110,8 @@ local function order_of(key, delivery, task)
 
   local wait
   if state == 'running' then
-    -- Wait for the running task with the same key. Presume that task lost once its lease has been expired for `grace`
-    -- ms, unless it has reported an outcome that still needs processing.
+    -- Another task with this key is running, so wait. Stop waiting `grace` ms after its lease expires, because the task
+    -- is then presumed lost. If it has reported an outcome, however, wait until the outcome is processed.
     wait = (task.outcome or now_ms <= (tonumber(task.lease_until) or 0) + grace) and POLL_MS
   elseif not ended then
     local retry_at = tonumber(task.retry_at) or 0
@@ -145,8 +147,8 @@ local KEPT = {'conversation', 'answers', 'swarm', 'swarm_root_cost', unpack(USAG
 local function mark_delayed_messages(key, task, ms)
   if not task.fence then return end
   local function mark(id)
-    -- If the message already has a tombstone, only extend its TTL. The existing value may mark a retry that has already
-    -- run ahead of schedule, and `isRedundantOriginal` needs that value.
+    -- Do not overwrite an existing tombstone; only extend its TTL. Its value may record that a copy has replaced this
+    -- retry message. `isRedundantOriginal` reads that value to decide whether to drop the message.
     if not redis.call('SET', marker_of(key, id), 1, 'PX', ms, 'NX') then extend_ttl(marker_of(key, id), ms) end
   end
   for id in string.gmatch(task.ids or '', '\n([^\n]*)#') do mark(id) end

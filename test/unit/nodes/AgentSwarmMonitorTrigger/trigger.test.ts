@@ -22,7 +22,7 @@ test("the form's defaults match the engine's, even when options are added at the
   expect(read({ options: added as IDataObject })).toEqual(read());
 });
 
-test('by default, a new monitor watches every alert, and a version 1 monitor only its original alerts', () => {
+test('a new monitor watches every alert by default, while a version 1 monitor keeps its original defaults', () => {
   const [before, now] = [legacy, monitorTriggerDescription].map(({ properties }) =>
     properties.find(({ name }) => name === 'watch'),
   );

@@ -13,7 +13,7 @@ test.each([
   ['a webhook', true, [{ json: { body: {} } }]],
   ['unknown items, because its record is deleted', false, undefined],
 ])(
-  'for an execution that started with %s, isForeign (unrelated to the task) is %s',
+  'if an execution started with %s, the check "is it unrelated to the task?" returns %s',
   async (_what, isForeign, items) => {
     const record = items && {
       resultData: { runData: { Start: [{ source: [], data: { main: [items] } }] } },

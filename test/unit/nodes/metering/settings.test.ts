@@ -76,7 +76,7 @@ describe('custom prices', () => {
     ['Input Price', { cachedInput: 1 }],
     ['Input Price', { input: -1, output: 1 }],
     ['Output Price', { input: 1, output: 'cheap' }],
-  ])('are rejected without a valid %s: %j', (field, given) => {
+  ])('are rejected because %s is missing or invalid in %j', (field, given) => {
     expect(() => prices(given)).toThrow(field);
   });
 });

@@ -30,7 +30,7 @@ test.each([
   ],
   ['openai_compatible', 'https://openrouter.ai/api/v1/responses', { qs: { key: 'k' } }],
 ])(
-  'a request to %s at %s with %j uses the rate limit of its API key',
+  'the API key selects the rate limit for provider %s, given the URL %s and the request options %j',
   (provider, address, options) => {
     const endpoint = endpointOf(targetOf(address, options));
     expect(endpoint.rateLimitOf('m')).toBe(limitName(provider, 'm', 'k', ''));
@@ -44,7 +44,7 @@ test('a request body gets the same token estimate whether it is an object, a str
   }
 });
 
-test('a Gemini inline file gets a flat token estimate, and generationConfig.maxOutputTokens is read', () => {
+test('an inline file in a Gemini request is estimated at a fixed number of tokens', () => {
   const parts = [{ inline_data: { mime_type: 'audio/wav', data: 'A'.repeat(1e6) } }];
   const body = { contents: [{ parts }], generationConfig: { maxOutputTokens: 9 } };
   expect(read(body, GEMINI).request).toMatchObject({
@@ -53,7 +53,7 @@ test('a Gemini inline file gets a flat token estimate, and generationConfig.maxO
   });
 });
 
-test('text and files in Gemini batch embeddings and Cohere inputs are estimated like chat messages', () => {
+test('the token estimate for a Gemini or Cohere embedding request includes both text and images', () => {
   const text = 'a'.repeat(400);
   const parts = [{ text }, { inline_data: { mime_type: 'image/png', data: 'A'.repeat(1e6) } }];
   const batch = GEMINI.replace('generateContent', 'batchEmbedContents');
@@ -80,12 +80,15 @@ test.each([
   [false, { web_search_options: {} }],
   [false, { model: 'sonar-pro' }],
   [false, { modalities: ['text', 'audio'] }],
-])('cacheability is %s for a request with %j', (expected, more) => {
-  expect(read({ model: 'm', input: 'a', ...more }).reuse !== undefined).toBe(expected);
-});
+])(
+  'the check for whether a response may be cached returns %s if the request body contains %j',
+  (expected, more) => {
+    expect(read({ model: 'm', input: 'a', ...more }).reuse !== undefined).toBe(expected);
+  },
+);
 
 test.each(['batches', 'threads/t/runs', 'audio/speech', 'images/generations'])(
-  'a request to %s is not cached even with a prompt, and is allowed without a known price',
+  'a request to the /v1/%s endpoint is not cached and does not need a known price',
   (path) => {
     const { reuse, request } = read(
       { model: 'm', input: 'a' },
