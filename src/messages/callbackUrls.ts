@@ -49,8 +49,8 @@ export function maskCallbackUrls(body: Json, headers: Readonly<Headers>): Json {
 }
 
 /**
- * Restores the real callback URLs in an edit. Users edit the displayed body, so the edit may contain masked URLs, which
- * must not overwrite the real ones.
+ * Puts the real callback URLs back into a user's edit of a message body. The user sees the body with masked URLs, so
+ * the edit may contain them. A masked URL must not overwrite the real URL in `before`.
  */
 export function restoreCallbackUrls(edit: Json, before: Json | undefined): Json {
   if (Array.isArray(edit) && Array.isArray(before)) {

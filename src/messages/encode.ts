@@ -117,7 +117,8 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       ...(hops && { [HEADER.hops]: JSON.stringify(hops) }),
       ...(child && { [HEADER.child]: serializeMembership(child) }),
       ...(parent !== undefined && { [HEADER.parent]: parent }),
-      // Wrapped in an array, because version 1.0 exposes unknown scalar headers to the workflow but hides arrays.
+      // Wrap the number in an array to hide it from workflows on release 1.0. That release passes unknown headers to
+      // the workflow only if they are scalars.
       ...(round > 0 && { [HEADER.round]: [round] }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
       ...((client || details.key.includes('/')) && { [HEADER.client]: client ? [client] : [] }),
@@ -143,11 +144,14 @@ export interface JoinSpec
    */
   readonly claims?: readonly string[] | undefined;
   readonly tenant?: string | undefined;
-  /** Set if the parent task is itself a child in an outer group. That group then waits for this join task instead. */
+  /**
+   * Set if the parent task is itself a child in an outer group. The outer group then waits for this join task instead
+   * of the parent task.
+   */
   readonly outer?: GroupMembership | undefined;
   /**
-   * Identifiers of the requested child tasks, which a retry compares before it reuses the group. Set only if an
-   * execution waits for the group.
+   * Identifies the child tasks that were requested. A retry reuses the group, and reads this field to check whether
+   * those tasks still match its input. Set only if an execution waits for the group.
    */
   readonly asked?: readonly string[] | undefined;
 }
@@ -303,11 +307,13 @@ export function retryMessage(
 }
 
 /**
- * Builds a copy of a delivery that cannot run yet. The copy keeps the message ID: with a new ID it would be dropped as
- * a duplicate when it returns, and the task would be lost if the current lease holder died.
+ * Builds a copy of a delivery that cannot run yet, for example because another consumer is running its task.
  *
- * A message without an ID gets a random one. If such a message was delivered or leased before, the `requeued` header
- * tells the consumer to match it by content, because its task may already be running or finished.
+ * The copy keeps the message ID. With a new ID, the copy would be dropped as a duplicate. If the other consumer then
+ * crashed, no message would be left to run the task again.
+ *
+ * A message without an ID gets a random ID. If that message was delivered or leased before, its task may already be
+ * running or finished. The `requeued` header then tells the consumer to recognise the task by its content.
  */
 export function requeuedMessage(task: Task, queue: string, keep: Keep): Unrouted {
   const { delivery, messageId, seenBefore } = task;
@@ -369,11 +375,15 @@ export interface ReplayDetails {
 }
 
 /**
- * Builds the message that replays a dead letter directly to a queue. A header carries the dead letter's ID, so that a
- * second replay is recognised as a duplicate. A message that RabbitMQ itself dead-lettered keeps its ID, because the
- * task record may still be waiting for exactly that message.
+ * Builds the message that replays a dead letter directly to a queue.
  *
- * @throws ValidationError if the edit results in an invalid task
+ * The replay normally gets a new message ID. The dead letter's ID goes into a header, so that a second replay is
+ * recognised as a duplicate.
+ *
+ * If RabbitMQ itself dead-lettered the message, the replay reuses the old ID. The task record may still be waiting for
+ * a message with that ID.
+ *
+ * @throws ValidationError if `details.edit` makes the task invalid
  */
 export function replayMessage(delivery: Delivery, details: ReplayDetails, now: number): Outgoing {
   const { to, from, batch, edit, withoutDeadline, message } = details;

@@ -149,8 +149,8 @@ export class Monitor {
     this.state = await this.store.exchange(redis, changes, notes, installationOf(host, broker));
     if (before && this.state.createdAt !== before.createdAt) {
       this.lost ??= before;
-      // Redis has lost the alert state. Suppress new alerts until the other processes have had a check in which to
-      // restore theirs. An alert that is not restored yet would look new, and its event would be emitted twice.
+      // Redis has lost the alert state. Each process restores its alerts during its next check, so suppress new alerts
+      // until then. Without this pause, an alert that is not yet restored would look new and be emitted a second time.
       this.restoringUntil = performance.now() + 2 * this.start.settings.everyMs + RECONNECT_MS;
     }
     // If the monitor has stopped, leave the events unconfirmed in Redis, so that another process emits them.

@@ -22,8 +22,8 @@ import { readTask } from '../redis/taskRecord';
 import { createdBy } from './created';
 
 /**
- * When Redis memory usage exceeds this fraction, a workflow's output is stored only if a group, callback or status URL
- * is waiting for it.
+ * A fraction of Redis's memory limit. Above this usage, an output larger than `SMALL_RESULT_BYTES` is stored only if
+ * its task has a group, a callback or a status URL.
  */
 const UNREQUESTED_SHARE = 0.5;
 /**
@@ -95,8 +95,8 @@ export async function discardResult(
 ): Promise<void> {
   const claim = stubOf(stored)?.claim;
   if (claim === undefined) return;
-  // Keep the payload if the task record refers to it. After a lost Redis reply, the call that records the result is
-  // retried, and the retry can report "not recorded" although the first call succeeded.
+  // Check the task record before deleting, because the result may have been recorded after all. If Redis's reply is
+  // lost, the write is retried. The retry can then report "not recorded" although the first write succeeded.
   const { result, output } = await readTask(redis, task, 'result', 'output');
   if (!`${result} ${output}`.includes(claim)) await deletePayload(redis, claim);
 }
@@ -142,8 +142,8 @@ export async function prepareOutput(
 }
 
 /**
- * Returns the payload references in an output that its readers may load: those that the task was given access to or
- * created itself. Merely mentioning a reference gives no access.
+ * Returns the payload references that readers of a task's output may load. A reference in the output qualifies only if
+ * the task created that payload or was given access to it.
  */
 function usableClaims(
   redis: RedisClient,

@@ -29,7 +29,11 @@ export function readSpanContext(traceparent: unknown): SpanContext | undefined {
   return { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
 }
 
-/** Returns a context whose parent span is `traceparent`, or `otherwise` if the traceparent is missing or invalid. */
+/**
+ * Returns a context whose parent span is `traceparent`.
+ *
+ * @param otherwise the context to return if `traceparent` is missing or invalid
+ */
 export function contextOf(traceparent: unknown, otherwise: Context = ROOT_CONTEXT): Context {
   const parent = readSpanContext(traceparent);
   return parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : otherwise;

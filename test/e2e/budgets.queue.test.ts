@@ -102,7 +102,7 @@ describe("a tenant's budget", () => {
     expect(tenants).toContainEqual({ tenant: 'replaced acme', cost_usd: 0.2 });
   });
 
-  test('applies in a sub-workflow whose item names another tenant, and exceeding it also ends the parent execution', async () => {
+  test('also covers the requests of a sub-workflow, even if the input item there names another tenant', async () => {
     const name = 'called';
     const { node, witness } = world;
     const foreign = {
@@ -168,7 +168,7 @@ describe("a tenant's budget", () => {
     },
   );
 
-  test("warns about a request without a tenant, and fails if the Tenant option's expression returns no value", async () => {
+  test('produces a warning if no tenant is set, and an error if the Tenant expression returns no value', async () => {
     const run = (options: object) =>
       world.run(
         [chainRoot(), limited('nobody', { maxCostPerTenant: 1 }, { options }), model('nobody')],
@@ -203,7 +203,7 @@ test('Max Cost per Task warns that it does not apply in an execution that a webh
   ]);
 });
 
-test('a budget expression without a value fails the task with no retry and names the field, while null means no limit', async () => {
+test('a task fails without a retry if its budget expression returns undefined, but null means no limit', async () => {
   const name = 'undefined';
   const budget = { maxCostPerDay: "={{ $('Trigger').first().json.data.limit }}" };
   const nodes = [continuing(chainRoot()), limited(name, budget), model(name)];
@@ -219,7 +219,7 @@ test('a budget expression without a value fails the task with no retry and names
   expect(requestsTo(name)).toHaveLength(1);
 });
 
-test("a model node inherits an earlier node's budget, even if its own item lacks the field that the limit comes from", async () => {
+test('a budget that one model node sets with an expression also applies to a later model node', async () => {
   const name = 'inherited';
   const second = (node: NodeDraft): NodeDraft => ({ ...node, name: `${node.name} 2` });
   const parts = (budget: object) => [chainRoot(), limited(name, budget), model(name)];
@@ -262,7 +262,7 @@ test('a model without an output token limit may run, and exceeds the budget by a
   expect(requestsTo(name)).toHaveLength(3);
 });
 
-test('under a budget, an unpriced model fails the task with no retry and asks for prices, despite On Error: Continue', async () => {
+test('a task with a budget fails without a retry if its model has no known price', async () => {
   const name = 'unpriced';
   const nodes = [
     continuing(chainRoot()),

@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => world?.stop());
 
-test('after an outage caused by a bad API key, Pause, Retry Now and Resume make each task succeed exactly once', async () => {
+test('tasks that failed on a bad API key each succeed once after an operator uses Pause, Retry Now and Resume', async () => {
   const { n8n, plain, witness, credentials } = world;
   const node = nodesOf(credentials, witness.url);
   const operate = async (operation: string) => {

@@ -184,7 +184,7 @@ describe('document-pipeline.json', () => {
   const FILE = 'document-pipeline.json';
   const titleIn = (text: string) => /document "(\w+)"/.exec(text)?.[1];
 
-  test('creates and seeds its table, and summarises each new row once, even when started twice', async () => {
+  test('summarises each new database row once, even if the workflow is started twice', async () => {
     world.provider.configure({ answer: ({ text }) => `Summary of ${titleIn(text)}` });
     const workflow = await world.publish(FILE);
     const [first, ...others] = await world.send(workflow, 'Dispatch');
@@ -337,8 +337,8 @@ describe('agent-batches.json', () => {
   test('completes no task when the agent could not call its model', async () => {
     await world.publish(FILE, {
       Messages: { queue: byName('unasked'), maxAttempts: 1 },
-      // Make the model unusable: AI Agent 2.2 rejects OpenAI's Responses API. The node still passes its input to the
-      // success output, which the workflow must not treat as a result.
+      // Make the model unusable: AI Agent 2.2 rejects OpenAI's Responses API. Despite the error, AI Agent passes its
+      // input item to its success output. The workflow must not mistake that item for a result.
       'OpenAI Chat Model': { responsesApiEnabled: true },
     });
     await world.plain.publish('unasked', { task_id: 'unasked-1', intent: 'classify', data });

@@ -86,7 +86,7 @@ async function publishChain(queue: string, parameters: object = {}) {
   await publish(n8n, draft(queue, nodes, [...inTurn('Trigger', 'Root'), ...MODEL_LINKS]));
 }
 
-test('a task whose request exceeds Max Wait for the rate limit runs again later without using an attempt', async () => {
+test('a task that is rate-limited for longer than Max Wait runs again later, without using up an attempt', async () => {
   const { rateLimits, provider, tasks } = world;
   await rateLimits.create('patient', { calls: 1 }, { ifThere: 'keep', skipWarmUp: true });
   await rateLimits.reserve('patient', { id: 'other', leaseMs: 600_000 });

@@ -51,7 +51,7 @@ async function runOthers(tenant: string): Promise<void> {
   await world.witness.waitFor(({ counts }) => counts().has(`${tenant}-2`), 90_000);
 }
 
-test("after the main process is killed, a tenant's backlog runs once, in order and within its limit, without blocking others", async () => {
+test("a tenant's queued tasks still run one at a time and in order after n8n's main process is killed", async () => {
   const { n8n, plain, witness } = world;
   const all = Array.from({ length: BACKLOG }, (_, index) => index);
   await Promise.all(all.map((index) => send('large', index)));

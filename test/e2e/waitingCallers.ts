@@ -126,7 +126,7 @@ export function testWaitingCallers(mode: SharedMode): void {
   });
 
   test.concurrent(
-    'after the webhook has responded, Run in Parallel suspends a sub-workflow that is called only once',
+    'Run in Parallel suspends a single sub-workflow call if the webhook has already responded',
     async () => {
       const { node, items, respond } = steps;
       const start = steps.webhook('responseNode');
@@ -174,7 +174,7 @@ export function testWaitingCallers(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'a task whose sub-workflows await child tasks on the same queue does not deadlock with prefetch and tenant limit 1',
+    'a task can wait for child tasks on its own queue, even if only one task may run at a time',
     async () => {
       const { node, items, report, work } = steps;
       const own = await subWorkflow('={{ [$json.ref] }}', {
@@ -269,7 +269,7 @@ export function testWaitingCallers(mode: SharedMode): void {
     ['parent', 'a user stops the caller of its sub-workflow'],
     ['timeout', 'it reaches its workflow timeout'],
   ])(
-    'case "%s": an execution waiting at Run in Parallel cancels its child tasks when %s',
+    'an execution waiting at Run in Parallel cancels its child tasks in the queue "%s" when %s',
     async (name) => {
       const { node } = steps;
       await steps.agents(name, { prefetch: 1 });

@@ -73,7 +73,7 @@ describe('demo options', () => {
     return { status, output: stdout + stderr };
   }
 
-  test('without flags, exported variables are ignored, each with a notice that names the flag to use', () => {
+  test('by default, the demo ignores variables such as REDIS_URL and says which flags enable them', () => {
     expect(readOptions([], EXPORTED)).toEqual({
       once: false,
       stay: false,
@@ -137,7 +137,7 @@ describe('demo options', () => {
   });
 });
 
-test('the "top" command that the demo prints relies on an exported server URL only if the demo used that URL', () => {
+test('the demo\'s suggested "top" command includes only the URLs of servers that the demo started itself', () => {
   const servers = {
     rabbitmq: { url: 'amqp://127.0.0.1:1', where: '' },
     redis: { url: 'redis://:secret@127.0.0.1:2', where: '' },

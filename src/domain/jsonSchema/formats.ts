@@ -36,7 +36,7 @@ export const ALL_FORMATS: Formats = {
   ...BASIC_FORMATS,
   // Ajv's `url` pattern backtracks exponentially, and rejects private IP addresses.
   url: (text: string) => /^(?:https?|ftp):\/\//i.test(text) && URL.canParse(text),
-  // Ajv's `byte` pattern accepts any string that contains an empty line.
+  // `byte` means Base64. Ajv's own check is too lax: it accepts any string that contains an empty line.
   byte: (text: string) => z.base64().safeParse(text.replace(/\r?\n/g, '')).success,
   'idn-email': international(fullFormats.email),
   'idn-hostname': international(fullFormats.hostname),

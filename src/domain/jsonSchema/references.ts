@@ -38,7 +38,10 @@ export class References {
     return { schema, path, base: this.bases.get(schema) ?? base };
   }
 
-  /** Returns `scope` extended with the dynamic anchors of the subschema's resource. Outer anchors take precedence. */
+  /**
+   * Returns `scope` plus the dynamic anchors that are declared under the URI `base`. If `scope` already has an anchor
+   * with the same name, the existing anchor is kept.
+   */
   enter(scope: DynamicScope, { base }: Located): DynamicScope {
     const anchors = this.dynamicAnchors.get(base);
     return anchors ? new Map([...anchors, ...scope]) : scope;

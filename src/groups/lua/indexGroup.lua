@@ -1,5 +1,5 @@
--- Adds a group to its swarm's ledger (the hash of the swarm's costs and groups), as the field `group:<ID>` whose value
--- is the group's position. If the ledger is full, sets `has_more_groups` instead.
+-- Adds a group to its swarm's ledger, the hash that holds the swarm's costs and groups. The new field is `group:<ID>`,
+-- and its value records the order in which groups were added. If the ledger is full, sets `has_more_groups` instead.
 --
 -- KEYS: the ledger
 -- ARGV: group ID, maximum number of fields in the ledger

@@ -99,7 +99,7 @@ test('after forgetSimilarPrompts, only the exact prompt matches a cached respons
   expect(await read(second, named('at 8:00', 'now'))).toBe('not in office hours');
 });
 
-test('a cached response that was matched by a similar prompt can be evicted', async () => {
+test('a cached response can be evicted using a similar prompt instead of the exact prompt', async () => {
   const consumer = await running();
   await storeAnswer(inRedis, tokenOf(consumer, 0), named('at 8:00', 'now'), 'not JSON');
   await forgetAnswers(inRedis, await failOnce(consumer), [named('at 8:01', 'now')]);
@@ -123,19 +123,22 @@ test.each<[string, string, NodeOutcome[]]>([
     'reused',
     [failing({ refusal: 'rate_limited', retryAfterMs: 1 })],
   ],
-])('on the retry after %s, a cached response is %s', async (_what, result, outcomes) => {
-  const consumer = await running();
-  const token = tokenOf(consumer, 0);
-  await storeAnswer(inRedis, token, named('a'), 'paid');
-  for (const outcome of outcomes) {
-    // Reporting the second outcome fails if the first outcome has already settled the task.
-    await inRedis((redis) => reportOutcome(redis, token, outcome)).catch(() => undefined);
-  }
-  const next = await failOnce(consumer, 1);
-  expect(await read(next, named('a'))).toBe(result === 'reused' ? 'paid' : undefined);
-});
+])(
+  'when a task is retried after %s, the earlier LLM response is %s',
+  async (_what, result, outcomes) => {
+    const consumer = await running();
+    const token = tokenOf(consumer, 0);
+    await storeAnswer(inRedis, token, named('a'), 'paid');
+    for (const outcome of outcomes) {
+      // Reporting the second outcome fails if the first outcome has already settled the task.
+      await inRedis((redis) => reportOutcome(redis, token, outcome)).catch(() => undefined);
+    }
+    const next = await failOnce(consumer, 1);
+    expect(await read(next, named('a'))).toBe(result === 'reused' ? 'paid' : undefined);
+  },
+);
 
-test('Task: Fail clears the response cache after a Wait node, but not if its execution has lost the lease', async () => {
+test('Task: Fail clears the cached responses of a task at a Wait node only if the calling execution still owns the task', async () => {
   const consumer = await running();
   const lost = tokenOf(consumer, 0);
   const token = await failOnce(consumer);
@@ -164,7 +167,7 @@ test('the response cache stores at most 1 MiB per response and 8 MiB per task', 
   expect(isStored).toEqual([false, ...Array<boolean>(8).fill(true), false, false]);
 });
 
-test('the last attempt ignores the responses cached by earlier attempts, but reuses its own after a crash', async () => {
+test("a task's last attempt reuses only the responses that it cached itself", async () => {
   const consumer = await running(2);
   await storeAnswer(inRedis, tokenOf(consumer, 0), named('a'), 'of the first attempt');
   const last = await failOnce(consumer);

@@ -68,7 +68,7 @@ test('a task with no metered requests lists its unmetered nodes in its callback,
   );
 });
 
-test('the list of unmetered nodes survives a replay, cannot be shortened by a later attempt, and resets when the key is reused', async () => {
+test("an unmetered node stays listed in a task's usage until a new task reuses the key", async () => {
   const { host, settled } = await working('work');
   await world.plain.publish('work', { task_id: 'a', intent: 'b' });
   await host.started(1);

@@ -26,7 +26,7 @@ const WORK = { queue: 'work' };
 
 beforeEach(() => withRedis(world.redis, ({ client, keys }) => client.del(keys.acts())));
 
-test('Retry Now returns a result per item, but acts and logs only once for items that name the same task or queue', async () => {
+test('Retry Now acts only once when several input items name the same task or queue', async () => {
   const trigger = await world.consume(LATE, failingRuns(2));
   for (const id of ['a', 'b']) await send(id);
   await untilSettled(trigger, 'retried', 2);

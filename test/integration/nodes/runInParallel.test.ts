@@ -84,7 +84,7 @@ test('a failed task is returned with its state, or fails the execution if Requir
   );
 });
 
-test("a retry with different items gets the results of the first attempt's subtasks, without their input data", async () => {
+test('a retry with different input items gets the first attempt\'s results, with the "data" field omitted', async () => {
   const host = await consumeWith(world, 'masters', () => Promise.resolve(undefined));
   await world.plain.publish('masters', { task_id: 'master', intent: 'x' });
   await host.host.started(1);
@@ -145,7 +145,7 @@ describe('a task list for Run in Parallel', () => {
     [2.1, undefined],
     [3, { text: 'Tea' }],
   ])(
-    'of plain strings in node version %s yields tasks with the data %j',
+    'may hold plain strings: in node version %s, the string "Tea" becomes a task whose data is %j',
     async (typeVersion, data) => {
       const { items } = await ofItem(
         `strings ${typeVersion}`,
@@ -246,7 +246,7 @@ describe('Run in Parallel on a retry with different input items', () => {
   const data = '={{ { name: $json.name } }}';
   const names = (prefix: string) => Array.from({ length: 50 }, (_, at) => `${prefix}${at}`);
 
-  test('warns, and pairs each result with just two input items to show that its source item is unknown', async () => {
+  test('marks the origin of each result as ambiguous by pairing the result with two input items', async () => {
     const attempt = await attemptsOf('many', { data });
     await attempt('first', names('a'));
     const { items, hints } = await attempt('second', names('b'));
@@ -256,7 +256,7 @@ describe('Run in Parallel on a retry with different input items', () => {
     expect(hints).toEqual([expect.stringContaining('an earlier attempt')]);
   });
 
-  test('pairs a result with items from different upstream items, so that n8n reports ambiguity instead of a wrong match', async () => {
+  test("keeps a result's origin ambiguous to n8n, even if the first two input items were split from one item", async () => {
     const parts = { data: '={{ { name: $execution.id } }}' };
     const attempt = await attemptsOf('split', parts, { between: 'test.split' });
     await attempt('first', ['a', 'b']);
@@ -265,7 +265,7 @@ describe('Run in Parallel on a retry with different input items', () => {
     expect(items[0]?.pairedItem).toEqual([{ item: 0 }, { item: 1 }, { item: 2 }]);
   });
 
-  test("does not pair the results of one item's task list with another item when a retry reorders the items", async () => {
+  test('does not attribute a result to the wrong input item when the items have swapped places', async () => {
     const list = { childrenFrom: 'list', children: '={{ [{ name: $json.name }] }}' };
     const attempt = await attemptsOf('swapped', list);
     await attempt('first', ['Ada', 'Ben']);

@@ -171,7 +171,7 @@ test.each<[string, () => Given, RegExp]>([
     /is not a Cluster node.*Set Connection to Standalone/,
   ],
 ])(
-  'choosing the Connection type %s fails with an explanation of the mismatch',
+  'selecting %s fails, and the error explains that the server is of another type',
   async (_what, given, text) => {
     await expectError(given(), 'unsupported', text);
   },

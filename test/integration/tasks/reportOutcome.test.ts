@@ -70,7 +70,7 @@ describe('an outcome that a node reports', () => {
     ['Dead-Letter', DEAD_LETTER, DEAD_LETTERED],
     ['Complete', { kind: 'complete' }, { kind: 'done' }],
   ])(
-    'is settled immediately, but the delivery is acked only after the run ends (%s)',
+    'takes effect immediately if it is "%s", but the message is acked only when the run ends',
     async (_name, outcome, result) => {
       const { host, settled } = await running({ retry: { baseMs: 60_000 } });
       expect(await report(host, outcome)).toEqual({ recorded: true });
@@ -114,7 +114,7 @@ describe('an outcome that a node reports', () => {
     await expect(report(host, { kind: 'complete' })).rejects.toThrow(/belongs to an earlier task/);
   });
 
-  test('from a sub-workflow after the task is done can add a result, but cannot fail the task', async () => {
+  test('can add a result to a task that is already done, but cannot fail that task', async () => {
     const { host, settled } = await running();
     host.runs[0]?.end(SUCCEEDED);
     await settled(1);
@@ -295,7 +295,7 @@ describe('a task at a Wait node', () => {
     expect((await settled(3))[2]?.result).toEqual(DEAD_LETTERED);
   });
 
-  test('is dead-lettered by Task: Dead-Letter even if no trigger has yet processed its pause at the Wait node', async () => {
+  test('can be dead-lettered before any trigger has noticed that the task is waiting', async () => {
     const { host, consumer } = await running({ drainMs: 0 });
     await consumer.close();
     await write({ owner: 'gone' });
@@ -305,7 +305,7 @@ describe('a task at a Wait node', () => {
     expect((await settled(1))[0]?.result).toEqual(DEAD_LETTERED);
   });
 
-  test('is dead-lettered by the next trigger if no trigger was active when Dead-Letter was reported', async () => {
+  test('is dead-lettered once a trigger starts, if Task: Dead-Letter ran while all triggers were stopped', async () => {
     const { host, close } = await waiting({ leaseMs: 1000 });
     await close();
     expect(await report(host, DEAD_LETTER)).toEqual({ recorded: true });
@@ -341,7 +341,7 @@ describe("from outside the task's execution", () => {
     expect(host.runs).toHaveLength(1);
   });
 
-  test('Task: Cancel drops a task that arrives later, and has no effect on a task that is already done', async () => {
+  test('Task: Cancel can cancel a task before it arrives, but not after it is done', async () => {
     const { settled } = await world.consume({});
     await cancel();
     // The cancellation record must outlive the longest delay with which the task could have been dispatched.

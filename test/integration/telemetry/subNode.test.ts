@@ -82,6 +82,9 @@ test.each([
   ["comes from the agent's input item", [], [task], traceparent],
   ['falls back to the first input item of the sub-workflow', [task], [bare], traceparent],
   ['is undefined if no item carries a traceparent', [bare], [bare], undefined],
-])('the trace context of an LLM request %s', (_where, begun, given, found) => {
-  expect(traceOfRun(contextOf(begun, given), 0)).toBe(found);
-});
+])(
+  'when an agent in a sub-workflow calls its model, the trace context %s',
+  (_where, begun, given, found) => {
+    expect(traceOfRun(contextOf(begun, given), 0)).toBe(found);
+  },
+);

@@ -17,7 +17,7 @@ const read = (urls: string, secret = '') =>
     AGENT_SWARM_CALLBACK_SECRET: secret,
   });
 
-test('callbacks are disabled without environment variables, and the allowlist may span several lines', () => {
+test('the callback allowlist is read from an environment variable, and is empty by default', () => {
   expect(readCallbackSettings({})).toEqual(NO_CALLBACKS);
   const addresses = ['https://a.example/', 'http://b.example:8080/x'];
   expect(read(`${addresses[0]},\n ${addresses[1]} `).addresses).toEqual(addresses);

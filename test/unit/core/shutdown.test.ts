@@ -30,7 +30,7 @@ test.each([
   ['gets its full drain time while n8n keeps running', false, [20_000, 20_000, 2000, 20_000]],
   ['gets only the remaining drain time when n8n shuts down', true, [20_000, 5000, 2000, 0]],
 ])(
-  'when waiting for running tasks to finish, a closing consumer %s',
+  'a consumer that is closing %s',
   async (_what, isEnding, times) => {
     expect(await drainTimes(isEnding)).toEqual(times);
   },

@@ -103,7 +103,7 @@ test.each([
   'data.constructor.name',
   '$json.type',
 ])(
-  'the path %j resolves to undefined, because it points to no number or non-empty string',
+  'the path %j resolves to undefined, because only numbers and non-empty strings count as values',
   (path) => {
     expect(read(path)).toBeUndefined();
   },

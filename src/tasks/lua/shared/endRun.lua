@@ -1,13 +1,16 @@
--- `end_run(key, task, fence, fingerprint, settled, ttl)` is shared by `scheduleRetry.lua` and `recordDeadLetter.lua`.
--- It checks that the run still owns its task, and removes the lease. `settled` is the outcome being settled, or `ended`
--- if the execution just finished. Returns nil if the caller may proceed, or else the reason why not:
+-- `end_run` checks that a run still owns its task, and removes the lease. `scheduleRetry.lua` and
+-- `recordDeadLetter.lua` both call it.
+--
+-- `settled` says why the run is ending. It is the outcome that a node reported, or `ended` if the execution finished.
+--
+-- Returns nil if the caller may retry or dead-letter the task. Any other result tells the caller to stop:
 --
 -- | result | meaning |
 -- |---|---|
--- | done | the task has succeeded; this call may have recorded that |
+-- | done | the task has succeeded; it was marked as done earlier or by this call |
 -- | canceled | the task was canceled |
 -- | lease_lost | another run holds the lease, or a different task has reused the key |
--- | outcome_pending | a node reported an outcome, which takes precedence over the end of the execution |
+-- | outcome_pending | a node reported an outcome, which must be applied instead of the execution's result |
 -- include tasks/endTask
 -- include redis/fields
 -- include redis/fingerprint

@@ -72,9 +72,12 @@ test.each<[string, boolean, Given]>([
     false,
     { isStreamed: true, ...metadata({ model_provider: 'openai' }) },
   ],
-])('for an LLM response with %s, isReusable (cacheable) returns %s', (_what, expected, given) => {
-  expect(isReusable(read(given).facts)).toBe(expected);
-});
+])(
+  'given an LLM response with %s, the check for whether it may be cached returns %s',
+  (_what, expected, given) => {
+    expect(isReusable(read(given).facts)).toBe(expected);
+  },
+);
 
 test('a prompt that the provider repeats in its response is not stored', () => {
   const chatHistory = [{ message: 'secret' }];

@@ -5,8 +5,8 @@ interface Given {
   readonly option?: unknown;
   readonly task?: Parameters<typeof readTenants>[3];
   /**
-   * The tenant of each input item. An agent that runs as a tool has no items, and gets its tenant from an expression
-   * whose value is `tool`.
+   * The tenant of each input item. An agent that runs as a tool has no items, so it evaluates an expression to get its
+   * tenant. The `tool` field below mocks the result of that expression.
    */
   readonly items?: readonly unknown[];
   readonly tool?: unknown;
@@ -34,7 +34,7 @@ test.each<[payer: string, given: Given]>([
   ['7', { tool: 7 }],
   ['', { tool: {} }],
   ['', { tool: new Error('no item') }],
-])('the billed tenant is "%s" for %j', (payer, given) => {
+])('readTenants selects "%s" as the tenant to bill, given the inputs %j', (payer, given) => {
   expect(setUp(given).read()).toEqual({ first: payer, payer, areSeveral: false });
 });
 
@@ -47,7 +47,7 @@ test.each<Given>([
   expect(setUp(given).read()).toMatchObject({ payer: '', areSeveral: true });
 });
 
-test("each item's tenant is evaluated only once, even though a chain requests its model for every item", () => {
+test("repeated calls to readTenants evaluate each item's tenant only once", () => {
   const { read, getNodeParameter } = setUp({ items: ['a', 'a', 'a'] });
   expect([read(), read(), read()].map(({ payer }) => payer)).toEqual(['a', 'a', 'a']);
   expect(getNodeParameter).toHaveBeenCalledTimes(3);
