@@ -64,7 +64,10 @@ test.each([
 test.each([
   'http://json-schema.org/draft-07/schema#',
   'https://json-schema.org/draft/2020-12/schema',
-])('a Data Schema of the draft %s validates synchronously, even with $async', ($schema) => {
-  const schema = { $schema, $async: true, required: ['a'] };
-  expect(check(schema, {})).toEqual({ kind: 'invalid', problem: '"a" is missing' });
-});
+])(
+  'with JSON Schema version %s, validation is synchronous even if the schema sets $async',
+  ($schema) => {
+    const schema = { $schema, $async: true, required: ['a'] };
+    expect(check(schema, {})).toEqual({ kind: 'invalid', problem: '"a" is missing' });
+  },
+);
