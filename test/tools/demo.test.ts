@@ -121,7 +121,7 @@ describe('demo options', () => {
     [[], { ...EXPORTED, npm_config_openai: 'true' }, /npm run demo -- --openai$/m],
     [['60'], { npm_config_documents: 'true' }, /npm run demo -- --documents <count>$/m],
   ])(
-    'the arguments %j are rejected before the setup, without printing a secret (case %#)',
+    'the demo rejects the arguments %j in example %# with an error that reveals no secret',
     (args, env, message) => {
       const { status, output } = demo(args, env);
       expect({ status, output }).toEqual({ status: 1, output: expect.stringMatching(message) });
