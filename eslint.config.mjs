@@ -44,7 +44,7 @@ const NO_DEFAULT_EXPORT = [
   { selector: 'ExportSpecifier[exported.name="default"]', message: 'Export by name.' },
 ];
 
-/** Patterns for the names through which undeclared internals of n8n and LangChain are reached. */
+/** Patterns that match the names of undocumented n8n and LangChain internals. */
 const INTERNALS = [
   ...[
     'additionalData',
@@ -94,8 +94,8 @@ export default defineConfig(
       // Off: data from RabbitMQ, users or n8n often lacks fields that its type declares, so the extra guards are
       // deliberate.
       '@typescript-eslint/no-unnecessary-condition': 'off',
-      // Off: our interfaces declare functions with method syntax, but the destructured objects hold closures that do
-      // not use `this`.
+      // Off: the rule flags every method that is destructured from an object. The methods that we destructure are
+      // closures, and do not use `this`.
       '@typescript-eslint/unbound-method': 'off',
       // Off: `async` without `await` is used on purpose, to turn a synchronous throw into a rejected promise.
       '@typescript-eslint/require-await': 'off',
@@ -227,7 +227,7 @@ export default defineConfig(
     files: ['package.json'],
     extends: [community, nodesBase('community')],
     languageOptions: {
-      // Both plugins expect JSON as the object expression that the TypeScript parser produces.
+      // Parse JSON with the TypeScript parser, because both plugins expect that parser's syntax tree.
       parser: tseslint.parser,
       parserOptions: { extraFileExtensions: ['.json'] },
     },

@@ -295,8 +295,9 @@ interface ModelClass {
 }
 
 /**
- * Rebuilds a LangChain generation from a cached response. The message must be an instance of LangChain's `AIMessage`,
- * so that class is obtained by having the model convert a sample message.
+ * Rebuilds a LangChain generation from a cached response. The generation's message must be an instance of LangChain's
+ * `AIMessage`. To get that class, this function has the model build a sample message and takes the sample's
+ * constructor.
  */
 function generationOf(model: object, { text, message }: StoredResponse): object {
   const { constructor } = model as { readonly constructor: unknown };

@@ -3,8 +3,10 @@
  * node (an automatic result).
  *
  * Tasks, groups and callbacks store small results inline. Any other result is replaced by a stub, which references a
- * stored payload or says why the result was omitted. The stub is stored in the same field as a value, so that earlier
- * releases copy it to groups and display it instead of dropping it.
+ * stored payload or says why the result was omitted.
+ *
+ * Stubs and inline results use the same field. Earlier releases therefore treat a stub as an ordinary result: they copy
+ * it to groups and display it, instead of dropping it.
  */
 
 import { z } from 'zod/v4';
@@ -63,8 +65,8 @@ export interface ResultReport {
   readonly result?: Json | undefined;
   readonly result_omitted?: Omission | undefined;
   /**
-   * If the result references payloads stored in Redis, this lists those that readers may load. If absent, they may load
-   * all of them.
+   * An allow list for the stored payloads that the result references. Readers may load only the listed payloads.
+   * Without a list, every referenced payload is allowed.
    */
   readonly claims?: readonly string[] | undefined;
 }
@@ -80,8 +82,8 @@ const STUB_KEY = 'agent_swarm_result';
 
 const stubSchema = z.object({
   /**
-   * `claim` points to a result that is stored separately in Redis. It must be kept until the time `until` (Unix time in
-   * ms).
+   * `claim` points to a result that is stored separately in Redis. `until` is the earliest time at which that result
+   * may expire, as Unix time in ms.
    */
   claim: z.string().optional(),
   until: z.number().optional(),
@@ -108,8 +110,8 @@ export const hasStubKey = (value: unknown): value is Record<typeof STUB_KEY, unk
 /** Parses a stored result as a placeholder (`ResultStub`). Returns undefined if the result is a plain value. */
 export function stubOf({ result, claims }: StoredResult): ResultStub | undefined {
   const stub = hasStubKey(result) ? stubSchema.safeParse(result[STUB_KEY]).data : undefined;
-  // Accept a reference to a stored payload only if it is in the allow list `claims`. Earlier releases store a
-  // workflow's output unescaped, so that output could imitate a reference to someone else's payload.
+  // A stub could be forged, because earlier releases store a workflow's output unescaped. A forged stub could point to
+  // someone else's payload, so accept only the payloads listed in `claims`.
   return stub?.claim === undefined || claims?.includes(stub.claim) ? stub : undefined;
 }
 

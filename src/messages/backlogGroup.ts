@@ -3,9 +3,11 @@ import { HEADER } from '../domain/names';
 import type { Task } from '../domain/task';
 
 /*
- * Tasks that wait for the same tenant limit or idempotency key form a backlog group, which can be moved as a whole to
- * an overflow queue (a spill lane). A tenant's urgent tasks form a separate group, so that they overtake its other
- * tasks on every version of RabbitMQ.
+ * A task may have to wait because its tenant is at its limit, or because its idempotency key is in use. Waiting tasks
+ * with the same tenant or key form a backlog group. A whole group can be moved to an overflow queue (a spill lane).
+ *
+ * A tenant's urgent tasks form a separate group. This lets them overtake the tenant's other tasks on every version of
+ * RabbitMQ.
  */
 
 export const isUrgent = ({ delivery }: Task): boolean =>
@@ -24,18 +26,24 @@ export const waitingSince = ({ delivery, sentAt, firstSeen }: Task): number =>
   Math.round(delivery.redelivered ? (sentAt ?? 0) : firstSeen);
 
 /**
- * Returns the backlog header value that marks a message as deferred: removed from the waiting tasks of `group` (a
- * tenant or key) and requeued with a delay.
+ * Returns the backlog header value for a deferred task. A task is deferred when the trigger takes it out of `group` and
+ * requeues it with a delay.
  */
 export const deferredFrom = (group: string): string => `deferred:${group}`;
 
-/** Reads the backlog header, which names the tenant or idempotency key that the message had to wait for earlier. */
+/**
+ * Reads the backlog header. If the task has had to wait before, this header names the group it waited in, such as
+ * `tenant:acme`.
+ */
 export function groupIn({ headers }: Delivery): string | undefined {
   const header = headers[HEADER.backlog];
   return Array.isArray(header) && typeof header[0] === 'string' ? header[0] : undefined;
 }
 
-/** Sets the backlog header (the tenant or key that the task waits for), so that a republished message carries it. */
+/**
+ * Returns a copy of the task with its backlog header set to `group`, such as `tenant:acme`. The header preserves the
+ * group when the task is republished.
+ */
 export function withGroup(task: Task, group: string | undefined): Task {
   if (group === undefined) return task;
   const { delivery } = task;

@@ -1,12 +1,14 @@
 import { randomUUID } from 'node:crypto';
 
 /*
- * A wait-limit message is the timeout for a task that has paused at a Wait node. It sits in the delay queues and is
- * delivered when the maximum wait has passed.
+ * A wait-limit message is the timeout for a task that has paused at a Wait node. The message sits in the delay queues
+ * until the maximum wait has passed.
  *
- * It must never be mistaken for a new task, so its message ID has a special prefix. A signed header would be
- * unreliable: such headers are stripped if Redis loses the signing key, and earlier versions copy them into retries and
- * replays. A sender that imitates the prefix only gets its own message dead-lettered.
+ * Its ID has a special prefix, so that it is never mistaken for a new task. A sender that imitates the prefix only gets
+ * its own message dead-lettered.
+ *
+ * Marking the message with a signed header instead would be unreliable. Signed headers are stripped if Redis loses the
+ * signing key, and earlier versions copy them into retries and replays.
  */
 
 const PREFIX = 'swarm-wait-limit-';

@@ -87,7 +87,10 @@ export function swarmSettings(settings: readonly BudgetSettings[]): BudgetSettin
   return limited.sort((a, b) => Number(a.perSwarm) - Number(b.perSwarm))[0];
 }
 
-/** Returns the swarm's budget, limited by the lower of the request's own Max Cost per Swarm and the inherited value. */
+/**
+ * Returns the swarm's budget. Max Cost per Swarm can be set in the request's own settings, or inherited from the task's
+ * parent. The lower value applies.
+ */
 export function swarmBudget(own: BudgetSettings | undefined, swarm: Swarm): AppliedBudget[] {
   const limit = Math.min(own?.perSwarm ?? Infinity, swarm.limit ?? Infinity);
   if (limit === Infinity) return [];

@@ -24,8 +24,9 @@ import {
  */
 
 /**
- * The maximum number of attempt-specific values, such as delivery tokens, to search for in a response. A response that
- * quotes such a value is reused only for an identical request. Above this limit, the response is assumed to quote one.
+ * A request may contain identifiers that change with each attempt, such as delivery tokens. If the response quotes one,
+ * it is reused only for an identical request. With more identifiers than this limit, the response is not searched and
+ * is assumed to quote an identifier.
  */
 const MAX_IDENTIFIERS = 20;
 
@@ -34,8 +35,8 @@ export interface TaskRequestOptions {
   /** The cache keys from `nameRequest`, or undefined to bypass the response cache. */
   readonly request: NamedRequest | undefined;
   /**
-   * Extracts the properties that decide whether a cached response may be reused, such as its finish reason. Cache hits
-   * need this check because release 1.1.0 also cached unusable responses.
+   * Extracts a response's finish reason and the other properties that decide whether it is reusable. Responses from the
+   * cache must be checked too, because release 1.1.0 cached some unusable responses.
    */
   factsOf(response: PlainResponse): ResponseFacts;
   /** Called if the task is stopped during the request. If omitted, stopping the task does not affect the request. */
@@ -74,8 +75,8 @@ export async function beginTaskRequest(
   if (mustStop && onStop) return { kind: 'stopped' };
   const stored = answer === undefined ? undefined : parseResponse(answer);
   const reused = stored && isReusable(factsOf(stored)) ? stored : undefined;
-  // The cache lookup may have ignored chat messages that the task's earlier attempts added to the history. The model
-  // does see those messages, so cache a new response under the full history.
+  // Earlier attempts of the task may have added messages to the chat history. The cache lookup can ignore those
+  // messages, but the model sees them. So the cache key of a new response must cover the full history.
   const source = reused ? resolved : resolved && withActualHistory(resolved);
   return {
     kind: 'open',

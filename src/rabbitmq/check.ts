@@ -5,11 +5,11 @@ import { brokerCause } from './errors';
 import { ManagementApi } from './managementApi';
 
 /**
- * Checks that at least one host accepts the connection and can open a channel, which an overloaded RabbitMQ may reject.
- * Declares nothing.
+ * Checks that at least one host accepts a connection. Also opens a channel, because an overloaded RabbitMQ may fail at
+ * that step. Declares no queues or exchanges.
  *
- * @throws AgentSwarmError when all hosts fail. A rejection takes precedence over an unreachable host, because the user
- *   can correct the settings.
+ * @throws AgentSwarmError when all hosts fail. If one host rejects the connection and another is unreachable, the error
+ *   reports the rejection, because the user can fix that in the settings.
  */
 export async function checkBroker(settings: BrokerSettings): Promise<BrokerIdentity> {
   let cause: AgentSwarmError | undefined;
@@ -53,8 +53,8 @@ export async function checkManagement(
   const api = new ManagementApi(settings);
   const { cluster } = await api.overview();
   if (cluster !== broker.cluster) {
-    // The two cluster names can differ even within one cluster: unless a cluster name is configured, each RabbitMQ node
-    // reports its own name. The hint covers that case too.
+    // A mismatch does not prove that there are two clusters. If no cluster name is configured, each RabbitMQ node
+    // reports its own name instead. The error's hint covers both causes.
     throw new RejectedError(
       'conflict',
       `The management API at ${settings.managementUrl} belongs to cluster "${cluster}", but the broker belongs to "${broker.cluster}".`,

@@ -58,8 +58,8 @@ export async function cancelDescendants(
 }
 
 /**
- * Cancels a group's unfinished children and their descendants. The join task is still sent, or the waiting execution
- * resumed.
+ * Cancels a group's unfinished children and their descendants. The group still sends its join task, or resumes the
+ * execution that is waiting for it.
  *
  * @returns whether this call closed the group
  * @throws ValidationError if the group does not exist or has expired

@@ -13,7 +13,7 @@ afterAll(() => world?.stop());
 const logged = (text: string) =>
   until(`n8n logs ${text}`, async () => (await world.n8n.logs()).includes(text), 60_000);
 
-test('field paths pasted as n8n expressions still group chat messages, and a message without the field is logged', async () => {
+test('chat messages are grouped into conversations even if the field paths are written as n8n expressions', async () => {
   const { n8n, plain, witness, credentials } = world;
   const trigger = triggerNode(credentials, 'pasted', {
     options: {

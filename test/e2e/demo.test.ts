@@ -86,7 +86,7 @@ const PROMISES = {
   'No summary is stored twice, unless n8n is killed at that moment': 1,
 };
 
-test('the demo passes its checks despite killing n8n, shows its swarm in the dashboard, and ignores exported server URLs', async () => {
+test('the demo passes all its checks and ignores server URLs in environment variables', async () => {
   let connections = 0;
   const listener = createServer((socket) => {
     connections += 1;

@@ -104,7 +104,7 @@ async function testInEditor(first: Node, ...others: Node[]) {
 }
 
 test.concurrent(
-  'a partially published workflow reports that RabbitMQ is down, and starts when it is back',
+  'a trigger that is published while RabbitMQ is down reports the outage, and starts when RabbitMQ is back',
   async () => {
     const rabbit = await down();
     const trigger = triggerNode(await credentialsWith(through(rabbit)), 'partial');
@@ -137,7 +137,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'if Redis and RabbitMQ are down and Redis recovers, the recorded start failure names RabbitMQ',
+  'if a trigger can reach neither Redis nor RabbitMQ, its recorded error switches to RabbitMQ once Redis is back',
   async () => {
     const [rabbit, redis] = [await down(), await down(world.redisServer)];
     const credentials = await credentialsWith(through(rabbit), { port: redis.port });
@@ -158,7 +158,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'publishing a workflow with a wrong password fails twice, and correcting the password starts the trigger',
+  'a trigger with a wrong password fails to start until the password is corrected',
   async () => {
     const credentials = await credentialsWith({ password: 'wrong' });
     const { workflow, error } = await failToPublish('login', triggerNode(credentials, 'login'));
@@ -171,7 +171,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'when RabbitMQ recovers, a monitor that failed to start is restarted, but unpublished and version 2.1 triggers are not',
+  'when RabbitMQ recovers, triggers that failed to start are restarted, unless they are unpublished or use version 2.1',
   async () => {
     const { api } = world.n8n;
     const rabbit = await down();
@@ -206,7 +206,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'a running trigger republished with a wrong host records the failure, and recovers once the credential is fixed',
+  'if a workflow is republished with a wrong RabbitMQ address, its trigger fails until the credential is fixed',
   async () => {
     const { api } = world.n8n;
     const draftWith = (trigger: Node) => chain('moved', [trigger, effectNode(world.witness)]);

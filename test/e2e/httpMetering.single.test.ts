@@ -153,7 +153,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'HTTP Request and Anthropic tools are metered in old and new AI Agent versions, with a rate limit per provider and model',
+  "LLM requests made by an agent's tools are metered in both old and new versions of the AI Agent node",
   async () => {
     const credentials = { openAiApi: world.openAi };
     const request = { ...REQUEST, url: `${world.provider.url}/chat/completions` };
@@ -202,7 +202,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'requests to video and speech hosts are counted with a warning by trigger version 3, and listed as unmetered by 2.1',
+  'trigger version 3 counts requests to video and speech APIs as unpriced, while version 2.1 does not meter them',
   async () => {
     const proxy = await listenOnLoopback(async (_request, response) =>
       sendJson(response, 200, { id: 'job' }),

@@ -97,7 +97,7 @@ test('a budget allows an OpenRouter model that is not in the price list, and use
   expect(usage).not.toHaveProperty('is_estimated');
 });
 
-test("LiteLLM's cost and rate limit headers are read, and a budget then accepts its other models without prices", async () => {
+test('once a LiteLLM gateway has reported a cost, a budget allows other models on that gateway even without a known price', async () => {
   const id = await sendTo('alias', await openAi('smart'), {});
   expect(await usageOf('alias')).toMatchObject({ cost_usd: 0.000225 });
   const [execution] = await world.n8n.api.recorded(1, { workflowId: id });
@@ -111,7 +111,7 @@ test("LiteLLM's cost and rate limit headers are read, and a budget then accepts 
   expect(await usageOf('budgeted')).toMatchObject({ cost_usd: 0.000225 });
 });
 
-test('a task fails with an error naming the field if all its price expressions evaluate to undefined', async () => {
+test("if the model's price expressions evaluate to undefined, the task fails with an error that mentions Input Price", async () => {
   const prices = { input: '={{ $json.data.input }}', output: '={{ $json.data.output }}' };
   await sendTo('undefined', await openAi('own'), { prices });
   const task = await world.tasks.inState('undefined', 'dead_lettered');

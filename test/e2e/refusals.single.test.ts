@@ -40,8 +40,8 @@ async function consume(queue: string, nodes: NodeDraft[], links: Parameters<type
 }
 
 /**
- * The longest delay before a retry, in ms, even if the provider asks for more. Retrying early is useful because the
- * account may have been topped up.
+ * The longest delay before a retry, in ms. It applies even if the provider asks for a longer delay, because the user
+ * may have bought more credit in the meantime.
  */
 const MAX_WAIT_MS = 600_000;
 
@@ -104,7 +104,7 @@ const MODELS = {
 } as const;
 
 test.each(Object.keys(MODELS) as (keyof typeof MODELS)[])(
-  'each rejection from the %s chat model is classified, and blocks the rate limit if it affects all requests',
+  'each kind of provider rejection is classified correctly when it comes from the %s chat model',
   async (provider) => {
     const [type, version, credential, parameters] = MODELS[provider];
     const data = { apiKey: 'any', url: server.url, host: server.url };

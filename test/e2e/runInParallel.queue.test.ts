@@ -60,7 +60,7 @@ const parallel = (queue: string, typeVersion = NEWEST_VERSION): NodeDraft => ({
 
 const countsOf = (...keys: string[]) => keys.map((key) => world.witness.counts().get(key));
 
-test('child tasks run once and results arrive once, even if n8n is killed during the wait and a later node fails', async () => {
+test('child tasks run only once, even if n8n is killed and their parent task is retried', async () => {
   const { n8n, plain, witness } = world;
   const all = [
     node().trigger('master', { initialBackoffSeconds: 0.2 }),

@@ -24,7 +24,7 @@ const send = (queue: string, id: string, data: object) =>
   world.plain.publish(queue, { task_id: id, intent: 'work', data });
 
 test.concurrent(
-  'a trigger with a Data Schema cleans valid data, and dead-letters invalid data with the name of the field',
+  'a trigger converts task data to match its Data Schema, and dead-letters tasks whose data is invalid',
   async () => {
     const properties = {
       zip: { type: 'string', pattern: '^\\d{5}$' },

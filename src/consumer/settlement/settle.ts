@@ -52,8 +52,9 @@ interface SettlementOptions {
 
 const REDUNDANT: SettleResult = { kind: 'redundant' };
 /**
- * Sending a retry ahead of schedule leaves an obsolete copy in the delay queues. When the copy arrives, it is requeued
- * until this long after the task's next attempt is due, so that the up-to-date message arrives first.
+ * An extra delay for the obsolete copy of a retry, in ms. Such a copy stays in the delay queues when a retry is sent
+ * ahead of schedule. On arrival, the copy is requeued with this extra delay, so that the task's next attempt arrives
+ * first.
  */
 const REDUNDANT_LAG_MS = 30_000;
 
@@ -67,7 +68,7 @@ interface Recorded {
  * The result of trying to record a task's state:
  *
  * - `Recorded`: the result to report, and any message to publish
- * - `outcome_pending`: nothing was recorded, because a node has reported an outcome that takes precedence
+ * - `outcome_pending`: nothing was recorded, because a node has reported an outcome that must be applied instead
  * - undefined: nothing was recorded, because another process has taken over the task
  */
 type RecordedState = Recorded | 'outcome_pending' | undefined;
@@ -115,8 +116,8 @@ export class Settlement {
     const { task } = leased;
     let state = await this.record(leased, next);
     while (state === 'outcome_pending') {
-      // A node reported an outcome (for example with Task: Complete) that this process has not seen yet. That outcome
-      // takes precedence. Fall back to `next` if it has since been removed from Redis.
+      // A node such as Task: Complete has stored an outcome in Redis, and this process has not seen it yet. Apply that
+      // outcome instead of `next`. If the outcome has disappeared in the meantime, use `next` after all.
       const outcome = await this.options.taskState.pendingOutcome(task);
       const decided = outcome ? this.options.decideNextState(outcome, leased) : next;
       state = await this.record(leased, decided);
@@ -153,11 +154,11 @@ export class Settlement {
     switch (found.kind) {
       case 'superseded': {
         // A newer message, such as a retry, has replaced this delivery. Usually this delivery only came back because
-        // its ack was lost. But after a restore from backup, RabbitMQ may have lost the newer message. So requeue this
-        // delivery: whichever message arrives first runs, and the other is dropped as a duplicate.
+        // its ack was lost. Requeue it anyway, because RabbitMQ may have lost the newer message in a restore from
+        // backup. If both messages exist, the first to arrive runs and the second is dropped.
         //
-        // While the task is running, do not newly mark the message as a redelivery (`seenBefore`). If it has no ID, it
-        // could be a separate message with the same content.
+        // `seenBefore` marks the requeued message as a redelivery. Leave that flag unchanged while the task is running:
+        // a message without an ID could be a separate message that merely has the same content.
         if (await taskState.isRedundantOriginal(task)) {
           const laterMs = Math.min(found.dueInMs + REDUNDANT_LAG_MS, declaredDelayMs);
           await this.requeueLater(task, Math.max(found.dueInMs, laterMs), ack);
@@ -265,8 +266,8 @@ export class Settlement {
   }
 
   /**
-   * Reports that a task has ended to its callback recipients. If the task is a child or the follow-up (join) task of a
-   * fan-out group, also updates that group.
+   * Tells a task's callback recipients that the task has ended. If the task is a child or the join task of a fan-out
+   * group, also updates that group.
    */
   private async count(task: Task): Promise<void> {
     const { child, key, delivery } = task;
@@ -369,8 +370,8 @@ export class Settlement {
 
   private async publishDeadLetter(task: Task, deadLetterRecord: DeadLetterRecord): Promise<void> {
     const { publisher, taskState } = this.options;
-    // Stop the task's descendants before publishing. In the opposite order, a crash in between would leave them
-    // running, because this method is not repeated once the dead letter is marked as published.
+    // Stop the task's descendants first, because this method never runs again once the dead letter is marked as
+    // published. If they were stopped last, a crash could leave them running.
     if (deadLetterRecord.reason === 'canceled_by_user') await taskState.stopDescendants(task);
     await publisher.deadLetter(task.delivery, deadLetterRecord);
     await taskState.markDeadLetterPublished(task, deadLetterRecord);

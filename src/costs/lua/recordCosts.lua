@@ -48,8 +48,8 @@ local function add(key, prefixes)
 end
 add(USAGE, list())
 add(TOTALS, list())
--- `revoke` subtracts an estimated cost from the day, but not from the all-time totals. Count these corrections, or
--- `surveyDays.lua` would conclude from the mismatch that a day's data has expired.
+-- `revoke` subtracts an estimated cost from the daily totals only, so they stop matching the all-time totals. Count
+-- each `revoke`, so that `surveyDays.lua` does not mistake the difference for expired data.
 if step == 'revoke' then redis.call('HINCRBY', TOTALS, 'revoked', 1) end
 for _, name in ipairs(list()) do
   local spent, limit = redis.call('ZINCRBY', BUDGETS, cost, name), tonumber(redis.call('HGET', LIMITS, name) or 0)

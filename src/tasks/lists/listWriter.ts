@@ -167,8 +167,8 @@ export class ListWriter {
     this.changedKeys = new Set();
     this.inputs = [];
     try {
-      // Write the `done` list first. `relist` then files each changed task under its current state, which corrects a
-      // `done` entry whose key a new task has reused.
+      // Write the `done` list before calling `relist`. If a new task has reused a finished task's key, `relist` then
+      // moves that key from `done` to the correct list.
       await this.add('done', doneKeys);
       // Update the task lists first. Storing new task inputs may evict old inputs, and the eviction needs to know which
       // tasks have finished.

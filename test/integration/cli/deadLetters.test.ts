@@ -37,7 +37,7 @@ async function listed(...args: string[]): Promise<Browsed<DeadLetterSummary>> {
   return JSON.parse(out) as Browsed<DeadLetterSummary>;
 }
 
-test('dead-letters list prints a row per dead letter and counts per reason, without control characters', async () => {
+test('"dead-letters list" prints a table of dead letters and the total for each failure reason', async () => {
   const { deadLetters } = await listed();
   expect(deadLetters.map(({ task_id: id }) => id)).toEqual(['a', 'b', null]);
   const { code, out } = await program('list', '--limit', '2');

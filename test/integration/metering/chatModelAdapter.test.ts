@@ -76,7 +76,7 @@ test('a chat model is passed through unchanged if its callbacks property has an 
   expect(await task.supply(model)).toEqual({ response: { callbacks: { handlers: [] } } });
 });
 
-test('a response that may use a server-side tool is not cached, except by Rate-Limited Chat Model before version 3', async () => {
+test('a response is not cached if web search is enabled, unless the Rate-Limited Chat Model node is older than version 3', async () => {
   const task = await startTask();
   const isStored = async (node: object) => {
     const model = new Model();

@@ -73,7 +73,7 @@ describe('the Rate Limit resource', () => {
   });
 
   it.each([true, false])(
-    "lowers the trigger's automatic rate limit (provider reports its limit: %s)",
+    "can lower a rate limit that the trigger created, when the mock provider's `rateHeaders` option is %s",
     async (rateHeaders) => {
       const plan = { trigger: 'Trigger', timeZone: 'UTC', maxMs: 1000, reusesResponses: false };
       const meter = new ExecutionMeter({ ...plan, tasks: [], prices: [] }, world.redis);
@@ -139,7 +139,7 @@ describe('the Rate Limit resource', () => {
     expect(usage.error?.message).toMatch(/^Reservation was not returned by/);
   });
 
-  it('pauses and resumes a rate limit, and lifts a block by the provider only if `clearBlock` is set', async () => {
+  it('resumes a paused rate limit, but keeps a provider-imposed block unless `clearBlock` is set', async () => {
     await create({ requestsPerMinute: 10 });
     await rateLimit('pause');
     await rateLimits.block(NAME, 60_000);

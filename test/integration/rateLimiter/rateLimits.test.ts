@@ -48,7 +48,7 @@ describe('a reservation', () => {
     expect((await one.state(NAME))?.minute.requests).toBe(1);
   });
 
-  test('that does not fit gets a wait time, and is granted exactly when that time has passed', async () => {
+  test('is told how long to wait when the limit is reached, and is granted after exactly that time', async () => {
     await create({ minute: { requests: 2 } });
     await take(one, { id: 'a' });
     time.now += 10_000;
@@ -108,7 +108,7 @@ describe('a rate limit', () => {
     await take(one, { id: 'c' });
   });
 
-  test("limits each tenant to its share, but admits a tenant's first request even if it is larger", async () => {
+  test('lets a tenant exceed its share of the limit only with its first request', async () => {
     await create({ minute: { requests: 10, total: 1000 }, tenantShare: 0.3 });
     await take(one, { id: 'large', tenant: 'a', output: 500 });
     const more = { id: 'more', tenant: 'a', output: 10 };
@@ -119,7 +119,7 @@ describe('a rate limit', () => {
     expect(await other.reserve(NAME, others)).toMatchObject(waits('tenant_share'));
   });
 
-  test('stays blocked for all processes despite a later, shorter block, until it is unblocked', async () => {
+  test('does not shorten an active block when another process reports a shorter one', async () => {
     await create({ minute: { requests: 100 } });
     await take(one, { id: 'a' });
     expect(await one.block(NAME, 30_000, 'a')).toBe(30_000);
@@ -132,7 +132,7 @@ describe('a rate limit', () => {
     await take(other, { id: 'b' });
   });
 
-  test("is blocked again by each rejection from the provider, even if the rejections share one task's reservation", async () => {
+  test('is blocked again when the provider rejects a second request from the same task', async () => {
     await create({ minute: { requests: 100 } });
     const task = { queueId: 'q', key: 'a', fence: 1 };
     await take(one, { id: reservationIdOf('q', task) });
@@ -162,7 +162,7 @@ describe('a rate limit', () => {
     expect(await one.block(NAME, undefined, 'last')).toBe(1000);
   });
 
-  test('still reports why it was last blocked after the block has expired, until a request succeeds', async () => {
+  test('remembers the reason for an expired block until a request succeeds', async () => {
     await create({ minute: { requests: 100 } });
     await take(one, { id: 'a' });
     await one.block(NAME, 30_000, 'a', { reason: 'no credit' });
@@ -217,7 +217,7 @@ describe('a rate limit', () => {
     expect(await one.names()).toEqual([NAME]);
   });
 
-  test('that is blocked for long admits a probe request after a minute, then every ten minutes, and reopens on success', async () => {
+  test('lets an occasional probe request through during a long block, and ends the block when a probe succeeds', async () => {
     await create({});
     const refuse = async (id: string) => {
       const held = await take(one, { id });
@@ -310,7 +310,7 @@ describe('requests that wait for a rate limit', () => {
     expect((await one.state(NAME))?.waiting).toBe(0);
   });
 
-  test('proceed when another request finishes, and leave the wait queue on abort or timeout', async () => {
+  test('stop waiting when capacity becomes free, when they are aborted, or when they time out', async () => {
     // This test uses the real clock instead of the simulated one.
     const rateLimits = new RateLimits(time.redis);
     await rateLimits.create(NAME, { calls: 1 }, { ifThere: 'keep', skipWarmUp: true });
@@ -339,7 +339,7 @@ describe('after Redis lost its data', () => {
   const limits: RateLimitOptions = { minute: { requests: 5 }, adaptive: null };
   const keys = () => time.redis.keys.rateLimit(NAME);
 
-  test('a recreated rate limit grants nothing for about a minute, while the provider may still count earlier requests', async () => {
+  test('a recreated rate limit admits no requests for about a minute, because its earlier usage is unknown', async () => {
     await create(limits);
     await take(one, { id: 'a' });
     await time.plain.clear();
@@ -357,7 +357,7 @@ describe('after Redis lost its data', () => {
   });
 
   test.each([1, 2, 3])(
-    'the loss is detected even if only Redis key %i of the rate limit is missing',
+    'a rate limit detects the loss of just one of its Redis keys, the key at index %i',
     async (part) => {
       await create(limits);
       await take(one, { id: 'a' });

@@ -34,7 +34,7 @@ function linksWith(repository?: { url: string }): (string | undefined)[] {
   ];
 }
 
-test('in a release, every help link leads to an existing page and heading of the manual in the same version', () => {
+test("every help link in a release points to an existing section of that release's manual", () => {
   const links = new Set(linksWith({ url: 'git+https://github.com/some/where.git' }));
   expect(links.size).toBe(6);
   for (const link of links) {

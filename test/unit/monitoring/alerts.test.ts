@@ -182,9 +182,12 @@ test.each<[alert: AlertType, given: Given, condition: string, before?: Before]>(
   ['stalled', LIMITED, 'unknown', { before: LIMITED }],
   // The paused rate limit belongs to another queue, so it does not explain the stall.
   ['stalled', { ...STUCK, rateLimit: { paused: true, waiting: 1 } }, 'problem', { before: STUCK }],
-])('the alert %s evaluates the snapshot %j as "%s"', (...[alert, given, condition, before]) => {
-  expect(conditions(alert, given, before)).toEqual([condition]);
-});
+])(
+  'when the monitor checks the %s alert against the status snapshot %j, the result is "%s"',
+  (...[alert, given, condition, before]) => {
+    expect(conditions(alert, given, before)).toEqual([condition]);
+  },
+);
 
 type Look = [deadLetters: number, counted: number, atSeconds: number, condition: string];
 
@@ -231,20 +234,17 @@ test.each<[title: string, others: readonly QueueSnapshot[], looks: readonly Look
       [1, 1, 1, 'problem'],
     ],
   ],
-])(
-  'as dead-letter counts change between checks, the dead_letters alert %s',
-  (_title, others, looks) => {
-    let notes: ReadonlyMap<string, string> = new Map();
-    const found = looks.map(([deadLetters, counted, seconds]) => {
-      const counts = { 'dead:max_snoozes_exceeded': counted, done: seconds };
-      const given = { queues: [{ ...QUEUE, deadLetters, counts }, ...others], at: seconds * 1000 };
-      const [one] = check('dead_letters', given, { options: { quietMs: 60_000 }, notes });
-      notes = new Map([[one?.id ?? '', one?.note ?? '']]);
-      return one?.condition;
-    });
-    expect(found).toEqual(looks.map(([, , , condition]) => condition));
-  },
-);
+])('over a series of monitor checks, the dead_letters alert %s', (_title, others, looks) => {
+  let notes: ReadonlyMap<string, string> = new Map();
+  const found = looks.map(([deadLetters, counted, seconds]) => {
+    const counts = { 'dead:max_snoozes_exceeded': counted, done: seconds };
+    const given = { queues: [{ ...QUEUE, deadLetters, counts }, ...others], at: seconds * 1000 };
+    const [one] = check('dead_letters', given, { options: { quietMs: 60_000 }, notes });
+    notes = new Map([[one?.id ?? '', one?.note ?? '']]);
+    return one?.condition;
+  });
+  expect(found).toEqual(looks.map(([, , , condition]) => condition));
+});
 
 test('the alert dead_letters ignores a task that a user stopped, but fires for the next failure', () => {
   let notes: ReadonlyMap<string, string> = new Map();
@@ -261,8 +261,8 @@ test('the alert dead_letters ignores a task that a user stopped, but fires for t
   // The monitor sees the stopped task's dead letter before the trigger has counted it as stopped.
   expect([look(1, 0, 0, 15), look(1, 1, 0, 30), look(2, 2, 0, 45)]).toEqual(['ok', 'ok', 'ok']);
   expect(look(3, 2, 1, 60)).toBe('problem');
-  // RabbitMQ itself dead-letters a message. The monitor waits one check in case a trigger reports that a user stopped
-  // the task. No trigger does, so the alert fires on the second check.
+  // RabbitMQ itself dead-letters a message. At first the monitor stays quiet, because a trigger might still report that
+  // a user stopped the task. No such report arrives, so the alert fires on the next check.
   expect([look(4, 2, 1, 1000), look(4, 2, 1, 1015)]).toEqual(['ok', 'problem']);
 });
 
@@ -270,7 +270,7 @@ test.each([
   [3, 'ok'],
   [4, 'problem'],
 ])(
-  'if release 1.0 saved counts of 2 stopped and 3 failed tasks, a new count of %i failures sets the alert to "%s"',
+  'after an upgrade from release 1.0 with 3 known failures, a total of %i failures sets the dead_letters alert to "%s"',
   (failed, condition) => {
     const notes = new Map([[alertIdOf('dead_letters', 'q'), '[5,5,0,0]']]);
     const counts = { 'dead:canceled_by_user': 2, 'dead:execution_failed': failed };
@@ -284,7 +284,7 @@ test.each([
   [61, {}, undefined],
   [59, { beginMs: 10_000 }, undefined],
 ])(
-  'a rate limit blocked for %i s, with the monitor options %j, overrides the alert delay with %s ms',
+  "when a rate limit is blocked for %i s and the monitor options are %j, the alert's own delay (`beginMs`) is %s",
   (s, options, ms) => {
     const [one] = check('rate_limit_blocked', { rateLimit: { blockedMs: s * 1000 } }, { options });
     expect([one?.condition, one?.beginMs]).toEqual(['problem', ms]);
@@ -348,7 +348,7 @@ test.each([
   ['5 stopped, 3 dead letters', 5, 3],
   ['2 stopped, 1 dead letter', 2, 1],
 ])(
-  'the first check raises the dead_letters alert, however many tasks users have stopped in the past: %s',
+  'tasks that users stopped in the past do not suppress the dead_letters alert on the first check (%s)',
   (_what, stopped, deadLetters) => {
     const queue = { deadLetters, counts: { 'dead:canceled_by_user': stopped } };
     expect(conditions('dead_letters', { queue })).toEqual(['problem']);
@@ -360,7 +360,7 @@ test.each([
   [95, 80, 0, 'ok', 'between'],
   [49, 21, 5, 'ok', 'ok'],
 ])(
-  'with %i %% of the minute limit and %i %% of the daily limit used and %i requests waiting, their alerts are "%s" and "%s"',
+  'at %i %% per-minute usage and %i %% daily usage with %i waiting, the per-minute alert is "%s" and the daily alert is "%s"',
   (input, requests, waiting, ofMinute, ofDay) => {
     const limits = { minute: { input: 100 }, day: { requests: 100, total: 1000 } };
     const minute = { requests: 1, input, output: 5000 };
@@ -378,7 +378,7 @@ test.each([
   [0.97, true, ['between', 'problem']],
   [1.01, true, ['between', 'problem']],
 ])(
-  'budget alerts reflect a budget with a spent share of %f (exhausted: %s)',
+  'the budget alerts have the expected states when %f dollars of a one-dollar budget are spent and `isUsedUp` is %s',
   (share, isUsedUp, expected) => {
     const own = { budget: 'agents', spent_usd: share, limit_usd: 1, share, isUsedUp };
     const budgets = [
@@ -414,7 +414,7 @@ test("an alert's type and name can be parsed back from its ID for any name", () 
   );
 });
 
-test('an alert alternates between firing and resolved, each only after its condition has held for the configured time', () => {
+test('an alert fires or resolves only after the problem has been present or absent for the configured time', () => {
   const times = { beginMs: 300, endMs: 500 };
   const look = fc.record({
     condition: fc.constantFrom(...(['problem', 'ok', 'between', 'unknown'] as const)),

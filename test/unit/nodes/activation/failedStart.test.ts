@@ -51,7 +51,7 @@ test('a trigger that failed to start is restarted once for each change of its cr
   expect(await restartsAfter('newer')).toBe(2);
 });
 
-test('a failed trigger is not restarted if it starts successfully while its servers are being probed', async () => {
+test('the restart of a failed trigger is skipped if the trigger recovers during the connection check', async () => {
   jest.mocked(probe).mockImplementation(async () => start.end());
   expect(await restartsAfter('new')).toBe(0);
   expect(probe).toHaveBeenCalledTimes(1);

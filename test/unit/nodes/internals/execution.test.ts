@@ -7,8 +7,8 @@ test.each<[title: string, isTest: boolean, mode: string, data: object, more?: ob
   ['in the editor', true, 'manual', {}],
   ['in an evaluation', true, 'evaluation', {}],
   ['in a sub-workflow of a test', true, 'integrated', {}, { rootExecutionMode: 'manual' }],
-  // `rootExecutionMode` does not identify a test in n8n 2.0, or in any version after a Wait node in the sub-workflow.
-  // The parent execution's saved context still does.
+  // A sub-workflow cannot rely on `rootExecutionMode` in n8n 2.0, or after a Wait node in any version. In those cases,
+  // `isTest` reads the mode from the parent execution's saved context.
   [
     'in a sub-workflow whose saved parent context is manual',
     true,
@@ -36,7 +36,7 @@ test.each<[title: string, isTest: boolean, mode: string, data: object, more?: ob
     { rootExecutionMode: 'trigger' },
   ],
 ])(
-  'an execution %s counts as a test: %s',
+  'for an execution %s, `isTest` returns %s',
   (_title, expected, mode, runExecutionData, additionalData = {}) => {
     const context = { getMode: () => mode, runExecutionData, additionalData };
     expect(isTest(context as never)).toBe(expected);
