@@ -148,8 +148,8 @@ const AS_IS: Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf' | 'withRetries'> = 
 };
 
 /**
- * Wraps the methods that send a single request. The model's internal retry loop is disabled and exposed as
- * `withRetries`, so that each retry is rate-limited and recorded separately.
+ * Wraps the methods that send a single request, and stops the model from retrying by itself. Callers retry through
+ * `withRetries` instead, so that each retry is rate-limited and recorded separately.
  *
  * @returns false if the class is unknown or has changed, in which case the model is left unchanged
  */
@@ -186,7 +186,7 @@ function interceptRequests(model: object): boolean {
 
 export interface EmbeddingsIdentity {
   readonly provider: string;
-  /** The model's properties, with its name, API key and location copied to the property names that chat models use. */
+  /** The model's properties. Common settings are also copied to the names that chat models use, such as `apiKey`. */
   readonly fields: Fields;
   /**
    * All settings that could affect the returned vectors, such as the server and the dimensions. They include the API
@@ -233,8 +233,8 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
 }
 
 /**
- * Returns a proxy of a vector store that always searches with `model`. Without it, n8n's Simple Vector Store uses
- * whichever embeddings model any execution in the process supplied last.
+ * Wraps a vector store in a proxy, so that searches always use `model`. n8n's Simple Vector Store would otherwise use
+ * the most recently supplied embeddings model, which may belong to another execution.
  *
  * @param supplied the store, or `{ vectorStore, reranker }` if a reranker is connected
  */

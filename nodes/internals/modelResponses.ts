@@ -17,8 +17,8 @@ const FINISH_REASON_FIELDS = [
 ];
 
 /**
- * Providers whose complete streams always have a finish reason, so that a missing reason means the stream was cut off.
- * This happens with OpenAI's Responses API, where LangChain drops the event that marks a stream as incomplete.
+ * These providers end every complete stream with a finish reason, so a stream without a reason was cut off. For
+ * example, OpenAI's Responses API marks an incomplete stream with an event, but LangChain drops that event.
  */
 const PROVIDERS_WITH_REASON: readonly unknown[] = ['openai', 'anthropic'];
 

@@ -16,9 +16,11 @@ interface Retrying {
  * Makes a model's built-in retries wait for the rate limit. They would otherwise bypass it, because LangChain calls the
  * callbacks only for the first attempt.
  *
- * This patches LangChain's retry helper (`caller`) on the model and on its inner models. It also patches the
- * constructor fields, because binding tools clones the model from them. If a model creates a new helper for each
- * request, its retries are disabled instead. Retries inside a provider's SDK (AWS Bedrock, Cohere) cannot be observed.
+ * This patches LangChain's retry helper (`caller`) on the model and on its inner models. When tools are bound to a
+ * model, LangChain builds a copy from the constructor fields, so those fields are patched too.
+ *
+ * If a model creates a new helper for each request, its retries are disabled instead. Retries inside a provider's SDK
+ * (AWS Bedrock, Cohere) cannot be observed.
  *
  * @returns whether the model's retries can be rate-limited
  */

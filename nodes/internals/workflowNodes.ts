@@ -21,8 +21,8 @@ export const runningNode = (context: object): INode | undefined =>
   undeclared(context).executeData?.node;
 
 /**
- * Makes the next error in the named node or the running node end the execution, by overriding their "Retry On Fail" and
- * "On Error" settings.
+ * Overrides "Retry On Fail" and "On Error" on the node called `name` and on the running node. The next error in either
+ * node then ends the execution.
  *
  * This modifies the node objects. Executions started by a trigger share those objects, so they must call `takeOwnNodes`
  * first. Other executions load their own copies from the database.
@@ -30,7 +30,7 @@ export const runningNode = (context: object): INode | undefined =>
 export function endWithError(context: object, name: string): void {
   const { nodes = {} } = undeclared(context).workflow ?? {};
   for (const node of [nodes[name], runningNode(context)]) {
-    // Older workflows have `continueOnFail`, which n8n obeys whatever `onError` says.
+    // Also turn off `continueOnFail`. Older workflows use this setting, and it overrides `onError`.
     const failing = { onError: 'stopWorkflow', continueOnFail: false, retryOnFail: false };
     if (node) Object.assign(node, failing);
   }

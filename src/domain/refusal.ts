@@ -30,7 +30,7 @@ export interface RefusalRule {
   readonly refusal: Refusal;
   /** The HTTP statuses that the rule applies to, all by default. An undefined entry matches errors without a status. */
   readonly statuses?: readonly (number | undefined)[];
-  /** `code` must match one of the response's codes, and `text` one of its messages. */
+  /** `code` is matched against the response's error codes. `text` is matched against its error messages. */
   readonly code?: RegExp;
   readonly text?: RegExp;
   /** If set, the rule applies only when the response specifies a retry delay. */

@@ -10,8 +10,9 @@ import { looksLikeClaim } from './claims';
  * | `messages` | one entry per message, in sending order: the message's task fields and `sent_at` |
  * | `original_text`, `original_messages` | the last message's own values of `text` and `messages` |
  *
- * Stored payloads are not included in the published run. If a message was allowed to load its `ref`, its entry has the
- * placeholder `payload: null`, which is filled in before the run starts.
+ * A message's `ref` may point to a stored payload. The run is published without that payload. If the message has
+ * permission to load the payload, its entry gets the placeholder `payload: null`, which is filled in before the run
+ * starts.
  */
 
 export const ORIGINAL = { text: 'original_text', messages: 'original_messages' } as const;

@@ -45,8 +45,8 @@ export interface RequestCostsOptions
   /** Output tokens to reserve for a request that sets no output limit. Defaults to `UNBOUNDED_OUTPUT`. */
   readonly unboundedOutput?: number | undefined;
   /**
-   * The name of the node in which the user enters custom prices, for error messages. Absent if it is the node that
-   * makes the request.
+   * The name of the node where the user enters custom prices, for error messages. Omitted if the prices are entered in
+   * the same node that makes the request.
    */
   readonly pricesIn?: string | undefined;
   /** Runs before each reservation, and may throw to prevent the request. */
@@ -130,8 +130,8 @@ export class RequestCosts {
   }
 
   /**
-   * Throws like `reserve` if a budget is overspent. Call it after `report`, because there may be no later request for
-   * the budget to reject.
+   * Throws like `reserve` if a budget is overspent. Call this after `report`. Otherwise only the next request would
+   * detect the overspending, and there may be no next request.
    */
   async refuseIfExceeded(wait: ReservationWait): Promise<void> {
     await this.withBudgets(wait, (budgets) =>
@@ -160,8 +160,9 @@ export class RequestCosts {
     try {
       return await use([...ofSwarms.budgets, ...this.budgets]);
     } catch (error) {
-      // A batch may mix tasks from several swarms (fan-out trees), and one swarm's overspending must not end the tasks
-      // of the others. In that case only throw, so that each task is retried on its own.
+      // `reportRefusal` acts on every task in the batch. Skip it if the tasks belong to several swarms (fan-out trees)
+      // and a swarm budget applies: one swarm's overspending must not end another swarm's tasks. The error is still
+      // thrown, so each task is retried on its own.
       const isOfOne = !ofSwarms.areSeveral || ofSwarms.budgets.length === 0;
       if (error instanceof BudgetRefusal && isOfOne) {
         await reportRefusal(options.withRedis, options.tasks, error);
@@ -198,7 +199,8 @@ export class RequestCosts {
   }
 
   /**
-   * Throws a BudgetRefusal if less than `required` of any budget is unspent. Other requests' reservations are ignored.
+   * Throws a BudgetRefusal unless every budget has at least the `required` amount left. Money that other requests have
+   * only reserved counts as available.
    */
   private async requireLeft(
     required: number,
@@ -322,10 +324,10 @@ export class Charge {
   }
 
   /**
-   * Registers the request as in flight. Call it just before sending.
+   * Registers the request as in flight, and estimates its cost. Call this just before sending.
    *
-   * @param expectedOutput the output tokens reserved in the rate limit, used for the estimate if there is no budget
-   *   reservation
+   * @param expectedOutput the number of output tokens reserved in the rate limit. The cost estimate uses this number if
+   *   the request has no budget reservation.
    */
   start(expectedOutput: number): void {
     const { request, reserved } = this;

@@ -11,10 +11,13 @@ import { sha256 } from '../core/json';
 import type { Declaration } from './declare';
 
 /**
- * An effectively unlimited `x-delivery-limit`; crash loops are detected in Redis instead. Closing a consumer counts as
- * a redelivery of each of its unacked messages, and by default RabbitMQ 4 drops a message after 20 (measured: 21 clean
- * closes lost all of 100 messages). The value -1 cannot be used: it means unlimited in 4.0, but 3.10 drops the message
- * at its first requeue (measured).
+ * An effectively unlimited `x-delivery-limit`. Crash loops are detected in Redis instead.
+ *
+ * By default, RabbitMQ 4 drops a message after 20 redeliveries. Even closing a consumer cleanly counts as a redelivery
+ * of its unacked messages. In a test, all 100 messages were lost after a consumer was closed 21 times.
+ *
+ * The value -1 cannot be used. It means unlimited in RabbitMQ 4.0, but 3.10 drops the message at its first requeue
+ * (measured).
  */
 const NO_DELIVERY_LIMIT = 1_000_000_000;
 
@@ -32,27 +35,31 @@ const SAFELY = {
 } as const;
 
 /**
- * Implements arbitrary delays without a plugin. There is one delay queue (level) per bit of the delay. All messages in
- * a level have the same TTL, so no message waits behind another that expires later. A message enters at its delay's
- * highest bit and moves down, waiting in each level whose bit is 1 and skipping each level whose bit is 0. After the
- * last level, the `swarm.return` exchange routes it to its destination's return queue, identified by the last word of
- * the routing key.
+ * Implements arbitrary delays without a plugin. There is one delay queue, called a level, per bit of the delay: 100 ms,
+ * 200 ms, 400 ms and so on. A message passes through the levels that add up to its delay, longest first. For example, a
+ * delay of 500 ms uses the 400 ms level and then the 100 ms level. All messages in a level have the same TTL, so no
+ * message waits behind another that expires later.
  *
- * A return queue immediately forwards every message to its destination. It isolates failures: when a destination
- * rejects a message, for example because it is full, RabbitMQ only retries after minutes, and it keeps at most 32
- * dead-lettered messages in flight per source queue. A rejecting destination thus blocks only its own return queue, not
- * the shared delay queues (measured).
+ * Each destination queue has its own return queue. After the last level, the `swarm.return` exchange routes the message
+ * to that return queue, which immediately forwards it to the destination.
+ *
+ * Return queues isolate failures. A destination may reject messages, for example when it is full. RabbitMQ then takes
+ * minutes to retry, and stops forwarding from the source queue once 32 messages are stuck. This blocks only one return
+ * queue, not the shared delay queues (measured).
+ *
+ * The last word of the routing key identifies the destination. It is a hash of the queue name, because names may
+ * contain dots: the binding `#.orders` would also match `eu.orders`.
  *
  * Modelled on the delay infrastructure of NServiceBus
- * (https://docs.particular.net/transports/rabbitmq/delayed-delivery), but with sub-second delays and a hashed queue
- * name: a `#.<queue>` binding would also route `eu.orders` to `orders`.
+ * (https://docs.particular.net/transports/rabbitmq/delayed-delivery), with the addition of sub-second delays and hashed
+ * queue names.
  */
 
 /** The TTL of the shortest delay queue. All delays are multiples of this unit. */
 const UNIT_MS = 100;
 /**
- * The number of bits that encode the delay in a routing key, one per possible delay queue. It is the same however many
- * of those queues exist. The longest delay is 2^23 x 100 ms, or 9.7 days.
+ * The number of bits that encode the delay in a routing key. Every possible delay queue has a bit, even if that queue
+ * has not been declared. The longest delay is 2^23 x 100 ms, or 9.7 days.
  */
 export const LEVELS = 23;
 const MAX_UNITS = 2 ** LEVELS - 1;
@@ -223,8 +230,8 @@ export function roundDelay(delayMs: number): number {
 /**
  * Returns a roughly uniform random delay between `minMs` and `maxMs`, rounded to a value that needs few delay queues.
  *
- * The result normally passes through at most three delay queues. In some ranges, every delay needs three or more. If
- * the cheapest delay needs n queues, n + 1 are then allowed, so that there are still several delays to choose from.
+ * The result normally needs at most three delay queues. That limit is raised if it leaves too few delays to choose
+ * from. For example, if every delay in the range needs at least three queues, the result may use four.
  *
  * The trade-off is coarse jitter: the possible results are up to an eighth of `maxMs` apart, so many tasks get the same
  * delay.

@@ -164,8 +164,10 @@ export class ConfirmingPublisher implements Publisher {
   }
 
   /**
-   * Returns the number of ready messages in a queue and its lanes (numbered auxiliary queues). The first `lanes` lanes
-   * are all checked, even if some are missing. Further lanes are counted until one does not exist.
+   * Returns the number of ready messages in a queue and its lanes (numbered auxiliary queues).
+   *
+   * @param lanes how many lanes to check even if some are missing. Beyond this number, counting stops at the first
+   *   missing lane.
    */
   async depthWithLanes(queue: string, lanes: number): Promise<number> {
     let total = 0;
@@ -177,8 +179,8 @@ export class ConfirmingPublisher implements Publisher {
           total += (await channel.checkQueue(lane < 0 ? queue : laneOf(queue, lane))).messageCount;
         }
       }).catch((error: unknown) => {
-        // Treat a permission error for an auxiliary queue (lane) as "not found". From 4.2.6 on, RabbitMQ reports that
-        // error even if the queue does not exist.
+        // Treat a permission error for an auxiliary queue (lane) as "not found". RabbitMQ 4.2.6 and later deny access
+        // even to a queue that does not exist.
         const isForbidden = error instanceof RejectedError && error.code === 'permission_denied';
         if (lane < 0 || !(isMissing(error) || isForbidden)) throw error;
       });
@@ -444,8 +446,9 @@ function onFirst(emitter: EventEmitter, events: readonly string[], operation: ()
 type Access = readonly [BrokerSettings, (() => Promise<BrokerSettings>) | undefined];
 
 /**
- * This process's publishing connections, one per distinct settings, closed after an idle period. Consumers use separate
- * connections, because RabbitMQ blocks publishing connections when it is low on memory.
+ * This process's publishing connections. Callers with the same settings share a connection, which is closed after an
+ * idle period. Consumers use separate connections, because RabbitMQ blocks publishing connections when it is low on
+ * memory.
  */
 const pool = new SharedPool<Access, ConfirmingPublisher>({
   name: ([settings]) => sha256(JSON.stringify(settings)),

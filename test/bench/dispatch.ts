@@ -1,7 +1,7 @@
 /**
- * Compares dispatching 10,000 tasks in one execution (the compiled node in n8n-core's execution engine) with plain
- * amqplib pipelining the same bodies with publisher confirms. All tasks go to a quorum queue on a single RabbitMQ node.
- * The variants alternate, and medians are reported.
+ * Measures how long one execution takes to dispatch 10,000 tasks. The compiled node runs in n8n-core's execution
+ * engine. As a baseline, plain amqplib publishes the same message bodies. All tasks go to a quorum queue on a single
+ * RabbitMQ server. The variants below take turns, and medians are reported.
  *
  * - plain: amqplib alone; publishes everything on a confirm channel, then waits for the confirms
  * - engine: `dispatch` from `src`, without n8n

@@ -1,10 +1,10 @@
 /**
- * Stops a swarm in a real n8n, and measures the time from the stop until the last LLM request starts, using the mock
- * provider's log.
+ * Measures how long a swarm in a real n8n keeps starting LLM requests after it is stopped. The request times come from
+ * the mock provider's log. The swarm is stopped in two ways:
  *
  * - cancel: a webhook runs Task: Cancel on the parent task. Timing starts at the webhook request
- * - stop_button: the parent's suspended execution is stopped as with the Stop button in n8n's editor, once the swarm is
- *   old enough to be polled at the longest interval
+ * - stop_button: simulates pressing Stop on the suspended parent execution in n8n's editor. Such a stop is detected by
+ *   polling, so the benchmark first waits until the polling interval has grown to its maximum
  *
  * Arguments: --children 1000 --prefetch 10 --workers 2 (0 for regular mode) --json (print only the result)
  */
@@ -24,7 +24,7 @@ const { say, json, ...options } = readOptions({ children: 1000, prefetch: 10, wo
 
 const LATENCY_MS = 3000;
 const LIMIT_MS = 300_000;
-/** The swarm age in ms from which the check for a stopped parent execution runs at its slowest, every 30 s. */
+/** Once a swarm is this old, it is polled at the longest interval, 30 s, to see if its parent execution was stopped. */
 const OLD_MS = 61_000;
 
 const MODEL_LINKS: Link[] = [

@@ -47,7 +47,7 @@ export function testChains(mode: SharedMode): void {
   });
   afterAll(() => world?.stop());
 
-  test('Task: Get and Task: Cancel find the dispatched tasks, even after a loop, Edit Fields, HTTP Request and Wait', async () => {
+  test('"Task: Get" and "Task: Cancel" find the tasks of an earlier Dispatch, even with other nodes in between', async () => {
     const { node } = steps;
     const first = [
       node.trigger('planner'),

@@ -55,7 +55,7 @@ async function mailTwice(mode: 'single' | 'queue', kept: 'all' | 'none'): Promis
   expect(Object.fromEntries(witness.counts())).toEqual({ 'mail.before': 1, 'mail.after': 1 });
 }
 
-test('a workflow with a Wait node and no Task: Complete runs each node once, and completes its task at the end', async () => {
+test('a workflow that pauses at a Wait node runs each node once, and completes its task automatically', async () => {
   await Promise.all([
     mailTwice('single', 'all'),
     mailTwice('single', 'none'),

@@ -165,7 +165,7 @@ async function follow(instruction: string, name: string, cwd: string): Promise<s
   return [join(home, '.n8n/nodes'), join(container, 'home/node/.n8n/nodes')];
 }
 
-test('the commands printed by npm run package install the tarball for a local n8n and for an n8n container', async () => {
+test('"npm run package" prints install commands that work for a local n8n and for an n8n container', async () => {
   const packed = join(folder.path, 'packed');
   await mkdir(packed);
   const { stdout, stderr } = await run(process.execPath, ['scripts/package.mjs', packed], {

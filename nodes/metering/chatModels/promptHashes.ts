@@ -31,10 +31,7 @@ export function nameCall(
   return nameRequest({ ...attempt, token }, { model, settings, messages: messages.map(messageOf) });
 }
 
-/**
- * Returns whether a request is stateless. It is not if the provider runs a tool, such as web search, or stores the
- * conversation.
- */
+/** Returns false if the request makes the provider store the conversation or run a tool, such as web search. */
 export function isStatelessCall(model: string, params: StartParams | undefined): boolean {
   const stated = fieldsOf(params?.invocation_params);
   // Look only for tools that the provider runs. A tool with a name but no type is run by the agent; Cohere's model, for

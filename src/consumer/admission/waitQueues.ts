@@ -108,8 +108,8 @@ export class WaitQueues {
    * Wakes every waiter whose deadline has passed. Also wakes the first waiter of each queue, in case it missed a Redis
    * notification.
    *
-   * @param isInUse whether a task in this process holds an idempotency key. Waiters for such a key are woken only at
-   *   their deadline.
+   * @param isInUse returns whether a task in this process holds the waiter's idempotency key. If so, the waiter is not
+   *   woken before its deadline.
    */
   wakeDue(isInUse: (key: string) => boolean): void {
     const now = performance.now();

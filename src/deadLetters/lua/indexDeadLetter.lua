@@ -1,6 +1,6 @@
--- Adds a dead letter to the index of its queue. Idempotent. The full content is stored only for the first
--- `MAX_CONTENTS` entries, which are listed first. The index expires if nothing is added, because its queue may have
--- been deleted.
+-- Adds a dead letter to the index of its queue. Idempotent. Only the first `MAX_CONTENTS` entries are stored in full,
+-- because listings start with the oldest entries. The index expires 30 days after the last addition, so that a deleted
+-- queue does not leave its index behind.
 --
 -- KEYS: `order`, `summaries` and `contents` of `Keys.deadLetters`
 -- ARGV:

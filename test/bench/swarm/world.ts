@@ -59,7 +59,8 @@ export function startBenchWorld(
         await Promise.all(names.map(publish)).finally(() => plain.close());
       },
       /**
-       * Returns the time from each group's closing to the publisher confirm of its join task, in ms on the Redis clock.
+       * When a group of child tasks closes, a join task is published. Returns how long that took for each group, up to
+       * the publisher confirm. Times are in ms on the Redis clock.
        */
       joinDelays: (names: readonly string[]): Promise<number[]> =>
         ask((client) =>

@@ -93,7 +93,7 @@ test('the run of a killed process is repeated after its lease expires, before la
   expect(textsOf(host)).toEqual(['one\ntwo', 'three\nfour']);
 });
 
-test("if a worker finishes a task after its trigger was killed, the chat's next task need not wait for lease expiry", async () => {
+test('a chat continues as soon as a worker finishes the current task, even if the trigger was killed', async () => {
   const killed = startKillableProcess();
   const { broker, redis } = world;
   const options = { conversation: conversationSchema.parse(inRunsOf(1)), leaseMs: 600_000 };
@@ -121,7 +121,7 @@ test("if a worker finishes a task after its trigger was killed, the chat's next 
   expect(textsOf(host)).toEqual(['two']);
 });
 
-test('if a trigger is cut off before publishing a dead letter, another trigger publishes it with all chat messages', async () => {
+test('if a trigger loses its connection before it can publish a dead letter, another trigger publishes the dead letter', async () => {
   const { proxy, broker } = await behindProxy();
   const options = { conversation: inRunsOf(3), ...NO_RETRY };
   const first = await world.consume(options, endless(), { broker });
@@ -158,7 +158,7 @@ test('after Redis is emptied, waiting messages are recovered from RabbitMQ, in o
   );
 });
 
-test('if Redis loses a chat message and a duplicate is answered instead, the senders of both get a callback', async () => {
+test('if Redis loses a chat message and the message is sent again, both copies get a callback', async () => {
   const { receiver, callbacks } = await chats.receiver();
   const trigger = await world.consume({ conversation: inRunsOf(2) }, chats.echo(), { callbacks });
   await chats.dispatch('a', 'refund', { callbackUrl: `${receiver.url}/first` });
@@ -177,7 +177,7 @@ test('if Redis loses a chat message and a duplicate is answered instead, the sen
   expect(trigger.host.runs).toHaveLength(1);
 });
 
-test('a Task: Complete after Redis was emptied does not cause later chat messages to be dropped', async () => {
+test('later chat messages are still processed if Redis is emptied just before a task is completed', async () => {
   const options = { conversation: inRunsOf(1), leaseMs: 300_000 };
   const { host, settled } = await world.consume(options, endless());
   await chats.publish('a', 'one');
@@ -191,7 +191,7 @@ test('a Task: Complete after Redis was emptied does not cause later chat message
   expect(textsOf(host)).toEqual(['one', 'two']);
 });
 
-test('an unsigned Wait node timeout message is dead-lettered instead of being treated as a new chat message', async () => {
+test('an unsigned timeout message for a Wait node is dead-lettered, not treated as a chat message', async () => {
   const { host, settled } = await world.consume({ conversation: inRunsOf(1) });
   const child = { task_id: 'child', intent: 'research', data: { chat: 'a', text: 'hi' } };
   await world.plain.publish('work', child, { messageId: newWaitLimitId() });

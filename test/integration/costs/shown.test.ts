@@ -34,7 +34,7 @@ const usageOf = (calls: number) => ({
   price_list_date: '2025-01-15',
 });
 
-test('LLM usage is reported on a task, its dead letter, its group and the join task', async () => {
+test('LLM usage is reported for each child task, and as a total for the group', async () => {
   const parents = await startParents(world, { count: 2 });
   const group = await parents.group;
   const run = async (item: DeliveryItem) => {

@@ -64,7 +64,7 @@ function resumingHost(resume: NonNullable<RunHost['resume']>, end?: 'ended') {
   return { host, calls };
 }
 
-/** Waits until no group of this n8n instance is scheduled to resume an execution. */
+/** Waits until this n8n instance has no executions left to resume. */
 const settled = () =>
   until('All executions have continued', () =>
     withRedis(world.redis, async (redis) => {
@@ -75,7 +75,7 @@ const settled = () =>
 
 const endChildren = () => consumeWith(world, CHILDREN, () => Promise.resolve(SUCCEEDED));
 
-test('when its children end, an execution is resumed once by its own n8n instance, and a rejected resume is retried', async () => {
+test("when an execution's child tasks end, its own n8n instance keeps trying to resume it until one attempt succeeds", async () => {
   const group = await send();
   expect(await take(group)).toBeUndefined();
   let isReady = false;
@@ -153,7 +153,7 @@ test("a child task that itself uses Run in Parallel reports its own result to it
 });
 
 test.each(RELEASES)(
-  'when release %s runs the child tasks, no join task is sent and the current build resumes the parent execution',
+  'the current build resumes a parent execution whose child tasks ran on release %s',
   async (version) => {
     const release = await loadRelease(version);
     const { engine } = release;

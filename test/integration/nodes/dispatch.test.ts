@@ -275,7 +275,7 @@ describe('Dispatch', () => {
     ]);
   });
 
-  it('gives identical items distinct keys from version 2 on, and the same keys again for a repeated event', async () => {
+  it('derives a separate, repeatable key for each of two identical items, from node version 2 on', async () => {
     const keys = async (parameters: IDataObject, typeVersion: number) => {
       const rows = [{ article: 'tea' }, { article: 'tea' }];
       const { items } = await dispatch({ data: '={{ $json }}', ...parameters }, rows, {
@@ -290,7 +290,7 @@ describe('Dispatch', () => {
     expect(await keys({}, 1)).toEqual([first, first]);
   });
 
-  it('treats an item with the same ID but different data as a new task when deduplicating by task ID', async () => {
+  it('does not treat two items with the same task ID as duplicates if their data differs', async () => {
     const duplicates = async (data: string) => {
       const taskId = '={{ $json.id }}';
       const { items } = await dispatch(
@@ -341,7 +341,7 @@ describe('Dispatch', () => {
     [2.1, 2],
     [3, 1],
   ])(
-    'in version %d, trims the tenant "acme " to "acme", and derives %d distinct key(s) from the two spellings',
+    'in version %d, dispatching for the tenants "acme " and "acme" creates %d task(s) for "acme"',
     async (typeVersion, keys) => {
       const parameters = {
         ref: 'a',
@@ -363,7 +363,7 @@ describe('Dispatch', () => {
     expect(error?.message).toMatch(/^Offload Data Above \(KiB\) is above/);
   });
 
-  it('reports the address of an unreachable RabbitMQ, and fails every item when set to continue on errors', async () => {
+  it('fails with an error that includes the address if RabbitMQ is unreachable', async () => {
     const hosts = `127.0.0.1:${await freePort()}`;
     const credentials = credentialForms(redisForm(world.redis), { hosts });
     const { error } = await dispatch({}, [{}, {}], { credentials });

@@ -96,7 +96,7 @@ beforeAll(async () => {
   await world.consume({ queue: 'reviews' });
 });
 
-/** Returns the execution of the one task that `send` queues. */
+/** Calls `send`, which must dispatch one task. Waits for that task to start, and returns its execution. */
 async function started<T>(send: () => Promise<T>) {
   const index = host.runs.length;
   const sent = await send();
@@ -127,7 +127,7 @@ const reaches = (sent: IDataObject, state: string) =>
   until(`The state ${state}`, async () => (await run('task/get', byKey(sent))).state === state);
 
 describe('the documented example has the fields and types of the real output', () => {
-  test('for the trigger, and for dispatching, completing and looking up a task and its cost', async () => {
+  test('for the trigger and the basic Task and Cost operations', async () => {
     const task = await startTask('doc-42');
     compare('task/dispatch', task.sent);
     compare('agentSwarmTrigger', toNodeItems([task.item])[0]?.json);

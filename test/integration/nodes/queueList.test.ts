@@ -67,7 +67,7 @@ describe('the list of queues in RabbitMQ', () => {
   });
 });
 
-describe('the list of queues that triggers consume', () => {
+describe('the list of queues used by triggers', () => {
   let world: World;
   beforeAll(async () => {
     world = await newWorld();

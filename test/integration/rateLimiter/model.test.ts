@@ -11,8 +11,8 @@ import {
 import { SimulatedTime } from '../../support/simulatedTime';
 
 /**
- * Model-based test of the rate limiter. Several simulated processes perform random operations, and an exact log of all
- * grants checks two invariants:
+ * Model-based test of the rate limiter. Several simulated processes perform random operations. The test logs every
+ * granted request, and uses that log to check two invariants:
  * - In any 60 s window, neither requests nor tokens (reserved minus released) exceed the limit.
  * - A request that fits within the limits is granted.
  *

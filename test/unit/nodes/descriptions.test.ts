@@ -30,11 +30,12 @@ test.each(NODE_TYPES)(
 );
 
 /**
- * If the display conditions of a node's credentials cover every value of a field, n8n's editor treats that field as an
- * authentication selector and hides it (`findAlternativeAuthField` in n8n-editor-ui, n8n 2.0 to 2.41).
+ * A node can show a credential only for certain values of a field. If every value of the field has such a credential,
+ * n8n's editor assumes that the field selects the authentication method, and hides it. See `findAlternativeAuthField`
+ * in n8n-editor-ui, n8n 2.0 to 2.41.
  */
 test.each(NODE_TYPES)(
-  'the editor mistakes no field of $description.displayName for an authentication selector',
+  "n8n's editor does not mistake any field of $description.displayName for an authentication selector",
   ({ description }) => {
     const { credentials = [], properties } = description;
     const named: Record<string, unknown[]> = {};

@@ -20,8 +20,8 @@ import type { Selection } from './selection';
 type AnyDeadLetter = DeadLetterSummary | DeadLetter;
 
 /**
- * Returns a dead letter's display name. The name may come from the message body without a permission check, because
- * read-only users may also read dead letters.
+ * Returns a dead letter's display name, which may contain text from the message body. No permission check is needed,
+ * because even read-only users are allowed to see the body.
  */
 export function nameOf(deadLetter: AnyDeadLetter): string {
   const { id, key, ref, task_id: taskId } = deadLetter;

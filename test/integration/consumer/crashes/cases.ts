@@ -11,7 +11,7 @@ export interface CrashCase {
   readonly steps: readonly string[];
   readonly state: 'done' | 'dead_lettered' | 'no task';
   readonly settings?: TriggerOptions;
-  /** Setting overrides for the consumer that takes over after the crash. */
+  /** Overrides the settings of the consumer that takes over after the crash. */
   readonly nextSettings?: TriggerOptions;
   /** An outcome that a node reports when the task is in the state given by `while`. */
   readonly outcome?: NodeOutcome & { readonly while: 'waiting' | 'running' };
@@ -32,7 +32,10 @@ export interface CrashCase {
  */
 const LATER_MS = 3000;
 
-/** Returns how a run ends, based on the task's intent. Both the killed process and its replacement use this. */
+/**
+ * Returns the result of a mock execution. The task's `intent` field selects the behaviour, such as "fail once". Both
+ * the killed process and its replacement use this function.
+ */
 export function endOf({ intent, swarm }: DeliveryItem): RunEnd | undefined {
   const failed = (more: { httpStatus?: number; retryAfterMs?: number }): RunEnd => ({
     kind: 'failed',
@@ -75,8 +78,8 @@ const CONVERSATION = debouncing(0);
 const WAIT = [...ACQUIRE, ...call('scheduleCheck'), ...RETRY, 'ack'];
 
 /**
- * How long a task may stay at a Wait node: long enough for a case's `steps` before the timeout, but shorter than the 30
- * s delay of a requeued message.
+ * The timeout for a task at a Wait node. It leaves a test case enough time to run its `steps`. It is also shorter than
+ * the 30 s delay of a requeued message.
  */
 const WAIT_MS = 25_000;
 const DEAD_LETTERED = { kind: 'dead_letter', message: 'enough' } as const;

@@ -116,7 +116,7 @@ describe('a conversation keeps its guarantees when', () => {
   });
 
   test.each<NodeOutcome>([{ kind: 'complete' }, { kind: 'dead_letter', message: 'enough' }])(
-    'another trigger applies the reported outcome $kind while the reporting execution is still running',
+    'an execution reports "$kind", and another trigger takes over before that execution ends',
     async (outcome) => {
       await expectGuarantees({}, async (simulation) => {
         simulation.send();
@@ -139,7 +139,7 @@ describe('a conversation keeps its guarantees when', () => {
     { kind: 'fail', error: { name: 'Error', message: 'no' } },
     { kind: 'retry_later', afterMs: 1000, counts: false, message: 'later' },
   ])(
-    'an execution reports the outcome $kind and keeps running until after its retry has succeeded',
+    'an execution reports "$kind", and the retry succeeds before that execution ends',
     async (outcome) => {
       await expectGuarantees({}, async (simulation) => {
         simulation.send();

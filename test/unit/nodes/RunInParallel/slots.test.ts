@@ -42,7 +42,7 @@ test('in regular mode, waiting executions always leave one concurrency slot free
   for (const slot of [second, fifth]) slot?.release();
 });
 
-test("an execution holding a worker's last slot gives up after a full minute with no free worker, but not sooner", async () => {
+test("an execution in a worker's last concurrency slot stops waiting once all workers have been full for a minute", async () => {
   jest.useFakeTimers();
   jest.spyOn(FullWorker.prototype, 'register').mockResolvedValue(true);
   const renew = jest.spyOn(FullWorker.prototype, 'renew');

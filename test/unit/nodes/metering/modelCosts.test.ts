@@ -9,7 +9,7 @@ test.each([
   ['warns in a production execution without a task', 'webhook', [], 1],
   ['does not warn in a test in the editor, which never has a task', 'manual', [], 0],
   ['does not warn in an execution with a task', 'trigger', [{ queueId: 'q', key: 'k' }], 0],
-])('a model with Max Cost per Task set %s', async (_case, mode, tasks, warnings) => {
+])('when Max Cost per Task is set, the model node %s', async (_case, mode, tasks, warnings) => {
   const addExecutionHints = jest.fn();
   const source = {
     context: { addExecutionHints, getMode: () => mode, getWorkflow: () => ({ id: 'w' }) },

@@ -86,7 +86,7 @@ test('time spent waiting for a budget is deducted from Max Wait for the rate lim
   expect(asked).toMatchObject([{ maxMs: 995 }]);
 });
 
-describe("a request that the model's own retry logic gives up on", () => {
+describe('after the model has stopped retrying, a failed request', () => {
   test('is sent again after a 429, within what is left of Max Wait', async () => {
     const { callback, asked, reported, shown } = newCallback();
     await callback.enter('run', request);
@@ -146,7 +146,7 @@ describe("a request that the model's own retry logic gives up on", () => {
     expect(asked).toHaveLength(4);
   });
 
-  test('releases the capacity reserved for its retry if it is stopped while waiting', async () => {
+  test('releases its reserved capacity if the request is stopped while waiting to be resent', async () => {
     const events = new EventEmitter();
     const { callback, reported } = newCallback({}, async (_options, nth, grant) => {
       if (nth === 1) return grant();

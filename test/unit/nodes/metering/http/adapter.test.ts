@@ -12,7 +12,7 @@ test.each([
   ['are frozen', { getNode, helpers: Object.freeze({ request }) }],
   ['may be shared with other runs', Object.create({ getNode, helpers: { request } }) as object],
 ])(
-  'a node whose HTTP helpers %s runs unmetered, and the incompatibility is reported',
+  "if a node's HTTP helpers %s, the node runs unmetered and the incompatibility is reported",
   async (_how, given) => {
     const context = given as IExecuteFunctions;
     const output = [[{ json: {} }]];
