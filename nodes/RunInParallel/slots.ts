@@ -10,7 +10,7 @@ import { type ConcurrencyLimit, countWorkers } from '../internals/concurrency';
  * slot. If waiting executions held every slot, their child tasks could never run.
  *
  * Invariant: waiting executions always leave at least one slot in the n8n installation for other work. Child tasks
- * therefore get to run eventually, however slow or long the queue is. No timeout is needed to detect deadlock.
+ * therefore make progress, however slow they are and whatever else is queued. No timeout is needed to detect deadlock.
  *
  * A worker is "full" when waiting executions hold all of its slots. Full workers are registered in Redis.
  */

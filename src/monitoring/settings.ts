@@ -91,7 +91,7 @@ export const monitorSchema = z.object({
   ageMs: integer(1000, 90 * DAY_MS).default(HOUR_MS),
   /**
    * An alert resolves once the measured value falls to this fraction of the alert's threshold. The range is 0.1 to 1.
-   * Applies to `too_many_tasks`, `tasks_too_old` and `rate_limit_used_up`.
+   * Applies to `too_many_tasks`, `tasks_too_old` and, for daily limits only, `rate_limit_used_up`.
    */
   endBelow: z.number().min(0.1).max(1).default(0.8),
   /**

@@ -98,7 +98,7 @@ async function declareTaskLane({ model, broker, settings }: QueueToConsume): Pro
  * longest delay, and `at` is a `performance.now()` time.
  */
 const delayLevels = new WeakMap<Model, { readonly level: number; readonly at: number }>();
-/** Once declared, the delay queues are not declared again for this long. The time is short because they can expire. */
+/** How long triggers on one connection may skip redeclaring the delay queues. It is short because they can expire. */
 const DECLARED_MS = 10_000;
 
 /**
@@ -135,8 +135,8 @@ async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
 }
 
 /**
- * Whether this broker belongs to the given RabbitMQ cluster. If a cluster has no configured name, each trigger declares
- * a marker exchange to identify it. This function checks for that exchange.
+ * Whether this broker belongs to the given RabbitMQ cluster. If a cluster has no configured name, triggers declare a
+ * marker exchange to identify it. This function checks for that exchange.
  */
 export async function hasMark(
   model: Model,

@@ -1,7 +1,8 @@
 -- Creates a rate limit, or updates an existing one while keeping its usage.
 --
 -- A new rate limit starts with a warm-up: it grants no requests for about a minute. This is because Redis may have lost
--- an earlier rate limit with this name, and the provider still counts the requests of the last minute.
+-- an earlier rate limit with this name, and the provider still counts the requests of the last minute. There is no
+-- warm-up if the caller knows that nothing was lost, or if there are no per-minute limits.
 --
 -- If the caller is unsure whether data was lost, that minute is counted from Redis's last restart. For example, if
 -- Redis restarted 40 s ago, any lost requests are at least 40 s old, so the warm-up takes about 20 s.

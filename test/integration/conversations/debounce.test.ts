@@ -219,7 +219,7 @@ describe("when a message's deadline passes", () => {
     expect(await chats.get('two')).toMatchObject({ reason: 'deadline_exceeded' });
   });
 
-  test('after the message is assigned to a run, the message is still answered', async () => {
+  test('after the message has joined a run that has no deadline, the message is still answered', async () => {
     const { host } = await world.consume({ conversation: inRunsOf(2), tenantAtOnce: 1 }, endless());
     await chats.dispatch('', 'busy', { tenant: 'acme' });
     await host.started(1);

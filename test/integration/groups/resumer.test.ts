@@ -171,7 +171,7 @@ describe('the resume_failed alert', () => {
     expect([await alerts(), await dueGroups()]).toEqual([[], 0]);
   });
 
-  test("fires when n8n's wait timer wakes an execution that a trigger should have resumed earlier", async () => {
+  test("fires when n8n's wait timer wakes an execution that a trigger should have resumed, unless the timer is late", async () => {
     const group = await suspend();
     await close([group], 600_000);
     await startTrigger({ readiness: answering('foreign'), resume: jest.fn() });

@@ -72,7 +72,7 @@ test.each<[string, ChainLink[]]>([
   ],
   ['a single call beside a disabled loop', calledBy(call(), each({}, { disabled: true }))],
   ['a call that does not wait', [link('integrated', [], { isDetached: true })]],
-])('Run in Parallel is allowed to suspend an execution that involves %s', (_name, chain) => {
+])('outside a worker, Run in Parallel may suspend an execution with %s', (_name, chain) => {
   expect(findWaitingCaller(chain, { isWorker: false })).toBeUndefined();
 });
 
