@@ -10,7 +10,7 @@ const MIN_SPACING_MS = 20;
 const MAX_SPACING_MS = 10_000;
 /**
  * How fast the maximum requeue delay of a tenant or key grows over time. For example, 60 s after the first requeue, the
- * delay can be up to 15 s.
+ * maximum is 15 s, provided that this is within the bounds above.
  */
 const BACKOFF = 1 / 4;
 

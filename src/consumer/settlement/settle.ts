@@ -53,8 +53,8 @@ interface SettlementOptions {
 const REDUNDANT: SettleResult = { kind: 'redundant' };
 /**
  * An extra delay for the obsolete copy of a retry, in ms. Such a copy stays in the delay queues when a retry is sent
- * ahead of schedule. On arrival, the copy is requeued with this extra delay, so that the task's next attempt arrives
- * first.
+ * ahead of schedule. On arrival, the copy is requeued until this long after the task's next attempt is due, so that
+ * the up-to-date message arrives first.
  */
 const REDUNDANT_LAG_MS = 30_000;
 

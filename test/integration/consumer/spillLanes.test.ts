@@ -212,7 +212,7 @@ describe("a tenant's backlog", () => {
     ['with IDs', false],
     ['without IDs', true],
   ])(
-    'keeps its order when the trigger requeues messages %s after Max Hold Time',
+    'keeps its order when the trigger requeues messages %s that have been unacked for too long',
     async (_name, withoutId) => {
       const trigger = await start({ holdMs: 400 });
       const sent = await tasks('t', 60, { withoutId });

@@ -19,7 +19,7 @@ test.each([
   ['-5', 0],
   ['soon 2999', 0],
 ])(
-  'an HTTP 429 response with "Retry-After: %.40s" pauses callbacks to that receiver for %i ms',
+  'HTTP 429 with "Retry-After: %.40s" pauses callbacks to that receiver for %i ms, measured from the Date header',
   (text, ms) => {
     const verdict = after(429, { 'retry-after': text, date: 'Sun, 06 Nov 1994 08:49:37 GMT' });
     expect(verdict).toMatchObject({ next: 'retry', health: 'throttling', pauseMs: ms });

@@ -3,8 +3,8 @@
 --
 -- Redis can keep a copy of a retry's message, so that the retry can be sent early. `copy_of(task)` returns:
 -- - the status of that copy, such as `released`
--- - the earliest time at which the retry may run after an outage ends (Unix time in ms), or nil if it must wait its
---   full delay
+-- - the earliest time at which the retry may run after an outage ends (Unix time in ms), or nil if the end of an outage
+--   does not release it
 --
 -- Both values are nil if an earlier release scheduled the retry. `task` must include `retry_id` and `retry_copy`.
 -- include redis/clock

@@ -50,8 +50,8 @@ export async function complete(
     const isDone = open.length === 0 && !isDelayed;
     if (isDone) open.push(...(await callbacks.findMissing()));
     if (isDone && open.length === 0) return;
-    // If only callbacks are outstanding, wait long enough for their next retry. A callback's retry delay is at most 75
-    // % of the time since its task ended.
+    // If only callbacks are outstanding, wait long enough for their next retry. A callback's retry delay is at most
+    // 75 % of the time since its task ended.
     const backoffMs = isDone ? 0.75 * (broker.now - idleMs) : 0;
     if (idleMs > Math.max(stallMs, backoffMs + TICK_MS))
       throw new Error(`after ${idleMs} ms without a start: ${open.join('\n')}`);
