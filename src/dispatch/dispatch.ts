@@ -66,7 +66,8 @@ export interface DispatchWork {
   readonly withFingerprint?: boolean;
   /**
    * Idempotency keys that this node has already used, for example in earlier loop iterations for the same task. If an
-   * item's generated key is in this set, the item gets a different key so that it is not dropped as a duplicate.
+   * item's content-based key is in this set, the item gets a different key so that it is not dropped as a duplicate.
+   * Ignored if `mergeEqual` is set.
    */
   readonly usedKeys?: ReadonlySet<unknown> | undefined;
   /**
@@ -154,7 +155,7 @@ class Dispatch {
   private signer: Signer | Error = noRedis('Ref', 'references a stored payload');
   /** Resolves when `signer` has its final value. */
   private signerRead: Promise<unknown> | undefined;
-  /** True until Redis responds to the initial availability check. Optional lookups are skipped while it is true. */
+  /** True if the initial Redis availability check has started but not succeeded. Optional lookups are then skipped. */
   private isRedisDown = false;
   /** Lower bound on the next task's send timestamp, as Unix time in ms. */
   private earliestSentAt = 0;

@@ -85,7 +85,7 @@ test('pending callbacks to a failing receiver are dropped when Redis is more tha
   await healthy.until(() => healthy.requests.length === 1);
 });
 
-test('callbacks do not pile up in Redis when a missing allowlist prevents them from being sent', async () => {
+test('without an allowlist, unsent callbacks stay within their memory limit and expire after three days', async () => {
   const { settled, event } = await world.consume({});
   await publishWithCallback('a', 'https://shop.invalid/');
   await settled(1);

@@ -93,7 +93,7 @@ test('an existing single-active-consumer queue can be paused and keeps its order
   expect(await host.ran('a', 35)).toEqual(sent);
 });
 
-test('a message that repeats earlier content is not mistaken for a duplicate after a pause', async () => {
+test('if messages without IDs have the contents A, B, A, a pause does not make the second A a duplicate', async () => {
   const host = new GatedHost();
   const first = await world.consume({}, host);
   for (const from of [0, 1, 0]) {

@@ -69,7 +69,7 @@ describe('dispatch', () => {
     ['A', 'BA', 'BA'],
     ['A', 'AAB', 'B'],
   ])(
-    'drops consecutive duplicates: if the tasks [%s] have run and [%s] are sent, then [%s] will run',
+    'drops consecutive duplicates with the same key: if the tasks [%s] have run and [%s] are sent, then [%s] will run',
     async (earlier, updates, expected) => {
       const to = { kind: 'queue', queue: `updates ${updates}` } as const;
       const consumer = await world.consume({ queue: to.queue });

@@ -36,7 +36,7 @@ afterAll(async () => {
   await two?.stop();
 });
 
-test('the client reconnects to the new primary after a write fails on the old primary', async () => {
+test('after a write fails on a demoted primary, the client reconnects to the new primary at that address', async () => {
   const redis = await RedisClient.open(settings, 'fail_fast');
   const greet = () => redis.run(GREET, [redis.keys.claim('a')], ['hello', 'channel']);
   await expectNotified(redis, 'channel', greet);

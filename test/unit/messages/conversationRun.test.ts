@@ -176,7 +176,7 @@ test.each<[string, object[], Headers]>([
   ['of a task that was handed off', [{ role: 'user', content: 'hi' }], hopsOf(1)],
   ['that resemble conversation entries', [{ task_id: 't', intent: 'i', sent_at: 'then' }], {}],
 ])(
-  'the data.messages items %s are not mistaken for earlier messages of the conversation',
+  'user-supplied data.messages items %s are not mistaken for earlier messages of the conversation',
   (_which, messages, headers) => {
     expect(dataOf(runOf([taskOf(event({ messages }), headers)]))).toMatchObject({
       messages: [{ data: { messages } }],

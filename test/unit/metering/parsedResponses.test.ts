@@ -22,7 +22,7 @@ test('a parser\'s result is recorded for the LLM response that it parsed, even i
   expect(records).toEqual(['first 4', 'second 44']);
 });
 
-test('when two LLM responses have the same text, each parser result is recorded for both responses', async () => {
+test('when two LLM responses have the same text, the next two parser results are recorded for both', async () => {
   const { records, add, parse } = track();
   add('a', 'four');
   add('b', 'four');

@@ -35,7 +35,7 @@ function takeAll(
   return { taken, largest };
 }
 
-test('Fair Queues takes a roughly equal amount of work from each busy sub-queue', () => {
+test('Fair Queues serves busy sub-queues equally, to within twice the largest task cost plus one quantum', () => {
   const costs = fc.infiniteStream(fc.integer({ min: 1, max: 2000 }));
   const lanes = fc.array(costs, { minLength: 2, maxLength: 12 });
   fc.assert(
