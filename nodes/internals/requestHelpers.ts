@@ -51,8 +51,8 @@ function wrapMethod(
 }
 
 /**
- * Passes every HTTP request that the running node makes to `intercept`. Returns false if some of n8n's request helpers
- * could not be wrapped.
+ * Calls `intercept` for every HTTP request that the running node makes through n8n's request helpers. Returns false if
+ * some helpers could not be wrapped.
  */
 export function interceptRequests(
   context: Context,

@@ -142,7 +142,8 @@ export class RateLimits {
 
   /**
    * Creates a rate limit. If Redis may have lost an earlier rate limit with this name, the provider may still be
-   * counting its requests. The new rate limit then starts with a warm-up, during which it grants no requests.
+   * counting its requests. The new rate limit then starts with a warm-up: it grants nothing until those requests have
+   * left the provider's window.
    *
    * @param options.ifThere whether to `keep` or `update` the limits of an existing rate limit. Its usage is always kept
    * @param options.skipWarmUp grants requests immediately. Safe only if no request was made in the last minute

@@ -137,7 +137,7 @@ test.concurrent(
 );
 
 test.concurrent(
-  'if a trigger can reach neither Redis nor RabbitMQ, its recorded error switches to RabbitMQ once Redis is back',
+  'if a trigger can reach neither Redis nor RabbitMQ, its recorded error names RabbitMQ once Redis is back',
   async () => {
     const [rabbit, redis] = [await down(), await down(world.redisServer)];
     const credentials = await credentialsWith(through(rabbit), { port: redis.port });

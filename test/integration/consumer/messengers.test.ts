@@ -163,7 +163,7 @@ describe('Evolution API', () => {
     expect(trigger.happened.map(({ name }) => name)).not.toContain('path_unmatched');
   });
 
-  test('a voice note without text leaves data.text empty and causes a path_unmatched event', async () => {
+  test('a run with only a voice note has an empty data.text and causes a path_unmatched event', async () => {
     const trigger = await world.consume(inRunsOf(1, PATHS));
     await send('A1', voiceNote);
     expect((await itemOf(trigger.host)).data.text).toBe('');

@@ -158,7 +158,7 @@ test('stopping a task aborts its in-flight request and fails the node, which sen
   expect(task.sent).toHaveLength(1);
 });
 
-test('media and batch requests are priced only if their responses report token usage', async () => {
+test('media and batch requests run under a budget, but are priced only if their responses report token usage', async () => {
   const task = await startTask();
   const usage = { input_tokens: 10, output_tokens: 1000 };
   await task.run(

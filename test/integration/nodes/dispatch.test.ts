@@ -290,7 +290,7 @@ describe('Dispatch', () => {
     expect(await keys({}, 1)).toEqual([first, first]);
   });
 
-  it('does not treat two items with the same task ID as duplicates if their data differs', async () => {
+  it('keeps two items with the same ID but different data, even when deduplicating by task ID', async () => {
     const duplicates = async (data: string) => {
       const taskId = '={{ $json.id }}';
       const { items } = await dispatch(

@@ -18,7 +18,7 @@ test.each([
   [new UnavailableError('unreachable', 'away', 'wait'), false],
   [new Error('x'), false],
 ])(
-  'the credential is reloaded only after a refused login (error: %o, reloaded: %s)',
+  'the credential is reloaded only if the login or virtual host is refused (error: %o, reloaded: %s)',
   async (error, isRead) => {
     const reload = jest.fn(async () => settingsOf({ username: 'other', password: 'new' }));
     const login = new CredentialRefresher(OLD, reload);

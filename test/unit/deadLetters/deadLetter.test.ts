@@ -198,7 +198,7 @@ test("all keys of a queue's dead-letter index share one Redis Cluster slot", () 
   expect(new Set(all.map((key) => /\{(.*?)\}/.exec(key)?.[1])).size).toBe(1);
 });
 
-test('the query string of a callback URL is masked wherever the URL appears in a dead letter', () => {
+test("the query string of a callback URL is masked in a dead letter's header, body and chat messages", () => {
   const task = (url: string) => ({ task_id: 'why?', intent: 'a', callback_url: url });
   const bodyWith = (url: string) => ({
     ...task(url),

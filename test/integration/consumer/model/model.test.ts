@@ -113,7 +113,7 @@ describe('a task ends exactly once when', () => {
   });
 
   test.each([0, 1, 2, 3, 4])(
-    'a process crashes after step %i of starting a scheduled retry early',
+    'a process crashes %i steps into Retry Now, and the original retry arrives after the task record is gone',
     async (steps) => {
       await expectEachTaskToEnd(async (simulation) => {
         await simulation.take(0, 1);
@@ -190,7 +190,7 @@ describe('a task ends exactly once when', () => {
   });
 
   test.each(['is requeued', 'is redelivered after a crash'])(
-    'its message has no ID, looks like a duplicate of an earlier task, and %s',
+    'its message has no ID, looks like a duplicate of an earlier task, finds its key busy, and %s',
     async (how) => {
       await expectEachTaskToEnd(async (simulation) => {
         await simulation.take(0, 1);
