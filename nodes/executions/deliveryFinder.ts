@@ -142,7 +142,7 @@ export class DeliveryFinder {
     const items = [this.items[index], paired(index), all.length === 1 ? all[0] : undefined];
     const found = items.flatMap((item) => deliveryOf(item?.json) ?? []);
     // Accept a delivery token only if the execution started with that token. Manual test runs skip this check, because
-    // they may start in the middle of a workflow and they never change a task.
+    // they may start in the middle of a workflow and they never record a task's outcome.
     if (found.length === 0 || isTest(this.context)) return found[0];
     const begun = await this.begun();
     return found.find((one) => begun.includes(one));

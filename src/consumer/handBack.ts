@@ -123,8 +123,8 @@ export class HandBack {
   }
 
   /**
-   * Whether deliveries can safely be requeued in order with a nack. True only if the trigger declared the queue,
-   * because any other queue may have unsuitable settings:
+   * Whether deliveries can safely be requeued in order with a nack. True for internal queues, and for a task queue that
+   * the trigger declared. Any other queue may have unsuitable settings:
    *
    * - With a single active consumer, it rejects the `basic.get` in `takeReturned`.
    * - Without a delivery limit, it puts nacked messages at the back.

@@ -38,7 +38,7 @@ export async function extendResult(
 
 /**
  * If a result is stored as a separate payload, sets that payload's TTL to `ms`. The payload is always kept at least
- * until the expiry time recorded in `stored`.
+ * until the expiry time recorded in `stored`, because its task needs it until then.
  */
 export async function expireResult(
   redis: RedisClient,

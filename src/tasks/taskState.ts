@@ -161,7 +161,7 @@ export class TaskStateStore {
 
   /**
    * Returns whether a delayed retry message can be dropped because a copy has replaced it. Such copies are published
-   * when an outage ends, so that retries run early.
+   * after Retry Now or when an outage ends, so that retries run early.
    */
   async isRedundantOriginal(task: Task): Promise<boolean> {
     const { redis, queueId, waitForRedis } = this.options;

@@ -167,7 +167,7 @@ async function endWithExecution(reservation: RateLimitedCall, run: StartedRun): 
   await reservation.end({ ok: end?.kind !== 'fail' && end?.kind !== 'failed' });
 }
 
-/** Requeues the task if Redis is unavailable or has rejected the login. Rethrows other errors. */
+/** Requeues the task if Redis rejected the login or was unavailable for the whole wait. Rethrows other errors. */
 function laterWithoutRedis(error: unknown): RateLimitVerdict {
   if (!(error instanceof UnavailableError || error instanceof RejectedError)) throw error;
   return REQUEUE;

@@ -172,7 +172,7 @@ local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
   -- request is only waiting its turn.
   local name, ms, own_ms = 'line', 1, -1
   -- `is_exact` says whether the wait time is known precisely. `joins_queue` says whether this request enters the wait
-  -- queue. A request with a long wait stays out, so that it does not hold up later requests.
+  -- queue. A request that waits for a daily limit or its tenant's share stays out, so that it does not hold up others.
   local is_exact, joins_queue = true, true
   for _, obstacle in ipairs(found) do
     ms = math.max(ms, obstacle.ms)

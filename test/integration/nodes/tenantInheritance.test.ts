@@ -114,7 +114,7 @@ test.each([
   ['a tenant from the routing key', {}, 'by key', 'routed'],
   ["a client's fixed tenant", { [HEADER.fixedTenant]: [1] }, 'acme', 'acme'],
 ])(
-  'child tasks inherit %s when Tenant Source is set to Routing Key',
+  'child tasks sent directly to a queue inherit %s when Tenant Source is set to Routing Key',
   async (name, headers, tenant, throughExchange) => {
     const queue = tenant === 'acme' ? 'fixed' : tenant;
     const options = { tenantFrom: 'routing_key' } as const;

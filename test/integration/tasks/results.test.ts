@@ -257,7 +257,7 @@ describe('in a Redis that is nearly full', () => {
     await closeIdleRedisClients();
   }
 
-  test('above 50 % memory usage, the output of a child task is stored, but the output of a standalone task is not', async () => {
+  test('above 50 % memory usage, the output of a child task is stored, but an output that only Task: Get can read is not', async () => {
     await fillTo(0.55);
     const value = 'x'.repeat(2000);
     const { task } = await runTask((item) => succeed(item, value));

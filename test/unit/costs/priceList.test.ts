@@ -98,7 +98,7 @@ const OPUS = {
   prices: { input_mtok: 5 },
 };
 
-test("a price is marked as a guess if the price lists match only a prefix of the model's name", () => {
+test("a price is marked as a guess if the price lists match only a prefix of the model's name, ignoring any date", () => {
   const list = priceListOf('2027-01-01', parsePriceList(listOf(OPUS), 'file'));
   const find = (name: string) => findEntry([list, bundledList], { provider: 'anthropic' }, name);
   expect(find('claude-opus-5-20260101')).toMatchObject({ isGuess: false, listDate: '2027-01-01' });

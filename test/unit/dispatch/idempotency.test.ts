@@ -68,7 +68,7 @@ test('Deduplicate By Content: a task with neither ref nor data uses its task ID 
   }
 });
 
-test('Deduplicate By Content: identical tasks get different keys if different executions send them', () => {
+test('Deduplicate By Content: identical tasks get different keys in different scheduled or manual executions', () => {
   for (const given of [{ taskId: 'a' }, { taskId: 'a', ref: 'r' }]) {
     const [one, other] = [{ name: 'execution 1' }, { name: 'execution 2' }];
     expect(keyOf(given, one)).toBe(keyOf({ ...given, taskId: 'b' }, one));
