@@ -175,7 +175,12 @@ export const REFUSAL_RULES: readonly RefusalRule[] = [
     text: BUSY,
     example: 'the same messages from an LLM API, with any status',
   },
-  { refusal: 'overloaded', statuses: [503], isModel: true, example: 'HTTP 503 from an LLM API' },
+  {
+    refusal: 'overloaded',
+    statuses: [503],
+    isModel: true,
+    example: 'HTTP 503 in a model or LLM provider node, but not in HTTP Request',
+  },
   {
     refusal: 'rate_limited',
     statuses: [undefined, 403, 503],

@@ -23,7 +23,7 @@ const DEFAULT_CALL_SECONDS = 120;
 
 const maxWait = field.number(
   'Max Wait (Minutes)',
-  'How long to wait, up to 1,440 (24 hours). After this time the item fails with HTTP status 429. By default, a task is then retried without using an attempt.',
+  'How long to wait, up to 1,440 (24 hours). If capacity cannot return in this time, the item fails with HTTP status 429. By default, a task is then retried without using an attempt.',
   { default: MAX_WAIT_MINUTES },
 );
 
