@@ -67,8 +67,8 @@ spec:
         scaleDown:
           stabilizationWindowSeconds: 300
   triggers:
-    # Counts tasks in the queue, its lanes, and the shared delay queues of up to 14 minutes (deferred tasks, retries
-    # and conversation messages). Uses HTTP, because AMQP does not report unacknowledged messages.
+    # Counts tasks in the queue, its lane queues, and the shared delay queues of up to 14 minutes (deferred tasks,
+    # retries and conversation messages). Uses HTTP, because AMQP does not report unacknowledged messages.
     - type: rabbitmq
       name: tasks
       metadata:

@@ -63,9 +63,9 @@ export function consumerOf(
 ): string | undefined {
   const node = source[0]?.previousNode;
   if (node === undefined || !relays.includes(node)) return node;
-  // `node` only forwards the model, as Model Selector does. Use timestamps to find which run of `node` forwarded it,
-  // because `previousNodeRun` does not identify that run (observed in n8n 2.40). That run overlaps the model's run, but
-  // either may start first.
+  // `node` is a relay, such as Model Selector, between the model and the node that uses the model. Continue the search
+  // from the last relay run that started before the model's run ended. (The two runs overlap, but their start order
+  // varies.) Timestamps are needed because `previousNodeRun` does not identify the relay run (observed in n8n 2.40).
   const endTime = startTime + (executionTime || 1);
   const relayed = runsIn(record, node).findLast((run) => run && run.startTime < endTime);
   const others = relays.filter((relay) => relay !== node);

@@ -78,8 +78,8 @@ function namedTrigger(queue: string, flags: Flags): DeclaringTrigger {
 }
 
 /**
- * Reads the triggers' topology settings from Redis. The result covers all delay queues and spill lanes, including those
- * that a trigger would declare only on demand.
+ * Reads the triggers' topology settings from Redis. The result covers all delay queues and overflow queues, including
+ * those that a trigger would declare only on demand.
  */
 async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<DeclaringTrigger[]> {
   const queues = await withRedis(redisSettings(flags, env), registeredQueues);
@@ -101,7 +101,7 @@ async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<Decl
 
 interface DeclaringTrigger {
   readonly topology: TopologySettings;
-  /** Number of auxiliary queues ("lanes") that belong to the task queue, including its overflow queues. */
+  /** Number of lane queues (`<queue>.lane.<n>`) of the task queue, including both fair queues and overflow queues. */
   readonly lanes: number;
   /** The highest delay queue level that the trigger declares. Defaults to all levels. */
   readonly maxDelayLevel?: number | undefined;

@@ -60,7 +60,7 @@ export class Consumer {
    */
   private cluster: string | undefined;
   private delays: Delays = 'ordinary';
-  /** Number of lanes (auxiliary queues that tasks are moved to) in use. `TopologyGuard` checks that they exist. */
+  /** Number of lane queues (`<queue>.lane.<n>`) in use. `TopologyGuard` checks that they exist. */
   private lanes = 0;
   private guard: TopologyGuard | undefined;
   private sharing: QueueSharing | undefined;

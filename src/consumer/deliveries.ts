@@ -92,8 +92,8 @@ export class Deliveries {
   }
 
   /**
-   * Moves a delivery from the task queue to a lane (an auxiliary queue), or back. A crash during the move leaves the
-   * message in both queues with the same ID, and the lease lets only one copy run.
+   * Moves a delivery from the task queue to a lane queue (`<queue>.lane.<n>`), or back. A crash during the move leaves
+   * the message in both queues with the same ID, and the lease lets only one copy run.
    *
    * @returns whether the delivery was moved
    */

@@ -22,7 +22,7 @@ export interface DeliveryChannel {
   readonly ack: Ack;
   readonly signal: AbortSignal;
   readonly span?: ConsumerSpan;
-  /** Reports progress to the reader of the spill lane (overflow queue) that the delivery came from, if any. */
+  /** Reports progress to the reader of the overflow queue that the delivery came from, if any. */
   readonly turn?: LaneTurn;
   /** Called when processing is interrupted before the delivery has been settled. */
   readonly interrupted?: (tag: DeliveryTag, hadLease: boolean) => void;
@@ -49,7 +49,7 @@ export interface DeliveryContext extends Pick<Admission, 'slots' | 'waitingRoom'
  * workflow and settles the outcome. Each step returns a discriminated union, and only the settle step acks the
  * delivery. `Deliveries` calls this for each message received.
  *
- * @returns undefined when the message has moved to a spill lane (overflow queue)
+ * @returns undefined when the message has moved to an overflow queue
  * @throws ClosedError when the consumer or its channel closed before an execution started; RabbitMQ then redelivers the
  *   message
  */

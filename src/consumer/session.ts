@@ -21,10 +21,10 @@ export interface SessionOptions {
   readonly consumerTimeoutMs: number | undefined;
   readonly router: TenantRouter;
   readonly spillLanes: Pick<SpillLanesOptions, 'access' | 'count'> & {
-    /** Indexes of the spill lanes (overflow queues) that already exist in RabbitMQ. */
+    /** Indexes of the overflow queues that already exist in RabbitMQ. */
     readonly existing: readonly number[];
   };
-  /** Whether tasks wait in a separate queue (lane 0), so that they do not block incoming conversation messages. */
+  /** Whether tasks wait in a lane queue (`<queue>.lane.0`), so that they do not block new conversation messages. */
   readonly hasTaskLane: boolean;
   onCanceled(queue: string): void;
 }
@@ -49,8 +49,8 @@ export interface ConsumerSession {
 /**
  * Starts consuming the queue and its overflow queues. While the queue is paused, the session consumes nothing.
  *
- * Some queues are split into sub-queues called lanes. The session then moves each incoming message to a lane, and takes
- * its tasks from the lanes.
+ * With fair queuing or conversations, the session first moves each incoming task to a lane queue (`<queue>.lane.<n>`),
+ * and runs the task from there.
  *
  * @param closing aborts when the consumer closes
  * @throws ClosedError if the consumer closes while the session is opening; no channel is left open

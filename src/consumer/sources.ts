@@ -20,13 +20,16 @@ import { SpillLanes, type SpillLanesOptions } from './spillLanes';
  * The queues from which a consumer takes tasks. It uses one of these sources:
  *
  * - the task queue itself
- * - a single lane (auxiliary queue), if conversations are enabled
- * - several lanes, for fair queuing between tenants
+ * - a single lane queue (`<queue>.lane.0`), which keeps the task queue clear if conversations are enabled
+ * - several fair queues, which tenants are spread over and which are read in turn
  *
- * In every case it also reads the spill lanes (overflow queues).
+ * In every case it also reads the overflow queues, which each hold the waiting tasks of one tenant or idempotency key.
  */
 
-/** Prefetch of the consumer that only forwards messages: to auxiliary queues, or to their conversation in Redis. */
+/**
+ * Prefetch of the consumer that only forwards messages: to lane queues (`<queue>.lane.<n>`), or to their conversation
+ * in Redis.
+ */
 const PREFETCH_TO_LANES = 200;
 /**
  * Extra prefetch when conversation messages and tasks share one queue, so that new messages still arrive while all
@@ -79,7 +82,7 @@ export async function openQueue(
 }
 
 /**
- * Moves tasks to a lane (an auxiliary queue) and consumes them from there. This keeps the main queue clear, so that
+ * Moves tasks to a lane queue (`<queue>.lane.0`) and consumes them from there. This keeps the main queue clear, so that
  * conversation messages are collected even while all concurrency slots are busy.
  */
 export async function openTaskLane(
@@ -158,7 +161,7 @@ export async function openLanes(
   poller.work(signal).catch(() => undefined);
 }
 
-/** Creates the manager of the spill lanes (overflow queues). Their channel is opened on the first read. */
+/** Creates `SpillLanes`, the manager of the overflow queues. Their channel is opened on the first read. */
 export function createSpillLanes(
   open: Open,
   ctx: SessionContext,

@@ -28,10 +28,10 @@ export interface SpillLaneOptions {
 }
 
 /**
- * Reads one spill lane: an overflow queue for the waiting tasks of one tenant or idempotency key (its `group`). `group`
- * is set when the lane is assigned or a task is found in it, and cleared when the lane is empty.
+ * A `SpillLane` reads one overflow queue: a RabbitMQ queue for the waiting tasks of one tenant or idempotency key (its
+ * `group`). `group` is set when the queue is assigned or a task is found in it, and cleared when the queue is empty.
  *
- * The lane is read with `basic.get`, one task ahead of the running tasks. A subscription would prefetch many
+ * The queue is read with `basic.get`, one task ahead of the running tasks. A subscription would prefetch many
  * deliveries, and under a low tenant limit they would wait long enough to exceed RabbitMQ's consumer timeout.
  */
 export class SpillLane implements OpenLane {

@@ -31,21 +31,21 @@ export interface SpillLanesOptions extends SpillLaneOptions {
   readonly emit: EmitEvent;
   readonly access: LaneAccess;
   /**
-   * Index of the first auxiliary queue used for overflow. Lower indexes serve fair queuing, priorities or
-   * conversations.
+   * Index of the first lane queue (`<queue>.lane.<n>`) that serves as an overflow queue. Lower indexes serve fair
+   * queuing, priorities or conversations.
    */
   readonly first: number;
-  /** Maximum number of spill lanes (overflow queues). */
+  /** Maximum number of overflow queues. */
   readonly count: number;
   /** Called when an overflow queue becomes unreadable. The handler must close the consumer's channels. */
   onLost(error: unknown): void;
 }
 
 /**
- * Manages a session's spill lanes: overflow queues in which the tasks of one group (a tenant or key) wait in order,
- * without blocking other tasks. A lane is declared when it is first needed. Redis lends it to one group at a time, and
- * the loan expires unless it is renewed. Every process reads all lanes that it knows of, regardless of which process
- * filled them.
+ * Manages a session's overflow queues, with one `SpillLane` for each. In an overflow queue, the tasks of one group (a
+ * tenant or key) wait in order, without blocking other tasks. The queue is declared when it is first needed. Redis
+ * lends it to one group at a time, and the loan expires unless it is renewed. Every process reads all overflow queues
+ * that it knows of, regardless of which process filled them.
  */
 export class SpillLanes implements Lanes {
   private readonly lanes = new Map<number, SpillLane>();
@@ -118,8 +118,8 @@ export class SpillLanes implements Lanes {
       this.released.push({ lane: number, group, ms: 0 });
       return await this.borrow(group);
     }
-    // Record the number of auxiliary queues in Redis, so that monitoring includes the new overflow queue. Triggers that
-    // run an older package version also need this number to find and drain that queue.
+    // The new overflow queue may raise the number of lane queues (`<queue>.lane.<n>`). Record that number in Redis, so
+    // that monitoring includes the new queue, and triggers that run an older package version can find and drain it.
     await waitForRedis(() => rememberLanes(redis, queueId, number + 1), this.signal);
     const lane = this.laneNumbered(number);
     lane.group = group;
@@ -158,7 +158,7 @@ export class SpillLanes implements Lanes {
     const { redis, queueId, first, access } = this.options;
     const loans = this.loans();
     const { groups } = await lendSpillLanes(redis, queueId, loans);
-    // Record the number of auxiliary queues (lanes) again, in case Redis has lost its data.
+    // Record the number of lane queues (`<queue>.lane.<n>`) again, in case Redis has lost its data.
     const highest = Math.max(...loans.map(({ lane }) => lane));
     if (loans.length > 0) await rememberLanes(redis, queueId, highest + 1);
     for (const [number, owner] of groups) {

@@ -24,9 +24,9 @@ import { maxLanes } from './prefetch/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 
 /**
- * Waits for one message from a queue or its auxiliary queues, and returns it as an n8n item. The message stays in the
- * queue, because the channel closes without an ack. No lease or rate limit is acquired, and nothing is recorded or
- * declared.
+ * Waits for one message from a queue or its lane queues (`<queue>.lane.<n>`), and returns it as an n8n item. The
+ * message stays in the queue, because the channel closes without an ack. No lease or rate limit is acquired, and
+ * nothing is recorded or declared.
  *
  * @throws RejectedError `not_found` when the queue does not exist
  * @throws ValidationError when the message is unreadable or its payload is gone
@@ -65,7 +65,7 @@ export async function previewMessage(
   const { queue } = settings.topology;
   const connection = await BrokerConnection.open(broker, 'test', 'fail_fast');
   try {
-    // With conversations enabled, tasks wait in a lane (an auxiliary queue), so read at least one lane.
+    // With conversations enabled, tasks wait in the lane queue `<queue>.lane.0`, so read at least that lane queue.
     const lanes = Math.max(maxLanes(settings), settings.conversation ? 1 : 0);
     const came = await firstDelivery(connection, broker, queue, lanes, signal);
     const delivery = await withRedis(redis, (open) => signerOf(open).verified(came));
@@ -177,7 +177,7 @@ function testing(queue: string) {
   return { delivery: TEST_TOKEN, queue, attempt: 1, last_attempt: false, test: true } as const;
 }
 
-/** Waits for the first message from the queue or any of its lanes (auxiliary queues). Missing lanes are ignored. */
+/** Waits for the first message from the queue or its lane queues (`<queue>.lane.<n>`). Skips missing lane queues. */
 async function firstDelivery(
   connection: BrokerConnection,
   broker: BrokerSettings,

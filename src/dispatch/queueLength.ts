@@ -5,7 +5,7 @@ import type { WithRedis } from '../redis/client';
 
 /**
  * Counts a queue's waiting tasks, as the sum of:
- * - the ready messages in the RabbitMQ queue and its auxiliary queues (lanes)
+ * - the ready messages in the RabbitMQ queue and its lane queues (`<queue>.lane.<n>`)
  * - the tasks that triggers have received but not started: unacked, deferred, or waiting in a conversation
  *
  * The second figure comes from Redis and may lag by a second. It is left out if Redis is unavailable, because

@@ -11,8 +11,8 @@ import type { SettleResult, WorkflowName } from './task';
  * | waiting_for_lease | a delivery waits because another process may still be running its task |
  * | waiting_for_rate_limit | a delivery waits for its rate limit; `why` is a `Constraint`, or blocked, warming_up, paused or unknown |
  * | prefetch_changed | the prefetch was adjusted to match the rate limit |
- * | backlog_spilled | tasks waiting for the same tenant or key are moved to a spill lane (an overflow queue) |
- * | lanes_exhausted | no spill lane is available for such tasks; repeated while the shortage lasts |
+ * | backlog_spilled | tasks waiting for the same tenant or key are moved to an overflow queue |
+ * | lanes_exhausted | no overflow queue is available for such tasks; repeated while the shortage lasts |
  * | outage_began | the circuit breaker opened after consecutive executions found a server unavailable; tasks are tried one at a time |
  * | outage_ended | a trial execution succeeded, and the circuit breaker closed |
  * | paused | the queue is paused, and this consumer starts no more tasks |
@@ -71,11 +71,11 @@ export interface ConsumerEvents {
 }
 
 /**
- * Why no spill lane (an overflow queue for one tenant's or key's waiting tasks) is available.
+ * Why no overflow queue (a queue for one tenant's or key's waiting tasks) is available.
  *
- * - `all_in_use`: every spill lane is taken.
+ * - `all_in_use`: every overflow queue is taken.
  * - `not_declared`: the queue does not exist, and Verify Only mode or RabbitMQ permissions prevent creating it.
- * - `consumer_timeout`: Task Timeout is too long for RabbitMQ's consumer timeout, which applies to spill lanes.
+ * - `consumer_timeout`: Task Timeout is too long for RabbitMQ's consumer timeout, which applies to overflow queues.
  */
 export type LaneShortage = 'all_in_use' | 'not_declared' | 'consumer_timeout';
 
@@ -90,7 +90,7 @@ export interface UnmatchedPath {
 /** A queue that a trigger consumed before it was switched to another queue. */
 export interface LeftQueue {
   readonly queue: string;
-  /** The number of tasks still waiting in the old queue, including the sub-queues of the Fair Queues option. */
+  /** The number of tasks still waiting in the old queue and its lane queues (`<queue>.lane.<n>`). */
   readonly waiting: number;
   readonly deadLetters: number;
   /**

@@ -215,7 +215,13 @@ export function returnQueueOf(queue: string): string {
   return Buffer.byteLength(name) <= MAX_NAME ? name : `${RETURN_EXCHANGE}.${sha256(queue)}`;
 }
 
-/** Returns the name of a lane: one of the sub-queues across which a queue's tenants are distributed. */
+/**
+ * Returns the name of a lane queue: a numbered queue to which the trigger moves tasks from `queue`. It serves as:
+ *
+ * - a fair queue, one of the queues that tenants are spread over and that the trigger reads in turn, or
+ * - an overflow queue (`SpillLane`), which holds the waiting tasks of one tenant or idempotency key, or
+ * - the queue in which tasks wait if conversations are enabled and there are no fair queues.
+ */
 export function laneOf(queue: string, lane: number): string {
   return `${queue}.lane.${lane}`;
 }
@@ -225,8 +231,8 @@ export function deadQueueOf(queue: string): string {
 }
 
 /**
- * Whether a name denotes one of this package's internal queues (delays, undeliverable messages, dead letters, lanes) or
- * a server-named temporary queue.
+ * Whether a name denotes one of this package's internal queues (delay, undeliverable-message, dead-letter and lane
+ * queues) or a server-named temporary queue.
  */
 export function isInternalQueue(name: string): boolean {
   if (LEVEL.test(name) || name === UNDELIVERABLE) return true;

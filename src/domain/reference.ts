@@ -26,7 +26,7 @@ const PROTO = 'has a field "__proto__"';
  * Returns the first reason why a value is unsafe to copy: excessive nesting, or a `__proto__` field, through which the
  * copy would inherit unvalidated fields.
  *
- * @param protoField `__proto__`, or undefined to check only the depth
+ * @param protoField the field name to reject (`__proto__`). Pass undefined to check only the nesting depth.
  */
 function findProblem(
   value: object,

@@ -47,7 +47,7 @@ export const MAX_DELAY_MS = 9 * DAY_MS;
  */
 export const TIMEOUT_MARGIN_MS = 5 * 60_000;
 
-/** The default number of spill lanes: overflow queues that each hold the waiting tasks of one tenant or key. */
+/** The default number of overflow queues (`SpillLane`). Each holds the waiting tasks of one tenant or key. */
 export const DEFAULT_SPILL_LANES = 8;
 export const MAX_SPILL_LANES = 64;
 
@@ -181,8 +181,8 @@ export const consumerSchema = z
     drainMs: integer(0, 600_000).default(25_000),
     rateLimit: taskRateLimitSchema.optional(),
     /**
-     * The number of sub-queues across which tenants are distributed for fair scheduling (2 to 64), or 0 to disable it.
-     * The sub-queues are served in turn, so that tenants consume tokens in proportion to their `weights`.
+     * The number of fair queues across which tenants are distributed (2 to 64), or 0 to disable fair queuing. The fair
+     * queues are served in turn, so that tenants consume tokens in proportion to their `weights`.
      */
     lanes: integer(0, 64)
       .refine((lanes) => lanes !== 1, 'is 1, which would not separate tenants')

@@ -4,7 +4,7 @@ import type { Task } from '../domain/task';
 
 /*
  * A task may have to wait because its tenant is at its limit, or because its idempotency key is in use. Waiting tasks
- * with the same tenant or key form a backlog group. A whole group can be moved to an overflow queue (a spill lane).
+ * with the same tenant or key form a backlog group. A whole group can be moved to an overflow queue.
  *
  * A tenant's urgent tasks form a separate group. This lets them overtake the tenant's other tasks on every version of
  * RabbitMQ.

@@ -43,7 +43,7 @@ export interface StoredMessage {
   readonly isRun?: true | undefined;
 }
 
-/** The identifiers of a run: the task that combines a conversation's messages. */
+/** Identifies the task that combines a conversation's messages. Such a task is called a run. */
 export interface RunName {
   readonly key: string;
   readonly fingerprint: string;

@@ -4,15 +4,15 @@ import { looksLikeClaim } from './claims';
 /*
  * A run is the task that combines a conversation's messages. Its `data` is the last message's `data`, plus:
  *
- * | field | content |
- * |---|---|
- * | `text` | the texts of all messages, separated by line breaks; empty if none has text |
- * | `messages` | one entry per message, in sending order: the message's task fields and `sent_at` |
- * | `original_text`, `original_messages` | the last message's own values of `text` and `messages` |
+ * - `text`: the texts of all messages, separated by line breaks; empty if none has text
+ * - `messages`: one entry per message, in sending order, with the message's task fields and `sent_at`
  *
- * A message's `ref` may point to a stored payload. The run is published without that payload. If the message has
- * permission to load the payload, its entry gets the placeholder `payload: null`, which is filled in before the run
- * starts.
+ * The last message's `data` may already have fields with these two names. Values that would be lost by overwriting them
+ * are kept as `original_text` and `original_messages`.
+ *
+ * A message's `ref` may point to a payload stored in Redis. The run is published without that payload. If the message's
+ * signed headers grant access to the payload, its entry gets the placeholder `payload: null`, which is filled in before
+ * the run starts.
  */
 
 export const ORIGINAL = { text: 'original_text', messages: 'original_messages' } as const;

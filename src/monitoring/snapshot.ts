@@ -45,20 +45,18 @@ export interface QueueSnapshot extends Pick<
   'queueId' | 'queue' | 'vhost' | 'replacedBy'
 > {
   /**
-   * Ready messages in the queue and its lanes (auxiliary queues). Use `waitingIn` to include tasks that triggers hold
-   * back.
+   * Ready messages in the queue and its lane queues (`<queue>.lane.<n>`). Use `waitingIn` to include tasks that
+   * triggers hold back.
    */
   readonly ready?: number | undefined;
   /**
-   * How many of the `ready` messages are in overflow queues (spill lanes). Tasks wait there while their tenant is at
-   * its limit or another task with the same idempotency key is in progress.
+   * How many of the `ready` messages are in overflow queues. Tasks wait there while their tenant is at its limit or
+   * another task with the same idempotency key is in progress.
    */
   readonly spilled?: number | undefined;
-  /**
-   * Set if no spill lane (overflow queue) was available for a backlog in the last two minutes. The value is the reason.
-   */
+  /** Set if no overflow queue was available for a backlog in the last two minutes. The value is the reason. */
   readonly laneShortage?: LaneShortage | undefined;
-  /** Name of the first overflow queue (spill lane) that RabbitMQ lacks. Set if `laneShortage` is `not_declared`. */
+  /** Name of the first overflow queue that RabbitMQ lacks. Set if `laneShortage` is `not_declared`. */
   readonly missingLane?: string | undefined;
   readonly consumers?: number | undefined;
   /**
@@ -266,8 +264,8 @@ const sum = (all: readonly (number | undefined)[]): number =>
   all.reduce<number>((total, one) => total + (one ?? 0), 0);
 
 /**
- * Returns the names of the overflow queues (spill lanes) that a trigger is configured to use. The list is empty unless
- * the trigger has reported that an overflow queue is missing or forbidden.
+ * Returns the names of the overflow queues that a trigger is configured to use. The list is empty unless the trigger
+ * has reported that an overflow queue is missing or forbidden.
  */
 function wantedLanesOf({ queue, consumer, laneShortage }: KnownQueue): string[] {
   const { first = 0, count = 0 } = (laneShortage === 'not_declared' && consumer?.spillLanes) || {};

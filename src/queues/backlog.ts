@@ -4,7 +4,7 @@ import { readQueueState } from './queueState';
 
 /** What Redis knows about the waiting tasks of a queue. */
 export interface KnownBacklog {
-  /** Number of lanes (auxiliary queues) that may hold the queue's tasks. */
+  /** Number of lane queues (`<queue>.lane.<n>`) that may hold the queue's tasks. */
   readonly lanes: number;
   /**
    * Number of waiting tasks missing from RabbitMQ's ready count, because consumers hold them unacked or have deferred

@@ -42,8 +42,8 @@ export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, Share
   /** Whether the consumer debounces messages into conversations. Absent if an older version wrote the record. */
   readonly hasConversations?: boolean | undefined;
   /**
-   * Which of the queue's lanes (auxiliary queues) may take an overflow of waiting tasks. Absent if an older version
-   * wrote the record.
+   * Which lane queues (`<queue>.lane.<n>`) may serve as overflow queues (`SpillLane`) for waiting tasks. Absent if an
+   * older version wrote the record.
    */
   readonly spillLanes?: LaneRange | undefined;
   /** Whether the consumer stores an excerpt and title of each task's input. Absent in older versions' records. */
@@ -74,7 +74,7 @@ export interface RegisteredQueue {
   readonly consumer?: RegisteredConsumerSettings | undefined;
   /** The new queue's name, if the trigger has switched from this queue to another. */
   readonly replacedBy?: string | undefined;
-  /** Number of lanes (auxiliary queues) that may hold the queue's tasks. */
+  /** Number of lane queues (`<queue>.lane.<n>`) that may hold the queue's tasks. */
   readonly lanes: number;
   /** The latest heartbeat from the queue's consumers. Absent for version 1.0.0, which sends no heartbeats. */
   readonly report?: QueueReport | undefined;
@@ -104,8 +104,8 @@ export async function readOutage(
 }
 
 /**
- * Records how many lanes (auxiliary queues) a queue has. Returns the highest count ever recorded, because lanes from an
- * earlier configuration may still hold tasks.
+ * Records how many lane queues (`<queue>.lane.<n>`) a task queue has. Returns the highest count ever recorded, because
+ * lane queues from an earlier configuration may still hold tasks.
  */
 export async function rememberLanes(
   redis: RedisClient,
@@ -327,7 +327,7 @@ export async function queuesBehind(
 
 /**
  * Returns a task queue's RabbitMQ queue names. `dead` is its dead-letter queue, and `work` lists the main queue
- * followed by its auxiliary queues (lanes).
+ * followed by its lane queues (`<queue>.lane.<n>`).
  */
 export function queuesOf(known: RegisteredQueue): {
   readonly dead: string;
@@ -338,7 +338,7 @@ export function queuesOf(known: RegisteredQueue): {
   return { dead: deadQueueBehind(known), work: [queue, ...lanesOfQueue] };
 }
 
-/** Returns the names of a queue's spill lanes (overflow queues) that may hold tasks. */
+/** Returns the names of a task queue's overflow queues (`spillLanes`) that may hold tasks. */
 export function spillLanesOf(known: RegisteredQueue): readonly string[] {
   const [, ...lanes] = queuesOf(known).work;
   return lanes.slice(known.consumer?.spillLanes?.first ?? lanes.length);

@@ -3,20 +3,17 @@ import type { RedisClient } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
 
 /**
- * The state of a queue's spill lanes. A spill lane is an overflow queue that holds the waiting tasks of one tenant or
- * idempotency key.
+ * The state of a task queue's overflow queues (`SpillLane` in identifiers). Each holds the waiting tasks of one tenant
+ * or idempotency key.
  */
 export interface SpillLaneState {
-  /** The owner (a tenant or idempotency key) of each recently used overflow queue, by lane index. '' means free. */
+  /** The owner (a tenant or idempotency key) of each recently used overflow queue, by queue index. '' means free. */
   readonly groups: ReadonlyMap<number, string>;
-  /** Why no spill lane (overflow queue) could be assigned. Only set if that happened within the last two minutes. */
+  /** Why no overflow queue could be assigned. Only set if that happened within the last two minutes. */
   readonly shortage: LaneShortage | undefined;
 }
 
-/**
- * What the operator should do when no spill lane (overflow queue) is available, keyed by cause. Shown in logs and
- * alerts.
- */
+/** What the operator should do when no overflow queue is available, keyed by cause. Shown in logs and alerts. */
 export const SHORTAGE_REMEDIES: Readonly<Record<LaneShortage, string>> = {
   all_in_use: 'All lanes are in use: raise Spill Lanes in the trigger.',
   not_declared:
@@ -34,7 +31,7 @@ export interface Loan {
 
 export interface LaneRequest {
   readonly group: string;
-  /** The overflow queues (lanes) to choose from: `count` lanes, starting at index `first`. */
+  /** The overflow queues to choose from: `count` queues, starting at index `first`. */
   readonly first: number;
   readonly count: number;
   readonly ms: number;
@@ -43,10 +40,10 @@ export interface LaneRequest {
 }
 
 /**
- * Updates the assignments of a queue's spill lanes (overflow queues for waiting tasks). Idempotent.
+ * Updates which tenant or idempotency key each overflow queue (`SpillLane`) is assigned to. Idempotent.
  *
  * @param loans existing assignments to renew or shorten
- * @param request asks for a free lane for the tasks of one tenant or idempotency key
+ * @param request asks for a free overflow queue for the waiting tasks of one tenant or idempotency key
  */
 export async function lendSpillLanes(
   redis: RedisClient,

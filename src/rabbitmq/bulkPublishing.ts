@@ -4,14 +4,15 @@ import type { Publisher } from '../domain/message';
 /** A publisher that can also check and prepare the destination. */
 export interface CheckingPublisher extends Publisher {
   /**
-   * Returns the number of ready messages in a queue and its lanes (auxiliary queues), excluding unacked messages.
+   * Returns the number of ready messages in a queue and its lane queues (`<queue>.lane.<n>`), excluding unacked
+   * messages.
    *
    * @throws RejectedError `not_found`
    */
   depth(queue: string): Promise<number>;
   /**
-   * Like `depth`, but counts the messages in a given number of lanes (auxiliary queues) instead of stopping at the
-   * first missing lane.
+   * Returns the number of ready messages in a queue and its lane queues (`<queue>.lane.0`, `<queue>.lane.1` and so on).
+   * `depth` stops counting at the first gap in that numbering. This method skips gaps at indexes below `lanes`.
    */
   depthWithLanes?(queue: string, lanes: number): Promise<number>;
   /** The virtual host, which distinguishes queues with the same name when they are looked up in Redis. */

@@ -156,31 +156,31 @@ export class ConfirmingPublisher implements Publisher {
   }
 
   /**
-   * Returns the number of ready messages in a queue and its lanes (auxiliary queues), excluding unacked messages. Fails
-   * with `not_found` when the queue does not exist.
+   * Returns the number of ready messages in a queue and its lane queues (`<queue>.lane.<n>`), excluding unacked
+   * messages. Fails with `not_found` when the queue does not exist.
    */
   async depth(queue: string): Promise<number> {
     return await this.depthWithLanes(queue, 0);
   }
 
   /**
-   * Returns the number of ready messages in a queue and its lanes (numbered auxiliary queues).
+   * Returns the number of ready messages in a queue and its lane queues (`<queue>.lane.0`, `<queue>.lane.1` and so on).
    *
-   * @param lanes how many lanes to check even if some are missing. Beyond this number, counting stops at the first
-   *   missing lane.
+   * @param lanes how many lane queues to check even if some are missing. Beyond this number, counting stops at the
+   *   first gap in the numbering.
    */
   async depthWithLanes(queue: string, lanes: number): Promise<number> {
     let total = 0;
-    // Index -1 is the main queue, and 0 onwards are its auxiliary queues (lanes). Checking a missing lane closes the
-    // channel, so the outer loop continues on a new channel.
+    // Index -1 is the main queue, and 0 onwards are its lane queues (`<queue>.lane.<n>`). Checking a missing queue
+    // closes the channel, so the outer loop continues on a new channel.
     for (let lane = -1; lane <= lanes; lane += 1) {
       await this.onOwnChannel(async (channel) => {
         for (; ; lane += 1) {
           total += (await channel.checkQueue(lane < 0 ? queue : laneOf(queue, lane))).messageCount;
         }
       }).catch((error: unknown) => {
-        // Treat a permission error for an auxiliary queue (lane) as "not found". RabbitMQ 4.2.6 and later deny access
-        // even to a queue that does not exist.
+        // Treat a permission error for a lane queue (`<queue>.lane.<n>`) as "not found". RabbitMQ 4.2.6 and later deny
+        // access even to a queue that does not exist.
         const isForbidden = error instanceof RejectedError && error.code === 'permission_denied';
         if (lane < 0 || !(isMissing(error) || isForbidden)) throw error;
       });

@@ -49,7 +49,7 @@ export function deadQueue(settings: TopologySettings): string {
   return settings.deadQueue || deadQueueOf(settings.queue);
 }
 
-/** Returns the declarations for a task queue's lanes (auxiliary queues), numbered from 0 to `lanes - 1`. */
+/** Returns the declarations for a task queue's lane queues (`<queue>.lane.<n>`), numbered from 0 to `lanes - 1`. */
 export function lanePlan(settings: TopologySettings, lanes: number): Declaration[] {
   return Array.from({ length: lanes }, (_, lane) =>
     workQueue(laneOf(settings.queue, lane), settings),
@@ -71,7 +71,9 @@ export const returnPlan = (queue: string): Declaration[] => [
   ...returnTopology(queue),
 ];
 
-/** Returns the declaration for a queue that holds tasks: the main queue, or one of its auxiliary queues (lanes). */
+/**
+ * Returns the declaration for a queue that holds tasks: the main queue, or one of its lane queues (`<queue>.lane.<n>`).
+ */
 function workQueue(name: string, { queue, deadExchange }: TopologySettings) {
   return {
     kind: 'queue',

@@ -273,7 +273,7 @@ export class Keys {
   readonly queues = () => `${this.base}:queues`;
   /** Hash: the last consumer heartbeat of each queue (Unix time in ms); negative if the consumer has stopped. */
   readonly queueReports = () => `${this.base}:queue-reports`;
-  /** Hash: for each queue that has lanes (internal sub-queues), the highest number of lanes it has had. */
+  /** Hash: for each task queue with lane queues (`<queue>.lane.<n>`), the highest number of them that it has had. */
   readonly lanes = () => `${this.base}:lanes`;
   /** Hash: names of RabbitMQ clusters. */
   readonly clusters = () => `${this.base}:clusters`;

@@ -191,8 +191,8 @@ const FIELDS = {
   /** The cost in `usage`, in billionths of a dollar. */
   cost: counter(`${USED}cost`),
   /**
-   * Lists the nodes after a Wait node that may incur untracked costs. n8n does not always save which of them actually
-   * ran. In that case, all of them are reported. The value also includes the attempt's fencing token.
+   * The nodes after a Wait node that may incur untracked costs, and the fencing token of the attempt that listed them.
+   * If n8n has not saved which nodes actually ran, all listed nodes are reported as unmetered.
    */
   unmeteredAfterWait: {
     names: ['after_wait'],

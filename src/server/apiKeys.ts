@@ -7,7 +7,7 @@ import { CREATE_KEY, KeyFile, MIN_KEY_LENGTH } from './keyFile';
 export interface Client {
   readonly name: string;
   readonly queues: readonly string[];
-  /** The tenant for all of this client's tasks, if the intake file sets a tenant. */
+  /** The tenant for all of this API client's tasks, if the configuration file (`serve --intake <file>`) sets one. */
   readonly tenant?: string | undefined;
 }
 

@@ -7,8 +7,8 @@
  *
  * - shapes: each kind of workflow ("shape") runs a plain task, a retried task, and a task with too small a budget
  * - beside_limited_model: the same checks for workflows with Rate-Limited Chat Model
- * - unmetered_shapes: sub-workflows and resumed executions that have no node of this package. `usage` must list them as
- *   unmetered
+ * - unmetered_shapes: workflows with requests that `usage` must list as unmetered. In both sub-workflows and resumed
+ *   executions, metering starts only once a node of this package has run
  * - not_available: shapes that cannot run because this n8n version lacks one of their nodes
  * - cpu: the CPU time that metering adds to an agent execution, in regular mode
  * - rate_limit: a "Message a Model" node works through a backlog while the provider limits requests, in regular mode
@@ -17,9 +17,16 @@
  * Both numbers include errors, which use no tokens. Errors are also listed as `rejected` (HTTP 429) and `failed` (HTTP
  * 500).
  *
- * Arguments: --parts shapes,cpu,rate_limit --modes regular,queue --shapes <names; all by default> --rounds 100 (for
- * cpu) --baseline unmetered|rate_limited|metered (for cpu) --tasks 500 --rpm 150 (for rate_limit) --json (print only
- * the result)
+ * Arguments:
+ *
+ * - `--parts shapes,cpu,rate_limit`: the measurements to run
+ * - `--modes regular,queue`: the n8n execution modes to test
+ * - `--shapes <names>`: the shapes to run; all by default
+ * - `--rounds 100`: the number of rounds in the cpu measurement
+ * - `--baseline unmetered|rate_limited|metered`: the workflow that the cpu measurement compares with; see `BASELINES`
+ * - `--tasks 500`: the number of tasks in the rate_limit measurement
+ * - `--rpm 150`: the provider's limit in the rate_limit measurement, in requests per minute
+ * - `--json`: print only the result
  */
 import { n8nVersion } from '../support/programs';
 import { runMain } from '../support/runMain';

@@ -10,8 +10,8 @@
  * - backlog: 100,000 tasks of one tenant
  * - backlog_tenth: 10,000 tasks of one tenant, to compare heap usage with `backlog`
  * - small_tenants: 10,000 tenants with five tasks each
- * - many_backlogs: twelve tenants with 1,000 tasks each, but only eight spill lanes (side queues that each hold one
- *   backlog)
+ * - many_backlogs: twelve tenants with 1,000 tasks each, but only eight overflow queues, which each hold one tenant's
+ *   backlog
  *
  * Arguments: --messages 10000 --backlog 100000 --run 500 (ms per run) --rounds 3 --only <name> --json (print only the
  * result)

@@ -13,7 +13,7 @@ import { leasedAt, touches, type FaultTime } from './repeats';
 
 /** Peak RabbitMQ statistics for the `tenants` workflow, sampled after each fault. */
 export interface TenantQueues {
-  /** Number of non-empty queues, counting the task queue and its lanes (side queues for backlogs). */
+  /** Number of non-empty queues, counting the task queue and its lane queues (`<queue>.lane.<n>`). */
   filled: number;
   unacked: number;
 }

@@ -62,7 +62,10 @@ const creating = (customer: string) => [
   [`${call('Failed', {})} until it has 2`],
 ];
 
-/** Placeholders for the IDs of the resources that the `creating` prompt creates. */
+/**
+ * Placeholders for the IDs that the agent's tool calls return (the calls are listed in `creating` above). For example,
+ * `<Store.0.claim>` stands for the `claim` field of the Store tool's first result.
+ */
 const CREATED = {
   claim: '<Store.0.claim>',
   draft: '<Store.1.claim>',

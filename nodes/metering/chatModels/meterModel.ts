@@ -36,7 +36,8 @@ export function meterModel(
   { nodeTypes, around }: ModelOptions,
 ): () => void {
   const { context, settings, view } = meter.source;
-  // The OpenRouter node has OpenRouter's prices even if its requests go through a proxy.
+  // Pricing normally recognises OpenRouter by the model's base URL, which a proxy would hide. For n8n's OpenRouter
+  // node, therefore, always pass OpenRouter's own URL.
   const isOpenRouter = nodeTypes.some((type) => type.endsWith('.lmChatOpenRouter'));
   const options = meter.gateOptions({
     provider: providerOf(model),

@@ -10,8 +10,8 @@ import { type Finding, Findings } from './findings';
 const IMPORT = 'Import the output of agent-swarm topology export.';
 
 /**
- * Reports missing queues that running triggers are not allowed to declare, and shortages of spill lanes (overflow
- * queues for backlogs). Works without the management API.
+ * Reports missing queues that running triggers are not allowed to declare, and shortages of overflow queues for waiting
+ * tasks. Works without the management API.
  */
 export async function lackingQueueFindings(
   broker: BrokerSettings,
@@ -41,9 +41,9 @@ export async function lackingQueueFindings(
 }
 
 /**
- * Returns the spill lanes (overflow queues) that a trigger needs but RabbitMQ lacks. This applies only to a trigger
- * that has tenant limits and may not create queues (Verify Only). Other triggers create spill lanes on demand or rarely
- * need them.
+ * Returns the overflow queues (`spillLanes`) that a trigger needs but RabbitMQ lacks. This applies only to a trigger
+ * that has tenant limits and may not create queues (Verify Only). Other triggers create overflow queues on demand or
+ * rarely need them.
  */
 async function missingSpillLanes(
   broker: BrokerSettings,

@@ -299,15 +299,15 @@ function checkTopology(
   const before = found.all.length;
   const existing = new Set(actual.queues.map(({ name }) => name));
   const triggers = registered.flatMap((one) => {
-    // Fair scheduling uses numbered auxiliary queues (lanes). Do not expect every lane that was ever registered,
-    // because a user may have lowered the number of lanes and deleted the surplus.
+    // Do not expect every lane queue (`<queue>.lane.<n>`) that was ever registered to exist. A user may have lowered a
+    // setting such as Fair Queues and deleted the surplus queues.
     const lanes = queuesOf(one).work.findLastIndex((name) => existing.has(name));
     const { consumer } = one;
     if (!consumer) return [];
     return [{ delays: 'former', ...consumer, lanes: Math.max(lanes, consumer.lanes) } as const];
   });
   const wanted = toDefinitions(triggers, vhost);
-  // Spill lanes (overflow queues) are optional, because a trigger redeclares them on demand.
+  // Overflow queues are optional, because a trigger redeclares them on demand.
   const optional = new Set(registered.flatMap(spillLanesOf));
   const needed = wanted.queues.filter(({ name }) => existing.has(name) || !optional.has(name));
   compare('Queue', needed, actual.queues, found);

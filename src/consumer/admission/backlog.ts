@@ -8,7 +8,7 @@ import { RENEWAL } from './holdTimes';
 import type { Ticket } from './ticket';
 import { goesBefore, type Position, positionOf } from './waitQueues';
 
-/** A spill lane in use: an overflow queue in RabbitMQ for the waiting tasks of one tenant or idempotency key. */
+/** An overflow queue (`SpillLane`) in use. It holds the waiting tasks of one tenant or idempotency key in RabbitMQ. */
 export interface OpenLane {
   readonly queue: string;
   /**
@@ -20,7 +20,7 @@ export interface OpenLane {
   expect(sentAt: number): () => void;
 }
 
-/** Finds or opens the spill lane (overflow queue in RabbitMQ) for the tasks of a tenant or idempotency key. */
+/** Finds or opens the overflow queue for the waiting tasks of a tenant or idempotency key. See `SpillLanes`. */
 export interface Lanes {
   find(group: string): OpenLane | undefined;
   /** Assigns a free overflow queue to a tenant or key. Resolves to undefined if none is free. Never rejects. */
@@ -28,8 +28,8 @@ export interface Lanes {
 }
 
 /**
- * Where a delivery is sent when too many are waiting in this process. A spill lane (overflow queue) keeps the tasks in
- * order. The delay queues do not.
+ * Where a delivery is sent when too many are waiting in this process: to an overflow queue (`lane`), which keeps the
+ * tasks in order, or to the delay queues, which do not.
  */
 type Exit = 'lane' | 'delay';
 
@@ -83,8 +83,8 @@ export const backlogCapacityFor = (prefetch: number): number =>
  * Waiting deliveries use up the prefetch, so the consumer raises the prefetch by up to `capacity`. If more than
  * `capacity` deliveries wait, they keep runnable tasks from being delivered. The backlog then makes room:
  *
- * 1. The largest group moves, in order, to an overflow queue in RabbitMQ (a spill lane). The group's later tasks also
- *    go there until that queue is empty.
+ * 1. The largest group moves, in order, to an overflow queue in RabbitMQ. The group's later tasks also go there until
+ *    that queue is empty.
  * 2. If no overflow queue is free, the newest task of the largest group is requeued with a delay, and loses its
  *    position.
  *
@@ -110,7 +110,7 @@ export class Backlog {
   private evicted: Promise<void> = Promise.resolve();
   /** Number of waiting deliveries that count toward `capacity`. See `Entry.isCounted`. */
   count = 0;
-  /** Number of deliveries that are being moved to a spill lane (overflow queue). */
+  /** Number of deliveries that are being moved to an overflow queue. */
   moving = 0;
 
   constructor(
@@ -237,7 +237,11 @@ export class Backlog {
     };
   }
 
-  /** Whether to pause reading an overflow queue, because an earlier task is still waiting or the backlog is full. */
+  /**
+   * Whether to pause fetching the tasks of `group` (a tenant or idempotency key) from their overflow queue in RabbitMQ.
+   * Fetching pauses while a task that must run before them has yet to start, or while this process already holds too
+   * many waiting tasks in memory.
+   */
   holdsUp({ queue, front }: OpenLane, group: string): boolean {
     const isOwn = ({ ticket }: Entry) => ticket.turn?.lane === queue;
     const isEarlier = (entry: Entry) => isOwn(entry) || entry.position.rank <= front;

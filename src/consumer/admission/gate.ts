@@ -25,7 +25,7 @@ export interface Requeue {
   readonly delayMs: number;
 }
 
-/** The task cannot run yet, and moves to the back of a spill lane (an overflow queue in RabbitMQ). */
+/** The task cannot run yet, and moves to the back of the overflow queue in RabbitMQ that `lane` names. */
 export interface Spill {
   readonly kind: 'spill';
   readonly lane: string;

@@ -3,23 +3,28 @@ import type { Task } from '../../domain/task';
 import type { Requeue } from './gate';
 
 /*
- * Hold times: how long a waiting delivery may stay unacknowledged. If one delivery exceeds the consumer timeout,
- * RabbitMQ requeues all deliveries of its channel. That timeout is at least Task Timeout (T) + 5 minutes: see
- * `consumerTimeout`.
+ * Limits how long a waiting delivery stays unacknowledged (its hold time) before it is requeued. If one delivery
+ * exceeds the consumer timeout, RabbitMQ requeues all deliveries of its channel.
  *
- * | waiting for | hold time | requeue delay afterwards |
+ * Below, T is the Task Timeout setting and H is the Max Hold Time setting. A delivery that waits for its tenant's
+ * limits or its idempotency key may be held for longer than H, because it occupies no concurrency slot.
+ *
+ * | the delivery waits for | hold time | requeue delay afterwards |
  * |---|---|---|
- * | tenant, key | 4 x Max Hold Time, at most 4 min; 5 s for a message without an ID | 0.8 s |
- * | lease of another process | Max Hold Time | 30 s |
- * | execution in another process | T | 30 s |
- * | slot | T / 2 from the start of this wait | 30 s |
- * | end of an outage | 90 s | 0.8 s, so that the task is back when the outage ends |
- * | rate limit | Max Hold Time | until the limit may have capacity, at most 5 min |
+ * | its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
+ * | a lease that another process holds | H | 30 s |
+ * | an execution in another process | T | 30 s |
+ * | a concurrency slot | T / 2 from the start of this wait | 30 s |
+ * | the end of an outage | 90 s | 0.8 s, so that the task is back when the outage ends |
+ * | a rate limit | H | until the limit may have capacity, at most 5 min |
  *
- * Hold times are measured from the delivery's arrival, so they do not add up. A delivery waits for at most
- * max(T, 4 min) in total. The execution may then run for T minus the time waited, but for at least min(T, 4 min).
- * Waiting and running together therefore take at most T + 4 minutes. That leaves a minute to record the outcome and
- * acknowledge the delivery.
+ * Waiting and running together take at most T + 4 minutes:
+ *
+ * - Hold times count from the delivery's arrival, so they do not add up. The total wait is at most max(T, 4 min).
+ * - The time waited is deducted from the execution's time limit T, but the limit never drops below min(T, 4 min).
+ *
+ * The consumer timeout is at least T + 5 minutes (see `consumerTimeout`). That leaves a minute to record the outcome
+ * and acknowledge the delivery.
  */
 
 export type Wait = 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';

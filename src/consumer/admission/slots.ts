@@ -8,7 +8,7 @@ import { positionOf, Waiter, WaitQueues } from './waitQueues';
 
 /**
  * A semaphore for running tasks, with a limit that can change. Urgent tasks go first, and the rest go in delivery
- * order. Ordering by send time would let old tasks from a spill lane (an overflow queue) starve the main queue.
+ * order. Ordering by send time would let old tasks from an overflow queue starve the main queue.
  */
 export class Slots {
   private readonly queues = new WaitQueues();

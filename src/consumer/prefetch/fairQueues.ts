@@ -10,29 +10,30 @@ import { isUrgent } from '../../messages/backlogGroup';
 import { tenantOf } from '../../messages/decode';
 
 /*
- * Fair queuing between tenants. `TenantRouter` distributes incoming tasks over lanes (auxiliary RabbitMQ queues) by a
- * hash of the tenant. Whenever a concurrency slot is free, `LanePoller` pulls one task from the lane that a
- * `LaneScheduler` picks.
+ * Fair queuing between tenants. `TenantRouter` distributes incoming tasks over several RabbitMQ queues, the fair
+ * queues, by a hash of the tenant. Whenever a concurrency slot is free, `LanePoller` pulls one task from the fair queue
+ * that a `LaneScheduler` picks. Fair queues are named `<queue>.lane.<n>`, and `lane` in this file is the index `n`.
  */
 
-/** Decides which lane (one of the queues that tenants are spread over) to read next. Lanes are numbered from 0. */
+/** Decides which fair queue (one of the queues that tenants are spread over) to read next. Indexes start at 0. */
 export interface LaneScheduler {
   readonly lanes: number;
-  /** Returns the lane to take the next task from, or undefined if all lanes are empty. */
+  /** Returns the index of the fair queue to take the next task from, or undefined if all fair queues are empty. */
   next(hasWork: (lane: number) => boolean): number | undefined;
   /**
-   * Deducts a dequeued task's cost from its lane's credit. `cost` is positive, and already divided by tenant weight.
+   * Deducts a dequeued task's cost from its fair queue's credit. `cost` is positive, and already divided by tenant
+   * weight.
    */
   charge(lane: number, cost: number): void;
-  /** Discards the unused credit of an empty lane, so that an idle lane cannot save credit for later. */
+  /** Discards the unused credit of an empty fair queue, so that an idle queue cannot save credit for later. */
   emptied(lane: number): void;
 }
 
 /**
- * Shares capacity equally between the non-empty lanes, measured by task cost rather than by number of tasks.
+ * Shares capacity equally between the non-empty fair queues, measured by task cost rather than by number of tasks.
  *
- * Each round adds `quantum` to the balance of every non-empty lane. A lane is served until its balance is spent. A
- * negative balance carries over to the next round. Unused capacity goes to the other lanes immediately.
+ * Each round adds `quantum` to the balance of every non-empty queue. A queue is served until its balance is spent. A
+ * negative balance carries over to the next round. Unused capacity goes to the other queues immediately.
  *
  * This algorithm is called surplus round robin. Unlike deficit round robin, it does not need to know a task's cost
  * before dequeuing the task.
@@ -81,9 +82,9 @@ export class WeightedRoundRobin implements LaneScheduler {
 }
 
 /**
- * Schedules two equally large sets of lanes (queues): the normal lanes, numbered first, and the urgent lanes. Each set
- * has its own scheduler. Urgent tasks go first, but one normal task is served after every `URGENT_IN_TURN` urgent
- * tasks.
+ * Schedules two equally large sets of fair queues: a set for normal tasks, numbered first, and a set for urgent tasks.
+ * Each set has its own scheduler. Urgent tasks go first, but one normal task is served after every `URGENT_IN_TURN`
+ * urgent tasks.
  */
 export class PriorityScheduler implements LaneScheduler {
   readonly lanes: number;
@@ -123,19 +124,19 @@ export class PriorityScheduler implements LaneScheduler {
 
 export type TenantRouterSettings = Pick<ConsumerSettings, 'lanes' | 'priorities'>;
 
-/** How a queue's tasks are distributed over lanes: auxiliary queues that separate tenants and priorities. */
+/** How a queue's tasks are distributed over fair queues, which separate tenants and, before RabbitMQ 4, priorities. */
 export interface TenantRouter {
-  /** Number of lanes (auxiliary queues). If 0, tasks are consumed directly from the task queue. */
+  /** Number of fair queues, including any for urgent tasks. 0 if tasks are not distributed by tenant or priority. */
   readonly lanes: number;
-  /** Returns the zero-based index of the lane that a task belongs in. */
+  /** Returns the zero-based index of the fair queue that a task belongs in. */
   laneOf(task: Task): number;
-  /** Creates a scheduler for these lanes. `quantum` is the cost of a typical task. */
+  /** Creates a scheduler that picks which fair queue to read next. `quantum` is the cost of a typical task. */
   scheduler(quantum: number): LaneScheduler;
 }
 
 /**
- * Returns a router that assigns each task to a lane (auxiliary queue) by a hash of its tenant. Quorum queues have no
- * priorities before RabbitMQ 4, so on those versions urgent tasks get a second set of lanes.
+ * Returns a router that assigns each task to a fair queue by a hash of its tenant. Quorum queues have no priorities
+ * before RabbitMQ 4, so on those versions urgent tasks get a second set of fair queues.
  *
  * @param version the RabbitMQ version
  */
@@ -163,12 +164,12 @@ export function tenantRouterFor(
   };
 }
 
-/** Returns the largest number of lanes (auxiliary queues) that these settings need on any RabbitMQ version. */
+/** Returns the largest number of fair queues that these settings need on any RabbitMQ version. */
 export function maxLanes({ lanes, priorities }: TenantRouterSettings): number {
   return priorities ? 2 * Math.max(1, lanes) : lanes;
 }
 
-/** Hashes a tenant to a lane index. All tasks without a tenant use the same lane. */
+/** Hashes a tenant to the index of a fair queue. All tasks without a tenant use the same fair queue. */
 export function laneForTenant(tenant: string | null | undefined, lanes: number): number {
   return parseInt(sha256(tenant ?? '').slice(0, 8), 16) % lanes;
 }
@@ -177,7 +178,7 @@ export function laneForTenant(tenant: string | null | undefined, lanes: number):
 const DEFAULT_TOKENS = 1000;
 /** Cap on a task's cost. Otherwise one message with a huge token estimate could starve its tenant indefinitely. */
 const MAX_TOKENS = 1_000_000;
-/** How often an empty lane (auxiliary queue) is polled, because another process may have added tasks to it. */
+/** How often an empty fair queue is polled, because another process may have added tasks to it. */
 const CHECK_EMPTY_MS = 1000;
 
 export interface LanePollerOptions {
@@ -185,19 +186,19 @@ export interface LanePollerOptions {
   readonly settings: Pick<ConsumerSettings, 'weights' | 'rateLimit' | 'tenantFrom'>;
   /** Returns the current limit on deliveries in flight. */
   slots(): number;
-  /** Fetches the next message from a lane, or undefined if the lane is empty. */
+  /** Fetches the next message from the fair queue with index `lane`, or undefined if that queue is empty. */
   pull(lane: number): Promise<Delivery | undefined>;
   /** Processes a delivery, and resolves when it is settled. Must not reject. */
   take(delivery: Delivery): Promise<void>;
 }
 
 /**
- * Pulls one delivery from the lanes (the queues that tenants are spread over) whenever a concurrency slot is free.
- * Nothing is prefetched, because one tenant's buffered tasks would make the other tenants wait.
+ * Pulls one delivery from the fair queues (the queues that tenants are spread over) whenever a concurrency slot is
+ * free. Nothing is prefetched, because one tenant's buffered tasks would make the other tenants wait.
  */
 export class LanePoller {
   private readonly scheduler: LaneScheduler;
-  /** For each lane that was found empty, when to poll it again (`performance.now()`). */
+  /** For each fair queue that was found empty, when to poll it again (`performance.now()`). */
   private readonly emptyUntil: number[];
   private readonly filledDuringPull = new Set<number>();
   private taken = 0;
@@ -209,7 +210,7 @@ export class LanePoller {
     this.emptyUntil = Array.from({ length: router.lanes }, () => 0);
   }
 
-  /** Wakes the poller because `lane` has a new task or, if `lane` is omitted, because more slots are free. */
+  /** Wakes the poller because fair queue `lane` has a new task or, without `lane`, because more slots are free. */
   filled(lane?: number): void {
     if (lane !== undefined) {
       this.emptyUntil[lane] = 0;
@@ -218,7 +219,7 @@ export class LanePoller {
     this.alarm.wake();
   }
 
-  /** Polls the lanes until the signal aborts. Rethrows the error from `pull` if the channel closes. */
+  /** Polls the fair queues until the signal aborts. Rethrows the error from `pull` if the channel closes. */
   async work(signal: AbortSignal): Promise<void> {
     signal.addEventListener('abort', () => this.alarm.wake(), { once: true });
     while (!signal.aborted) {
@@ -238,7 +239,8 @@ export class LanePoller {
     this.filledDuringPull.clear();
     const delivery = await pull(lane);
     if (!delivery) {
-      // A task reached the lane during this pull. Marking the lane as empty would delay that task until the next poll.
+      // If a task reached this fair queue during the pull, do not mark the queue as empty. That would delay the task
+      // until the next poll.
       if (this.filledDuringPull.has(lane)) return;
       this.emptyUntil[lane] = performance.now() + CHECK_EMPTY_MS;
       this.scheduler.emptied(lane);

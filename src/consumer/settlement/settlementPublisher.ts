@@ -61,9 +61,9 @@ export class SettlementPublisher {
   }
 
   /**
-   * Republishes a task's message to the queue `to`. If `to` is an auxiliary queue that has been deleted, the message
-   * returns to the task queue after a delay. This method does not wait for `to` to be recreated, because in Verify Only
-   * mode that may never happen.
+   * Republishes a task's message to the queue `to`. If `to` is a lane queue (`<queue>.lane.<n>`) that has been deleted,
+   * the message returns to the task queue after a delay. This method does not wait for `to` to be recreated, because in
+   * Verify Only mode that may never happen.
    */
   async move(task: Task, to: string): Promise<void> {
     const { queue } = this.options;

@@ -34,13 +34,13 @@ export interface DeclaredQueues {
    */
   readonly spillLanes: readonly number[];
   /**
-   * Whether tasks wait in one separate queue, so that they do not block incoming conversation messages. False if tasks
-   * are already moved to other queues by tenant or priority.
+   * Whether tasks wait in a single lane queue (`<queue>.lane.0`), so that they do not block incoming conversation
+   * messages. False if tasks are already moved to fair queues by tenant or priority.
    */
   readonly hasTaskLane: boolean;
 }
 
-/** Declares a queue and its supporting topology. `wanted` is the number of lanes (auxiliary queues) to declare. */
+/** Declares a queue and its supporting topology. `wanted` is the number of fair queues to declare. */
 export async function declareQueues(
   to: QueueToConsume,
   wanted: number,
@@ -62,10 +62,10 @@ export async function declareQueues(
 }
 
 /**
- * Returns the indexes of the lanes (auxiliary queues) that exist and are readable, starting at `first`.
+ * Returns the indexes of the lane queues (`<queue>.lane.<n>`) that exist and are readable, starting at `first`.
  *
- * @param known the lane count in Redis. Redis may have lost its data, so the search continues beyond this count until a
- *   lane is missing.
+ * @param known the number of lane queues recorded in Redis. Redis may have lost its data, so the search continues
+ *   beyond this number until a queue is missing.
  */
 async function existingLanes(
   { connection, settings }: QueueToConsume,
@@ -80,8 +80,8 @@ async function existingLanes(
 }
 
 /**
- * Declares the separate queue in which tasks wait when conversations are enabled. Returns false if that queue is
- * missing or access is denied. It is optional, because setups made for version 1.1 do not have it.
+ * Declares the lane queue (`<queue>.lane.0`) in which tasks wait when conversations are enabled. Returns false if that
+ * queue is missing or access is denied. It is optional, because setups made for version 1.1 do not have it.
  */
 async function declareTaskLane({ model, broker, settings }: QueueToConsume): Promise<boolean> {
   try {
@@ -152,7 +152,7 @@ export async function hasMark(
   }
 }
 
-/** Subscribes briefly to the queue and its auxiliary queues to test them. Any message received is requeued. */
+/** Tests the queue and its lane queues (`<queue>.lane.<n>`) by subscribing briefly. Received messages are requeued. */
 export async function tryToConsume(model: Model, queue: string, lanes: number): Promise<void> {
   const ignore = () => undefined;
   const names = [queue, ...Array.from({ length: lanes }, (_, lane) => laneOf(queue, lane))];

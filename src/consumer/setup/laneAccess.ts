@@ -6,14 +6,15 @@ import { declare } from '../../rabbitmq/declare';
 import { canPublishToQueues, canRead } from '../../rabbitmq/permissions';
 import { lanePlan } from '../../rabbitmq/topology';
 
-/** Checks and creates a queue's lanes (auxiliary queues) by index. The methods throw while RabbitMQ is unavailable. */
+/** Checks and creates lane queues (`<queue>.lane.<n>`) by index. The methods throw while RabbitMQ is unavailable. */
 export interface LaneAccess {
-  /** Whether a lane exists and may be read. */
+  /** Whether the lane queue `<queue>.lane.<lane>` exists and may be read. */
   exists(lane: number): Promise<boolean>;
   /**
-   * Declares a lane and all lanes with a lower index. In Verify Only mode, only checks the lane.
+   * Declares the lane queues (`<queue>.lane.<n>`) with indexes 0 to `lane`. In Verify Only mode, only checks the queue
+   * with index `lane`.
    *
-   * @returns whether the lane can be published to and read. If not, the trigger works without it.
+   * @returns whether that queue can be published to and read. If not, the trigger works without it.
    */
   create(lane: number): Promise<boolean>;
 }
@@ -22,8 +23,8 @@ export interface LaneAccess {
 const CREATE_LIMIT_MS = 30_000;
 
 /**
- * Whether a lane (auxiliary queue) exists and may be read. Check this before reading: a rejected `basic.get` closes the
- * channel, so the consumer would restart over and over.
+ * Whether a lane queue (`<queue>.lane.<n>`) exists and may be read. Check this before reading: a rejected `basic.get`
+ * closes the channel, so the consumer would restart over and over.
  */
 export async function isReadableLane(
   connection: BrokerConnection,
@@ -39,7 +40,7 @@ export async function isReadableLane(
  * Creates the `LaneAccess` for one session.
  *
  * @param signal aborts when the consumer closes
- * @param onCreated called with the new number of lanes in use, after a lane has been created
+ * @param onCreated called after a lane queue (`<queue>.lane.<n>`) is created, with the new number of lane queues in use
  */
 export function laneAccess(
   connection: BrokerConnection,
@@ -54,8 +55,8 @@ export function laneAccess(
     if (topology.mode === 'verify') return true;
     const plan = lanePlan(topology, lane + 1).slice(declared);
     await declare(model, plan, topology.mode, connection.settings).catch((error: unknown) => {
-      // Ignore a rejection: this RabbitMQ user may lack permission to declare a lane that an operator has already
-      // created.
+      // Ignore a rejection: this RabbitMQ user may lack permission to declare an overflow queue that an operator has
+      // already created.
       if (!(error instanceof RejectedError)) throw error;
     });
     return true;

@@ -51,8 +51,8 @@ export const fitsBrokerTimeout = ({
  * Since RabbitMQ 4.3, a consumer of a quorum queue can request its own timeout. Older versions ignore the request
  * (measured on 4.0) and apply the server's `consumer_timeout`, 30 minutes by default.
  *
- * Lanes (auxiliary queues) always use the server's timeout. They are read with `basic.get`, which cannot request a
- * timeout.
+ * Fair queues and overflow queues always use the server's timeout. They are read with `basic.get`, which cannot request
+ * a timeout.
  *
  * @returns the timeout in ms, or undefined if requesting it would have no effect
  * @throws ValidationError when the task timeout does not fit within the server's timeout

@@ -29,7 +29,7 @@ export interface TopologyGuardOptions {
   readonly settings: ConsumerSettings;
   readonly queueId: string;
   readonly emit: EmitEvent;
-  /** Returns the set of delay queues and the number of lanes (auxiliary queues) that the consumer is using. */
+  /** Returns the set of delay queues and the number of lane queues (`<queue>.lane.<n>`) that the consumer is using. */
   inUse(): { readonly delays: Delays; readonly lanes: number };
   /** Interval between topology checks. */
   readonly everyMs?: number;

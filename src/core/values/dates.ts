@@ -105,7 +105,8 @@ function parseClock(text: string): Pick<WrittenDate, 'clock' | 'offset'> {
     return { clock, offset: `${zoneHours[0]}${twoDigits(zoneHours.slice(1))}:${zoneMinutes}` };
   }
   if (zone === '') return { clock };
-  // A zone name without an offset, as in "12:00 (Berlin)", is not resolved, so the time of day is dropped.
+  // The zone has no numeric offset. If it starts with a letter, it is "Z", "UTC" or "GMT", which all mean UTC.
+  // Otherwise it is a name in brackets, as in "12:00 (Berlin)". Such names are not resolved, so drop the time of day.
   return /^[a-z]/i.test(zone) ? { clock, offset: 'Z' } : {};
 }
 

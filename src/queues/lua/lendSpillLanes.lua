@@ -1,18 +1,18 @@
--- Assigns a queue's spill lanes. A spill lane is an overflow queue for one group of waiting tasks: the tasks of one
--- tenant, or the tasks with one idempotency key. An assignment ("loan") expires unless a process renews it. Consumers
--- also read unassigned lanes, so losing the assignments loses no task.
+-- Assigns a task queue's overflow queues (`SpillLane` in TypeScript). Each holds one group of waiting tasks: the tasks
+-- of one tenant, or the tasks with one idempotency key. An assignment ("loan") expires unless a process renews it.
+-- Consumers also read unassigned overflow queues, so losing the assignments loses no task.
 --
 -- KEYS: the loans (hash), with expiry times as Unix time in ms. Its fields are:
---   - a lane's index: `<expiry> <group>`. The field is kept after it expires, to tell other processes that the lane
---     exists.
---   - `shortage`: `<expiry> <reason>`, set when a group found no free lane
+--   - an overflow queue's index: `<expiry> <group>`. The field is kept after it expires, to tell other processes that
+--     the queue exists.
+--   - `shortage`: `<expiry> <reason>`, set when a group found no free overflow queue
 -- ARGV:
---   1. the group that needs a lane ('' for none)
---   2. the index of the first lane that may be assigned
---   3. the number of lanes that may be assigned
+--   1. the group that needs an overflow queue ('' for none)
+--   2. the index of the first overflow queue that may be assigned
+--   3. the number of overflow queues that may be assigned
 --   4. the loan duration in ms
---   5. the reason to record if no lane is free
---   6. and following: lane, group and new duration (ms) of each loan to renew or shorten
+--   5. the reason to record if no overflow queue is free
+--   6. and following: queue index, group and new duration (ms) of each loan to renew or shorten
 -- Reply: each field's name, followed by its group or reason ('' if expired).
 -- include redis/clock
 local key, wanted = KEYS[1], ARGV[1]

@@ -59,7 +59,7 @@ export interface Scenario {
 }
 
 export const CONSUMERS = 5;
-/** Number of lanes (sub-queues for fair queuing) in scenarios with tenants. */
+/** Number of fair queues that tenants are spread over, in scenarios with tenants. */
 export const LANES = 8;
 export const REQUESTS = 600;
 /**

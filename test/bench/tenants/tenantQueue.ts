@@ -23,9 +23,9 @@ export interface TenantQueue {
   send(tenants: readonly string[]): Promise<void>;
   ended(count: number, tenant?: string): Promise<Report>;
   report(): Promise<Report>;
-  /** Returns the number of ready messages in the main queue, excluding its lanes (side queues for backlogs). */
+  /** Returns the number of ready messages in the main queue, excluding its lane queues (`<queue>.lane.<n>`). */
   ready(): Promise<number>;
-  /** Returns the highest sampled number of unacked messages, summed over the queue and its lanes. */
+  /** Returns the highest sampled total of unacked messages in the queue and its lane queues (`<queue>.lane.<n>`). */
   maxUnacked(): number;
   close(): Promise<void>;
 }

@@ -146,7 +146,7 @@ it('topology export for a new queue contains everything that a trigger would dec
   expect(await differences()).toEqual(NONE);
 });
 
-it('topology export includes the number of fair queues and spill lanes set by the trigger or by flags', async () => {
+it('topology export lists as many lane queues (<queue>.lane.<n>) as the trigger or the flags specify', async () => {
   const lanesIn = async (...args: string[]) => {
     const exported = await program('topology', 'export', '--vhost', VHOST, ...args);
     return exported.match(/"documents\.lane\.\d+"/g)?.length;

@@ -252,7 +252,7 @@ describe('stored payloads', () => {
   });
 });
 
-test("a test execution in the editor also finds tasks in the trigger's sub-queues when conversations are enabled", async () => {
+test('a test execution finds a task in <queue>.lane.0, where tasks wait if conversations are enabled', async () => {
   await (await world.consume(inRunsOf(1))).close();
   await world.plain.publish(laneOf('work', 0), { task_id: 'in the lane', intent: 'answer' });
   const settings = triggerSchema.parse({ topology: { queue: 'work' }, ...inRunsOf(1) });

@@ -62,8 +62,8 @@ async function filled(
   await world.plain.waitForDepth('work', 0);
   await fill();
   const { broker } = await event('ready');
-  // Wait until the tasks have moved from the main queue to the internal queues (lanes). Lanes are used for fair queuing
-  // and, before RabbitMQ 4, also for priorities.
+  // Wait until the tasks have moved from the main queue to the fair queues, which separate tenants and, before RabbitMQ
+  // 4, also priorities.
   if (settings.lanes > 0 || Number(broker.split('.')[0]) < 4) {
     await world.plain.waitForDepth('work', 0);
     await world.plain.waitForUnacked('work', 0);

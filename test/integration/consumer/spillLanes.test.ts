@@ -17,7 +17,7 @@ import { startKillableProcess } from './crashes/killableProcess';
 
 /*
  * A backlog is the set of tasks that wait for the same tenant's limit or the same key. When it outgrows the trigger's
- * in-memory capacity, it moves to a spill lane, an overflow queue in RabbitMQ, so that other tasks are not blocked.
+ * in-memory capacity, it moves to an overflow queue in RabbitMQ (`SpillLane`), so that other tasks are not blocked.
  */
 
 jest.setTimeout(60_000);
@@ -52,7 +52,7 @@ describe("a tenant's backlog", () => {
     ['Fair Queues', { lanes: 2 }, 2],
     ['conversations', { conversation: { from: 'data.chat' } }, 1],
   ])(
-    'moves to an overflow queue (spill lane) and runs in order without blocking other tenants (%s)',
+    'moves to an overflow queue and runs in order without blocking other tenants (%s)',
     async (_name, options, lane) => {
       const trigger = await start(options);
       const { host } = trigger;
@@ -201,7 +201,7 @@ describe("a tenant's backlog", () => {
     await inLane(0, 97);
     host.runs[0]?.end(failure());
     await host.ran('t', 3);
-    // Expect four unacked deliveries: two running tasks, the retry, and the next task from the lane.
+    // Expect four unacked deliveries: two running tasks, the retry, and the next task from the overflow queue.
     await atTenantGate(['t/0']);
     await until('the failed delivery is acknowledged', async () => (await unacked()) === 4);
     const ran = await host.release().ran('t', 101);
@@ -248,7 +248,7 @@ describe("a tenant's backlog", () => {
   });
 });
 
-describe('a backlog in an overflow queue (spill lane)', () => {
+describe('a backlog in an overflow queue', () => {
   test.each([
     ['the workflow is republished', false],
     ['the workflow is republished and Redis loses its data', true],
@@ -289,7 +289,7 @@ describe('a backlog in an overflow queue (spill lane)', () => {
     expect(await host.ran('t', 60)).toEqual(sent);
   });
 
-  test('is found by a trigger that started before its lane existed', async () => {
+  test('is found by a trigger that started before the overflow queue existed', async () => {
     const survivor = await start({ prefetch: 1 });
     // Keep the first trigger (`survivor`) busy, so that a second trigger receives the backlog and declares the overflow
     // queue.
@@ -317,15 +317,15 @@ describe('a backlog in an overflow queue (spill lane)', () => {
   });
 });
 
-describe('when no overflow queue (spill lane) is available', () => {
+describe('when no overflow queue is available', () => {
   test("tasks move back to the main queue if Task Timeout exceeds RabbitMQ's consumer timeout", async () => {
     const first = await start({ drainMs: 0 });
     await tasks('t', 60);
     await inLane(0, 58);
     await first.close();
     first.host.release();
-    // Simulate RabbitMQ 4.3, where the main queue's consumer can request a longer ack timeout. The overflow queues
-    // (lanes) are read with `basic.get`, which has no such option.
+    // Simulate RabbitMQ 4.3, where the main queue's consumer can request a longer ack timeout. The overflow queues are
+    // read with `basic.get`, which has no such option.
     const newer = await startNewerRabbitMq(world.broker.hosts[0]?.port ?? 0, () => undefined);
     const broker = { ...world.broker, hosts: [{ host: '127.0.0.1', port: newer.port }] };
     const host = new GatedHost();
@@ -356,7 +356,7 @@ describe('when no overflow queue (spill lane) is available', () => {
     expect([host.mostAtOnce.get('b'), await lanes()]).toEqual([1, 1]);
   });
 
-  test('tasks still run in Verify Only mode, which declares no lanes', async () => {
+  test('tasks still run in Verify Only mode, which declares no overflow queues', async () => {
     await declare();
     const trigger = await start({ topology: { queue: 'work', mode: 'verify' } });
     const sent = await tasks('t', 60);

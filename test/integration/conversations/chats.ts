@@ -15,8 +15,8 @@ import { type RunningConsumer, TestHost, type World } from '../../support/world'
 
 export const conversation = { from: 'data.chat', quietMs: 300 };
 /**
- * Returns conversation settings that start a run once `maxMessages` messages have arrived. The timeouts are long, so
- * that the run waits even for a slow message.
+ * Returns conversation settings that combine every `maxMessages` chat messages into one task. The timeouts are long, so
+ * that a slow test cannot cause the task to start with fewer messages.
  */
 export const inRunsOf = (maxMessages: number) => ({
   ...{ from: 'data.chat', maxMessages, quietMs: 600_000, maxWaitMs: 600_000 },

@@ -29,8 +29,8 @@ async function orderAfterBacklog(options: object, backlog: [chat: string, more: 
     await chats.dispatch(chat, `${chat} 2`, { ...more, priority: undefined });
   }
   await until('the backlog', async () => (await ready()) === backlog.length, 30_000);
-  // Wait until every chat message is acked. By then, RabbitMQ has confirmed that each chat's task is in an internal
-  // queue. The trigger therefore knows which of those queues have work.
+  // Wait until every chat message is acked. By then, RabbitMQ has confirmed that each chat's task is in a lane queue
+  // (`<queue>.lane.<n>`). The trigger therefore knows which lane queues have work.
   await world.plain.waitForUnacked('work', 0);
   host.runs[0]?.end(SUCCEEDED);
   await host.started(backlog.length + 1);
@@ -56,7 +56,7 @@ test("with Fair Queues, a small tenant's chat task overtakes a large tenant's ba
   expect(order.slice(0, 2)).toContain('small 1\nsmall 2');
 });
 
-test('in Verify Only mode, a busy trigger still collects chat messages even if its internal queue does not exist', async () => {
+test('in Verify Only mode, a busy trigger still collects chat messages if <queue>.lane.0 is missing', async () => {
   await (await world.consume({})).close();
   const topology = { queue: 'work', mode: 'verify' } as const;
   const trigger = await world.consume({ topology, conversation, prefetch: 1 }, endless());

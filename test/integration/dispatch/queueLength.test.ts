@@ -62,7 +62,7 @@ test("the HTTP intake responds with 503 while max_length tasks are waiting for t
   expect([response.status, text]).toEqual([503, expect.stringContaining('queue_full')]);
 });
 
-test('waiting tasks are still counted when Redis is unavailable or an internal queue has been deleted', async () => {
+test('waiting tasks are still counted when Redis is unavailable or a fair queue has been deleted', async () => {
   await (await world.consume({ lanes: 3 })).close();
   for (const queue of ['work', 'work.lane.2']) await world.plain.publish(queue, {});
   expect(await waiting(() => Promise.reject(new UnavailableError('unreachable', 'down', '')))).toBe(

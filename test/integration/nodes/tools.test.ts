@@ -131,7 +131,7 @@ test('an agent can load a payload that was shared with it through a task, a resu
   expect((await load(asker, found?.claim)).json).toMatchObject({ payload: { found: 3 } });
 });
 
-test("an agent cannot read another sender's group by reusing its join key or group ID", async () => {
+test("an AI agent cannot read another sender's fan-out by reusing its ID or its follow-up task's key", async () => {
   const queueId = await withRedis<string>((redis) => queueIdOfQueue(redis, 'payments'));
   const request = () => ({ to: { kind: 'queue', queue: 'payments' } as const, intent: 'pay' });
   const payment = await next('payments', () =>

@@ -74,7 +74,7 @@ it('processes with the same hosts always get the same cluster name, even when th
   );
 });
 
-it('the highest number of fair queues is remembered, even when several triggers start concurrently', async () => {
+it('the highest number of lane queues (<queue>.lane.<n>) is kept when triggers start concurrently', async () => {
   await withStores(async (one, other) => {
     await Promise.all(
       [8, 4, 6, 2].map((lanes, at) => rememberLanes(at < 2 ? one : other, 'q', lanes)),

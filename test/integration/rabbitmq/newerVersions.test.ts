@@ -48,7 +48,7 @@ test('a trigger can consume a classic queue, although RabbitMQ 4.3 rejects x-con
   expect(first?.result.kind).toBe('done');
 });
 
-test('a user can read the length of a queue without having permissions for its fair queues', async () => {
+test('a user can read the length of a queue without permissions for its lane queues (<queue>.lane.<n>)', async () => {
   await world.plain.publish('old', { task_id: 'a', intent: 'x' });
   expect(await withPublisher(broker, (publisher) => publisher.depth('old'))).toBe(1);
 });

@@ -171,7 +171,7 @@ test.each<[string, () => Given, RegExp]>([
     /is not a Cluster node.*Set Connection to Standalone/,
   ],
 ])(
-  'selecting %s fails, and the error explains that the server is of another type',
+  'the credential check reports the mismatch with the actual server type if Connection is set to %s',
   async (_what, given, text) => {
     await expectError(given(), 'unsupported', text);
   },

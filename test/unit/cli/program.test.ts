@@ -61,7 +61,7 @@ test.each(['a@b', 'a/b', 'a${b'])(
   },
 );
 
-test('exporting the topology of two queues lists each queue, sub-queue and shared exchange only once', async () => {
+test('a topology export of two task queues includes their fair queues and lists shared resources once', async () => {
   const { out } = await exportTopology('a', 'b', '--fair-queues', '2');
   const { queues, exchanges } = JSON.parse(out) as Record<string, { name: string }[]>;
   const names = queues?.map(({ name }) => name) ?? [];

@@ -234,17 +234,20 @@ test.each<[title: string, others: readonly QueueSnapshot[], looks: readonly Look
       [1, 1, 1, 'problem'],
     ],
   ],
-])('over a series of monitor checks, the dead_letters alert %s', (_title, others, looks) => {
-  let notes: ReadonlyMap<string, string> = new Map();
-  const found = looks.map(([deadLetters, counted, seconds]) => {
-    const counts = { 'dead:max_snoozes_exceeded': counted, done: seconds };
-    const given = { queues: [{ ...QUEUE, deadLetters, counts }, ...others], at: seconds * 1000 };
-    const [one] = check('dead_letters', given, { options: { quietMs: 60_000 }, notes });
-    notes = new Map([[one?.id ?? '', one?.note ?? '']]);
-    return one?.condition;
-  });
-  expect(found).toEqual(looks.map(([, , , condition]) => condition));
-});
+])(
+  'the dead_letters alert fires only while a queue has recent dead letters: it %s',
+  (_title, others, looks) => {
+    let notes: ReadonlyMap<string, string> = new Map();
+    const found = looks.map(([deadLetters, counted, seconds]) => {
+      const counts = { 'dead:max_snoozes_exceeded': counted, done: seconds };
+      const given = { queues: [{ ...QUEUE, deadLetters, counts }, ...others], at: seconds * 1000 };
+      const [one] = check('dead_letters', given, { options: { quietMs: 60_000 }, notes });
+      notes = new Map([[one?.id ?? '', one?.note ?? '']]);
+      return one?.condition;
+    });
+    expect(found).toEqual(looks.map(([, , , condition]) => condition));
+  },
+);
 
 test('the alert dead_letters ignores a task that a user stopped, but fires for the next failure', () => {
   let notes: ReadonlyMap<string, string> = new Map();
@@ -270,7 +273,7 @@ test.each([
   [3, 'ok'],
   [4, 'problem'],
 ])(
-  'after an upgrade from release 1.0 with 3 known failures, a total of %i failures sets the dead_letters alert to "%s"',
+  'if release 1.0 last saw 3 failed tasks and the count after an upgrade is %i, the dead_letters alert is "%s"',
   (failed, condition) => {
     const notes = new Map([[alertIdOf('dead_letters', 'q'), '[5,5,0,0]']]);
     const counts = { 'dead:canceled_by_user': 2, 'dead:execution_failed': failed };

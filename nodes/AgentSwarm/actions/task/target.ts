@@ -104,10 +104,12 @@ export interface TargetTask extends TaskQuery {
 }
 
 /**
- * Returns a function that finds the task for an input item. That function returns `'test'` for a test item.
+ * Returns a function that finds the task that an input item refers to. That function returns `'test'` if the item is
+ * test data from the n8n editor, and so has no real task.
  *
- * @param read parses and verifies a delivery token. By default, a manual test run can access real tasks. An operation
- *   that changes the task must pass `tokenIn`, so that a test run cannot change a real task.
+ * @param read the function that verifies the item's delivery token (the signed value that identifies its task). The
+ *   default suits read-only operations. Operations that change the task must pass the stricter function `tokenIn`,
+ *   which treats every token in a manual test run as test data, so that the test cannot change a real task.
  */
 export function readTarget(
   { context, values, finder, reach }: Run<TargetField>,

@@ -65,8 +65,9 @@ local function order_of(key, delivery, task)
   local same_content = task.fingerprint and not is_other_content(task, delivery.fingerprint)
   local name = name_of(id, delivery.fingerprint)
   local current = task.ids or name_of(task.id or '', task.fingerprint or '')
-  -- `task.ahead` names the message that is next in line. Compare only the end of the name, because a message without an
-  -- ID gets an ID when it is requeued. Its name then changes from `#<hash>` to `<id>#<hash>`.
+  -- `name` identifies this message as `<message ID>#<content hash>`, and `task.ahead` identifies the message that is
+  -- next in line in the same format. Compare by suffix, because a message that had no ID (`#<content hash>`) gains an
+  -- ID when it is requeued.
   local is_ahead = task.ahead and string.sub(name, -#task.ahead) == task.ahead
   local is_past = delivery.is_marked or delivery.replays == '' and (id ~= '' or delivery.seen) and has(task.past, name) and not is_ahead
   if is_past and not has(current, name) and not (same_content and is_replay_of(task, delivery, name)) then

@@ -78,13 +78,13 @@ export class SimulatedChannel {
 }
 
 /**
- * An in-memory RabbitMQ with one work queue, its lanes, the delay queues and a dead-letter queue. The test controls its
- * clock, `now`, which is in ms.
+ * An in-memory RabbitMQ with one work queue, its lane queues (`<queue>.lane.<n>`), the delay queues and a dead-letter
+ * queue. The test controls its clock, `now`, which is in ms.
  */
 export class SimulatedBroker {
   now = 0;
   readonly ready: Message[] = [];
-  /** The ready messages of each lane (an internal queue for fairness, priorities or overflow), by queue name. */
+  /** The ready messages of each lane queue (`<queue>.lane.<n>`), by queue name. */
   readonly lanes = new Map<string, Message[]>();
   readonly delayed: Delayed[] = [];
   readonly deadLetters: Message[] = [];
@@ -114,7 +114,7 @@ export class SimulatedBroker {
     this.onPublished(arrived);
   }
 
-  /** The ready messages of the work queue or of a lane. */
+  /** Returns the ready messages of the work queue or of a lane queue (`<queue>.lane.<n>`). */
   queue(name: string): Message[] {
     const ready = name === QUEUE ? this.ready : this.lanes.get(name);
     if (!ready) throw new Error(`there is no queue "${name}"`);

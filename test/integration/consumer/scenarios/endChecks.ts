@@ -94,8 +94,8 @@ export function wrongCallbacks(receiver: Receiver, journal: Journal): string[] {
 }
 
 /**
- * The most internal queues (lanes) that a scenario can have: two fair queues with two priorities each, plus the
- * overflow queues.
+ * The most lane queues (`<queue>.lane.<n>`) that a scenario can have: two fair queues with two priorities each, plus
+ * the overflow queues.
  */
 const MAX_LANES = 4 + MAX_SPILL_LANES;
 /**

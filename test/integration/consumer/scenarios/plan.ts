@@ -62,9 +62,7 @@ export interface Plan {
   readonly isQueueMode: boolean;
   readonly options: Omit<ConsumerOptions, 'topology'>;
   readonly conversation: ConversationOptions;
-  /**
-   * How many waiting tasks a trigger holds in memory, and how many overflow queues (spill lanes) it has for the rest.
-   */
+  /** How many waiting tasks a trigger holds in memory, and how many overflow queues it has for the rest. */
   readonly backlog: { readonly backlogCapacity: number; readonly spillLanes: number };
   readonly steps: readonly Step[];
 }

@@ -72,7 +72,7 @@ test.each<[string, 'declare' | 'verify', boolean, string[]]>([
   ['may not write to the default exchange', 'declare', false, [ANY, '^(work|swarm\\.).*']],
   ['may not read an existing lane', 'verify', true, [ANY, ANY, '^work(\\.dead)?$']],
 ])(
-  'if the RabbitMQ user %s, the trigger runs all tasks without an overflow queue (spill lane)',
+  'if the RabbitMQ user %s, the trigger runs all tasks without an overflow queue',
   async (_what, mode, hasLane, rights) => {
     if (hasLane) await world.plain.declare(LANE);
     await grant(...rights);
@@ -87,7 +87,7 @@ test.each<[string, 'declare' | 'verify', boolean, string[]]>([
   },
 );
 
-test('a trigger without permission to declare overflow queues (spill lanes) uses one that an operator created', async () => {
+test('a trigger without permission to declare overflow queues uses one that an operator created', async () => {
   await world.plain.declare(LANE);
   await grant('^(work(\\.dead)?|swarm\\..*)$');
   const running = await start('declare');
@@ -125,7 +125,7 @@ test('in Verify Only mode, a missing overflow queue is reported by an alert and 
 });
 
 test.each(['declare', 'verify'] as const)(
-  'in topology mode %s, tasks sent after their overflow queue (spill lane) was deleted still run',
+  'in topology mode %s, tasks sent after their overflow queue was deleted still run',
   async (mode) => {
     if (mode === 'verify') await world.plain.declare(LANE);
     await grant();
@@ -142,7 +142,7 @@ test.each(['declare', 'verify'] as const)(
   },
 );
 
-test("creating a spill lane returns false instead of throwing when the user's connection limit is reached", async () => {
+test("creating an overflow queue returns false instead of throwing at the user's connection limit", async () => {
   await grant();
   const connection = await BrokerConnection.open(user, 'consume', 'fail_fast');
   const limit = `set_user_limits(<<"${user.username}">>, "{\\"max-connections\\":0}", <<"test">>)`;

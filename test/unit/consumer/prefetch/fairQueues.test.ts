@@ -14,8 +14,8 @@ const newRounds = (lanes: number) => new WeightedRoundRobin(lanes, QUANTUM);
 const newScheduler = (lanes: number) => new PriorityScheduler(newRounds(lanes), newRounds(lanes));
 
 /**
- * Schedules `turns` tasks from lanes (the sub-queues of Fair Queues) that never run empty. Returns the total task cost
- * taken from each lane, and the largest single cost.
+ * Schedules `turns` tasks from fair queues that never run empty. Returns the total task cost taken from each queue, and
+ * the largest single cost.
  */
 function takeAll(
   rounds: WeightedRoundRobin,
@@ -35,7 +35,7 @@ function takeAll(
   return { taken, largest };
 }
 
-test('Fair Queues serves busy sub-queues equally, to within twice the largest task cost plus one quantum', () => {
+test("busy fair queues are served equally, to within twice the largest task cost plus one round's credit", () => {
   const costs = fc.infiniteStream(fc.integer({ min: 1, max: 2000 }));
   const lanes = fc.array(costs, { minLength: 2, maxLength: 12 });
   fc.assert(
@@ -66,7 +66,7 @@ test('two high-priority tasks run for each normal task while both kinds are wait
 const task = (priority?: number, tenant?: string) =>
   ({ reference: { tenant }, delivery: { properties: { priority } } }) as Task;
 
-test('priorities are emulated with separate sub-queues only before RabbitMQ 4', () => {
+test('priorities are emulated with separate queues for normal and urgent tasks only before RabbitMQ 4', () => {
   const old = tenantRouterFor({ lanes: 0, priorities: true }, '3.13.7');
   expect(old.lanes).toBe(2);
   const lanes = [undefined, 0, 4, 5, 9].map((priority) => old.laneOf(task(priority)));
@@ -75,7 +75,7 @@ test('priorities are emulated with separate sub-queues only before RabbitMQ 4', 
   expect(tenantRouterFor({ lanes: 0, priorities: false }, '3.10.8').lanes).toBe(0);
 });
 
-test('before RabbitMQ 4, each tenant sub-queue is paired with a second sub-queue for high-priority tasks', () => {
+test('before RabbitMQ 4, each fair queue is paired with a second fair queue for high-priority tasks', () => {
   const [old, native] = ['3.10.8', '4.1.0'].map((version) =>
     tenantRouterFor({ lanes: 4, priorities: true }, version),
   );

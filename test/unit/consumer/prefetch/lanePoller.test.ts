@@ -36,7 +36,7 @@ function startPoller(lanes: number) {
   return { poller, pulled, take, respond };
 }
 
-test('an empty lane (a sub-queue of Fair Queues) is polled again after a second', async () => {
+test('an empty fair queue is polled again after a second', async () => {
   const { pulled, respond } = startPoller(1);
   await respond();
   await jest.advanceTimersByTimeAsync(999);
@@ -45,7 +45,7 @@ test('an empty lane (a sub-queue of Fair Queues) is polled again after a second'
   expect(pulled).toEqual([0, 0]);
 });
 
-test('a task that arrives during a poll of its empty sub-queue is fetched without waiting for the polling interval', async () => {
+test('a task that arrives while its empty fair queue is being polled is fetched immediately', async () => {
   const { poller, pulled, take, respond } = startPoller(1);
   poller.filled(0);
   await respond();
@@ -66,7 +66,7 @@ test.each([
   ['a task in another lane', 1],
   ['a free slot', undefined],
 ])(
-  'an empty sub-queue is not polled again when the poller is notified of %s',
+  'an empty fair queue is not polled again when the poller is notified of %s',
   async (_name, lane) => {
     const { poller, pulled, respond } = startPoller(2);
     poller.filled(lane);

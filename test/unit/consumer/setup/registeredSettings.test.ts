@@ -16,7 +16,7 @@ test.each([
   ['4.3.0', 25, 30, 4, undefined],
   ['5.0.0', 25, 30, 0, 30 * MINUTE],
 ])(
-  'the trigger requests its own consumer timeout only where supported (RabbitMQ %s, Task Timeout %d min, broker timeout %d min, %i sub-queues; requested ms: %p)',
+  'on RabbitMQ %s (Task Timeout %d min, broker timeout %d min, %i fair queues), the requested timeout in ms is %p',
   (version, taskMinutes, brokerMinutes, lanes, ms) => {
     expect(consumerTimeout(settingsOf(taskMinutes, brokerMinutes, lanes), version)).toBe(ms);
   },
@@ -26,10 +26,10 @@ test.each([
   ['3.11.5', 0],
   ['4.0.5', 0],
   ['4.2.1', 4],
-  // The sub-queues of Fair Queues are polled with `basic.get`, which cannot request a longer consumer timeout.
+  // Fair queues are polled with `basic.get`, which cannot request a longer consumer timeout.
   ['4.3.0', 4],
 ])(
-  'on RabbitMQ %s with %i sub-queues, a Task Timeout that is too long for the consumer timeout is rejected',
+  'on RabbitMQ %s with %i fair queues, a Task Timeout that is too long for the consumer timeout is rejected',
   (version, lanes) => {
     const tooLong = () => consumerTimeout(settingsOf(26, 30, lanes), version);
     expect(tooLong).toThrow(/Task Timeout.*26 minutes.*is 30 minutes/);

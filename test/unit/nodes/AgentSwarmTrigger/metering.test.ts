@@ -45,7 +45,7 @@ test('metering is on by default in version 3, and off in earlier versions or whe
   expect(planWith({ meterRequests: 'false' })).toBeUndefined();
 });
 
-test('an empty Max Output Tokens, the initial value in the LLM Requests group, has no effect', () => {
+test('leaving Max Output Tokens empty gives the same metering settings as omitting the field', () => {
   expect(planWith({ maxOutputTokens: null })).toEqual(planWith({}));
   expect(planWith({ maxOutputTokens: 100, reuseAnswers: false })).toMatchObject({
     maxOutputTokens: 100,

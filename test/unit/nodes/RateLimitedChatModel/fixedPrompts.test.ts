@@ -44,7 +44,7 @@ test.each([
   await expect(call({ text }, human([{ type: 'text', text }]))).rejects.toThrow('Switch');
 });
 
-test("a prompt is allowed if expression syntax comes from the item's data rather than a Fixed field", async () => {
+test('the check for unevaluated n8n expressions in a prompt ignores {{ ... }} text from input data', async () => {
   const text = 'How do I use {{ $json.data.text }}?';
   await call({ text: '={{ $json.data.text }}' }, human(text));
   // The check ignores a field whose text is not sent to the model, such as a hidden field with leftover text.

@@ -17,7 +17,8 @@ const STALL_MS = 4 * MINUTE_MS;
 const STALL_AFTER_LOSS_MS = 12 * MINUTE_MS;
 
 /**
- * Runs the triggers without further faults until every task has ended and the queue and its lanes are empty.
+ * Runs the triggers without further faults until every task has ended and the queue and its lane queues
+ * (`<queue>.lane.<n>`) are empty.
  *
  * @param ends the results of the next executions; all later executions succeed
  * @throws if a task stalls or is lost, a callback is missing, or an invariant is broken

@@ -150,7 +150,7 @@ export class LimitRules {
         // With Fair Queues, ignore messages from the main queue. The trigger holds them only while it forwards them to
         // a fair queue.
         .filter(({ queue }) => fairQueues === 0 || queue !== QUEUE)
-        // Ignore messages that were redelivered from the trigger's internal queues. Redeliveries can arrive out of
+        // Ignore messages that were redelivered from lane queues (`<queue>.lane.<n>`). Redeliveries can arrive out of
         // order, so the trigger deliberately fetches them without a limit.
         .filter(({ queue, message }) => queue === QUEUE || !message.redelivered);
       const spilled = held.filter(({ queue }) => spillLaneNames.includes(queue));
@@ -167,8 +167,8 @@ export class LimitRules {
         Math.floor((prefetch + backlogCapacity) * 1.25),
         held.filter((one) => !spilled.includes(one)),
       );
-      // A trigger may hold these messages from the overflow queues (spill lanes): its running tasks, one waiting task
-      // per queue, and tasks that are blocked by another task with the same key.
+      // A trigger may hold these messages from the overflow queues: its running tasks, one waiting task per queue, and
+      // tasks that are blocked by another task with the same key.
       this.holdsAtMost(
         prefetch + spillLanes + Math.min(updates.length, backlogCapacity + spillLanes),
         spilled,

@@ -144,7 +144,7 @@ export class TenantSimulation {
     return this.executions.filter((execution) => execution.task === task);
   }
 
-  /** The messages that are ready in the queue or its lanes, or unacked in a trigger. */
+  /** The messages that are ready in the queue or its lane queues (`<queue>.lane.<n>`), or unacked in a trigger. */
   get undelayed(): Message[] {
     const { ready, lanes } = this.broker;
     return [

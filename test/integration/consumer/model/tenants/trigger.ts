@@ -14,8 +14,7 @@ interface TriggerOptions extends ProcessOptions {
 
 /**
  * A simulated trigger process that runs the real consumer code on a mock AMQP connection. Unlike a plain
- * `SimulatedProcess`, it receives messages only up to its prefetch limit, and uses spill lanes (overflow queues for
- * backlogs).
+ * `SimulatedProcess`, it receives messages only up to its prefetch limit, and uses overflow queues for waiting tasks.
  */
 export class Trigger extends SimulatedProcess {
   channels: AmqpChannel[] = [];
