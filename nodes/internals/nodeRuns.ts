@@ -63,9 +63,9 @@ export function consumerOf(
 ): string | undefined {
   const node = source[0]?.previousNode;
   if (node === undefined || !relays.includes(node)) return node;
-  // `node` is a relay, such as Model Selector, between the model and the node that uses the model. Continue the search
-  // from the last relay run that started before the model's run ended. (The two runs overlap, but their start order
-  // varies.) Timestamps are needed because `previousNodeRun` does not identify the relay run (observed in n8n 2.40).
+  // `node` only passes the model on, as Model Selector does. Continue from the last run of `node` that started before
+  // the model's run ended. Comparing the two start times would not work, because either run can start first.
+  // n8n's `previousNodeRun` cannot be used here, because it does not point to the right run (observed in n8n 2.40).
   const endTime = startTime + (executionTime || 1);
   const relayed = runsIn(record, node).findLast((run) => run && run.startTime < endTime);
   const others = relays.filter((relay) => relay !== node);

@@ -25,7 +25,7 @@ import { integer } from '../core/validation';
  * - `budget_used_up`: a daily or monthly budget is exhausted and rejects requests.
  * - `callbacks_failed`: a callback was abandoned or dropped in the last ten minutes.
  * - `topology_missing`: a queue or exchange is missing, and the trigger is not allowed to declare it.
- * - `lanes_exhausted`: no overflow queue was available for a backlog in the last two minutes.
+ * - `lanes_exhausted`: no overflow queue was available for waiting tasks in the last two minutes.
  * - `resume_failed`: executions waiting at Run in Parallel cannot be resumed, or their n8n installation has no trigger.
  */
 export const ALERT_TYPES = [

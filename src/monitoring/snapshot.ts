@@ -54,7 +54,7 @@ export interface QueueSnapshot extends Pick<
    * another task with the same idempotency key is in progress.
    */
   readonly spilled?: number | undefined;
-  /** Set if no overflow queue was available for a backlog in the last two minutes. The value is the reason. */
+  /** Why waiting tasks could not be moved to an overflow queue. Set only if that happened in the last two minutes. */
   readonly laneShortage?: LaneShortage | undefined;
   /** Name of the first overflow queue that RabbitMQ lacks. Set if `laneShortage` is `not_declared`. */
   readonly missingLane?: string | undefined;

@@ -176,7 +176,7 @@ const WAYS: Record<string, (text: string) => Promise<string[]>> = {
   },
 };
 
-test("an agent that obeys any prompt can access what its task created or was granted, but no other customer's data", async () => {
+test("an agent that obeys any prompt can access what its task created or was granted, but no other task's data", async () => {
   const { plain, keys } = world;
   await publishAgents();
   const other = 'another customer';

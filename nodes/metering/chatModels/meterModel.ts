@@ -36,8 +36,8 @@ export function meterModel(
   { nodeTypes, around }: ModelOptions,
 ): () => void {
   const { context, settings, view } = meter.source;
-  // Pricing normally recognises OpenRouter by the model's base URL, which a proxy would hide. For n8n's OpenRouter
-  // node, therefore, always pass OpenRouter's own URL.
+  // Prices are looked up by base URL. For n8n's OpenRouter node, always pass OpenRouter's own URL, so that
+  // OpenRouter's prices also apply behind a proxy.
   const isOpenRouter = nodeTypes.some((type) => type.endsWith('.lmChatOpenRouter'));
   const options = meter.gateOptions({
     provider: providerOf(model),
