@@ -14,7 +14,7 @@ export const LEVELS = {
     ['tasks'],
     ['deadLetters', 'metering', 'swarms'],
     ['consumer', 'server'],
-    ['cli'],
+    ['cli', 'compat'],
   ],
   nodes: [
     ['shared'],

@@ -160,13 +160,18 @@ export default defineConfig(
     },
   },
   {
-    files: ['nodes/**/*.ts'],
-    extends: [community, nodesBase('nodes')],
+    files: ['{nodes,credentials}/**/*.ts'],
     rules: {
       'no-restricted-imports': [
         'error',
-        { patterns: [{ group: ['**/src/*/**'], message: 'Import from src/index.' }] },
+        { patterns: [{ regex: '/src($|/(?!internal$))', message: 'Import from src/internal.' }] },
       ],
+    },
+  },
+  {
+    files: ['nodes/**/*.ts'],
+    extends: [community, nodesBase('nodes')],
+    rules: {
       // Off: the engine throws its own error classes, which nodes/shared/errors.ts converts to n8n's node errors.
       '@n8n/community-nodes/require-node-api-error': 'off',
       // Off: the rule expects the icon in the node class, but ours is in description.ts.

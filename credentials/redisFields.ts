@@ -1,6 +1,6 @@
 import type { INodeProperties } from 'n8n-workflow';
 
-import type { RedisSettings } from '../src';
+import type { RedisSettings } from '../src/internal';
 import { field, tlsFields } from './fields';
 
 const shownFor = (...type: RedisSettings['kind'][]) => ({ show: { type } });

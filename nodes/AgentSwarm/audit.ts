@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { logAct } from '../../src';
+import { logAct } from '../../src/internal';
 import { redisIfChosen } from './credentials';
 
 /** Returns the name under which the current execution appears in the audit log. */

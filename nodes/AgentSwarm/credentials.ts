@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type RedisSettings, ValidationError, withRedis, type WithRedis } from '../../src';
+import { type RedisSettings, ValidationError, withRedis, type WithRedis } from '../../src/internal';
 import { redisOf, selectedRedisCredential } from '../shared/credentials';
 import { isVersion3 } from '../shared/versions';
 

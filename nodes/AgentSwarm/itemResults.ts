@@ -5,7 +5,7 @@ import type {
   INodeExecutionData,
 } from 'n8n-workflow';
 
-import { isAgentSwarmError, messageOf } from '../../src';
+import { isAgentSwarmError, messageOf } from '../../src/internal';
 import { hintOf, nodeError, nodeErrorOf } from '../shared/errors';
 
 /** An output item without its `pairedItem`, which `toOutput` adds. */

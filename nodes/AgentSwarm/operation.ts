@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import type { WithRedis } from '../../src';
+import type { WithRedis } from '../../src/internal';
 import { DeliveryFinder } from '../executions/deliveryFinder';
 import { isTool } from '../internals/execution';
 import { type FieldLabels, withLabel } from '../shared/errors';

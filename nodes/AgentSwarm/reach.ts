@@ -11,7 +11,7 @@ import {
   rememberCreated,
   ValidationError,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { DeliveryFinder, genuineToken } from '../executions/deliveryFinder';
 import { field, shownIf } from '../shared/fields';
 import { isTool } from '../internals/execution';

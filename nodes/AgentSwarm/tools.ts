@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { truncate } from '../../src';
+import { truncate } from '../../src/internal';
 import { isTool } from '../internals/execution';
 import { field, type Property, propertiesOf, shownIf } from '../shared/fields';
 import { withToolDefaults } from '../shared/toolFields';

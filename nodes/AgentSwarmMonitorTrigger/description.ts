@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { monitorSchema } from '../../src';
+import { monitorSchema } from '../../src/internal';
 import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';

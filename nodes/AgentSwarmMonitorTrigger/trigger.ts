@@ -13,7 +13,7 @@ import {
   sleep,
   splitList,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { readServers } from '../activation/servers';
 import { triggerIdOf } from '../activation/startReport';
 import { startTrigger } from '../activation/startTrigger';

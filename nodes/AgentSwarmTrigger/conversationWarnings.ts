@@ -1,4 +1,4 @@
-import type { TriggerSettings, UnmatchedPath } from '../../src';
+import type { TriggerSettings, UnmatchedPath } from '../../src/internal';
 import { MINUTE_MS } from '../shared/parameters';
 
 type ConversationSettings = NonNullable<TriggerSettings['conversation']>;

@@ -15,7 +15,7 @@ import {
   ValidationError,
   withRedis,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { redisOf } from '../shared/credentials';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { onExecutionEnd } from '../executions/executionEnd';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
-import { readDollars, textIn, ValidationError } from '../../src';
+import { readDollars, textIn, ValidationError } from '../../src/internal';
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { traceOfDelivery } from '../executions/origin';

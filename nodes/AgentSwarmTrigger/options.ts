@@ -1,4 +1,4 @@
-import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src';
+import { conversationSchema, MAX_BODY_BYTES, triggerSchema } from '../../src/internal';
 import { field } from '../shared/fields';
 import { DAY_MS, HOUR_MS, KIB, MINUTE_MS } from '../shared/parameters';
 import { limitsIfNewField, rateLimitField } from '../shared/rateLimitFields';

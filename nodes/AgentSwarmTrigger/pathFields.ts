@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { checkPath, parsePath } from '../../src';
+import { checkPath, parsePath } from '../../src/internal';
 import { nameIn } from '../shared/queueFields';
 
 /*

@@ -11,7 +11,7 @@ import {
   triggerSchema,
   type TriggerSettings,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { n8nSetting } from '../internals/environment';
 import { propertiesOf, type Take, toSettings } from '../shared/fields';
 import { readDataSchema } from '../shared/schemas';

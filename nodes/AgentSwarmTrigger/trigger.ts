@@ -26,7 +26,7 @@ import {
   SHORTAGE_REMEDIES,
   watchForShutdown,
   withRedis,
-} from '../../src';
+} from '../../src/internal';
 import type { OpenTrigger } from '../activation/backgroundStart';
 import { triggerIdOf } from '../activation/startReport';
 import { startTrigger } from '../activation/startTrigger';

@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { type RedisSettings, withRedis } from '../../src';
+import { type RedisSettings, withRedis } from '../../src/internal';
 import { liveTokenOf, ownDeliveries } from '../executions/deliveryFinder';
 import { followResumed } from '../executions/executionEnd';
 import { watchPaidNodes } from '../executions/unmetered/watch';

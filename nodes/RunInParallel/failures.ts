@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import type { ChildReport } from '../../src';
+import type { ChildReport } from '../../src/internal';
 import { failedItem } from '../AgentSwarm/itemResults';
 import { isVersion3 } from '../shared/versions';
 

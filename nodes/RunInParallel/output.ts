@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { type ChildRequest, describeStartFailure, type StartFailure } from '../../src';
+import { type ChildRequest, describeStartFailure, type StartFailure } from '../../src/internal';
 import { readChildren } from '../AgentSwarm/actions/group/children';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { nodeError } from '../shared/errors';

@@ -1,6 +1,6 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
-import { fanOutAndContinue, isConsumed, publisherOf, sha256, startFailureOf } from '../../src';
+import { fanOut, isConsumed, publisherOf, sha256, startFailureOf } from '../../src/internal';
 import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOut.operation';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, placeOf } from '../executions/origin';
@@ -44,7 +44,7 @@ export function sender(
     const isRetried =
       work.parent !== undefined && !work.parent.isLast && context.getMode() !== 'integrated';
     guard.signal.throwIfAborted();
-    const { group_id: id } = await fanOutAndContinue(
+    const { group_id: id } = await fanOut(
       { ...work, publisher, origin, place: `${place} ${nth}` },
       {
         installation: context.getInstanceId(),

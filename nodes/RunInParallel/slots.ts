@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { FullWorker, sleep } from '../../src';
+import { FullWorker, sleep } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
 import type { ChainLink } from '../internals/callChain';
 import { type ConcurrencyLimit, countWorkers } from '../internals/concurrency';

@@ -1,6 +1,12 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { cancelGroup, messageOf, REPORT_WAIT_MS, retryWhileUnavailable, sleep } from '../../src';
+import {
+  cancelGroup,
+  messageOf,
+  REPORT_WAIT_MS,
+  retryWhileUnavailable,
+  sleep,
+} from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { type ChainLink, readStatus } from '../internals/callChain';
 import { executionDeadline, failBeforeNextNode } from '../internals/execution';

@@ -7,7 +7,7 @@ import {
   takeGroup,
   UnavailableError,
   watchForStoppedExecution,
-} from '../../src';
+} from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
 import { executionDeadline } from '../internals/execution';
 import { waitingExecution } from '../internals/executionRecord';

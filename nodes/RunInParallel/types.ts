@@ -1,4 +1,4 @@
-import type { ChildRequest, takeGroup } from '../../src';
+import type { ChildRequest, takeGroup } from '../../src/internal';
 import type { Run } from '../AgentSwarm/operation';
 import type { form } from './description';
 

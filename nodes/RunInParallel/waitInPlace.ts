@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { awaitGroup, beginInPlaceWait, retryWhileUnavailable } from '../../src';
+import { awaitGroup, beginInPlaceWait, retryWhileUnavailable } from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
 import type { ChainLink } from '../internals/callChain';
 import { type ConcurrencyLimit, concurrencyLimit } from '../internals/concurrency';

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { formatError, Sweeper } from '../../src';
+import { formatError, Sweeper } from '../../src/internal';
 import { isVersion3 } from '../shared/versions';
 import { readServers, type Servers } from './servers';
 import { StartReport, STARTS_AUTOMATICALLY } from './startReport';

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { formatError, Sweeper } from '../../src';
+import { formatError, Sweeper } from '../../src/internal';
 import { canRestartTriggers, readFailedTrigger, restartTriggers } from '../internals/publication';
 import { isVersion3 } from '../shared/versions';
 import { isConnectionError, probe, readServers, type Servers } from './servers';

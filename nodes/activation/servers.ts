@@ -7,7 +7,7 @@ import {
   RejectedError,
   UnavailableError,
   withRedis,
-} from '../../src';
+} from '../../src/internal';
 import { brokerOf, redisOf } from '../shared/credentials';
 
 export interface Servers {

@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { recordStartFailure, type StartFailure, Sweeper, withRedis } from '../../src';
+import { recordStartFailure, type StartFailure, Sweeper, withRedis } from '../../src/internal';
 import { redisOf } from '../shared/credentials';
 import { triggerErrorOf } from '../shared/errors';
 

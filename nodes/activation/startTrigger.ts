@@ -1,6 +1,6 @@
 import type { ITriggerFunctions, ITriggerResponse } from 'n8n-workflow';
 
-import { formatError, registerTrigger } from '../../src';
+import { formatError, registerTrigger } from '../../src/internal';
 import { BackgroundStart, type OpenTrigger } from './backgroundStart';
 import { canRecover, type FailedAttempt, FailedStart, nextStep } from './failedStart';
 import { isConnectionError, readServers } from './servers';

@@ -6,7 +6,7 @@ import {
   type LiveToken,
   readToken,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { nodeError } from '../shared/errors';
 import { isTest, isTool } from '../internals/execution';
 import {

@@ -7,7 +7,7 @@ import {
   type RunEnd,
   type RunError,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { type FinderContext, liveTokenOf, ownDeliveries } from './deliveryFinder';
 import { readRunError } from './runError';
 import { taskOutputsOf } from './taskOutputs';

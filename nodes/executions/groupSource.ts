@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import type { FanOutWork } from '../../src';
+import type { FanOutWork } from '../../src/internal';
 import { brokerOf } from '../shared/credentials';
 import { isVersion3 } from '../shared/versions';
 import { type DeliveryFinder, startNode } from './deliveryFinder';

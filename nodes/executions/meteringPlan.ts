@@ -1,4 +1,4 @@
-import type { BudgetSettings, OwnPrices } from '../../src';
+import type { BudgetSettings, OwnPrices } from '../../src/internal';
 import { flowContextOf } from '../internals/executionRecord';
 
 /**

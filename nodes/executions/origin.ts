@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type Origin, readTraceparent, sha256 } from '../../src';
+import { type Origin, readTraceparent, sha256 } from '../../src/internal';
 import { type DeliveryFinder, liveTokenOf, startNode } from './deliveryFinder';
 import { checkRetry } from '../internals/checks';
 import { isTest, isTool, retriedExecution } from '../internals/execution';

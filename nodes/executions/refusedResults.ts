@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { messageOf, type RunError } from '../../src';
+import { messageOf, type RunError } from '../../src/internal';
 import { beforeExecutionEnd, endOf } from './executionEnd';
 import { executionKey } from '../internals/execution';
 

@@ -7,7 +7,7 @@ import {
   waitInFields,
   waitInHeaders,
   waitInText,
-} from '../../src';
+} from '../../src/internal';
 import { firstOf } from '../shared/errors';
 
 const MAX_MESSAGE = 2000;

@@ -7,7 +7,7 @@ import {
   type RunEnd,
   type RunHost,
   type SavedEnd,
-} from '../../src';
+} from '../../src/internal';
 import { engine2Error, isEngine2Rejection, stopForEngine2 } from '../internals/engine';
 import { isQueueMode } from '../internals/environment';
 import { readinessOf, resumeExecution } from '../internals/resume';

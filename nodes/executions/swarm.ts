@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { BUDGET_LABELS, DOLLAR, readDollars } from '../../src';
+import { BUDGET_LABELS, DOLLAR, readDollars } from '../../src/internal';
 import { executionKey } from '../internals/execution';
 import { firstCallerOf } from '../internals/executionRecord';
 import { nodesOfWorkflow } from '../internals/workflowNodes';

@@ -1,6 +1,6 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
-import { claimsWithin, creatorOf, type TaskOutput } from '../../src';
+import { claimsWithin, creatorOf, type TaskOutput } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
 import { nameOfRecord } from './origin';
 import type { ExecutionRecord } from '../internals/executionRecord';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, ITriggerFunctions, WorkflowExecuteMode } from 'n8n-workflow';
 
-import { messageOf, ValidationError } from '../../src';
+import { messageOf, ValidationError } from '../../src/internal';
 import { triggerErrorOf } from '../shared/errors';
 import { undeclared } from './context';
 import { workflowSettings } from './execution';

@@ -5,7 +5,7 @@ import type {
   ITaskData,
 } from 'n8n-workflow';
 
-import type { WaitingExecution } from '../../src';
+import type { WaitingExecution } from '../../src/internal';
 import { undeclared } from './context';
 
 /* Reads n8n's record of the running execution, and the records of the executions that called it. */

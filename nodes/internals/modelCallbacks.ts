@@ -1,4 +1,4 @@
-import { ValidationError } from '../../src';
+import { ValidationError } from '../../src/internal';
 import { type BlockingCallback, fieldsOf } from './langchain';
 
 /**

@@ -1,4 +1,4 @@
-import { sha256 } from '../../src';
+import { sha256 } from '../../src/internal';
 import { firstOf } from '../shared/errors';
 import { fieldsOf } from './langchain';
 

@@ -1,4 +1,4 @@
-import { type ResponseFacts, textOfContent } from '../../src';
+import { type ResponseFacts, textOfContent } from '../../src/internal';
 import type { StoredResponse } from './interceptModel';
 import { type Fields, fieldsOf, type LlmResult, type StartParams } from './langchain';
 

@@ -1,7 +1,7 @@
 import { Server } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 
-import { RejectedError } from '../../src';
+import { RejectedError } from '../../src/internal';
 import { type Environment, n8nFlag, n8nNumber, n8nSetting } from './environment';
 
 /* Determines the local URL at which this n8n process accepts requests to resume waiting executions. */

@@ -6,7 +6,7 @@ import {
   recordMissingInternals,
   type RedisSettings,
   withRedis,
-} from '../../src';
+} from '../../src/internal';
 import { redisOf, selectedRedisCredential } from '../shared/credentials';
 import { type InternalId, INTERNALS } from './catalog';
 import { n8nVersion } from './environment';

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { isProviderCredential } from '../../src';
+import { isProviderCredential } from '../../src/internal';
 import { type Fields, fieldsOf } from './langchain';
 
 /*

@@ -14,7 +14,7 @@ import {
   RejectedError,
   UnavailableError,
   type WaitingExecution,
-} from '../../src';
+} from '../../src/internal';
 import { nodeError } from '../shared/errors';
 import { additionalData, undeclared } from './context';
 import type { Environment } from './environment';

@@ -7,7 +7,7 @@ import type {
   IWorkflowBase,
 } from 'n8n-workflow';
 
-import type { WaitingExecution } from '../../src';
+import type { WaitingExecution } from '../../src/internal';
 import { additionalData } from './context';
 import { n8nSetting } from './environment';
 import { executionDeadline, runningWorkflow, workflowSettings } from './execution';

@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { type DeliveryItem, queryTask, readToken, withRedis } from '../../src';
+import { type DeliveryItem, queryTask, readToken, withRedis } from '../../src/internal';
 import { redisOf } from '../shared/credentials';
 import { isMissing, reportMissing } from './report';
 

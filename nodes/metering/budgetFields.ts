@@ -11,7 +11,7 @@ import {
   readDollars,
   textIn,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { isLimiter } from '../executions/unmetered/paidNodes';
 import { executionKey } from '../internals/execution';
 import { type Fields, fieldsOf } from '../internals/langchain';

@@ -4,7 +4,7 @@ import {
   type OwnPrices,
   type RedisSettings,
   withoutModelsPrefix,
-} from '../../src';
+} from '../../src/internal';
 import { liveTokenOf } from '../executions/deliveryFinder';
 import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';

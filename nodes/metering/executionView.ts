@@ -11,7 +11,7 @@ import {
   DOLLAR,
   type MeteredRequest,
   type ProviderLimits,
-} from '../../src';
+} from '../../src/internal';
 
 /** One LLM request as shown in n8n's execution view. */
 export interface Entry {

@@ -1,6 +1,6 @@
 import type { IRun } from 'n8n-workflow';
 
-import { type CallNames, messageOf } from '../../src';
+import { type CallNames, messageOf } from '../../src/internal';
 import { beforeExecutionEnd } from '../executions/executionEnd';
 import { executionKey } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';

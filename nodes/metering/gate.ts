@@ -7,7 +7,7 @@ import {
   type ModelRequest,
   type RateLimitLimits,
   RateLimitRefusal,
-} from '../../src';
+} from '../../src/internal';
 import { nodeErrorOf } from '../shared/errors';
 import { endedBefore, refusalError } from '../shared/rateLimitErrors';
 import { type Entry, tokensShown, type View } from './executionView';

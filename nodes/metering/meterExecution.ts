@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeType, ISupplyDataFunctions } from 'n8n-workflow';
 
-import type { RedisSettings } from '../../src';
+import type { RedisSettings } from '../../src/internal';
 import { isStartedByTask } from '../executions/deliveryFinder';
 import { METERING_PLAN, type MeteringPlan, planOf, storePlan } from '../executions/meteringPlan';
 import { afterExecution, canFollowExecution, executionKey, isTest } from '../internals/execution';

@@ -12,7 +12,7 @@ import {
   RequestCosts,
   ValidationError,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { failExecution } from '../executions/failExecution';
 import { rootExecutionOf } from '../executions/swarm';
 import type { InternalId } from '../internals/catalog';

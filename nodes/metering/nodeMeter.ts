@@ -7,7 +7,7 @@ import {
   type RedisSettings,
   withRedis,
   type WithRedis,
-} from '../../src';
+} from '../../src/internal';
 import { DeliveryFinder } from '../executions/deliveryFinder';
 import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';

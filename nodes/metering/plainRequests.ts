@@ -15,7 +15,7 @@ import {
   readProviderLimits,
   type RequestContent,
   type ResponseFacts,
-} from '../../src';
+} from '../../src/internal';
 import { readRunError } from '../executions/runError';
 import { untilAborted } from '../internals/interceptModel';
 import { runningNode } from '../internals/workflowNodes';

@@ -1,6 +1,6 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type OwnPrices, readDollars, ValidationError } from '../../src';
+import { type OwnPrices, readDollars, ValidationError } from '../../src/internal';
 import { fieldsOf } from '../internals/langchain';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 
-import { currentTime, LITELLM_COST_HEADER, ResponseUsage } from '../../src';
+import { currentTime, LITELLM_COST_HEADER, ResponseUsage } from '../../src/internal';
 
 /*
  * Captures the rate limit and cost headers of provider responses, which LangChain and n8n's request helpers often drop.

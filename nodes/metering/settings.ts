@@ -1,6 +1,6 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { invalidValue, isBlank, type RateLimitLimits } from '../../src';
+import { invalidValue, isBlank, type RateLimitLimits } from '../../src/internal';
 import { MINUTE_MS, readNumberField } from '../shared/parameters';
 import { nameIn } from '../shared/queueFields';
 import { MAX_WAIT_MINUTES, readLimits } from '../shared/rateLimitFields';

@@ -1,6 +1,6 @@
 import type { IDataObject, NodeExecutionHint } from 'n8n-workflow';
 
-import { formatDollars } from '../../src';
+import { formatDollars } from '../../src/internal';
 import { recordOf, setWarning } from '../internals/nodeRuns';
 import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';

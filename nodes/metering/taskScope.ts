@@ -1,6 +1,6 @@
 import { NodeOperationError } from 'n8n-workflow';
 
-import type { CurrentAttempt, LiveToken } from '../../src';
+import type { CurrentAttempt, LiveToken } from '../../src/internal';
 import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { fieldsOf } from '../internals/langchain';
 import { parentContext } from '../internals/subNode';

@@ -1,7 +1,7 @@
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { textIn } from '../../src';
-import type { LiveToken } from '../../src';
+import { textIn } from '../../src/internal';
+import type { LiveToken } from '../../src/internal';
 import {
   DeliveryFinder,
   isStartedByTask,

@@ -1,6 +1,6 @@
 import type { INodeExecutionData, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { textIn } from '../../src';
+import { textIn } from '../../src/internal';
 import { requireValue } from '../shared/dollars';
 import type { CallTasks } from './tasksOfCall';
 

@@ -15,7 +15,7 @@ import {
   type RedisSettings,
   splitList,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { type Take, toSettings } from './fields';
 
 /** The Redis settings in a stored Agent Swarm credential. */

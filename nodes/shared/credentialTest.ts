@@ -12,7 +12,7 @@ import {
   formatError,
   type RedisSettings,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import {
   readBrokerCredential,
   readBrokerPart,

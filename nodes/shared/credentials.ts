@@ -4,7 +4,7 @@ import type {
   ITriggerFunctions,
 } from 'n8n-workflow';
 
-import { type BrokerSettings, type RedisSettings, ValidationError } from '../../src';
+import { type BrokerSettings, type RedisSettings, ValidationError } from '../../src/internal';
 import {
   readBrokerCredential,
   readBrokerPart,

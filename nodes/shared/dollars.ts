@@ -1,4 +1,4 @@
-import { isBlank, MAX_DOLLARS, ValidationError } from '../../src';
+import { isBlank, MAX_DOLLARS, ValidationError } from '../../src/internal';
 import { field } from './fields';
 
 /* Helpers for form fields that hold an amount of money. */

@@ -1,6 +1,6 @@
 import { type INode, type ITriggerFunctions, NodeOperationError } from 'n8n-workflow';
 
-import { formatError, isAgentSwarmError, messageOf, ValidationError } from '../../src';
+import { formatError, isAgentSwarmError, messageOf, ValidationError } from '../../src/internal';
 
 /** Converts an engine error to an n8n node error, with the error's hint as the description. */
 export function nodeErrorOf(node: INode, error: unknown, itemIndex?: number): NodeOperationError {

@@ -1,7 +1,7 @@
 import type { INodeProperties } from 'n8n-workflow';
 import type { z } from 'zod/v4';
 
-import { readFlag, readSettings } from '../../src';
+import { readFlag, readSettings } from '../../src/internal';
 import { type FieldLabels, withLabel } from './errors';
 import { type Parameters, type Read, readNumberField, toMs } from './parameters';
 

@@ -1,4 +1,4 @@
-import { readTime } from '../../src';
+import { readTime } from '../../src/internal';
 
 /** Matches a date and time without a UTC offset, as produced by n8n's date picker. */
 const LOCAL_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?$/;

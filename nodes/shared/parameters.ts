@@ -14,7 +14,7 @@ import {
   readNumber,
   readPercentage,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { hintOnce } from './hints';
 import { isVersion3 } from './versions';
 

@@ -8,7 +8,7 @@ import {
   ManagementApi,
   ValidationError,
   withRedis,
-} from '../../src';
+} from '../../src/internal';
 import { brokerIfConfigured, redisOf } from './credentials';
 import { type Field, field, type Shown } from './fields';
 

@@ -6,7 +6,7 @@ import {
   type RateLimitLimits,
   ValidationError,
   type Waits,
-} from '../../src';
+} from '../../src/internal';
 import { nodeError } from './errors';
 import { AMOUNTS } from './rateLimitFields';
 

@@ -7,7 +7,7 @@ import {
   rateLimitSchema,
   readFlag,
   ValidationError,
-} from '../../src';
+} from '../../src/internal';
 import { redisOf } from './credentials';
 import { field, propertiesOf, toSettings } from './fields';
 import { toFraction } from './parameters';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type JsonObject, reviewSchema } from '../../src';
+import { type JsonObject, reviewSchema } from '../../src/internal';
 import { field } from './fields';
 import { hintOnce } from './hints';
 import { isVersion3 } from './versions';

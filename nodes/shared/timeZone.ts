@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { isTimeZone, UTC } from '../../src';
+import { isTimeZone, UTC } from '../../src/internal';
 
 /**
  * Returns the time zone in which daily and monthly budgets reset. Node versions 3 and later use the workflow's time

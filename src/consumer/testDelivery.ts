@@ -6,12 +6,7 @@ import type { UnmatchedPath } from '../domain/events';
 import type { Delivery } from '../domain/message';
 import type { DeliveryItem } from '../domain/host';
 import type { Loaded, Task } from '../domain/task';
-import type {
-  BrokerSettings,
-  ConsumerSettings,
-  RedisSettings,
-  ReadingSettings,
-} from '../domain/settings';
+import type { BrokerSettings, RedisSettings, ReadingSettings } from '../domain/settings';
 import { laneOf } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
@@ -23,38 +18,18 @@ import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
 
+/** Called when a field path in the conversation settings finds no value in the test message. */
+type OnUnmatched = (unmatched: UnmatchedPath) => void;
+
 /**
  * Waits for one message from a queue or its lane queues (`<queue>.lane.<n>`), and returns it as an n8n item. The
  * message stays in the queue, because the channel closes without an ack. No lease or rate limit is acquired, and
- * nothing is recorded or declared.
+ * nothing is recorded or declared. If conversations are enabled, the item is that of a one-message conversation.
  *
  * @throws RejectedError `not_found` when the queue does not exist
  * @throws ValidationError when the message is unreadable or its payload is gone
  * @throws UnavailableError when the signal aborts or the connection is lost first
  */
-export async function peekDelivery(
-  broker: BrokerSettings,
-  redis: RedisSettings,
-  settings: ConsumerSettings,
-  signal: AbortSignal,
-): Promise<DeliveryItem> {
-  return await peekTestItem(broker, redis, settings, signal);
-}
-
-/** Like `peekDelivery`, but if conversations are enabled, returns the item for a one-message conversation. */
-export async function peekTestItem(
-  broker: BrokerSettings,
-  redis: RedisSettings,
-  settings: ReadingSettings,
-  signal: AbortSignal,
-): Promise<DeliveryItem> {
-  return await previewMessage(broker, redis, settings, signal);
-}
-
-/** Called when a field path in the conversation settings finds no value in the test message. */
-type OnUnmatched = (unmatched: UnmatchedPath) => void;
-
-/** Like `peekTestItem`, but also reports conversation field paths that find no value in the message. */
 export async function previewMessage(
   broker: BrokerSettings,
   redis: RedisSettings,
@@ -96,26 +71,11 @@ export async function previewMessage(
 }
 
 /**
- * Returns the item that the trigger would output for a message with this JSON body.
+ * Returns the item that the trigger would output for a message with this JSON body. If conversations are enabled, the
+ * item is that of a one-message conversation.
  *
  * @throws ValidationError naming the field that a consumer would reject
  */
-export function itemOfJson(
-  json: unknown,
-  { topology, message, dataSchema }: Pick<ConsumerSettings, 'topology' | 'message' | 'dataSchema'>,
-): DeliveryItem {
-  return testItemOfJson(json, { topology, message, dataSchema });
-}
-
-/** Like `itemOfJson`, but if conversations are enabled, returns the item for a one-message conversation. */
-export function testItemOfJson(
-  json: unknown,
-  settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
-): DeliveryItem {
-  return previewJson(json, settings);
-}
-
-/** Like `testItemOfJson`, but also reports conversation field paths that find no value in the message. */
 export function previewJson(
   json: unknown,
   settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,

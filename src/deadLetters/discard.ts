@@ -31,20 +31,10 @@ export interface Discarded {
  * Removes dead letters permanently. Each is first passed in full to `onDiscard`, which is the last chance to save it.
  * All are acked together at the end, so a discard that fails or is aborted removes nothing.
  *
- * @param onDiscard not called for a dry run; throwing aborts the discard
+ * @param onDiscard also receives the raw message, for a backup. Not called for a dry run; throwing aborts the discard
  * @throws ValidationError for an invalid filter
  * @throws AgentSwarmError when the queue does not exist or RabbitMQ is unavailable
  */
-export async function discard(
-  queue: DeadLetterQueue,
-  options: DiscardOptions,
-  onDiscard: (deadLetter: DeadLetter) => void | Promise<void>,
-  { signal, onProgress }: ActControl<Omit<Discarded, 'groups'>> = {},
-): Promise<Discarded> {
-  return await discardMessages(queue, options, (one) => onDiscard(one), { signal, onProgress });
-}
-
-/** Like `discard`, but also passes the raw message to `onDiscard`, for callers that save a backup. */
 export async function discardMessages(
   queue: DeadLetterQueue,
   options: DiscardOptions,

@@ -4,7 +4,7 @@
  * The sources:
  *
  * - A node such as Task: Complete can report at any time, from any process (`reportOutcome`).
- * - A cancellation can arrive at any time (`cancelTask`, `stopTask`).
+ * - A cancellation can arrive at any time (`cancelQueried`).
  * - A hook in the executing process reports when the execution ends or suspends at a Wait node (`followExecution`).
  * - n8n reports the same two events to the trigger, if the trigger's process is still alive (`RunHost.start`).
  * - After a Wait node, n8n may not notify the trigger. The end is then read from the saved execution (`WaitingTasks`).

@@ -98,22 +98,17 @@ export function formatConversation(conversation: ConversationReport): string {
   return [`chat ${chat}`, ...parts.filter(Boolean), `waiting messages: ${waiting}`].join(', ');
 }
 
-/**
- * Returns the status of a task. For a chat message, it reports the task that answers the message. For a chat ID, it
- * reports the conversation's current or last task.
- *
- * @throws ValidationError when the key is ambiguous
- */
-export async function getTask(redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> {
-  return await queryTask(redis, { queueId, key });
-}
-
 /** Returns the report for a task that was not found. */
 export function unknownTask(key: string): TaskReport {
   return { key, state: 'unknown', failed_attempts: 0, snoozes: 0, crashes: 0, history: [] };
 }
 
-/** Like `getTask`, but accepts a `scope` that restricts what the key can match. */
+/**
+ * Returns the status of a task. For a chat message, it reports the task that answers the message. For a chat ID, it
+ * reports the conversation's current or last task. `task.scope` restricts what the key can match.
+ *
+ * @throws ValidationError when the key is ambiguous
+ */
 export async function queryTask(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
   const report = await reportIn(redis, task);
   if (report.state !== 'unknown') return report;

@@ -250,32 +250,15 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome');
  * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
  * progress is not interrupted, but its outcome is ignored unless it succeeds.
  *
- * `key` can also identify:
+ * Unless `task.scope` restricts it, the task's key can also identify:
  *
  * - A chat message. If the message is still waiting, only that message is canceled. If a task has already picked it up,
  *   that whole task is canceled.
  * - A chat. The messages that it has sent so far are canceled.
  *
+ * @param stop also stops the execution, by aborting the in-flight LLM request and rejecting further requests. This
+ *   works for a task that is already canceled too
  * @throws ValidationError when the key is ambiguous
- */
-export async function cancelTask(
-  redis: RedisClient,
-  { queueId, key }: TaskName,
-): Promise<Canceled> {
-  return await cancelQueried(redis, { queueId, key }, false);
-}
-
-/**
- * Cancels a task and stops its execution, by aborting the in-flight LLM request and rejecting further requests. This
- * also works for a task that is already canceled.
- */
-export async function stopTask(redis: RedisClient, task: TaskName): Promise<Canceled> {
-  return await cancelQueried(redis, task, true);
-}
-
-/**
- * Works like `cancelTask`, or like `stopTask` if `stop` is set. In addition, `task.scope` can specify how to interpret
- * the task's key, for example as a chat ID.
  */
 export async function cancelQueried(
   redis: RedisClient,

@@ -22,18 +22,11 @@ export async function areStopped(redis: RedisClient, tasks: readonly TaskName[])
   );
 }
 
-/** Calls `onStop` when a user stops the task (`stopTask`). Returns a function that stops watching. */
-export function watchForStop(
-  withRedis: WithRedis,
-  { queueId, key }: TaskName,
-  onStop: () => void,
-): () => void {
-  return watchBatchForStop(withRedis, [{ queueId, key }], onStop);
-}
-
 /**
- * Like `watchForStop`, but for all tasks of one execution, which must share a queue. Calls `onStop` once at least one
- * task was stopped and the rest have ended.
+ * Watches the tasks of one execution, which must share a queue. Calls `onStop` once a user has stopped at least one of
+ * them and the rest have ended.
+ *
+ * @returns a function that stops watching
  */
 export function watchBatchForStop(
   withRedis: WithRedis,

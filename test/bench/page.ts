@@ -19,7 +19,7 @@ import { Redis } from 'ioredis';
 
 import { chunksOf } from '../../src/core/chunks';
 import { browse, type BrowseOptions } from '../../src/deadLetters/browse';
-import { discard } from '../../src/deadLetters/discard';
+import { discard } from '../../src';
 import { replay } from '../../src/deadLetters/replay';
 import { readQueueSnapshots } from '../../src/rabbitmq/brokerState';
 import { withPublisher } from '../../src/rabbitmq/publisher';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 
 import { personalise, readExample } from '../../scripts/demo/workflows';
 import { brokerSchema } from '../../src/domain/settings';
-import { cancelTask } from '../../src/tasks/reportOutcome';
+import { cancelTask } from '../../src';
 import { withRedis } from '../../src/redis/client';
 import { startServer } from '../../src/server/server';
 import { queueIdOfQueue } from '../../src/queues/queues';

@@ -1,5 +1,4 @@
-import { queueIdOfQueue, stopTask, withRedis } from '../../src';
-import { getTask } from '../../src/tasks/getTask';
+import { getTask, queueIdOfQueue, stopTask, withRedis } from '../../src';
 import { until } from '../support/until';
 import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import { type AgentWorld, chainRoot, openAiModel, startAgentWorld } from './agentWorld';

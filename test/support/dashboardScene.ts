@@ -13,7 +13,7 @@ import { queueIdOfQueue } from '../../src/queues/queues';
 import { RateLimits } from '../../src/rateLimiter/rateLimits';
 import { type RedisClient, withRedisOf } from '../../src/redis/client';
 import { countTasks } from '../../src/tasks/lists/listTasks';
-import { cancelTask } from '../../src/tasks/reportOutcome';
+import { cancelTask } from '../../src';
 import { followExecution } from '../../src/tasks/runningExecution';
 import { fanOutFrom, hostOf, liveToken, report } from './groupWorld';
 import { until } from './until';

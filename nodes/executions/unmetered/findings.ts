@@ -1,6 +1,6 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { dayIn, MAX_UNMETERED, type UnmeteredChange } from '../../../src';
+import { dayIn, MAX_UNMETERED, type UnmeteredChange } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import { startItemsHandledBy } from '../../internals/lastOutput';
 import { flowIn, graphOf, runsIn } from '../../internals/nodeRuns';

@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { isProviderCredential, isProviderHost, recognizeApi } from '../../../src';
+import { isProviderCredential, isProviderHost, recognizeApi } from '../../../src/internal';
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
 /*

@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { shorten } from '../../../src';
+import { shorten } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import {
   consumerOf,

@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { BUDGET_FIELDS, formatNames, MAX_UNMETERED } from '../../../src';
+import { BUDGET_FIELDS, formatNames, MAX_UNMETERED } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import { setWarning } from '../../internals/nodeRuns';
 import type { MeteringPlan } from '../meteringPlan';

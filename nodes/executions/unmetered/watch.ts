@@ -15,7 +15,7 @@ import {
   withRedis,
   type WithRedis,
   withTimeout,
-} from '../../../src';
+} from '../../../src/internal';
 import {
   afterNode,
   beforeNode,

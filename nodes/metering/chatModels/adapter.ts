@@ -1,4 +1,4 @@
-import { ValidationError } from '../../../src';
+import { ValidationError } from '../../../src/internal';
 import { markMetered } from '../../executions/meteredRuns';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
 import type { BlockingCallback } from '../../internals/langchain';

@@ -1,4 +1,4 @@
-import { type ModelRequest, readBilledOptions } from '../../../src';
+import { type ModelRequest, readBilledOptions } from '../../../src/internal';
 import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
 import { firstOf } from '../../shared/errors';
 import { charsOf, modelNameIn, tokensOf } from '../measure';

@@ -1,4 +1,4 @@
-import { ParsedResponses, textOfContent } from '../../../src';
+import { ParsedResponses, textOfContent } from '../../../src/internal';
 import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';

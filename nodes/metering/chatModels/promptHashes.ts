@@ -5,7 +5,7 @@ import {
   type NamedRequest,
   nameRequest,
   type PromptMessage,
-} from '../../../src';
+} from '../../../src/internal';
 import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
 
 const ROLES: ReadonlyMap<unknown, string> = new Map([

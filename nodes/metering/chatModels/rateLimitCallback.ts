@@ -4,7 +4,7 @@ import {
   type ModelRequest,
   type ProviderLimits,
   readProviderLimits,
-} from '../../../src';
+} from '../../../src/internal';
 import { readRunError } from '../../executions/runError';
 import type { LlmResult } from '../../internals/langchain';
 import { factsOf, limitsShown, type View } from '../executionView';

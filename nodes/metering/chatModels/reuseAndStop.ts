@@ -3,7 +3,7 @@ import {
   forgetAnswers,
   type OpenTaskRequest,
   type WithRedis,
-} from '../../../src';
+} from '../../../src/internal';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
 import { planCall, untilAborted, wasFollowed } from '../../internals/interceptModel';
 import type { BlockingCallback, Message, StartParams } from '../../internals/langchain';

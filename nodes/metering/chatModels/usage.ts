@@ -4,7 +4,7 @@ import {
   readCharges,
   readReportedTokens,
   ResponseUsage,
-} from '../../../src';
+} from '../../../src/internal';
 import { type Fields, fieldsOf, type Generation, type LlmResult } from '../../internals/langchain';
 import { firstOf } from '../../shared/errors';
 import { charsOf, modelNameIn, tokensOf } from '../measure';

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import { type PlainResponse, textIn } from '../../../src';
+import { type PlainResponse, textIn } from '../../../src/internal';
 import type {
   EmbeddingsIdentity,
   EmbeddingsRequest,

@@ -1,4 +1,4 @@
-import type { PlainResponse, ResponseFacts } from '../../../src';
+import type { PlainResponse, ResponseFacts } from '../../../src/internal';
 import { fieldsOf } from '../../internals/langchain';
 
 /*

@@ -1,4 +1,4 @@
-import { type CallUsage, readCharges } from '../../../src';
+import { type CallUsage, readCharges } from '../../../src/internal';
 import { fieldsOf } from '../../internals/langchain';
 import { firstOf } from '../../shared/errors';
 

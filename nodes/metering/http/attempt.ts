@@ -1,7 +1,7 @@
 import { ClientRequest, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 
-import { factsOfBody, parseResponseBody, storedBody, usageOfBody } from '../../../src';
+import { factsOfBody, parseResponseBody, storedBody, usageOfBody } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { wantsFullResponse } from '../../internals/requestHelpers';
 import { tokensOf } from '../measure';

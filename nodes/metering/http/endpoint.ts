@@ -1,4 +1,4 @@
-import type { PaidApi } from '../../../src';
+import type { PaidApi } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { limitName, providerAt } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';

@@ -1,4 +1,9 @@
-import { isProviderCredential, isProviderHost, type PaidApi, recognizeApi } from '../../../src';
+import {
+  isProviderCredential,
+  isProviderHost,
+  type PaidApi,
+  recognizeApi,
+} from '../../../src/internal';
 import { fatalErrorOf } from '../../executions/failExecution';
 import { isPaid } from '../../executions/unmetered/paidNodes';
 import { type Fields, fieldsOf } from '../../internals/langchain';

@@ -10,7 +10,7 @@ import {
   restoredBody,
   settingsOfBody,
   withoutModelsPrefix,
-} from '../../../src';
+} from '../../../src/internal';
 import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { type PaidCall, withoutGrants } from '../../../src';
+import { type PaidCall, withoutGrants } from '../../../src/internal';
 import { planOf } from '../../executions/meteringPlan';
 import { isLimiter, isModel } from '../../executions/unmetered/paidNodes';
 import { flowContextOf } from '../../internals/executionRecord';

@@ -7,7 +7,7 @@ import {
   endpointNamed,
   textIn,
   type WithRedis,
-} from '../../../src';
+} from '../../../src/internal';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
 import { nodesOfWorkflow } from '../../internals/workflowNodes';
 import { nodeErrorOf } from '../../shared/errors';

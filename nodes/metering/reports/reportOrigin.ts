@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INode, ISourceData, ITaskData } from 'n8n-workflow';
 
-import type { CostReport, LiveToken } from '../../../src';
+import type { CostReport, LiveToken } from '../../../src/internal';
 import { markMeteredByName } from '../../executions/meteredRuns';
 import { isModel, isPaid } from '../../executions/unmetered/paidNodes';
 import { isTool } from '../../internals/execution';

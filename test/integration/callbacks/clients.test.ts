@@ -4,7 +4,7 @@ import { readCallbackSettings } from '../../../src/callbacks/urls';
 import type { DeadLetterCopy } from '../../../src/deadLetters/copy';
 import { withRedisOf } from '../../../src/redis/client';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { apiForEachTest } from '../../support/apiClients';
 import { redisOf, runCli } from '../../support/cli';
 import { replayed } from '../../support/deadLetterWorld';

@@ -6,7 +6,7 @@ import { monitorSchema } from '../../../src/monitoring/settings';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { dispatchAll } from '../../support/dispatchAll';
 import { listenOnLoopback, type Loopback, readBody } from '../../support/loopback';
 import { Watchers } from '../../support/watchers';

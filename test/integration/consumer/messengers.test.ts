@@ -1,4 +1,4 @@
-import { peekTestItem } from '../../../src/consumer/testDelivery';
+import { peekTestItem } from '../../../src';
 import { messageOf } from '../../../src/core/errors';
 import type { JsonObject } from '../../../src/core/json';
 import type { DispatchRequest } from '../../../src/dispatch/request';

@@ -1,11 +1,10 @@
-import { discard as discardDeadLetters } from '../../../src/deadLetters/discard';
+import { cancelTask, discard as discardDeadLetters } from '../../../src';
 import { HEADER } from '../../../src/domain/names';
 import type { RunError } from '../../../src/domain/outcome';
 import type { Outgoing } from '../../../src/domain/message';
 import { readOutage } from '../../../src/queues/queues';
 import { ConfirmingPublisher, withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedisOf } from '../../../src/redis/client';
-import { cancelTask } from '../../../src/tasks/reportOutcome';
 import { releaseAfterOutage, retryObstacle } from '../../../src/tasks/retryNow';
 import { failingRuns, failure } from '../../support/failingRuns';
 import { loadRelease } from '../../support/release';

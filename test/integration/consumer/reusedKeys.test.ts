@@ -5,7 +5,7 @@ import { fingerprint } from '../../../src/domain/reference';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { withRedis, type WithRedis } from '../../../src/redis/client';
 import { KnownTasks } from '../../../src/tasks/knownTasks';
-import { cancelTask } from '../../../src/tasks/reportOutcome';
+import { cancelTask } from '../../../src';
 import { followExecution } from '../../../src/tasks/runningExecution';
 import { failure } from '../../support/failingRuns';
 import { liveToken, report, SUCCEEDED } from '../../support/groupWorld';

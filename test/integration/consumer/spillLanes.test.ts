@@ -1,6 +1,6 @@
 import { readSpillLanes } from '../../../src/queues/spillLanes';
 import { withRedis } from '../../../src/redis/client';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { failure, SOON } from '../../support/failingRuns';
 import { integrationServers } from '../../support/integrationServers';
 import { startNewerRabbitMq } from '../../support/newerRabbitMq';

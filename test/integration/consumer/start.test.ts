@@ -1,5 +1,5 @@
 import type { ConsumerStart } from '../../../src/consumer/context';
-import { peekDelivery } from '../../../src/consumer/testDelivery';
+import { peekDelivery } from '../../../src';
 import { consumerSchema } from '../../../src/domain/settings';
 import { howToMove } from '../../../src/queues/queues';
 import { redisOf, runCli } from '../../support/cli';

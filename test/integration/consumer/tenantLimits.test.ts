@@ -4,7 +4,7 @@ import type { ConsumerOptions } from '../../../src/domain/settings';
 import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
 import { withRedis } from '../../../src/redis/client';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { report } from '../../support/groupWorld';
 import { RATE_LIMIT, rateLimitForEachTest } from '../../support/rateLimitForEachTest';
 import { until } from '../../support/until';

@@ -1,5 +1,5 @@
 import type { FoundTask } from '../../../src/cli/task';
-import { watchForStop } from '../../../src/tasks/stops';
+import { watchForStop } from '../../../src';
 import { redisOf, runCli } from '../../support/cli';
 import { failure } from '../../support/failingRuns';
 import { liveToken, report, SUCCEEDED } from '../../support/groupWorld';

@@ -1,6 +1,6 @@
 import { USED } from '../../../src/domain/usage';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { watchForStop } from '../../../src/tasks/stops';
+import { watchForStop } from '../../../src';
 import { failure } from '../../support/failingRuns';
 import {
   declareQueue,

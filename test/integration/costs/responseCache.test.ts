@@ -1,9 +1,5 @@
-import {
-  cancelTask,
-  type NodeOutcome,
-  reportOutcome,
-  stopTask,
-} from '../../../src/tasks/reportOutcome';
+import { cancelTask, stopTask, watchForStop } from '../../../src';
+import { type NodeOutcome, reportOutcome } from '../../../src/tasks/reportOutcome';
 import { readToken } from '../../../src/tasks/token';
 import type { LiveToken } from '../../../src/domain/task';
 import { withRedis, type WithRedis } from '../../../src/redis/client';
@@ -14,7 +10,6 @@ import {
   readAnswer,
   storeAnswer,
 } from '../../../src/costs/responseCache';
-import { watchForStop } from '../../../src/tasks/stops';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest, type RunningConsumer } from '../../support/world';

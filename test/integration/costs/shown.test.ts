@@ -2,7 +2,7 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import { browse } from '../../../src/deadLetters/browse';
 import type { DeadLetterSummary } from '../../../src/deadLetters/deadLetter';
 import { withRedis } from '../../../src/redis/client';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { redisOf, runCli } from '../../support/cli';
 import { payFor } from '../../support/costs';
 import {

@@ -9,7 +9,7 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import type { UnmeteredChange } from '../../../src/domain/usage';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { redisOf, runCli } from '../../support/cli';
 import { payFor } from '../../support/costs';
 import { queueOf, replayed } from '../../support/deadLetterWorld';

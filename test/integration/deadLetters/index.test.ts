@@ -2,7 +2,7 @@ import { gzipSync } from 'node:zlib';
 
 import { redisSchema } from '../../../src/domain/settings';
 import { browse, browseWhole, getDeadLetter } from '../../../src/deadLetters/browse';
-import { discard } from '../../../src/deadLetters/discard';
+import { discard } from '../../../src';
 import type { DeadLetterQueue } from '../../../src/deadLetters/deadLetter';
 import { withRedisOf } from '../../../src/redis/client';
 import { freePort } from '../../support/freePort';

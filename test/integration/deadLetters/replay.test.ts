@@ -1,6 +1,6 @@
 import { HEADER } from '../../../src/domain/names';
 import { browse, browseWhole, getDeadLetter } from '../../../src/deadLetters/browse';
-import { discard } from '../../../src/deadLetters/discard';
+import { discard } from '../../../src';
 import type { DeadLetter } from '../../../src/deadLetters/deadLetter';
 import { failure } from '../../support/failingRuns';
 import { startFaultProxy } from '../../support/faultProxy';

@@ -1,12 +1,12 @@
 import { NO_CALLBACKS, readCallbackSettings } from '../../../src/callbacks/urls';
 import type { RunEnd } from '../../../src/domain/outcome';
-import { cancelTask, reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
+import { cancelTask, getTask } from '../../../src';
+import { reportOutcomeWithRetry } from '../../../src/tasks/reportOutcome';
 import type { LiveToken } from '../../../src/domain/task';
 import { readToken } from '../../../src/tasks/token';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer } from '../../../src/server/server';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { getTask } from '../../../src/tasks/getTask';
 import { replayed } from '../../support/deadLetterWorld';
 import { dispatchAll } from '../../support/dispatchAll';
 import { failure } from '../../support/failingRuns';

@@ -1,6 +1,6 @@
 import { withRedis } from '../../../src/redis/client';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { cancelTask } from '../../../src/tasks/reportOutcome';
+import { cancelTask } from '../../../src';
 import type { World } from '../../support/world';
 import {
   child,

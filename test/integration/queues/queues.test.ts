@@ -5,7 +5,7 @@ import { RedisClient } from '../../../src/redis/client';
 import { queueIdOf } from '../../../src/redis/keys';
 import { KnownTasks } from '../../../src/tasks/knownTasks';
 import { queueIdOfQueue, QueueReporter } from '../../../src/queues/queues';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { integrationServers } from '../../support/integrationServers';
 
 let redis: RedisClient;

@@ -6,7 +6,7 @@ import { withPublisher } from '../../../src/rabbitmq/publisher';
 import type { BrokerSettings, RedisSettings } from '../../../src/domain/settings';
 import { redisFindings } from '../../../src/cli/doctor/redis';
 import { browse } from '../../../src/deadLetters/browse';
-import { discard } from '../../../src/deadLetters/discard';
+import { discard } from '../../../src';
 import { replay } from '../../../src/deadLetters/replay';
 import { withRedisOf, withRedis } from '../../../src/redis/client';
 import { dispatchAll } from '../../support/dispatchAll';

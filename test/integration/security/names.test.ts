@@ -4,7 +4,7 @@ import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { metricsText } from '../../../src/monitoring/metrics';
 import { withRedis } from '../../../src/redis/client';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { until } from '../../support/until';
 import { NO_RETRY, TestHost, worldForEachTest } from '../../support/world';
 import { replayed } from '../../support/deadLetterWorld';

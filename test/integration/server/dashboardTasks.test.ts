@@ -4,7 +4,7 @@ import { readPause } from '../../../src/queues/controls';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { followExecution } from '../../../src/tasks/runningExecution';
 import { payFor } from '../../support/costs';
 import {

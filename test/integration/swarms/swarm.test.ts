@@ -8,7 +8,7 @@ import { countRunningSwarms, findChild, listSwarms, swarmNames } from '../../../
 import { readOutline, type Selection } from '../../../src/swarms/outline';
 import { readSwarm, type Swarm } from '../../../src/swarms/swarm';
 import { readLedger } from '../../../src/swarms/tree';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { replayed } from '../../support/deadLetterWorld';
 import { childrenOf, FAILED, groupOf, handOffFrom, liveToken } from '../../support/groupWorld';
 import { runLargeSwarm } from '../../support/largeSwarm';

@@ -3,16 +3,15 @@ import { type RunEnd, type TaskOutcome, serializeOutcome } from '../../../src/do
 import { readToken } from '../../../src/tasks/token';
 import type { LiveToken } from '../../../src/domain/task';
 import { extendLease } from '../../../src/tasks/runningExecution';
+import { cancelTask, getTask } from '../../../src';
 import {
   reportExecutionEnd,
   reportOutcome,
   type NodeOutcome,
   type ReportResult,
-  cancelTask,
 } from '../../../src/tasks/reportOutcome';
 import { withRedis, type WithRedis } from '../../../src/redis/client';
 import { queueIdOfQueue } from '../../../src/queues/queues';
-import { getTask } from '../../../src/tasks/getTask';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest, type RunningConsumer } from '../../support/world';

@@ -8,7 +8,7 @@ import { closeIdleRedisClients, withRedis, type WithRedis } from '../../../src/r
 import { Keys } from '../../../src/redis/keys';
 import { startServer } from '../../../src/server/server';
 import { rememberCreated } from '../../../src/tasks/created';
-import { getTask } from '../../../src/tasks/getTask';
+import { getTask } from '../../../src';
 import { reportExecutionEnd } from '../../../src/tasks/reportOutcome';
 import { followExecution } from '../../../src/tasks/runningExecution';
 import {

@@ -1,4 +1,4 @@
-import { testItemOfJson } from '../../../src/consumer/testDelivery';
+import { testItemOfJson } from '../../../src';
 import type { JsonObject } from '../../../src/core/json';
 import type { Delivery, Headers, MessageProperties } from '../../../src/domain/message';
 import { HEADER } from '../../../src/domain/names';

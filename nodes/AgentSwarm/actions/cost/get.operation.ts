@@ -6,7 +6,7 @@ import {
   ValidationError,
   warningsAbout,
   truncate,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { isTool } from '../../../internals/execution';
 import { field, type FormValues } from '../../../shared/fields';
 import { hintOnce } from '../../../shared/hints';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type DeadLetterQueue, deadQueueOf, ValidationError } from '../../../../src';
+import { type DeadLetterQueue, deadQueueOf, ValidationError } from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import type { FieldLabels } from '../../../shared/errors';
 import { field, type Form, type FormValues } from '../../../shared/fields';

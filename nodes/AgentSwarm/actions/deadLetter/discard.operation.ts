@@ -1,4 +1,4 @@
-import { type DeadLetter, discardMessages, readOriginal } from '../../../../src';
+import { type DeadLetter, discardMessages, readOriginal } from '../../../../src/internal';
 import { isTool } from '../../../internals/execution';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';

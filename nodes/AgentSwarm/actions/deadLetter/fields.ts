@@ -1,4 +1,4 @@
-import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src';
+import { type DeadLetterFilter, splitList, ValidationError } from '../../../../src/internal';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { MINUTE_MS, toMs } from '../../../shared/parameters';
 import { fromAi } from '../../../shared/toolFields';

@@ -1,4 +1,4 @@
-import { getDeadLetter, ValidationError } from '../../../../src';
+import { getDeadLetter, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';

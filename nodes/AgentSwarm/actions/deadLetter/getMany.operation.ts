@@ -1,4 +1,4 @@
-import { browse, browseWhole } from '../../../../src';
+import { browse, browseWhole } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { isTool } from '../../../internals/execution';
 import { isVersion3 } from '../../../shared/versions';

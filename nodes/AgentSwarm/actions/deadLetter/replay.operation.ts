@@ -1,4 +1,4 @@
-import { replay, type ReplayOptions, withPublisher } from '../../../../src';
+import { replay, type ReplayOptions, withPublisher } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { requireRedis } from '../../credentials';
 import { Reach } from '../../reach';

@@ -1,4 +1,4 @@
-import { cancelGroup } from '../../../../src';
+import { cancelGroup } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
 import { reachOption } from '../../reach';

@@ -4,7 +4,7 @@ import {
   claimsWithin,
   getChildren,
   type WithRedis,
-} from '../../../../src';
+} from '../../../../src/internal';
 import type { Reach } from '../../reach';
 
 /** The number of child tasks to read from Redis per request. */

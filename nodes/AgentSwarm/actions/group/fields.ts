@@ -1,4 +1,4 @@
-import { ValidationError } from '../../../../src';
+import { ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';
 

@@ -1,4 +1,4 @@
-import { getGroup, ValidationError } from '../../../../src';
+import { getGroup, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';
 import { isVersion3 } from '../../../shared/versions';

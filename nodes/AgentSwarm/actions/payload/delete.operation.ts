@@ -1,4 +1,4 @@
-import { deletePayload } from '../../../../src';
+import { deletePayload } from '../../../../src/internal';
 import { itemOperation } from '../../operation';
 import { toolOptions } from '../../reach';
 import { claimField } from './fields';

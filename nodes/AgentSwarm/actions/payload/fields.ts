@@ -1,4 +1,4 @@
-import { payloadSchema } from '../../../../src';
+import { payloadSchema } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { HOUR_MS } from '../../../shared/parameters';
 import { fromAi } from '../../../shared/toolFields';

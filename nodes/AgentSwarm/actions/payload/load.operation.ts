@@ -1,6 +1,6 @@
 import type { IBinaryData, IExecuteFunctions } from 'n8n-workflow';
 
-import { type LoadedPayload, loadPayload, ValidationError } from '../../../../src';
+import { type LoadedPayload, loadPayload, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { itemOperation } from '../../operation';
 import { reachOption } from '../../reach';

@@ -7,7 +7,7 @@ import {
   type Payload,
   storePayload,
   ValidationError,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { withLabel } from '../../../shared/errors';
 import { HOUR_MS, toMs } from '../../../shared/parameters';

@@ -1,4 +1,4 @@
-import { pauseAndConfirm } from '../../../../src';
+import { pauseAndConfirm } from '../../../../src/internal';
 import { actorOf, audit } from '../../audit';
 import { queueOperation } from './queueOperation';
 

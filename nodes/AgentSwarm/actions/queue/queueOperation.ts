@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { queueIdOfQueue, ValidationError, type WithRedis } from '../../../../src';
+import { queueIdOfQueue, ValidationError, type WithRedis } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';

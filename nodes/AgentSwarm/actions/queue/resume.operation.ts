@@ -1,4 +1,4 @@
-import { resumeQueue } from '../../../../src';
+import { resumeQueue } from '../../../../src/internal';
 import { audit } from '../../audit';
 import { queueOperation } from './queueOperation';
 

@@ -1,4 +1,4 @@
-import { reportRetryNow, retryQueueNow } from '../../../../src';
+import { reportRetryNow, retryQueueNow } from '../../../../src/internal';
 import { audit } from '../../audit';
 import { queueOperation } from './queueOperation';
 

@@ -1,4 +1,4 @@
-import { ValidationError } from '../../../../src';
+import { ValidationError } from '../../../../src/internal';
 import { field, readFields } from '../../../shared/fields';
 import { limitsField, rateLimitField, readLimits } from '../../../shared/rateLimitFields';
 import { rateLimitOperation } from './rateLimitOperation';

@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { RateLimitLimits, RateLimitState } from '../../../../src';
+import type { RateLimitLimits, RateLimitState } from '../../../../src/internal';
 import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
 /** Outputs the state of a rate limit, or `exists: false` if there is no rate limit with that name. */

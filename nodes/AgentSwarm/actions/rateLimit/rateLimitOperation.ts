@@ -1,4 +1,4 @@
-import { type RateLimiter, rateLimiterFor } from '../../../../src';
+import { type RateLimiter, rateLimiterFor } from '../../../../src/internal';
 import type { Form } from '../../../shared/fields';
 import { FROM_LIST } from '../../../shared/queueFields';
 import { rateLimitField, readRateLimitName } from '../../../shared/rateLimitFields';

@@ -13,7 +13,7 @@ import {
   usageSchema,
   type Used,
   ValidationError,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { liveTokenOf } from '../../../executions/deliveryFinder';
 import { isTest, isTool } from '../../../internals/execution';
 import { type BookedReport, CostReports } from '../../../metering/reports/costReports';

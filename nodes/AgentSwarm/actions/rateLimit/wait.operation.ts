@@ -6,7 +6,7 @@ import {
   ValidationError,
   waitForReservation,
   writeReservation,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { field, type FormValues, propertiesOf, toSettings } from '../../../shared/fields';
 import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../shared/parameters';
 import { refusalError } from '../../../shared/rateLimitErrors';

@@ -5,7 +5,7 @@ import {
   resolveTask,
   ValidationError,
   type WithRedis,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';

@@ -1,6 +1,11 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { claimsWithin, fittingResult, type Json, reportOutcomeWithRetry } from '../../../../src';
+import {
+  claimsWithin,
+  fittingResult,
+  type Json,
+  reportOutcomeWithRetry,
+} from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { refuseResult } from '../../../executions/refusedResults';
 import { withoutDelivery } from '../../../executions/taskOutputs';

@@ -13,7 +13,7 @@ import {
   ValidationError,
   withCounts,
   withPublisher,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import {
   field,

@@ -1,4 +1,4 @@
-import { extendLease, MAX_LEASE_MS } from '../../../../src';
+import { extendLease, MAX_LEASE_MS } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { toTime } from '../../../shared/parameters';
 import { taskOperation } from './outcomeOperation';

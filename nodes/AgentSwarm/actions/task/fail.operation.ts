@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import type { RunError } from '../../../../src';
+import type { RunError } from '../../../../src/internal';
 import { readRunError } from '../../../executions/runError';
 import { field } from '../../../shared/fields';
 import { toMs } from '../../../shared/parameters';

@@ -11,7 +11,7 @@ import {
   queueIdOfQueue,
   splitList,
   withPublisher,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import {

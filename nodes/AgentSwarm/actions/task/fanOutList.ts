@@ -10,7 +10,7 @@ import {
   type JsonObject,
   textIn,
   ValidationError,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { deliveryOf } from '../../../executions/deliveryFinder';
 import { isTool } from '../../../internals/execution';
 import { field } from '../../../shared/fields';

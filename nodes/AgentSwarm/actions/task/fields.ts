@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { isBlank, MAX_ROUNDS } from '../../../../src';
+import { isBlank, MAX_ROUNDS } from '../../../../src/internal';
 import { deliveryOf } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';

@@ -1,4 +1,4 @@
-import { claimsOfResult, parseQueueId, queryTask, unknownTask } from '../../../../src';
+import { claimsOfResult, parseQueueId, queryTask, unknownTask } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { isVersion3 } from '../../../shared/versions';
 import { itemOperation } from '../../operation';

@@ -7,7 +7,7 @@ import {
   reportOutcomeWithRetry,
   ValidationError,
   withPublisher,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';

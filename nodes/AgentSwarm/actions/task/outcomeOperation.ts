@@ -5,7 +5,7 @@ import {
   type NodeOutcome,
   reportOutcomeWithRetry,
   type WithRedis,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, type Form } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';

@@ -1,4 +1,4 @@
-import { isObject, type JsonObject, truncate } from '../../../../src';
+import { isObject, type JsonObject, truncate } from '../../../../src/internal';
 import { invalidPlan, jsonInText, tryParse } from './planText';
 
 /* Extracts the entries of a plan: a task list produced by an LLM, an output parser or another node. */

@@ -1,4 +1,10 @@
-import { type Json, messageOf, parseJson, ValidationError, truncate } from '../../../../src';
+import {
+  type Json,
+  messageOf,
+  parseJson,
+  ValidationError,
+  truncate,
+} from '../../../../src/internal';
 
 /* Finds the JSON in an LLM response: bare, in a Markdown code block, between prose, or after the model's reasoning. */
 

@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INode } from 'n8n-workflow';
 
-import { type KeyScope, type SentTask, ValidationError } from '../../../../src';
+import { type KeyScope, type SentTask, ValidationError } from '../../../../src/internal';
 import { isTool } from '../../../internals/execution';
 import { type Ancestor, nearestAncestor } from '../../../internals/itemLineage';
 import type { Read } from '../../../shared/parameters';

@@ -1,4 +1,4 @@
-import { readPercent, reportProgress, ValidationError } from '../../../../src';
+import { readPercent, reportProgress, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { hintOnce } from '../../../shared/hints';
 import { fromAi } from '../../../shared/toolFields';

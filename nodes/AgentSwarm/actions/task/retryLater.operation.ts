@@ -1,4 +1,4 @@
-import { MAX_DELAY_MS } from '../../../../src';
+import { MAX_DELAY_MS } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { MINUTE_MS, toTime } from '../../../shared/parameters';
 import { outcomeOperation, reasonField } from './outcomeOperation';

@@ -5,7 +5,7 @@ import {
   retryKeyOf,
   retryNow,
   type RetryVerdict,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { audit } from '../../audit';
 import { requireRedis } from '../../credentials';

@@ -11,7 +11,7 @@ import {
   type TaskQuery,
   ValidationError,
   type WithRedis,
-} from '../../../../src';
+} from '../../../../src/internal';
 import { genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';

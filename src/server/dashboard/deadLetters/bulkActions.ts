@@ -4,7 +4,7 @@ import { formatError } from '../../../core/errors';
 import { type Act as LogEntry, logAct } from '../../../deadLetters/auditLog';
 import { browse } from '../../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../../deadLetters/deadLetter';
-import { discard } from '../../../deadLetters/discard';
+import { discardMessages } from '../../../deadLetters/discard';
 import { replay } from '../../../deadLetters/replay';
 import { withPublisher } from '../../../rabbitmq/publisher';
 import type { WithRedis } from '../../../redis/client';
@@ -105,7 +105,7 @@ export class BulkActions {
         ? withPublisher(source.broker, (publisher) =>
             replay(source, publisher, this.withRedis, { filter, limit, perSecond: rate }, control),
           )
-        : discard(source, { filter, limit }, () => undefined, control);
+        : discardMessages(source, { filter, limit }, () => undefined, control);
     running.then(
       (result) => {
         action.progress = result;

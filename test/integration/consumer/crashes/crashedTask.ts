@@ -10,7 +10,7 @@ import {
 } from '../../../../src/domain/settings';
 import { readChild, register } from '../../../../src/groups/children';
 import { fingerprint } from '../../../../src/domain/reference';
-import { getTask } from '../../../../src/tasks/getTask';
+import { getTask } from '../../../../src';
 import { reportOutcome } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
 import { splitAmqp } from '../../../support/amqpPieces';

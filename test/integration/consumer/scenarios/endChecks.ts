@@ -2,7 +2,7 @@ import type { Json } from '../../../../src/core/json';
 import { delayQueueName, laneOf, UNDELIVERABLE } from '../../../../src/domain/names';
 import { queueIdOfQueue } from '../../../../src/queues/queues';
 import { withRedis } from '../../../../src/redis/client';
-import { getTask } from '../../../../src/tasks/getTask';
+import { getTask } from '../../../../src';
 import type { Receiver } from '../../../support/receiver';
 import type { World } from '../../../support/world';
 import type { Journal } from './journal';

@@ -9,7 +9,7 @@ import { withPublisher } from '../../../../src/rabbitmq/publisher';
 import { type WithRedis, withRedisOf } from '../../../../src/redis/client';
 import { reportExecutionEnd } from '../../../../src/tasks/reportOutcome';
 import { followExecution } from '../../../../src/tasks/runningExecution';
-import { watchForStop } from '../../../../src/tasks/stops';
+import { watchForStop } from '../../../../src';
 import { failure } from '../../../support/failingRuns';
 import {
   fanOutFrom,

@@ -1,5 +1,6 @@
 import { HEADER } from '../../../../../src/domain/names';
-import { getTask, queryTask } from '../../../../../src/tasks/getTask';
+import { getTask } from '../../../../../src';
+import { queryTask } from '../../../../../src/tasks/getTask';
 import type { Message } from '../simulatedBroker';
 import {
   CONVERSATIONS,

@@ -8,9 +8,9 @@ import type { RunEnd } from '../../../../../src/domain/outcome';
 import { consumerSchema, conversationSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
 import { luaScript } from '../../../../../src/redis/script';
+import { cancelTask } from '../../../../../src';
 import {
   cancelQueried,
-  cancelTask,
   reportOutcome,
   type NodeOutcome,
 } from '../../../../../src/tasks/reportOutcome';

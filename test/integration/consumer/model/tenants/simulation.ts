@@ -9,11 +9,8 @@ import { consumerSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
 import { handOff } from '../../../../../src/groups/handOff';
 import type { CheckingPublisher } from '../../../../../src/rabbitmq/bulkPublishing';
-import {
-  cancelTask,
-  reportOutcome,
-  type NodeOutcome,
-} from '../../../../../src/tasks/reportOutcome';
+import { cancelTask } from '../../../../../src';
+import { reportOutcome, type NodeOutcome } from '../../../../../src/tasks/reportOutcome';
 import { readToken } from '../../../../../src/tasks/token';
 import { QUEUE_ID, QueueData } from '../queueData';
 import type { RealRedis } from '../redis';

@@ -1,0 +1,94 @@
+import { previewJson, previewMessage } from '../consumer/testDelivery';
+import type { DeadLetter, DeadLetterQueue } from '../deadLetters/deadLetter';
+import { type Discarded, discardMessages, type DiscardOptions } from '../deadLetters/discard';
+import type { ActControl } from '../deadLetters/scan';
+import {
+  dispatch as dispatchTasks,
+  type DispatchResult,
+  type DispatchWork,
+} from '../dispatch/dispatch';
+import type { DeliveryItem } from '../domain/host';
+import type {
+  BrokerSettings,
+  ConsumerSettings,
+  ReadingSettings,
+  RedisSettings,
+} from '../domain/settings';
+import type { TaskName } from '../domain/task';
+import {
+  type Continuation,
+  fanOut as fanOutGroup,
+  type FannedOut,
+  type FanOutWork,
+} from '../groups/fanOut';
+import type { RedisClient, WithRedis } from '../redis/client';
+import type { Canceled } from '../tasks/cancelSwarm';
+import { queryTask, type TaskReport } from '../tasks/getTask';
+import { cancelQueried } from '../tasks/reportOutcome';
+import { watchBatchForStop } from '../tasks/stops';
+
+/*
+ * The public functions whose released signature or defaults differ from those of the engine. Each calls one function of
+ * the engine, and only `index.ts` imports them.
+ */
+
+/** Sends tasks. By default, items with the same content become one task. */
+export const dispatch = (work: DispatchWork): Promise<DispatchResult[]> =>
+  dispatchTasks({ mergeEqual: true, ...work });
+
+/** Creates a group of child tasks. By default, a group ID refers to the same group regardless of the caller. */
+export const fanOut = (work: FanOutWork): Promise<FannedOut> =>
+  fanOutGroup({ origin: 'event', ...work });
+
+/** Creates a group of child tasks without a join task. The calling execution resumes when the group has ended. */
+export const fanOutAndContinue = (
+  work: FanOutWork,
+  continuation: Continuation,
+): Promise<FannedOut> => fanOutGroup(work, continuation);
+
+export const getTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> =>
+  queryTask(redis, { queueId, key });
+
+export const cancelTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<Canceled> =>
+  cancelQueried(redis, { queueId, key }, false);
+
+export const stopTask = (redis: RedisClient, task: TaskName): Promise<Canceled> =>
+  cancelQueried(redis, task, true);
+
+export const watchForStop = (
+  withRedis: WithRedis,
+  { queueId, key }: TaskName,
+  onStop: () => void,
+): (() => void) => watchBatchForStop(withRedis, [{ queueId, key }], onStop);
+
+export const discard = (
+  queue: DeadLetterQueue,
+  options: DiscardOptions,
+  onDiscard: (deadLetter: DeadLetter) => void | Promise<void>,
+  { signal, onProgress }: ActControl<Omit<Discarded, 'groups'>> = {},
+): Promise<Discarded> =>
+  discardMessages(queue, options, (deadLetter) => onDiscard(deadLetter), { signal, onProgress });
+
+export const peekDelivery = (
+  broker: BrokerSettings,
+  redis: RedisSettings,
+  settings: ConsumerSettings,
+  signal: AbortSignal,
+): Promise<DeliveryItem> => previewMessage(broker, redis, settings, signal);
+
+export const peekTestItem = (
+  broker: BrokerSettings,
+  redis: RedisSettings,
+  settings: ReadingSettings,
+  signal: AbortSignal,
+): Promise<DeliveryItem> => previewMessage(broker, redis, settings, signal);
+
+export const itemOfJson = (
+  json: unknown,
+  { topology, message, dataSchema }: Pick<ConsumerSettings, 'topology' | 'message' | 'dataSchema'>,
+): DeliveryItem => previewJson(json, { topology, message, dataSchema });
+
+export const testItemOfJson = (
+  json: unknown,
+  settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
+): DeliveryItem => previewJson(json, settings);

@@ -1,0 +1,255 @@
+/*
+ * What the nodes and credentials use of the engine. They import from `src` only through this file.
+ *
+ * This is not a public API: any name here can change or disappear in any release.
+ */
+export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
+export { Consumer, registerTrigger } from './consumer/consumer';
+export { previewJson, previewMessage } from './consumer/testDelivery';
+export {
+  formatError,
+  isAgentSwarmError,
+  messageOf,
+  RejectedError,
+  UnavailableError,
+  ValidationError,
+} from './core/errors';
+export { isObject, type Json, type JsonObject, sha256 } from './core/json';
+export { mask } from './core/mask';
+export {
+  REPORT_WAIT_MS,
+  retryWhileUnavailable,
+  sleep,
+  withTimeout,
+} from './core/retryWhileUnavailable';
+export { watchForShutdown } from './core/shutdown';
+export { Sweeper } from './core/sweeper';
+export { shorten, truncate } from './core/text';
+export { currentTime } from './core/time';
+export { readSettings } from './core/validation';
+export { readTime } from './core/values/dates';
+export {
+  asNumber,
+  durationReader,
+  MAX_DOLLARS,
+  readDollars,
+  readKibibytes,
+  readNumber,
+  readPercentage,
+} from './core/values/numbers';
+export {
+  cleanText,
+  flagIn,
+  invalidValue,
+  isBlank,
+  readFlag,
+  splitList,
+  textIn,
+} from './core/values/text';
+export type { CostPeriod } from './costs/dateRange';
+export { formatDollars, formatNames } from './costs/format';
+export { bookAbandonedRequests } from './costs/inFlight';
+export { dayIn, isTimeZone, UTC } from './costs/periods';
+export { endpointNamed, withoutModelsPrefix } from './costs/priceList';
+export type { OwnPrices } from './costs/prices';
+export { readBilledOptions } from './costs/providerRequest';
+export {
+  LITELLM_COST_HEADER,
+  readCharges,
+  readReportedTokens,
+  ResponseUsage,
+} from './costs/providerUsage';
+export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
+export { type PaidCall, withoutGrants } from './costs/recordCosts';
+export { type CallNames, forgetAnswers } from './costs/responseCache';
+export { expectUnmetered, recordUnmetered } from './costs/unmetered';
+export { logAct } from './deadLetters/auditLog';
+export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
+export { readOriginal } from './deadLetters/copy';
+export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
+export { discardMessages } from './deadLetters/discard';
+export { replay, type ReplayOptions } from './deadLetters/replay';
+export { dispatch, type DispatchResult } from './dispatch/dispatch';
+export {
+  type DispatchRequest,
+  isValidIntent,
+  isValidRef,
+  MAX_ROUNDS,
+  type Origin,
+} from './dispatch/request';
+export { reviewSchema } from './domain/dataSchema';
+export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './domain/events';
+export { groupSchema } from './domain/groups';
+export type { DeliveryItem, Readiness, RunHost, SavedEnd, WaitingExecution } from './domain/host';
+export type { CallUsage, ModelRequest } from './domain/llmRequest';
+export { readTraceparent } from './domain/message';
+export { checkPath, parsePath } from './domain/messagePath';
+export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
+export type { ExecutionEnd, RunEnd, RunError } from './domain/outcome';
+export {
+  askSchema,
+  type Constraint,
+  type RateLimitLimits,
+  rateLimitSchema,
+  type RateLimitState,
+  usageSchema,
+} from './domain/rateLimits';
+export { withCounts } from './domain/reference';
+export { readRefusal } from './domain/refusal';
+export type { ProviderLimits } from './domain/reportedLimits';
+export type { TaskOutput } from './domain/result';
+export {
+  brokerSchema,
+  type BrokerSettings,
+  conversationSchema,
+  dispatchSchema,
+  type DispatchSettings,
+  MAX_DELAY_MS,
+  payloadSchema,
+  redisSchema,
+  type RedisSettings,
+  triggerSchema,
+  type TriggerSettings,
+} from './domain/settings';
+export type { DeliveryToken, KeyScope, LiveToken, TaskName, TaskQuery } from './domain/task';
+export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './domain/usage';
+export { awaitGroup } from './groups/awaitGroup';
+export type { ChildRequest } from './groups/children';
+export { takeGroup } from './groups/continuation';
+export { fanOut, type FanOutWork } from './groups/fanOut';
+export { FullWorker } from './groups/fullWorkers';
+export { type ChildReport, getChildren, getGroup } from './groups/get';
+export { handOff, type HandOffWork } from './groups/handOff';
+export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
+export { parseJson } from './messages/body';
+export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
+export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './metering/apiRequests';
+export {
+  factsOfBody,
+  factsOfStored,
+  jsonIn,
+  parseResponseBody,
+  restoredBody,
+  storedBody,
+  usageOfBody,
+} from './metering/apiResponses';
+export type { CurrentAttempt } from './metering/attemptValues';
+export {
+  BUDGET_FIELDS,
+  BUDGET_LABELS,
+  type BudgetField,
+  BudgetRefusal,
+  type BudgetSettings,
+  labelIn,
+  misconfigured,
+} from './metering/budgetRules';
+export {
+  type Ending,
+  type FailedAttempt,
+  MeteredRequest,
+  type MeterOptions,
+  RateLimitRefusal,
+} from './metering/meteredRequest';
+export { ParsedResponses } from './metering/parsedResponses';
+export { type PromptMessage, textOfContent } from './metering/promptMessages';
+export { type PaidApi, recognizeApi } from './metering/providerApis';
+export { isProviderCredential, isProviderHost } from './metering/providerHosts';
+export type { CostReport } from './metering/reportedCosts';
+export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';
+export { type NamedRequest, nameRequest, type RequestContent } from './metering/requestNames';
+export type { PlainResponse, ResponseFacts } from './metering/storedResponses';
+export { beginTaskRequest, type OpenTaskRequest } from './metering/taskRequests';
+export {
+  MISSING_INTERNALS_RENEWAL_MS,
+  type MissingInternal,
+  recordMissingInternals,
+} from './monitoring/missingInternals';
+export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
+export {
+  ALERT_TYPES,
+  type MonitorEvent,
+  monitorSchema,
+  type MonitorSettings,
+} from './monitoring/settings';
+export {
+  checkPayloadSize,
+  deletePayload,
+  type LoadedPayload,
+  loadPayload,
+  type Payload,
+  storePayload,
+} from './payloads/payloads';
+export { pauseAndConfirm, resumeQueue } from './queues/controls';
+export {
+  consumedQueues,
+  howToMove,
+  isConsumed,
+  listDeadLettersCommand,
+  queueIdOfQueue,
+} from './queues/queues';
+export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
+export { SHORTAGE_REMEDIES } from './queues/spillLanes';
+export {
+  describeStartFailure,
+  missingQueueExplainer,
+  recordStartFailure,
+  type StartFailure,
+  startFailureOf,
+} from './queues/startFailures';
+export { checkBroker, checkManagement } from './rabbitmq/check';
+export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
+export { publisherOf, withPublisher } from './rabbitmq/publisher';
+export {
+  readProviderLimits,
+  waitInFields,
+  waitInHeaders,
+  waitInText,
+} from './rateLimiter/providerHeaders';
+export { reportUsage, type Used } from './rateLimiter/reportUsage';
+export { readReservation, writeReservation } from './rateLimiter/reservation';
+export {
+  beginCall,
+  type CallResult,
+  type RateLimiter,
+  rateLimiterFor,
+  waitForReservation,
+  type Waits,
+} from './rateLimiter/waitForCapacity';
+export { checkRedis } from './redis/check';
+export { withRedis, type WithRedis } from './redis/client';
+export { parseQueueId } from './redis/keys';
+export { cancelGroup } from './tasks/cancelSwarm';
+export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
+export { queryTask, unknownTask } from './tasks/getTask';
+export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
+export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
+export { beginInPlaceWait } from './tasks/inPlaceWait';
+export { KnownTasks } from './tasks/knownTasks';
+export {
+  cancelQueried,
+  type NodeOutcome,
+  reportExecutionEnd,
+  reportExecutionEndWithRetry,
+  reportOutcomeWithRetry,
+} from './tasks/reportOutcome';
+export { fittingResult } from './tasks/result';
+export {
+  isReleased,
+  reportRetryNow,
+  RETRY_VERDICTS,
+  retryKeyOf,
+  retryNow,
+  retryQueueNow,
+  type RetryVerdict,
+} from './tasks/retryNow';
+export {
+  extendLease,
+  type FollowedExecution,
+  followExecution,
+  MAX_LEASE_MS,
+} from './tasks/runningExecution';
+export { type SentTask, SentTasks } from './tasks/sentTasks';
+export { watchForStoppedExecution } from './tasks/stoppedExecutions';
+export { readPercent, reportProgress } from './tasks/taskProgress';
+export { checkToken, readToken } from './tasks/token';
+export { startExecutionSpan } from './telemetry/executionSpan';
