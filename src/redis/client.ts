@@ -22,9 +22,9 @@ import { explainFailedConnection } from './diagnoseConnection';
 import { lostConnection, redisCause, SlotMigratingError, timedOut } from './errors';
 import { Keys } from './keys';
 import type { Script } from './script';
+import type { ScriptArgument } from './scriptTypes';
 
-/** A key or argument of a script. */
-export type ScriptArgument = string | number | Buffer;
+export type { ScriptArgument };
 
 /**
  * A script command defined by ioredis. Keys and arguments are passed as arrays, because a JavaScript call is limited to
@@ -106,7 +106,10 @@ export class RedisClient {
     }
   }
 
-  /** Runs a Lua script with EVALSHA, and sends its source if the server has not cached it. */
+  /**
+   * Runs a Lua script with EVALSHA, and sends its source if the server has not cached it. Call it through the script's
+   * own `run`, which takes named keys and arguments.
+   */
   async run(
     script: Script,
     keys: readonly string[],

@@ -1,9 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/**
- * A Lua script from the `lua/` folder beside the module that runs it. Its header documents KEYS, ARGV and the reply.
- */
+import { ScriptInputs } from './scriptInputs';
+import type { ScriptArgument, Shape, ValuesOf } from './scriptTypes';
+
+/** The source of a Lua script, ready to send to Redis. */
 export interface Script {
   /** The file name, for diagnostics and tests. Redis identifies a script by its source. */
   readonly name: string;
@@ -18,20 +19,68 @@ export interface Script {
   readonly each?: boolean | undefined;
 }
 
+/** Sends a script to Redis with positional keys and arguments, as `RedisClient` does. */
+export interface ScriptRunner {
+  run(script: Script, keys: readonly string[], args: readonly ScriptArgument[]): Promise<unknown>;
+}
+
+/** What a script receives and returns. Declare the types with `lua` of `scriptTypes.ts`. */
+export interface Signature<Keys extends Shape, Args extends Shape, Reply> extends Pick<
+  Script,
+  'each'
+> {
+  /** The script reads each key as `KEY.<name>`. */
+  readonly keys?: Keys;
+  /** The script reads each argument as `ARG.<name>`. */
+  readonly args?: Args;
+  /** Values that TypeScript and the script share. Each becomes a Lua local with the same name. */
+  readonly constants?: Readonly<Record<Uppercase<string>, number | string>>;
+  readonly reply?: (received: unknown) => Reply;
+}
+
+/** A script that is called with named keys and arguments. */
+export interface TypedScript<Keys extends Shape, Args extends Shape, Reply> extends Script {
+  run(redis: ScriptRunner, keys: ValuesOf<Keys>, args: ValuesOf<Args>): Promise<Reply>;
+}
+
 const INCLUDE = /^-- include (\w+)\/(\w+)$/gm;
 
 /**
- * Loads a Lua script. A line such as `-- include redis/clock` is replaced by `redis/lua/shared/clock.lua`. Each file is
- * included at most once.
+ * Loads a Lua script from the `lua/` folder beside the module that runs it. A line such as `-- include redis/clock` is
+ * replaced by `redis/lua/shared/clock.lua`. Each file is included at most once.
  *
  * Call this at module load time, not lazily: upgrading the package replaces its files while old code is still running.
  */
-export function luaScript(
+export function luaScript<
+  Keys extends Shape,
+  Args extends Shape = Record<string, never>,
+  Reply = unknown,
+>(
   folder: string,
   name: string,
-  { each }: Pick<Script, 'each'> = {},
-): Script {
-  return { name, each, lua: readScript(join(folder, 'lua', `${name}.lua`), new Set()) };
+  { keys, args, constants = {}, reply, each }: Signature<Keys, Args, Reply> = {},
+): TypedScript<Keys, Args, Reply> {
+  const keyInputs = new ScriptInputs('KEYS', keys ?? {});
+  const argInputs = new ScriptInputs('ARGV', args ?? {});
+  // The prelude has no line break, so that it does not shift the line numbers in Lua's error messages.
+  const prelude = [
+    keyInputs.prelude('KEY'),
+    argInputs.prelude('ARG'),
+    ...Object.entries(constants).map(
+      ([local, value]) => `local ${local} = ${JSON.stringify(value)}`,
+    ),
+  ].join(' ');
+  const script: TypedScript<Keys, Args, Reply> = {
+    name,
+    each,
+    lua: `${prelude} ${readScript(join(folder, 'lua', `${name}.lua`), new Set())}`,
+    async run(redis, keyValues, argValues) {
+      const sentKeys = keyInputs.send(keyValues) as string[];
+      const received = await redis.run(script, sentKeys, argInputs.send(argValues));
+      return reply ? reply(received) : (received as Reply);
+    },
+  };
+  return script;
 }
 
 /** Converts a script's flat reply `[name, value, ...]` to pairs. */

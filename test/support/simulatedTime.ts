@@ -9,8 +9,9 @@ import type { RedisAddress } from './redisAddress';
 import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';
 
 const CLOCK = "redis.call('TIME')";
-/** A Lua replacement for the TIME call, which takes the simulated time (in µs) from the script's last argument. */
-const GIVEN = `(function(us) return {math.floor(us / 1000000), us % 1000000} end)(tonumber(table.remove(ARGV)))`;
+/** Takes the simulated time (in µs) from the script's last argument, before the script reads the other arguments. */
+const TAKE_TIME = 'local given_us = tonumber(table.remove(ARGV)) ';
+const GIVEN_TIME = '{math.floor(given_us / 1000000), given_us % 1000000}';
 
 /**
  * Runs the real rate limiter scripts on a real Redis with a test-controlled clock, so that minutes can pass instantly.
@@ -59,5 +60,5 @@ export class SimulatedTime {
 
 function inGivenTime(script: Script): Script {
   if (!script.lua.includes(CLOCK)) throw new Error(`${script.name} does not call TIME`);
-  return { ...script, lua: script.lua.replace(CLOCK, GIVEN) };
+  return { ...script, lua: TAKE_TIME + script.lua.replace(CLOCK, GIVEN_TIME) };
 }

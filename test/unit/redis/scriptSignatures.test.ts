@@ -1,0 +1,83 @@
+import { readdirSync } from 'node:fs';
+import { basename, join } from 'node:path';
+
+import type * as loader from '../../../src/redis/script';
+import type { Shape } from '../../../src/redis/scriptTypes';
+import { textOf } from '../../support/pages';
+
+/*
+ * TypeScript checks the calls of a script against its signature. These tests check the Lua side, where a misspelt name
+ * is nil and raises no error.
+ */
+
+const SOURCE = join(__dirname, '../../../src');
+
+const mockScripts: { name: string; code: string; signature: loader.Signature<Shape, Shape, unknown> }[] = []; // prettier-ignore
+
+jest.mock('../../../src/redis/script', () => {
+  const actual = jest.requireActual<typeof loader>('../../../src/redis/script');
+  const luaScript: typeof loader.luaScript = (folder, name, signature) => {
+    const script = actual.luaScript(folder, name, signature);
+    // The first line holds the generated prelude, followed by a comment.
+    const code = script.lua.slice(script.lua.indexOf('\n')).replace(/^\s*--.*$/gm, '');
+    mockScripts.push({ name, code, signature: signature ?? {} });
+    return script;
+  };
+  return { ...actual, luaScript };
+});
+
+const files = readdirSync(SOURCE, { recursive: true, encoding: 'utf8' });
+for (const file of files) {
+  if (/\.tsx?$/.test(file) && textOf(`src/${file}`).includes('luaScript(')) {
+    jest.requireActual(join(SOURCE, file));
+  }
+}
+const scripts = mockScripts.filter(({ signature }) => signature.keys);
+
+const matches = (code: string, pattern: RegExp) => [...new Set(code.match(pattern))];
+
+/** Returns the problems of all scripts, each with the script's name. */
+const problems = (find: (script: (typeof scripts)[number]) => string[]) =>
+  scripts.flatMap((script) => find(script).map((problem) => `${script.name}: ${problem}`));
+
+test('every Lua file that is not an include is loaded as a script, once', () => {
+  const names = files.filter((file) => /lua.\w+\.lua$/.test(file)).map((file) => basename(file, '.lua')); // prettier-ignore
+  expect(mockScripts.map(({ name }) => name).sort()).toEqual(names.sort());
+});
+
+test('a script reads only the keys, arguments and constants that it declares', () => {
+  const undeclared = problems(({ code, signature: { keys = {}, args = {}, constants = {} } }) => {
+    const locals = matches(code, /(?<=\blocal )\w+(,\s*\w+)*/g).flatMap((all) => all.split(/,\s*/));
+    const known = ['KEY', 'ARG', 'KEYS', 'ARGV', ...locals, ...Object.keys(constants)];
+    const withoutText = code.replace(/'[^'\n]*'|--.*/g, '');
+    return [
+      ...matches(code, /(?<=\bKEY\.)\w+/g).filter((name) => !(name in keys)),
+      ...matches(code, /(?<=\bARG\.)\w+/g).filter((name) => !(name in args)),
+      ...matches(withoutText, /(?<![\w.])[A-Z][A-Z_\d]+\b/g).filter((name) => !known.includes(name)), // prettier-ignore
+    ];
+  });
+  expect(undeclared).toEqual([]);
+});
+
+test('a script uses every argument and constant that it declares', () => {
+  const unused = problems(({ code, signature: { args = {}, constants = {} } }) => {
+    const fields = Object.values(args).flatMap((type) =>
+      type.kind === 'list' && type.entry.kind !== 'scalar' ? Object.keys(type.entry) : [],
+    );
+    const patterns = [
+      ...Object.keys(args).map((name) => `ARG\\.${name}`),
+      ...fields.map((name) => `\\.${name}`),
+      ...Object.keys(constants),
+    ];
+    return patterns.filter((pattern) => !new RegExp(`${pattern}\\b`).test(code));
+  });
+  expect(unused).toEqual([]);
+});
+
+test('no script reads a key by position, or an argument unless it is packed', () => {
+  const positional = problems(({ code, signature: { args = {} } }) => {
+    const isPacked = Object.values(args).some(({ kind }) => kind === 'packed');
+    return matches(code, isPacked ? /\bKEYS\[|\bARGV\[\d/g : /\bKEYS\[|\bARGV\b/g);
+  });
+  expect(positional).toEqual([]);
+});
