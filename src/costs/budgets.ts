@@ -193,7 +193,7 @@ async function runScript(
 ): Promise<string[]> {
   const { keys } = redis;
   const periods = [day, monthOf(day)];
-  const [inFlight] = keys.inFlightRequests();
+  const { inFlight } = keys.inFlightRequests();
   const days = budgets.some(({ isMonthly }) => isMonthly) ? daysOfMonth(monthOf(day)) : [];
   const periodKeys = periods.flatMap((period) => {
     const { budgets: spent, limits, running, refused, sums, shares, ends } = keys.costs(period);

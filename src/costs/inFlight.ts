@@ -46,7 +46,12 @@ export function trackRequest(withRedis: WithRedis, estimate: PaidCall): InFlight
   let unregistered = JSON.stringify(withoutGrants(estimate));
   const beat = async (): Promise<void> => {
     const abandoned = await withRedis((redis) =>
-      redis.run(trackScript, redis.keys.inFlightRequests(), [id, LEASE_MS, KEEP_MS, unregistered]),
+      redis.run(trackScript, Object.values(redis.keys.inFlightRequests()), [
+        id,
+        LEASE_MS,
+        KEEP_MS,
+        unregistered,
+      ]),
     );
     unregistered = '';
     if (abandoned !== 0) bookAbandonedRequests(withRedis).catch(() => undefined);
@@ -77,7 +82,7 @@ export function trackRequest(withRedis: WithRedis, estimate: PaidCall): InFlight
 export async function bookAbandonedRequests(withRedis: WithRedis): Promise<void> {
   for (;;) {
     const reply = await withRedis((redis) =>
-      redis.run(claimScript, redis.keys.inFlightRequests(), [BATCH_SIZE]),
+      redis.run(claimScript, Object.values(redis.keys.inFlightRequests()), [BATCH_SIZE]),
     );
     const claimed = pairsOf(reply as string[]);
     if (claimed.length === 0) return;

@@ -293,7 +293,7 @@ async function addToDay(
         period.sums,
       ]),
       ...[keys.costTotals(), keys.costTimeZones()],
-      ...[...keys.inFlightRequests(), keys.costEstimate(id)],
+      ...[...Object.values(keys.inFlightRequests()), keys.costEstimate(id)],
     ],
     [
       ...[KEEP_MS, HISTORY_TTL_MS, reservation, id, step ?? '', usage.cost, tenant, timeZone],
@@ -318,7 +318,10 @@ export async function recordNotSent(
   const periods = [day, monthOf(day)].map((period) => keys.costs(period));
   const reply = await redis.run(
     endReservationScript,
-    [...periods.flatMap(({ running, sums }) => [running, sums]), ...keys.inFlightRequests()],
+    [
+      ...periods.flatMap(({ running, sums }) => [running, sums]),
+      ...Object.values(keys.inFlightRequests()),
+    ],
     [reservation, trackingId],
   );
   return reply === 1;

@@ -112,16 +112,21 @@ export class Keys {
   readonly stops = (queueId: string) => `${this.ofQueue(queueId)}:stops`;
   /** Channel: announces that a task has started or ended, to wake other deliveries with the same idempotency key. */
   readonly changedTasks = (queueId: string) => `${this.ofQueue(queueId)}:changed-tasks`;
-  /**
-   * The keys for a tenant's limits: occupied concurrency slots, recent starts, and waiters. See `tenantPermits.lua`.
-   */
-  tenant(queueId: string, tenant: string): readonly [string, string, string] {
+  /** The keys for a tenant's limits. See `tenantPermits.lua`. */
+  tenant(queueId: string, tenant: string) {
     // A tenant named `a:starts` would collide with the `starts` key of tenant `a`. Escape only names that can collide,
     // so that all other tenants keep their Redis keys from version 1.1.
     const escaped = short(tenant).replace(/:(?=(starts|waiting)$)/, '%3A');
     const name = tenant === escaped && HASHED.test(tenant) ? `%${tenant}` : escaped;
     const base = `${this.ofQueue(queueId)}:tenant:${name}`;
-    return [base, `${base}:starts`, `${base}:waiting`];
+    return {
+      /** Sorted set: holder IDs, scored by expiry (Unix time in ms). Version 1.1 stored task keys. */
+      permits: base,
+      /** Sorted set: holder IDs, scored by when their tasks started (Unix time in ms). */
+      starts: `${base}:starts`,
+      /** Hash: the first waiting task of each process, as `<rank> <expiry in ms>`. */
+      waiting: `${base}:waiting`,
+    };
   }
 
   /** String: exists while a task that has no lease yet is held back by its tenant's limits. */
@@ -229,21 +234,26 @@ export class Keys {
     ];
   }
 
-  /**
-   * The KEYS of every rate limit script:
-   *
-   * 1. Hash: the rate limit itself.
-   * 2. Hash: its counters.
-   * 3. Sorted set: recent usage. The score is the time when an entry leaves the sliding window.
-   * 4. Sorted set: reservations, scored by expiry.
-   * 5. Sorted set: waiting requests.
-   */
-  rateLimit(name: string): readonly string[] {
+  /** The keys of every rate limit script. `shared/window.lua` describes their contents. */
+  rateLimitKeys(name: string) {
     const base = this.ofRateLimit(name);
-    return [
-      base,
-      ...['counters', 'window', 'expiries', 'waiters'].map((part) => `${base}:${part}`),
-    ];
+    return {
+      /** Hash: the configuration and state. */
+      limiter: base,
+      /** Hash: the usage counters and reservation records. */
+      counters: `${base}:counters`,
+      /** Sorted set: time buckets (cells), scored by when they leave the sliding window. */
+      window: `${base}:window`,
+      /** Sorted set: reservation IDs, scored by when their lease ends or their record is deleted. */
+      expiries: `${base}:expiries`,
+      /** Sorted set: waiting requests, in queue order. */
+      waiters: `${base}:waiters`,
+    };
+  }
+
+  /** `rateLimitKeys` as a list. */
+  rateLimit(name: string): readonly string[] {
+    return Object.values(this.rateLimitKeys(name));
   }
 
   /** Hash: the statistics counters of a rate limit. The Lua scripts derive this name too. */
@@ -320,13 +330,15 @@ export class Keys {
   /** Hash: all-time LLM usage by queue and model, for metrics. */
   readonly costTotals = () => `${this.base}:{costs}:totals`;
 
-  /**
-   * The keys that track in-flight LLM requests: a sorted set of request IDs, scored by heartbeat expiry, and a hash of
-   * their estimated costs.
-   */
-  inFlightRequests(): [ids: string, estimates: string] {
-    const ids = `${this.base}:{costs}:in-flight`;
-    return [ids, `${ids}:estimates`];
+  /** The keys that track in-flight LLM requests. */
+  inFlightRequests() {
+    const base = `${this.base}:{costs}:in-flight`;
+    return {
+      /** Sorted set: request IDs, scored by heartbeat expiry (Unix time in ms). */
+      inFlight: base,
+      /** Hash: the estimated cost of each request. */
+      estimates: `${base}:estimates`,
+    };
   }
 
   /**

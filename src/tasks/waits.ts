@@ -34,7 +34,7 @@ export async function waitOf(
   const rateLimit = queue?.consumer?.rateLimit;
   if (rateLimit !== undefined) {
     const call = `h:${reservationIdOf(queueId, { key, fence })}`;
-    const [, counters = ''] = keys.rateLimit(rateLimit);
+    const { counters } = keys.rateLimitKeys(rateLimit);
     const record = await redis.ask((client) => client.hget(counters, call));
     // A released lease means that the task was requeued until the rate limit is expected to have capacity.
     if (isReleased || record?.includes('"s":"waiting"')) return 'rate_limit';

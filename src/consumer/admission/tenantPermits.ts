@@ -83,7 +83,7 @@ export class TenantPermits {
    */
   nameOf({ reference }: Task): string {
     const { redis, queueId } = this.options;
-    return redis.keys.tenant(queueId, reference.tenant ?? '')[0];
+    return redis.keys.tenant(queueId, reference.tenant ?? '').permits;
   }
 
   /**
@@ -158,7 +158,7 @@ export class TenantPermits {
   private async apply(all: readonly Operation[]): Promise<number[]> {
     const { redis, queueId, settings, owner, windowMs = MINUTE_MS } = this.options;
     const keys = all.flatMap(({ task }) => [
-      ...redis.keys.tenant(queueId, task.reference.tenant ?? ''),
+      ...Object.values(redis.keys.tenant(queueId, task.reference.tenant ?? '')),
       redis.keys.tenantWait(queueId, task.key),
     ]);
     const replies = await redis.run(tenantPermitsScript, keys, [

@@ -35,7 +35,7 @@ for at = first, last, 2 do
   redis.call('HINCRBY', counts, ARGV[at], ARGV[at + 1])
   -- A task that a user stopped is dead-lettered, but does not count as a failure.
   local is_failure = ARGV[at] ~= 'dead:canceled_by_user' and string.find(ARGV[at], '^dead')
-  count_minute(is_failure and 'dead' or ARGV[at], ARGV[at + 1])
+  count_minute(KEYS[#KEYS], is_failure and 'dead' or ARGV[at], ARGV[at + 1])
 end
 
 if ARGV[6] == '1' then redis.call('HDEL', now, 'failures', 'failing_since', 'error') end

@@ -174,7 +174,7 @@ test('Cost: Get includes the estimated cost of a request interrupted by a crash,
     ...{ day: `${month}-01`, isEstimate: true, workflow: { id: 'w1', name: 'Agents' } },
     used: { calls: 1, input: 1, cached: 0, output: 1, cost: DOLLAR, unpriced: 0 },
   };
-  const [ids, estimates] = new Keys(world.redis.prefix).inFlightRequests();
+  const { inFlight: ids, estimates } = new Keys(world.redis.prefix).inFlightRequests();
   await world.keys.client.hset(estimates, 'request', JSON.stringify(estimate));
   await world.keys.client.zadd(ids, 1, 'request');
   expect(await rowsOf({ period: 'month', month })).toMatchObject([

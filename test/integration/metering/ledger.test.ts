@@ -73,7 +73,7 @@ async function send(
   more: CostsOptions = {},
 ) {
   const { client } = world.keys;
-  const [ids, estimates] = keys().inFlightRequests();
+  const { inFlight: ids, estimates } = keys().inFlightRequests();
   let isCutOff = false;
   const connection: WithRedis = (operation) =>
     isCutOff ? Promise.reject(new Error('cut off')) : withRedis(world.redis, operation);

@@ -11,9 +11,9 @@ test("a day's cost keys share one Redis Cluster hash tag, so that a single scrip
 test('no two tenants share a Redis key, even with names that resemble key suffixes or hashes', () => {
   const keys = new Keys('swarm');
   const long = 'x'.repeat(300);
-  const hashed = keys.tenant('q', long)[0].split(':').at(-1) ?? '';
+  const hashed = keys.tenant('q', long).permits.split(':').at(-1) ?? '';
   const names = ['a', 'a:starts', 'a:waiting', 'a%3Astarts', 'a:starts:waiting', '{a}', long];
   const tenants = [...names, hashed, `${hashed}:starts`, `%${hashed}`];
-  const all = tenants.flatMap((tenant) => keys.tenant('q', tenant));
+  const all = tenants.flatMap((tenant) => Object.values(keys.tenant('q', tenant)));
   expect(new Set(all).size).toBe(3 * tenants.length);
 });

@@ -16,7 +16,7 @@ local function write_counts()
   for name, n in pairs(counted) do
     if n ~= 0 then
       redis.pcall('HINCRBY', COUNTS, name, int(n))
-      count_minute(name, n)
+      count_minute(KEYS[#KEYS], name, n)
     end
   end
 end

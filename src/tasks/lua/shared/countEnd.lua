@@ -7,5 +7,5 @@ local function count_end(task, task_key, state)
   elseif task.state == 'retrying' then redis.call('ZREM', KEYS[#KEYS - 2], task.retry_id or '')
   else return end
   redis.call('HINCRBY', KEYS[#KEYS - 1], state, 1)
-  count_minute(state, 1)
+  count_minute(KEYS[#KEYS], state, 1)
 end
