@@ -205,6 +205,19 @@ export default defineConfig(
     },
   },
   {
+    files: ['nodes/**/*.ts'],
+    ignores: ['nodes/shared/versions.ts'],
+    rules: {
+      'no-restricted-properties': [
+        'error',
+        {
+          property: 'typeVersion',
+          message: 'Name the difference in nodes/shared/versions.ts, and read it with behaviourOf.',
+        },
+      ],
+    },
+  },
+  {
     files: ['nodes/*/description.ts'],
     rules: {
       // Off: the rule expects the node description in X.node.ts, but ours is in description.ts.

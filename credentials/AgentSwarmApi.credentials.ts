@@ -22,7 +22,7 @@ const ADVANCED = [
 const fields = [...RABBITMQ_PART.properties(), ...REDIS_PART.properties()];
 
 /**
- * The credential of node version 3, read by `nodes/shared/credentials.ts`. Every n8n process loads this folder at
+ * The credential from node version 3 on, read by `nodes/shared/credentials.ts`. Every n8n process loads this folder at
  * startup, so the folder must not import the engine (`src`). A test checks that the defaults here match the engine's.
  */
 export class AgentSwarmApi implements ICredentialType {

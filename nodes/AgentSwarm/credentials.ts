@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { type RedisSettings, ValidationError, withRedis, type WithRedis } from '../../src/internal';
 import { redisOf, selectedRedisCredential } from '../shared/credentials';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 
 /** Caches the Redis settings per node run, because n8n queries its database each time a credential is read. */
 const known = new WeakMap<IExecuteFunctions, Promise<RedisSettings>>();
@@ -11,7 +11,9 @@ const known = new WeakMap<IExecuteFunctions, Promise<RedisSettings>>();
 export async function redisSettings(context: IExecuteFunctions): Promise<RedisSettings> {
   if (!selectedRedisCredential(context)) {
     throw new ValidationError(
-      isVersion3(context) ? 'The Agent Swarm credential' : 'The Agent Swarm Redis credential',
+      behaviourOf(context.getNode()).hasCombinedCredential
+        ? 'The Agent Swarm credential'
+        : 'The Agent Swarm Redis credential',
       'is not selected',
       'Open the node and select the credential that your other Agent Swarm nodes use.',
     );

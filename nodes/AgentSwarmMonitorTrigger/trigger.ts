@@ -20,7 +20,7 @@ import { startTrigger } from '../activation/startTrigger';
 import { refuseEngine2 } from '../internals/engine';
 import { isCancellation } from '../internals/execution';
 import { nodeErrorOf } from '../shared/errors';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { propertiesOf, toSettings } from '../shared/fields';
 import { MINUTE_MS, toFraction } from '../shared/parameters';
 import { retiredFields } from '../shared/retiredFields';
@@ -74,7 +74,8 @@ export async function startMonitor(context: ITriggerFunctions): Promise<ITrigger
     return async (servers, connect) => {
       // Reject an invalid credential, such as one without RabbitMQ Hosts: every check would fail without firing an alert.
       await servers().catch((error: unknown) => {
-        if (isVersion3(context) && error instanceof ValidationError) throw error;
+        const { rejectsInvalidCredential } = behaviourOf(context.getNode());
+        if (rejectsInvalidCredential && error instanceof ValidationError) throw error;
       });
       if (connect === 'fail_fast') {
         const { broker, redis } = await servers();

@@ -32,7 +32,7 @@ import { takeOwnNodes } from '../internals/workflowNodes';
 import { keepConnections } from '../internals/savedExecution';
 import { isDetachedCall, requestOutput } from '../internals/lastOutput';
 import { MINUTE_MS, readNumberField, toMs } from '../shared/parameters';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { traceOfDelivery } from '../executions/origin';
 import { ExecutionMeter } from '../metering/executionMeter';
 import { startMetering } from '../metering/meterExecution';
@@ -50,14 +50,15 @@ import { DEFAULTS } from './options';
  */
 export async function beginExecution(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   const items = context.getInputData();
-  if (context.getMode() === 'retry' && isVersion3(context) && !isTest(context)) {
+  const { metersRequests, storesOutputAsResult } = behaviourOf(context.getNode());
+  if (context.getMode() === 'retry' && metersRequests && !isTest(context)) {
     await meterTasks(context, items, () => true, Promise.resolve(await redisOf(context)));
   }
   // Check task leases only in executions that the trigger started. When a user retries an execution by hand, it must
   // run even if its task was dead-lettered.
   if (context.getMode() !== 'trigger') return items;
   checkExecutionStart(context);
-  if (isVersion3(context)) requestOutput(context);
+  if (storesOutputAsResult) requestOutput(context);
   // If the end of the execution cannot be observed, do not start renewing leases, because the renewal would never stop.
   if (!canFollowExecution(context)) {
     await watchPaidNodes(context, undefined, items);

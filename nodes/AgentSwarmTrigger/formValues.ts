@@ -1,7 +1,7 @@
 import type { IExecuteFunctions, ITriggerFunctions } from 'n8n-workflow';
 
 import { TRIGGER_COLLECTIONS } from '../legacy/trigger';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { queueForm } from './description';
 import { consumerOptions } from './options';
 import { readParameter } from './pathFields';
@@ -19,7 +19,7 @@ const merged = (parts: readonly unknown[]): Values => Object.assign({}, ...parts
 export function readFormValues(context: ITriggerFunctions): Values {
   const read = (path: string): unknown => readParameter(context, path);
   const fields = Object.keys(queueForm).map((name) => ({ [name]: read(name) }));
-  const options = isVersion3(context)
+  const options = behaviourOf(context.getNode()).hasGroupedForm
     ? Object.entries(consumerOptions).map(([name, { type }]) =>
         type === 'fixedCollection'
           ? read(`options.${name}.values`)
@@ -35,7 +35,7 @@ export function readFormValues(context: ITriggerFunctions): Values {
 
 /** Reads the timeout options from within a running execution. */
 export function readTimeouts(context: IExecuteFunctions): Values {
-  const paths = isVersion3(context)
+  const paths = behaviourOf(context.getNode()).hasGroupedForm
     ? ['options.timeouts.values']
     : ['leasesAndTimeouts', 'options'];
   return merged(paths.map((path) => context.getNodeParameter(path, 0, {})));

@@ -12,7 +12,7 @@ import { inRange, readWaitAndOutput } from '../metering/settings';
 import { field, shownIf } from '../shared/fields';
 import { readFlagField, withoutExpressions } from '../shared/parameters';
 import { budgetTimeZone } from '../shared/timeZone';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 
 export const meteringForm = {
   meterRequests: field.flag(
@@ -94,7 +94,7 @@ export function readMeteringPlan(
 ): MeteringPlan | undefined {
   const read = (name: string, otherwise: unknown): unknown =>
     context.getNodeParameter(name, 0, otherwise);
-  if (!isVersion3(context)) return undefined;
+  if (!behaviourOf(context.getNode()).metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   const { name: trigger } = context.getNode();
   const options = fieldsOf(read('options.llmRequests.values', {}));
@@ -128,7 +128,7 @@ export function readMeteringPlan(
 export function checkMeteringForm(context: Pick<ITriggerFunctions, 'getNode'>): void {
   const { meterRequests, budget, options } = context.getNode().parameters;
   const { llmRequests, prices } = fieldsOf(options);
-  if (!isVersion3(context) || meterRequests === false) return;
+  if (!behaviourOf(context.getNode()).metersRequests || meterRequests === false) return;
   checkFixedBudget(budget);
   readWaitAndOutput(withoutExpressions(fieldsOf(llmRequests).values));
   const isFixed = (row: Fields) =>

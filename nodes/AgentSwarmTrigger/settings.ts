@@ -19,7 +19,7 @@ import { DAY_MS, HOUR_MS, KIB, MINUTE_MS, toFraction } from '../shared/parameter
 import { nameIn, requiredName } from '../shared/queueFields';
 import { readLimits, readRateLimitName } from '../shared/rateLimitFields';
 import { retiredFields } from '../shared/retiredFields';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { queueForm } from './description';
 import { readFormValues } from './formValues';
 import { consumerOptions } from './options';
@@ -110,10 +110,9 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
   }));
 }
 
-/** Reads the Store Input option. Always false before node version 3. */
 export function readStoreInput(context: ITriggerFunctions): boolean {
   return (
-    isVersion3(context) &&
+    behaviourOf(context.getNode()).storesInput &&
     (readFlag(readParameter(context, 'options.storeInput'), 'Store Input') ?? true)
   );
 }

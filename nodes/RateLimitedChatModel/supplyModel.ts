@@ -20,7 +20,7 @@ import { redisOf } from '../shared/credentials';
 import { nodeErrorOf } from '../shared/errors';
 import { readFlagField } from '../shared/parameters';
 import { budgetTimeZone } from '../shared/timeZone';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { refuseFixedPrompts } from './fixedPrompts';
 
 /**
@@ -48,7 +48,9 @@ export async function supplyModel(
     const close = meterModel(await openMeter(context, itemIndex, redis), model, {
       nodeTypes: (connected ?? []).map(({ type }) => type),
       around: (callback) =>
-        node.typeVersion > 2 ? refuseFixedPrompts(callback, context, itemIndex) : callback,
+        behaviourOf(node).rejectsFixedExpressions
+          ? refuseFixedPrompts(callback, context, itemIndex)
+          : callback,
     });
     return { response: model, closeFunction: async () => close() };
   } catch (error) {
@@ -71,7 +73,8 @@ async function openMeter(
   const settings = readGateSettings(context, itemIndex);
   const tasks = await tasksOfCall(context);
   const ofTrigger = meterOf(context);
-  const reuse: unknown = isVersion3(context)
+  const { hasGroupedForm, rejectsUnclearPayer } = behaviourOf(context.getNode());
+  const reuse: unknown = hasGroupedForm
     ? context.getNodeParameter('options.reuseAnswers', itemIndex, true)
     : context.getNodeParameter('reuseAnswers', itemIndex, false);
   return await NodeMeter.open({
@@ -82,7 +85,7 @@ async function openMeter(
     traceparent: traceOfRun(context, itemIndex),
     view: executionView(context),
     timeZone: ofTrigger?.plan.timeZone ?? budgetTimeZone(context),
-    isStrict: isVersion3(context) || ofTrigger !== undefined,
+    isStrict: rejectsUnclearPayer || ofTrigger !== undefined,
     readBudgets: (payer) => [
       ...readBudgets(context, itemIndex, payer),
       ...(ofTrigger?.budgetsOf(tasks.tasks) ?? []),

@@ -2,7 +2,7 @@ import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import type { ChildReport } from '../../src/internal';
 import { failedItem } from '../AgentSwarm/itemResults';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 
 /*
  * n8n treats an item whose only field is `error` as failed. It routes the item to the error output, merged with the
@@ -10,8 +10,7 @@ import { isVersion3 } from '../shared/versions';
  */
 
 /**
- * Builds the error items for several input items that failed with one error. From node version 3, each input item gets
- * its own error item. Earlier versions return a single item.
+ * Builds the error items for several input items that failed with one error.
  *
  * @throws NodeOperationError if the node's On Error setting is to stop the workflow
  */
@@ -21,7 +20,7 @@ export function failedItems(
   items: readonly number[],
 ): INodeExecutionData[] {
   const failed = failedItem(context, error, items);
-  if (!isVersion3(context)) return [failed];
+  if (!behaviourOf(context.getNode()).returnsErrorPerItem) return [failed];
   return items.map((item) => ({ json: { ...failed.json }, pairedItem: [{ item }] }));
 }
 
@@ -34,7 +33,9 @@ export function isForErrorOutput(
   { state }: Pick<ChildReport, 'state'>,
   waitsForAll: boolean,
 ): boolean {
-  if (!isVersion3(context) || context.getNode().onError !== 'continueErrorOutput') return false;
+  const node = context.getNode();
+  if (!behaviourOf(node).routesFailuresToErrorOutput || node.onError !== 'continueErrorOutput')
+    return false;
   return waitsForAll ? state !== 'done' : state === 'dead_lettered' || state === 'unpublished';
 }
 

@@ -5,7 +5,7 @@ import { requireRedis } from '../AgentSwarm/credentials';
 import type { ChainLink } from '../internals/callChain';
 import { type ConcurrencyLimit, concurrencyLimit } from '../internals/concurrency';
 import { nodeError } from '../shared/errors';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { findWaitingCaller, type WaitingCaller } from './callers';
 import { holdSlot } from './slots';
 import type { StopGuard } from './stopGuard';
@@ -26,8 +26,8 @@ export interface InPlace {
  * this before sending any task.
  *
  * @returns undefined if the execution should be suspended
- * @throws NodeOperationError if the execution must block, but would leave no concurrency slot for its child tasks (node
- *   version 3 and later)
+ * @throws NodeOperationError if the execution must block, but would leave no concurrency slot for its child tasks
+ *   (see `refuseOrWarn`)
  */
 export async function prepareInPlace(
   context: IExecuteFunctions,
@@ -80,12 +80,12 @@ function describeStarvation({ name, remedy }: WaitingCaller, limit: ConcurrencyL
 }
 
 /**
- * Reports that the execution cannot keep running while it waits for its child tasks. Node version 3 throws. For
- * compatibility, earlier node versions only warn, and the execution is suspended instead.
+ * Reports that the execution cannot keep running while it waits for its child tasks. If this only warns, the
+ * execution is suspended instead.
  */
 function refuseOrWarn(context: IExecuteFunctions, caller: WaitingCaller, problem: string): void {
   const node = context.getNode();
-  if (isVersion3(context)) {
+  if (behaviourOf(node).failsWithoutFreeSlot) {
     throw nodeError(node, { message: problem, description: 'No task was sent.' });
   }
   const message = `${caller.name} does not get the results of "${node.name}", because the execution is suspended instead. ${problem}`;

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { formatError, Sweeper } from '../../src/internal';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { readServers, type Servers } from './servers';
 import { StartReport, STARTS_AUTOMATICALLY } from './startReport';
 
@@ -41,8 +41,9 @@ const LEGACY_HINT =
 
 /**
  * Wraps a trigger that may still be connecting, although n8n already considers it active. Until the trigger is first
- * ready, this class reports connection failures. In node version 3 it also picks up credential changes during that
- * time. It ignores later changes, because switching hosts would leave the trigger's tasks behind on the old host.
+ * ready, this class reports connection failures. If the node `recoversFromFailedStart`, it also picks up credential
+ * changes during that time. It ignores later changes, because switching hosts would leave the trigger's tasks behind on
+ * the old host.
  */
 export class BackgroundStart implements StartEvents {
   /** The servers that the trigger connects to. */
@@ -70,12 +71,13 @@ export class BackgroundStart implements StartEvents {
   unavailable(reason: string): void {
     if (!this.isStarting || performance.now() - this.startedAt < GRACE_MS) return;
     const { context, queue } = this;
-    const hint = isVersion3(context) ? STARTS_AUTOMATICALLY : LEGACY_HINT;
+    const { recoversFromFailedStart } = behaviourOf(context.getNode());
+    const hint = recoversFromFailedStart ? STARTS_AUTOMATICALLY : LEGACY_HINT;
     const details = { queue, vhost: this.servers?.broker.vhost, reason: formatError(reason), hint };
     this.report ??= new StartReport(context, details);
     this.report.update(context, details);
     this.report.saveExecution();
-    if (!isVersion3(context)) return;
+    if (!recoversFromFailedStart) return;
     const check = () => (this.checking = this.followCredential());
     this.checks ??= new Sweeper(CHECK_MS, check, () => undefined);
   }

@@ -4,7 +4,7 @@ import type { ITriggerFunctions } from 'n8n-workflow';
 
 import { formatError, Sweeper } from '../../src/internal';
 import { canRestartTriggers, readFailedTrigger, restartTriggers } from '../internals/publication';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { isConnectionError, probe, readServers, type Servers } from './servers';
 import { PUBLISH_AGAIN, StartReport, STARTS_AUTOMATICALLY } from './startReport';
 
@@ -26,7 +26,7 @@ const RESTART_PAUSE_MS = 60_000;
 const UNKNOWN_MS = 600_000;
 
 export const canRecover = (context: ITriggerFunctions): boolean =>
-  isVersion3(context) && canRestartTriggers();
+  behaviourOf(context.getNode()).recoversFromFailedStart && canRestartTriggers();
 
 export const nextStep = ({ context, error }: FailedAttempt): string =>
   canRecover(context) && isConnectionError(error) ? STARTS_AUTOMATICALLY : PUBLISH_AGAIN;
@@ -37,8 +37,8 @@ function detailsOf(attempt: FailedAttempt, error = attempt.error) {
 }
 
 /**
- * Monitors a trigger that failed to start, for as long as n8n lists it as failed. A version 3 trigger is restarted when
- * its servers accept connections again or its credential changes.
+ * Monitors a trigger that failed to start, for as long as n8n lists it as failed. A trigger that `canRecover` is
+ * restarted when its servers accept connections again or its credential changes.
  */
 export class FailedStart {
   private readonly report: StartReport;

@@ -14,8 +14,8 @@ const failedStarts = new Map<string, FailedStart>();
  * the kind of activation:
  *
  * - When a user first publishes the workflow, this function throws, because the cause may be a mistyped host.
- *   `FailedStart` then monitors the failure. In node version 3, further attempts to publish also throw until the
- *   trigger has connected.
+ *   `FailedStart` then monitors the failure. If the node `recoversFromFailedStart`, further attempts to publish also
+ *   throw until the trigger has connected.
  * - Any other activation, such as an n8n restart, keeps connecting in the background (see `BackgroundStart`).
  *
  * @param prepare reads the form, which n8n can evaluate only during activation

@@ -2,7 +2,7 @@ import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import type { FanOutWork } from '../../src/internal';
 import { brokerOf } from '../shared/credentials';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { type DeliveryFinder, startNode } from './deliveryFinder';
 
 /**
@@ -34,6 +34,8 @@ export async function groupSourceOf(
     node: context.getNode().name,
     vhost: broker?.vhost,
     taskId: typeof task?.task_id === 'string' ? task.task_id : undefined,
-    titles: isVersion3(context) ? { input: task ? task.data : request() } : undefined,
+    titles: behaviourOf(context.getNode()).storesInput
+      ? { input: task ? task.data : request() }
+      : undefined,
   };
 }

@@ -13,7 +13,7 @@ import {
   identityIn,
 } from '../internals/executionRecord';
 import type { Parameters, Read } from '../shared/parameters';
-import { isVersion2 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 
 /**
  * Returns a reader for the trace context of outgoing tasks: the Traceparent option if set, otherwise the current task's
@@ -41,7 +41,7 @@ const ON_DEMAND =
 
 /**
  * Matches the form and file triggers. They never redeliver an event, so identical content means a new form submission
- * or file change. From version 2, the dispatching node therefore does not deduplicate tasks across their executions.
+ * or file change.
  */
 const ONCE = /\.(formTrigger|localFileTrigger)$/;
 
@@ -116,7 +116,8 @@ export function originOfExecution(context: OriginContext): Origin {
   // If the trigger type is unknown, do not deduplicate tasks across executions: running a task twice is less harmful
   // than never running it.
   const isOnDemand = (one: string) =>
-    ON_DEMAND.test(one) || (isVersion2(context) && ONCE.test(one));
+    ON_DEMAND.test(one) ||
+    (behaviourOf(context.getNode()).runsRepeatedSubmissions && ONCE.test(one));
   if (type && !isOnDemand(type) && !isTest(context)) return 'event';
   return nameOfExecution(context);
 }

@@ -19,7 +19,7 @@ import {
 } from '../internals/savedExecution';
 import { triggerExecuteCheck } from '../internals/triggerExecute';
 import { deliveryOf, liveTokenOf } from './deliveryFinder';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 import { taskOutputsOf } from './taskOutputs';
 import { readUnmeteredAfterWait } from './unmetered/findings';
 import { endBy, endOf, keptOf, timedOut, timeOf } from './executionEnd';
@@ -38,7 +38,7 @@ export function n8nRuns(context: ITriggerFunctions): RunHost {
   return {
     remote: isQueueMode(),
     get reportsOutputs() {
-      return isVersion3(context);
+      return behaviourOf(context.getNode()).storesOutputAsResult;
     },
     async start(items) {
       const done = context.helpers.createDeferredPromise<IRun>();

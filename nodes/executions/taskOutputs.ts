@@ -10,7 +10,7 @@ import { lastOutputs } from '../internals/lastOutput';
  * Derives each task's result from the last node's output in a successful execution, by task key. One item yields its
  * JSON, and several items yield an array.
  *
- * @returns undefined before trigger version 3, or if the execution record cannot be read
+ * @returns undefined unless the trigger `storesOutputAsResult`, or if the execution record cannot be read
  */
 export function taskOutputsOf(
   execution: string,

@@ -131,6 +131,7 @@ export function keepConnections(context: IExecuteFunctions): void {
  */
 const recordsAllNodes = ({ settings, nodes }: IWorkflowBase) =>
   settings?.executionOrder === 'v1' &&
+  // eslint-disable-next-line no-restricted-properties -- Split In Batches is a node of n8n.
   !nodes.some(({ type, typeVersion }) => type.endsWith('.splitInBatches') && typeVersion === 1);
 
 /**

@@ -6,7 +6,7 @@ export const CHAT_MODEL: FrozenForm = {
   limits: { fields: LIMITS },
   ifFull: { default: 'wait', choices: ['fail', 'wait'] },
   maxWaitMinutes: { default: 10, show: { ifFull: ['wait'] } },
-  reuseAnswers: { default: false, from2: true },
+  reuseAnswers: { default: false, newDefault: { since: 'reusesResponses', value: true } },
   budget: {
     fields: {
       maxCostPerTask: 1,

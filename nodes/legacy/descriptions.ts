@@ -8,7 +8,7 @@ import {
 import { rabbitMqCredential, redisCredential } from '../shared/credentials';
 import { shownIf } from '../shared/fields';
 import { withToolDefaults } from '../shared/toolFields';
-import { CURRENT_VERSION, LEGACY_VERSIONS } from '../shared/versions';
+import { LEGACY_VERSIONS, versionsWith, versionsWithout } from '../shared/versions';
 import { CHAT_MODEL } from './chatModel';
 import { DEAD_LETTER } from './deadLetterOperations';
 import { type FrozenForm, type FrozenOperations, withWording } from './frozenForm';
@@ -40,44 +40,38 @@ const SHARED = ['resource', 'operation', 'toolDescription'];
  */
 export function withLegacy(current: INodeTypeDescription, legacy: Legacy): INodeTypeDescription {
   const { properties, credentials = [] } = current;
+  const later = versionsWith('hasGroupedForm');
   return {
     ...current,
-    version: [...legacy.versions, CURRENT_VERSION],
+    version: [...legacy.versions, ...later],
     credentials: [
-      ...credentials.map((one) => onlyIn([CURRENT_VERSION], one)),
-      ...legacy.credentials.map((one) => onlyIn(LEGACY_VERSIONS, one)),
+      ...credentials.map((one) => onlyIn(versionsWith('hasCombinedCredential'), one)),
+      ...legacy.credentials.map((one) => onlyIn(versionsWithout('hasCombinedCredential'), one)),
     ],
     properties: [
-      ...properties.map((one) =>
-        SHARED.includes(one.name) ? one : onlyIn([CURRENT_VERSION], one),
-      ),
-      ...legacy.properties(properties).map((one) => onlyIn(versionsOf(one), one)),
+      ...properties.map((one) => (SHARED.includes(one.name) ? one : onlyIn(later, one))),
+      ...legacy.properties(properties).map((one) => onlyIn(LEGACY_VERSIONS, one)),
     ],
   };
 }
 
 /**
- * Restricts a field or credential to the given node versions. `@version` must be the first condition, because n8n skips
- * the remaining conditions once it reaches a field that holds an expression.
+ * Restricts a field or credential to those of `versions` that satisfy its own `@version` condition. `@version` must be
+ * the first condition, because n8n skips the remaining conditions once it reaches a field that holds an expression.
  */
 function onlyIn<T extends INodeProperties | INodeCredentialDescription>(
   versions: number[],
   shown: T,
 ): T {
-  const { '@version': _replaced, ...others } = shown.displayOptions?.show ?? {};
-  return {
-    ...shown,
-    displayOptions: { ...shown.displayOptions, show: { '@version': versions, ...others } },
-  };
-}
-
-/** Returns the legacy versions that satisfy the field's own `@version` condition. */
-function versionsOf(field: INodeProperties): number[] {
-  const condition = field.displayOptions?.show?.['@version'] ?? LEGACY_VERSIONS;
-  const byVersion = { ...field, displayOptions: { show: { '@version': condition } } };
-  return LEGACY_VERSIONS.filter((typeVersion) =>
+  const { '@version': own = versions, ...others } = shown.displayOptions?.show ?? {};
+  const byVersion = { ...shown, displayOptions: { show: { '@version': own } } };
+  const kept = versions.filter((typeVersion) =>
     NodeHelpers.displayParameter({}, byVersion, { typeVersion }, null),
   );
+  return {
+    ...shown,
+    displayOptions: { ...shown.displayOptions, show: { '@version': kept, ...others } },
+  };
 }
 
 const build = (form: FrozenForm, current: readonly INodeProperties[]): INodeProperties[] =>

@@ -1,6 +1,12 @@
 import type { INodeProperties, INodePropertyOptions } from 'n8n-workflow';
 
-import { flattenFields, propertiesOf, type Property, type Shown, shownIf } from '../shared/fields';
+import {
+  flattenFields,
+  propertiesOf,
+  type Property,
+  type Shown,
+  splitByDefault,
+} from '../shared/fields';
 import { retiredFields } from '../shared/retiredFields';
 
 /*
@@ -28,8 +34,7 @@ export interface FrozenField {
   /** The label of a collection that has no counterpart in the current form. */
   readonly label?: string;
   readonly toolDefault?: string | number;
-  /** The default from version 2 on. */
-  readonly from2?: Default;
+  readonly newDefault?: Property['newDefault'];
   /**
    * How node version 2.1 changed this field: moved it to the Settings tab (`inSettings`), hid it unless set (`ifSet`),
    * added it, or changed its default.
@@ -71,7 +76,7 @@ export function withWording(
   const all = flattenFields([...current, ...propertiesOf(retiredFields)]);
   return Object.entries(form).flatMap(([name, entry]) => {
     const frozen = expand(entry);
-    const { choices, fields, group, label, show, from2, ...fixed } = frozen;
+    const { choices, fields, group, label, show, ...fixed } = frozen;
     const type = typeOf(frozen);
     const source = label
       ? undefined
@@ -95,11 +100,7 @@ export function withWording(
         options: group ? [{ displayName: wording.displayName, name: group, values }] : values,
       }),
     };
-    if (from2 === undefined) return [field];
-    return [
-      shownIf({ '@version': [1] }, field),
-      shownIf({ '@version': [{ _cnd: { gte: 2 } }] }, { ...field, default: from2 }),
-    ];
+    return splitByDefault(field);
   });
 }
 

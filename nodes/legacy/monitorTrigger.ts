@@ -34,7 +34,10 @@ export const MONITOR_TRIGGER: FrozenForm = {
       'too_many_tasks',
       'topology_missing',
     ],
-    from2: [...ALERTS_OF_VERSION_1, 'budget_almost_used', 'budget_used_up'],
+    newDefault: {
+      since: 'watchesBudgets',
+      value: [...ALERTS_OF_VERSION_1, 'budget_almost_used', 'budget_used_up'],
+    },
   },
   queues: '',
   rateLimits: '',

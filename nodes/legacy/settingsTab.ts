@@ -1,10 +1,11 @@
 import type { INodeProperties, INodePropertyCollection, INodePropertyOptions } from 'n8n-workflow';
 
 import { shownIf } from '../shared/fields';
+import { before, since } from '../shared/versions';
 import type { FrozenProperty } from './frozenForm';
 
-const BEFORE = { '@version': [{ _cnd: { lt: 2.1 } }] };
-const SINCE = { '@version': [{ _cnd: { gte: 2.1 } }] };
+const BEFORE = before('hidesRareFields');
+const SINCE = since('hidesRareFields');
 
 /**
  * Applies the form layout of node version 2.1, as described by each field's `from21`. That version moves rarely used
@@ -20,7 +21,7 @@ export function inTabs(properties: readonly FrozenProperty[]): INodeProperties[]
     if (change === 'new') return [shownIf(SINCE, field)];
     const newest = typeof change === 'object' ? { ...field, ...change } : field;
     const options = property.type === 'collection' ? (property.options as FrozenProperty[]) : [];
-    const since = (
+    const onTab = (
       isOffered: (option: FrozenProperty) => boolean,
       tab: { isNodeSetting?: true },
     ) => {
@@ -31,15 +32,15 @@ export function inTabs(properties: readonly FrozenProperty[]): INodeProperties[]
     const isRare = ({ from21 }: FrozenProperty) => from21 === 'settings';
     if (change === 'settings' || (options.length > 0 && options.every(isRare))) {
       const isOffered = (one: FrozenProperty) => isCommon(one) || isRare(one);
-      return [shownIf(BEFORE, field), since(isOffered, { isNodeSetting: true })];
+      return [shownIf(BEFORE, field), onTab(isOffered, { isNodeSetting: true })];
     }
     if (options.every(isCommon)) {
       return newest === field ? [field] : [shownIf(BEFORE, field), shownIf(SINCE, newest)];
     }
     return [
       shownIf(BEFORE, field),
-      since(isCommon, {}),
-      ...(options.some(isRare) ? [since(isRare, { isNodeSetting: true })] : []),
+      onTab(isCommon, {}),
+      ...(options.some(isRare) ? [onTab(isRare, { isNodeSetting: true })] : []),
     ];
   });
 }

@@ -1,4 +1,5 @@
 import { fromAi } from '../shared/toolFields';
+import { since } from '../shared/versions';
 import { DESTINATION, EMPTY_JSON, FROM_LIST } from './common';
 import {
   type FrozenField,
@@ -40,7 +41,7 @@ export const TASK: FrozenOperations = {
   cancel: {
     task: { default: 'delivery', choices: ['key', 'delivery'], toolDefault: 'key' },
     ...BY_KEY,
-    stopExecution: { default: true, show: { '@version': [{ _cnd: { gte: 2 } }] } },
+    stopExecution: { default: true, show: since('cancelStopsExecution') },
     options: { fields: { ...TARGET_OPTIONS, includeResult: false } },
   },
   complete: {
@@ -76,7 +77,11 @@ export const TASK: FrozenOperations = {
       }),
     },
     deduplicateBy: { default: 'content', choices: ['content', 'custom', 'task_id'] },
-    runEqualItems: { default: false, show: { deduplicateBy: ['content'] }, from2: true },
+    runEqualItems: {
+      default: false,
+      show: { deduplicateBy: ['content'] },
+      newDefault: { since: 'runsIdenticalItems', value: true },
+    },
     customKey: { default: '', required: true, show: { deduplicateBy: ['custom'] } },
     options: {
       from21: { default: { taskId: '' } },

@@ -4,7 +4,7 @@ import { type OwnPrices, readDollars, ValidationError } from '../../src/internal
 import { fieldsOf } from '../internals/langchain';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
-import { isVersion3 } from '../shared/versions';
+import { behaviourOf } from '../shared/versions';
 
 /** Defines a token price field. It defaults to empty rather than 0, because 0 is a valid price. */
 const tokenPrice = (label: string, description: string) =>
@@ -52,7 +52,7 @@ export function readPrices(
   context: Pick<ISupplyDataFunctions, 'getNode' | 'getNodeParameter'>,
   itemIndex: number,
 ): OwnPrices | undefined {
-  const path = isVersion3(context) ? 'options.prices.values' : 'prices';
+  const path = behaviourOf(context.getNode()).hasGroupedForm ? 'options.prices.values' : 'prices';
   const raw: unknown = context.getNodeParameter(path, itemIndex, null, {
     rawExpressions: true,
   });

@@ -11,9 +11,9 @@ import {
   readRedisCredential,
   readRedisPart,
 } from './credentialSettings';
-import { isVersion3 } from './versions';
+import { behaviourOf } from './versions';
 
-/** The only credential of node version 3. */
+/** The only credential from node version 3 on. */
 const swarmCredential: INodeCredentialDescription = {
   name: 'agentSwarmApi',
   required: true,
@@ -45,12 +45,14 @@ type HasCredentials = Pick<ITriggerFunctions, 'getCredentials' | 'getNode'>;
 export function selectedRedisCredential(
   context: HasCredentials,
 ): INodeCredentialsDetails | undefined {
-  const { name } = isVersion3(context) ? swarmCredential : redisCredential;
+  const { name } = behaviourOf(context.getNode()).hasCombinedCredential
+    ? swarmCredential
+    : redisCredential;
   return context.getNode().credentials?.[name];
 }
 
 export async function redisOf(context: HasCredentials): Promise<RedisSettings> {
-  return isVersion3(context)
+  return behaviourOf(context.getNode()).hasCombinedCredential
     ? readRedisPart(await context.getCredentials(swarmCredential.name))
     : readRedisCredential(await context.getCredentials(redisCredential.name));
 }
@@ -59,7 +61,7 @@ export async function redisOf(context: HasCredentials): Promise<RedisSettings> {
 export async function brokerIfConfigured(
   context: HasCredentials,
 ): Promise<BrokerSettings | undefined> {
-  return isVersion3(context)
+  return behaviourOf(context.getNode()).hasCombinedCredential
     ? readBrokerPart(await context.getCredentials(swarmCredential.name))
     : readBrokerCredential(await context.getCredentials(rabbitMqCredential.name));
 }

@@ -4,6 +4,7 @@ import type { z } from 'zod/v4';
 import { readFlag, readSettings } from '../../src/internal';
 import { type FieldLabels, withLabel } from './errors';
 import { type Parameters, type Read, readNumberField, toMs } from './parameters';
+import { before, type Difference, since } from './versions';
 
 /**
  * A form field definition. `holds` does not exist at run time; it only carries the type of the value that `readFields`
@@ -13,12 +14,17 @@ export type Field<T = unknown> = Omit<INodeProperties, 'name'> & {
   readonly holds: T;
   /** Overrides `default` when the node is used as an AI agent's tool. Use `fromAi` to let the LLM fill in the field. */
   readonly toolDefault?: string | number;
+  /**
+   * Overrides `default` in the node versions that have a difference. `default` itself must not change, because n8n does
+   * not save a value that equals it.
+   */
+  readonly newDefault?: { readonly since: Difference; readonly value: INodeProperties['default'] };
   /** If set, `readFields` skips this field, because the operation reads it separately. */
   readonly hasOwnReader?: true;
 };
 
 /** An n8n node property, plus this package's metadata for building and reading forms. */
-export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'hasOwnReader'>;
+export type Property = INodeProperties & Pick<Field, 'toolDefault' | 'newDefault' | 'hasOwnReader'>;
 
 /** Fields by name, in display order. */
 export type Form = Readonly<Record<string, Field>>;
@@ -28,7 +34,16 @@ export type FormValues<F extends Form> = { readonly [N in keyof F]: F[N]['holds'
 
 /** Converts a form to n8n's array of properties. */
 export function propertiesOf(form: Form): Property[] {
-  return Object.entries(form).map(([name, field]) => ({ ...field, name }));
+  return Object.entries(form).flatMap(([name, field]) => splitByDefault({ ...field, name }));
+}
+
+/** Turns a field with a `newDefault` into two fields, of which each node version shows one. */
+export function splitByDefault({ newDefault, ...field }: Property): Property[] {
+  if (!newDefault) return [field];
+  return [
+    shownIf(before(newDefault.since), field),
+    shownIf(since(newDefault.since), { ...field, default: newDefault.value }),
+  ];
 }
 
 /** Flattens a tree of fields, listing each field before its nested fields. */

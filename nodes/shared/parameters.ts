@@ -16,7 +16,7 @@ import {
   ValidationError,
 } from '../../src/internal';
 import { hintOnce } from './hints';
-import { isVersion3 } from './versions';
+import { behaviourOf } from './versions';
 
 /** Matches a Markdown code block, in which LLMs often wrap JSON. */
 const FENCED = /^\s*```\w*\s([^]*)```\s*$/;
@@ -50,8 +50,7 @@ export function readNumberField(value: unknown, label: string): number | undefin
 /**
  * Parses a Boolean field during an execution.
  *
- * @throws ValidationError for an unrecognised value. Node versions before 3 treat it as false and show a warning
- *   instead.
+ * @throws ValidationError for an unrecognised value, if the node `rejectsInvalidBooleans`
  */
 export function readFlagField(
   context: Pick<IExecuteFunctions, 'getNode'> &
@@ -62,7 +61,7 @@ export function readFlagField(
   try {
     return readFlag(value, label) ?? false;
   } catch (error) {
-    if (isVersion3(context)) throw error;
+    if (behaviourOf(context.getNode()).rejectsInvalidBooleans) throw error;
     hintOnce(context, `${messageOf(error)}. It is treated as off.`, 'warning');
     return false;
   }
@@ -281,7 +280,8 @@ export class Parameters {
       value === undefined || value === null ? undefined : convert(value);
     const evaluate = (index: number): unknown => this.context.getNodeParameter(path, index);
     if (!hasExpression(raw)) {
-      const [expression] = this.context.getNode().typeVersion > 2 ? expressionsInFixed(raw) : [];
+      const { rejectsFixedExpressions } = behaviourOf(this.context.getNode());
+      const [expression] = rejectsFixedExpressions ? expressionsInFixed(raw) : [];
       return once(() => {
         if (expression !== undefined) throw notEvaluated(label, expression);
         return converted(evaluate(0));

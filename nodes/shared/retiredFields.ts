@@ -28,7 +28,7 @@ export const retiredFields = {
     'The data of larger messages is also stored in Redis. Without Redis, a message is limited to 64 KiB.',
     { min: 1, max: 64 },
   ),
-  // Text variants of `notBefore`, `deadline` and `date`, which are date pickers in node version 3.
+  // Text variants of `notBefore`, `deadline` and `date`, which are date pickers in the current form.
   notBefore: field.text(
     'Not Before',
     'When the task enters the queue, as an ISO time with an offset, up to 9 days from now. Not supported for exchanges.',

@@ -3,7 +3,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 import { type JsonObject, reviewSchema } from '../../src/internal';
 import { field } from './fields';
 import { hintOnce } from './hints';
-import { isVersion3 } from './versions';
+import { behaviourOf } from './versions';
 
 /** An execution or trigger context. A trigger has no output pane, so it lacks `addExecutionHints`. */
 type Context = Pick<IExecuteFunctions, 'getNode' | 'logger'> &
@@ -27,8 +27,7 @@ export const dataSchemaFields = (refused: string) => ({
 });
 
 /**
- * Reads a JSON Schema field. If parts of the schema would be silently ignored during validation, node version 3 rejects
- * it and earlier versions warn.
+ * Reads a JSON Schema field, and reports the parts of the schema that validation would silently ignore.
  *
  * @returns undefined for `{}`, the field's default
  * @throws ValidationError naming the field
@@ -40,7 +39,7 @@ export function readSchema(
 ): JsonObject | undefined {
   if (JSON.stringify(given) === '{}') return undefined;
   return reviewSchema(label, given, {
-    isStrict: isVersion3(context),
+    isStrict: behaviourOf(context.getNode()).rejectsIgnoredSchemaParts,
     warn: (text) =>
       context.addExecutionHints
         ? hintOnce(context, text, 'warning')

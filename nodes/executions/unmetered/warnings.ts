@@ -3,6 +3,7 @@ import type { INode } from 'n8n-workflow';
 import { BUDGET_FIELDS, formatNames, MAX_UNMETERED } from '../../../src/internal';
 import type { ExecutionRecord } from '../../internals/executionRecord';
 import { setWarning } from '../../internals/nodeRuns';
+import { behaviourOf } from '../../shared/versions';
 import type { MeteringPlan } from '../meteringPlan';
 import { isLimiter } from './paidNodes';
 
@@ -46,10 +47,9 @@ export function remedyFor(
   if (!plan) {
     if (!trigger)
       return `Connect chat models through Rate-Limited Chat Model, start the workflow with Agent Swarm Trigger version 3 and Meter LLM Requests, or ${REPORT}.`;
-    const step =
-      trigger.typeVersion < 3
-        ? `Update "${trigger.name}" to version 3`
-        : `Switch on Meter LLM Requests in "${trigger.name}"`;
+    const step = behaviourOf(trigger).metersRequests
+      ? `Switch on Meter LLM Requests in "${trigger.name}"`
+      : `Update "${trigger.name}" to version 3`;
     return `${step}, or ${REPORT}.`;
   }
   if (place === 'observed') return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;

@@ -41,6 +41,7 @@ import {
 import { parentContext } from '../../internals/subNode';
 import { redisOf, selectedRedisCredential } from '../../shared/credentials';
 import { budgetTimeZone } from '../../shared/timeZone';
+import { behaviourOf } from '../../shared/versions';
 import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
@@ -149,7 +150,7 @@ function startWatch(
   // The trigger never meters a test run in the editor. Do not warn about unmetered nodes there if they will be metered
   // once the workflow is published.
   const isMeteredLater =
-    trigger && trigger.typeVersion >= 3 && trigger.parameters.meterRequests !== false;
+    trigger && behaviourOf(trigger).metersRequests && trigger.parameters.meterRequests !== false;
   if (isTest(context) && (isMeteredLater || (hasTasks && mode === 'integrated'))) return undefined;
 
   const findings = (flow[FINDINGS] ??= {

@@ -11,6 +11,7 @@ import { factsOf, type ReadResponse, readResponse } from '../../internals/modelR
 import { reportMissing } from '../../internals/report';
 import { parentContext } from '../../internals/subNode';
 import { runningNode } from '../../internals/workflowNodes';
+import { behaviourOf } from '../../shared/versions';
 import type { View } from '../executionView';
 import { FinalResponses } from '../finalResponses';
 import type { MeteredContext, TaskOptions } from '../nodeMeter';
@@ -144,10 +145,8 @@ export class TaskCalls {
   private mayReuse(model: string, params: StartParams | undefined): boolean {
     if (!this.task.reusesResponses) return false;
     if (isStatelessCall(model, params)) return true;
-    // Before node version 3, Rate-Limited Chat Model caches responses even for requests that depend on provider-side
-    // state, such as a web search or a stored conversation.
     const node = this.context.getNode();
-    return isLimiter(node) && node.typeVersion < 3;
+    return isLimiter(node) && !behaviourOf(node).reusesOnlyStatelessResponses;
   }
 
   private async ended(id: string, read: ReadResponse | undefined): Promise<void> {

@@ -10,6 +10,7 @@ import {
 import { isTool } from '../../../internals/execution';
 import { field, type FormValues } from '../../../shared/fields';
 import { hintOnce } from '../../../shared/hints';
+import { behaviourOf } from '../../../shared/versions';
 import { requireRedis } from '../../credentials';
 import { oneByOne, type Operation, Run } from '../../operation';
 
@@ -78,7 +79,8 @@ export const getCostsOperation: Operation = {
       }
       const { values } = new Run(context, form);
       const withRedis = await requireRedis(context);
-      const timeZone = context.getNode().typeVersion >= 3 ? context.getTimezone() : undefined;
+      const { usesWorkflowTimeZone } = behaviourOf(context.getNode());
+      const timeZone = usesWorkflowTimeZone ? context.getTimezone() : undefined;
       await bookAbandonedRequests(withRedis);
       return async (index) => {
         const given = values(index);

@@ -1,7 +1,7 @@
 import { browse, browseWhole } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { isTool } from '../../../internals/execution';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { limitFields } from '../../operation';
 import { trimForTool } from '../../tools';
 import { deadQueueOperation } from './deadQueueOperation';
@@ -62,8 +62,10 @@ export const getManyDeadLettersOperation = deadQueueOperation({
     const read: typeof browse = simple ? browse : browseWhole;
     const options = { filter, limit: returnAll ? MAX : limit, untilLimit: true };
     const { deadLetters } = await read(queue, options);
-    // Version 3 includes `queue`, so that the output can be passed straight to Task: Get.
-    const names = isVersion3(context) ? ([...SIMPLE_FIELDS, 'queue'] as const) : SIMPLE_FIELDS;
+    // With `queue`, the output can be passed straight to Task: Get.
+    const names = behaviourOf(context.getNode()).returnsQueue
+      ? ([...SIMPLE_FIELDS, 'queue'] as const)
+      : SIMPLE_FIELDS;
     return deadLetters.map((deadLetter) => {
       if (!simple || isTool(context)) return trimForTool(context, deadLetter, FOR_AGENTS);
       return Object.fromEntries(names.map((name) => [name, deadLetter[name]]));

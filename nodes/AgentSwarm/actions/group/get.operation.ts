@@ -1,7 +1,7 @@
 import { getGroup, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { fromAi } from '../../../shared/toolFields';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { requireRedis } from '../../credentials';
 import { limitFields, oneByOne, type Operation, Run } from '../../operation';
 import { toolOptions } from '../../reach';
@@ -59,7 +59,7 @@ export const getGroupOperation: Operation = {
         // Skip a request that an earlier input item has already made. This is common after a Run in Parallel node,
         // whose output items share a group ID.
         const request = JSON.stringify([groupId, output, returnAll, limit, offset]);
-        if (isVersion3(context) && requests.has(request)) return [];
+        if (behaviourOf(context.getNode()).mergesGroupRequests && requests.has(request)) return [];
         requests.add(request);
         if (output === 'counts') return [await withRedis((redis) => getGroup(redis, groupId))];
         const first = returnAll ? 0 : wholeNumber('Offset', offset, 0);

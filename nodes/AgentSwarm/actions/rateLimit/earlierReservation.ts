@@ -2,7 +2,7 @@ import type { IExecuteFunctions } from 'n8n-workflow';
 
 import { isTool } from '../../../internals/execution';
 import { nearestAncestor } from '../../../internals/itemLineage';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { operationOf } from '../../operationOf';
 
 const WAIT = 'rateLimit.waitForCapacity';
@@ -20,7 +20,7 @@ const settled = new WeakSet<object>();
 export function earlierReservation(
   context: IExecuteFunctions,
 ): (index: number, rateLimit: string | undefined) => { name?: string; reservation?: string } {
-  if (!isVersion3(context) || isTool(context)) return () => ({});
+  if (!behaviourOf(context.getNode()).findsEarlierReservation || isTool(context)) return () => ({});
   const ancestorOf = nearestAncestor(context, (node) =>
     [WAIT, 'rateLimit.reportUsage'].includes(operationOf(node)),
   );

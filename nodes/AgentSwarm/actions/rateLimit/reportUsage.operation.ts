@@ -21,7 +21,7 @@ import { field, type FormValues, propertiesOf, toSettings } from '../../../share
 import { atPath, hasExpression, toMs } from '../../../shared/parameters';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { rateLimitField } from '../../../shared/rateLimitFields';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { redisSettings } from '../../credentials';
 import { itemOperation } from '../../operation';
 import { earlierReservation } from './earlierReservation';
@@ -135,7 +135,8 @@ export const reportUsageOperation = itemOperation({
       const earlier = item.reservation === undefined ? findEarlier(index, item.rateLimit) : {};
       const reservation = item.reservation ?? earlier.reservation;
       const charge = reservation === undefined ? undefined : readReservation(reservation);
-      const reserved = report || isVersion3(context) ? charge?.rateLimit : undefined;
+      const { takesRateLimitFromReservation } = behaviourOf(context.getNode());
+      const reserved = report || takesRateLimitFromReservation ? charge?.rateLimit : undefined;
       const rateLimit = item.rateLimit ?? reserved ?? earlier.name;
       if (rateLimit === undefined && !report) {
         throw new ValidationError(

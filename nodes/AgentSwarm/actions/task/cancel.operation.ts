@@ -81,8 +81,8 @@ function hintOf(
 }
 
 /**
- * Returns a warning if the user entered a task ID instead of the task's idempotency key. Before node version 3, such a
- * value is taken as the key of some future task, so the intended task is not cancelled.
+ * Returns a warning if the user entered a task ID instead of the task's idempotency key. Unless the node
+ * `detectsKeyType`, such a value is taken as the key of some future task, so the intended task is not cancelled.
  */
 async function warningForTaskId(
   withRedis: WithRedis,

@@ -11,7 +11,7 @@ import { refuseResult } from '../../../executions/refusedResults';
 import { withoutDelivery } from '../../../executions/taskOutputs';
 import { field } from '../../../shared/fields';
 import { readSchema } from '../../../shared/schemas';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { fromAi } from '../../../shared/toolFields';
 import { fileWatcher } from '../../files';
 import { unlessEmpty } from './fields';
@@ -48,9 +48,9 @@ export const completeOperation = outcomeOperation({
     const json = parameters.json('result', 'Result');
     const text = parameters.text('result', 'Result');
     const schemaOf = parameters.json('options.resultSchema', options.resultSchema.displayName);
-    const isNewest = isVersion3(context);
+    const behaviour = behaviourOf(context.getNode());
     const clean = (value: unknown, delivery: string): unknown =>
-      isNewest && value !== undefined
+      behaviour.removesTokenFromResult && value !== undefined
         ? JSON.parse(withoutDelivery(JSON.stringify(value), delivery))
         : value;
     const readGiven = (index: number): unknown => {
@@ -69,7 +69,9 @@ export const completeOperation = outcomeOperation({
       const isText = typeof result !== 'object' && result !== undefined;
       return fittingResult(isText ? [result, clean(text(index), delivery)] : [result], schema);
     };
-    const watchOthers = isNewest ? otherResultsWatcher(context) : undefined;
+    const watchOthers = behaviour.warnsOfDifferentResults
+      ? otherResultsWatcher(context)
+      : undefined;
     const refuse = async (delivery: string, error: unknown) => {
       const token = await tokenIn(context, delivery, withRedis);
       if (token.test) return;
@@ -92,7 +94,7 @@ export const completeOperation = outcomeOperation({
       const named = claimsWithin(result);
       return {
         kind: 'complete',
-        ...(isNewest && { checksMemory: true }),
+        ...(behaviour.checksMemoryForSmallResults && { checksMemory: true }),
         ...(result !== undefined && { result: result as Json }),
         ...(named.length > 0 && { claims: [...(await reach.passOn(named))] }),
       };

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import {
   dispatch,
   type DispatchRequest,
@@ -217,7 +217,7 @@ const exchangeOptions = {
 const FOR_AGENTS = ['task_id', 'key', 'queue', 'exchange', 'due_at', 'duplicate'];
 
 /**
- * How long Dispatch waits when Redis is unavailable. Version 3 of the node always has a Redis credential, but small
+ * How long Dispatch waits when Redis is unavailable. The combined credential always includes Redis, but small
  * tasks can be sent without Redis. The wait is short so that a Redis outage does not block them.
  */
 const REDIS_WAIT_MS = 2000;
@@ -237,11 +237,10 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const run = new Run(context, form);
   const { parameters, values, finder } = run;
   const settings = readNodeOptions(parameters, context);
-  const timeZone = isVersion3(context) ? context.getTimezone() : undefined;
-  // In version 3, the Run Identical Items option is always on when an AI agent uses this node as a tool. The tool's
-  // form does not show the option, because each tool call has only one item.
+  const behaviour = behaviourOf(context.getNode());
+  const timeZone = behaviour.usesWorkflowTimeZone ? context.getTimezone() : undefined;
   const runEqualItems =
-    (isVersion3(context) && isTool(context)) ||
+    (behaviour.runsIdenticalToolCalls && isTool(context)) ||
     parameters.flag('runEqualItems', form.runEqualItems.displayName)(0);
   const traceparent = readTrace(parameters, finder);
   const readRoundOf = readRound(context, finder);
@@ -258,7 +257,11 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       count: context.getInputData().length,
       request(index) {
         const item = values(index);
-        if (isVersion3(context) && item.deduplicateBy === 'task_id' && isBlank(item.taskId)) {
+        if (
+          behaviour.rejectsEmptyTaskId &&
+          item.deduplicateBy === 'task_id' &&
+          isBlank(item.taskId)
+        ) {
           throw new ValidationError(
             'Task ID',
             'is empty',
@@ -266,9 +269,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
           );
         }
         const typed = requestOf(item, traceparent(index), timeZone);
-        // Only version 3 normalises the intent and tenant. Earlier node versions use them exactly as entered, so that
-        // existing idempotency keys still match.
-        const request = isVersion3(context)
+        const request = behaviour.normalisesIntentAndTenant
           ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
           : typed;
         callbackUrls.set(index, item.options.callbackUrl);
@@ -286,13 +287,13 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       },
       place: placeOf(context),
       node: context.getNode().id,
-      withFingerprint: isVersion3(context),
+      withFingerprint: behaviour.returnsFingerprint,
       mergeEqual: !runEqualItems,
       usedKeys: runEqualItems ? earlierKeys(context) : undefined,
       isKnown: withRedis && new KnownTasks(withRedis, broker.vhost).isKnown,
       publisher,
       withRedis,
-      redisWaitMs: isVersion3(context) ? REDIS_WAIT_MS : undefined,
+      redisWaitMs: behaviour.limitsRedisWait ? REDIS_WAIT_MS : undefined,
       passOn: reach?.passOn,
       settings,
     }),

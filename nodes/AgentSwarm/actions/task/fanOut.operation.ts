@@ -27,7 +27,7 @@ import { readDataSchema } from '../../../shared/schemas';
 import { failedItem } from '../../itemResults';
 import { MINUTE_MS } from '../../../shared/parameters';
 import { hintOnce } from '../../../shared/hints';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { isTool } from '../../../internals/execution';
 import { originOfExecution, readTrace } from '../../../executions/origin';
 import { groupSourceOf } from '../../../executions/groupSource';
@@ -310,7 +310,8 @@ export function groupReader(run: GroupRun, form: Form) {
       fields: Array.isArray(options.childFields) ? options.childFields : [],
       queues: splitList(options.childQueues ?? ''),
     };
-    return childrenOfList(plan(index), request, allowed, { withText: isVersion3(context), notify });
+    const withText = behaviourOf(context.getNode()).readsEntriesAsData;
+    return childrenOfList(plan(index), request, allowed, { withText, notify });
   };
   return async ({ items, delivery }: Batch) => {
     const [first = 0] = items;
@@ -365,10 +366,8 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
   const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
   return async (batch) => {
     const { work, token, reach } = await read(batch);
-    // An empty task list is skipped with a warning, except in two cases where it is an error:
-    // - before node version 3, because existing workflows may rely on that error
-    // - in an AI agent's tool call, because the LLM needs the error as feedback
-    if (work.count === 0 && isVersion3(context) && !isTool(context)) {
+    // In an AI agent's tool call, an empty task list stays an error, because the LLM needs the error as feedback.
+    if (work.count === 0 && behaviourOf(context.getNode()).skipsEmptyPlan && !isTool(context)) {
       hintOnce(
         context,
         'The plan is empty, so no task was sent and no join will arrive.',

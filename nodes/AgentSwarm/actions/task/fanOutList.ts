@@ -83,7 +83,7 @@ export function planReader(
 
 export interface ListReading {
   /**
-   * Whether to parse task list entries by the rules of node version 3:
+   * Whether the node `readsEntriesAsData`:
    * - a string or number entry is also sent as `data.text`
    * - a string entry that encodes a JSON object is treated as that object
    * - blank standard fields, such as `intent: ""`, are ignored even if the entry also has custom fields
@@ -153,8 +153,8 @@ function withoutBlanks(entry: JsonObject): JsonObject {
 
 /**
  * Parses a task list entry if it is a JSON object encoded as a string. LLMs sometimes send such strings in tool calls.
- * Before node version 3, an object with custom fields is left as a string. An entry that remains a string becomes the
- * task's `ref`.
+ * Without `decodesRecords`, an object with custom fields is left as a string. An entry that remains a string becomes
+ * the task's `ref`.
  */
 function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unknown {
   const json = typeof entry === 'string' && /^\s*\{/.test(entry) ? tryParse(entry) : undefined;

@@ -5,7 +5,7 @@ import { deliveryOf } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
 import { dataSchemaFields } from '../../../shared/schemas';
-import { isVersion2 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 
 /**
  * Returns the fields that select a task's destination, a queue or an exchange. The arguments are the fields'
@@ -130,10 +130,10 @@ export const maxRoundsOption = field.number(
 
 /**
  * Returns the Max Rounds option or its default. The option limits the length of a chain in which each task sends the
- * next. Node version 1 has no default limit, because existing workflows may loop on purpose, for example to paginate.
+ * next.
  */
 export const maxRoundsOf = (context: IExecuteFunctions, given: unknown): unknown =>
-  given ?? (isVersion2(context) ? MAX_ROUNDS : undefined);
+  given ?? (behaviourOf(context.getNode()).limitsRounds ? MAX_ROUNDS : undefined);
 
 /**
  * Warns of a possible infinite loop: a long chain of tasks, each sent by the previous task, with no Max Rounds limit.

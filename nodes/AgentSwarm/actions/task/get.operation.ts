@@ -1,6 +1,6 @@
 import { claimsOfResult, parseQueueId, queryTask, unknownTask } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { itemOperation } from '../../operation';
 import { trimForTool } from '../../tools';
 import { readTarget, targetFields, targetOptions } from './target';
@@ -31,6 +31,7 @@ export const getOperation = itemOperation({
   prepare(run, withRedis) {
     const { context, reach } = run;
     const target = readTarget(run, withRedis);
+    const { detectsKeyType, returnsQueue } = behaviourOf(context.getNode());
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
@@ -42,7 +43,7 @@ export const getOperation = itemOperation({
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
           message:
-            task.entered || isVersion3(context)
+            task.entered || detectsKeyType
               ? `The queue has no task "${task.key}". It may still be in RabbitMQ, or have expired.`
               : `The queue has no task with the key "${task.key}". Use the key that Task: Dispatch returned, or set the Key Type option to Task ID.`,
           location: 'outputPane',
@@ -50,7 +51,7 @@ export const getOperation = itemOperation({
       }
       await reach.addClaims(claimsOfResult(report));
       const { claims: _claims, ...shown } = report;
-      const queue = isVersion3(context) && { queue: parseQueueId(task.queueId).queue };
+      const queue = returnsQueue && { queue: parseQueueId(task.queueId).queue };
       return { json: trimForTool(context, { ...shown, ...queue }, FOR_AGENTS) };
     };
   },

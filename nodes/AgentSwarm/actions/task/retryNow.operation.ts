@@ -12,7 +12,7 @@ import { requireRedis } from '../../credentials';
 import { forEachItem, toOutput } from '../../itemResults';
 import { type Operation, Run } from '../../operation';
 import { field } from '../../../shared/fields';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { readTarget, targetFields, targetOptions } from './target';
 
 const fields = {
@@ -52,10 +52,11 @@ export const retryNowOperation: Operation = {
           key,
           verdict === 'unknown' && task.queued ? 'not_retrying' : verdict,
         );
+        const { returnsQueue } = behaviourOf(context.getNode());
         return {
           json: {
             ...json,
-            ...(isVersion3(context) && { queue: parseQueueId(task.queueId).queue }),
+            ...(returnsQueue && { queue: parseQueueId(task.queueId).queue }),
           },
         };
       });

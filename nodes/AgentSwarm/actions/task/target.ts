@@ -15,7 +15,7 @@ import {
 import { genuineToken, type tokenIn } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
-import { isVersion3 } from '../../../shared/versions';
+import { behaviourOf } from '../../../shared/versions';
 import { fromAi } from '../../../shared/toolFields';
 import type { ForItem, Run, WithOptions } from '../../operation';
 import { reachOption } from '../../reach';
@@ -201,9 +201,6 @@ function readPrevious(context: IExecuteFunctions, withRedis: WithRedis, isChange
 /**
  * Returns the kinds of identifier, such as task ID or ref, that the Key field may contain. Returns undefined if the
  * field can only be a task key or chat ID.
- *
- * Only node version 3 detects the kind automatically. Detection would change the behaviour of older workflows: a key
- * that finds no task could match another task's ID instead.
  */
 function kindsOf(
   context: IExecuteFunctions,
@@ -211,7 +208,8 @@ function kindsOf(
   { match, tenant, client }: KeyScope,
 ): readonly NameKind[] | undefined {
   if (keyType === 'task_id' || keyType === 'ref') return [keyType];
-  return isVersion3(context) && (match ?? tenant ?? client) === undefined ? ANY_NAME : undefined;
+  const { detectsKeyType } = behaviourOf(context.getNode());
+  return detectsKeyType && (match ?? tenant ?? client) === undefined ? ANY_NAME : undefined;
 }
 
 /**
