@@ -10,6 +10,7 @@ import { signerIn } from '../messages/signature';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { hasAllowlist } from './allowlist';
 import { callbackRequest, type CallbackRequest, type DueCallback } from './request';
 import { GIVE_UP_MS } from './retryPolicy';
@@ -82,16 +83,14 @@ export class Callbacks {
   ): Promise<boolean> {
     const { redis, waitForRedis, successorOf } = this.options;
     this.startSender();
-    const keys = [redis.keys.task(task.queueId, task.key)];
-    const run = async (successor: string) =>
-      (await redis.run(expectCallbacksScript, keys, [fingerprint, successor, ...recipients])) as [
-        kind: 'other' | 'delegated' | 'registered',
-        ...string[],
-      ];
+    const keys = { task: redis.keys.task(task.queueId, task.key) };
+    const run = (successor?: string) =>
+      expectCallbacksScript.run(redis, keys, { fingerprint, successor, recipients });
     const [kind, ...rejected] = await waitForRedis(async () => {
-      const reply = await run('');
-      const [first, delegatedTo = '', since = ''] = reply;
-      return first === 'delegated' ? await run(await successorOf(task, delegatedTo, since)) : reply;
+      const reply = await run();
+      if (reply[0] !== 'delegated') return reply;
+      const [, delegatedTo, firstSeen] = reply;
+      return await run(await successorOf(task, delegatedTo, firstSeen));
     }, signal);
     if (kind !== 'registered') return false;
     for (const to of rejected) await this.giveUp(to, 'dropped', TOO_MANY_SENDERS, signal);
@@ -138,8 +137,8 @@ export class Callbacks {
     signal?: AbortSignal,
   ): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
-    const keys = [redis.keys.counts(queueId)];
-    await waitForRedis(() => redis.run(countFailedCallbackScript, keys, [reason]), signal);
+    const keys = { counts: redis.keys.counts(queueId) };
+    await waitForRedis(() => countFailedCallbackScript.run(redis, keys, { reason }), signal);
     this.logFailure(recipient, problem);
   }
 
@@ -172,6 +171,21 @@ export class Callbacks {
   }
 }
 
-const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks');
+const expectCallbacksScript = luaScript(__dirname, 'expectCallbacks', {
+  keys: { task: lua.key },
+  args: {
+    fingerprint: lua.text,
+    successor: lua.optional(lua.text),
+    recipients: lua.list(lua.text),
+  },
+  reply: lua.reply<
+    | [kind: 'other']
+    | [kind: 'delegated', delegatedTo: string, firstSeen: string]
+    | [kind: 'registered', ...rejected: string[]]
+  >(),
+});
 
-const countFailedCallbackScript = luaScript(__dirname, 'countFailedCallback');
+const countFailedCallbackScript = luaScript(__dirname, 'countFailedCallback', {
+  keys: { counts: lua.key },
+  args: { reason: lua.text },
+});

@@ -1,7 +1,9 @@
 import { mask } from '../core/mask';
+import { HOUR_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { MAX_SHARE, type Memory, readFullest } from '../redis/memory';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { GIVE_UP_MS, jitter, type Verdict } from './retryPolicy';
 import { type CallbackReport, reportCallbacks } from './urls';
 
@@ -39,15 +41,15 @@ interface Taken {
 
 type Failed = readonly [recipient: string, problem: string];
 
-const keysOf = ({ keys }: RedisClient, queueId: string): string[] => [
-  keys.callbacks(queueId),
-  keys.callbackIndex(queueId),
-  keys.counts(queueId),
-];
+const keysOf = ({ keys }: RedisClient, queueId: string) => ({
+  pending: keys.callbacks(queueId),
+  index: keys.callbackIndex(queueId),
+  counts: keys.counts(queueId),
+});
 
 /** The pending callbacks of a queue in Redis. `lua/shared/callbackIndex.lua` describes how they are stored. */
 export class PendingCallbacks {
-  private readonly keys: readonly string[];
+  private readonly keys: ReturnType<typeof keysOf>;
   private limit: { readonly memory: Memory | undefined; readonly bytes: number } | undefined;
 
   constructor(
@@ -59,19 +61,20 @@ export class PendingCallbacks {
 
   /** Indexes new callbacks, and leases up to `max` due callbacks for sending. */
   async take(max: number): Promise<Taken> {
-    const reply = await this.redis.run(takeScript, this.keys, [max, LEASE_MS, GIVE_UP_MS]);
-    const [nextMs, bytes, count, isIntact, leased] = reply as [
-      ...[number, number, number, number],
-      Leased[],
-    ];
+    const args = { max, leaseMs: LEASE_MS, keepMs: GIVE_UP_MS };
+    const [nextMs, bytes, count, isIntact, leased] = await takeScript.run(
+      this.redis,
+      this.keys,
+      args,
+    );
     return { leased, nextMs: nextMs < 0 ? Infinity : nextMs, bytes, count, isIntact: !!isIntact };
   }
 
   /** Records the result of an attempt. Returns false if another process has taken over or finished the callback. */
-  async finish(leased: Leased, verdict: Verdict): Promise<boolean> {
-    const { next, problem, retryInMs, health, pauseMs } = verdict;
-    const args = [next, mask(problem), retryInMs, health, pauseMs, jitter(Math.random())];
-    return (await this.redis.run(finishScript, this.keys, [...leased, ...args])) === 1;
+  async finish([permit, entry]: Leased, verdict: Verdict): Promise<boolean> {
+    const problem = mask(verdict.problem);
+    const args = { ...verdict, permit, entry, problem, jitter: jitter(Math.random()) };
+    return (await finishScript.run(this.redis, this.keys, args)) === 1;
   }
 
   /**
@@ -80,8 +83,12 @@ export class PendingCallbacks {
    * @param bytes the memory that the queue's callbacks currently use
    */
   async trim(bytes: number): Promise<{ readonly failed: Failed[]; readonly hasMore: boolean }> {
-    const args = [GIVE_UP_MS + LAST_ATTEMPT_MS, EXPIRED, await this.maxBytes(bytes), DROPPED];
-    const [more, failed] = (await this.redis.run(trimScript, this.keys, args)) as [0 | 1, Failed[]];
+    const [more, failed] = await trimScript.run(this.redis, this.keys, {
+      maxAgeMs: GIVE_UP_MS + LAST_ATTEMPT_MS,
+      expiredProblem: EXPIRED,
+      maxBytes: await this.maxBytes(bytes),
+      droppedProblem: DROPPED,
+    });
     return { failed, hasMore: more === 1 };
   }
 
@@ -119,12 +126,53 @@ export async function reportCallbacksOf(
   const notified = JSON.parse(stored) as Record<string, string>;
   const due = Object.keys(notified).filter((to) => /^\d+$/.test(notified[to] ?? ''));
   if (due.length === 0) return reportCallbacks(stored);
-  const reasons = (await redis.run(explainScript, keysOf(redis, queueId), due)) as string[];
+  const reasons = await explainScript.run(redis, keysOf(redis, queueId), { recipients: due });
   for (const [at, to] of due.entries()) notified[to] = `${notified[to]} ${reasons[at]}`;
   return reportCallbacks(JSON.stringify(notified));
 }
 
-const takeScript = luaScript(__dirname, 'takeCallbacks');
-const finishScript = luaScript(__dirname, 'finishCallback');
-const trimScript = luaScript(__dirname, 'trimCallbacks');
-const explainScript = luaScript(__dirname, 'explainWait');
+/** What `lua/shared/callbackIndex.lua` needs from the scripts that include it. */
+const INDEX = {
+  keys: { pending: lua.key, index: lua.key, counts: lua.key },
+  // The TTL exceeds the longest time that a callback stays indexed while a trigger is running.
+  constants: { INDEX_TTL_MS: GIVE_UP_MS + HOUR_MS },
+};
+
+const takeScript = luaScript(__dirname, 'takeCallbacks', {
+  ...INDEX,
+  args: { max: lua.number, leaseMs: lua.number, keepMs: lua.number },
+  reply:
+    lua.reply<[nextMs: number, bytes: number, count: number, isIntact: 0 | 1, leased: Leased[]]>(),
+});
+
+const finishScript = luaScript(__dirname, 'finishCallback', {
+  ...INDEX,
+  args: {
+    permit: lua.text,
+    entry: lua.text,
+    next: lua.choice<Verdict['next']>(),
+    problem: lua.text,
+    retryInMs: lua.number,
+    health: lua.choice<Verdict['health']>(),
+    pauseMs: lua.number,
+    jitter: lua.number,
+  },
+  reply: lua.reply<0 | 1>(),
+});
+
+const trimScript = luaScript(__dirname, 'trimCallbacks', {
+  ...INDEX,
+  args: {
+    maxAgeMs: lua.number,
+    expiredProblem: lua.text,
+    maxBytes: lua.number,
+    droppedProblem: lua.text,
+  },
+  reply: lua.reply<[hasMore: 0 | 1, failed: Failed[]]>(),
+});
+
+const explainScript = luaScript(__dirname, 'explainWait', {
+  ...INDEX,
+  args: { recipients: lua.list(lua.text) },
+  reply: lua.reply<string[]>(),
+});

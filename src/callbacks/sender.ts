@@ -5,6 +5,7 @@ import type { EmitEvent } from '../domain/events';
 import type { RedisClient } from '../redis/client';
 import { NotifiedSweeper } from '../redis/notifiedSweeper';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { type Leased, PendingCallbacks } from './pending';
 import { post } from './post';
 import type { CallbackRequest, DueCallback } from './request';
@@ -105,9 +106,13 @@ export class CallbackSender extends NotifiedSweeper {
    */
   private async pause(url: string, ms: number, problem: string): Promise<[number, string]> {
     const { redis } = this.options;
-    const key = redis.keys.receiverPause(new URL(url).origin);
-    return (await redis.run(pauseReceiverScript, [key], [ms, problem])) as [number, string];
+    const pause = redis.keys.receiverPause(new URL(url).origin);
+    return await pauseReceiverScript.run(redis, { pause }, { ms, problem });
   }
 }
 
-const pauseReceiverScript = luaScript(__dirname, 'pauseReceiver');
+const pauseReceiverScript = luaScript(__dirname, 'pauseReceiver', {
+  keys: { pause: lua.key },
+  args: { ms: lua.numeral, problem: lua.text },
+  reply: lua.reply<[leftMs: number, problem: string]>(),
+});

@@ -1,7 +1,5 @@
 -- Explains why a task's due callbacks have not been sent yet. Read-only.
 --
--- KEYS: see shared/callbackIndex.
--- ARGV: the recipients.
 -- Reply: one reason per recipient, or '' if its callback is not held back.
 -- include callbacks/callbackIndex
 local permits = read_permits()
@@ -23,5 +21,5 @@ local function explain(recipient)
 end
 
 local reasons = {}
-for at, recipient in ipairs(ARGV) do reasons[at] = explain(recipient) end
+for at, recipient in ipairs(ARG.recipients) do reasons[at] = explain(recipient) end
 return reasons

@@ -1,10 +1,6 @@
 -- Indexes new callbacks and leases the next due callbacks, in round-robin order at each level of the index.
 --
--- KEYS: see shared/callbackIndex.
--- ARGV:
---   1. the maximum number of callbacks to lease
---   2. the lease duration in ms
---   3. how long a callback is kept, in ms
+-- ARG.keepMs: how long a callback is kept.
 -- Reply:
 --   1. ms until the next callback is due (-1 for none, 0 when work is left)
 --   2. the size of the indexed callbacks in bytes
@@ -12,7 +8,7 @@
 --   4. 1 if Redis still has the index from earlier runs of this script, otherwise 0
 --   5. a list of {permit, entry}, one per leased callback
 -- include callbacks/callbackIndex
-local wanted, lease_until, keep_ms = tonumber(ARGV[1]), int(now_ms + ARGV[2]), tonumber(ARGV[3])
+local lease_until = int(now_ms + ARG.leaseMs)
 local BATCH = 100
 -- Concurrency limits for each level of the URL tree, from the whole queue down to a single URL. `LIMIT` is a node's
 -- maximum number of requests in flight. Once the node has `SHARED` requests in flight, only its idle children may start
@@ -23,12 +19,12 @@ local SHARED = {128, 14, 12, 10, 8}
 -- This removal must be the script's first write. When Redis is out of memory, it rejects a script whose first write
 -- could allocate memory, but allows a script that starts by deleting.
 redis.call('ZREMRANGEBYSCORE', in_flight, '-inf', int(now_ms))
-local arrived = redis.call('ZRANGEBYSCORE', pending, 0, int(now_ms), 'LIMIT', 0, BATCH)
+local arrived = redis.call('ZRANGEBYSCORE', KEY.pending, 0, int(now_ms), 'LIMIT', 0, BATCH)
 for _, entry in ipairs(arrived) do
   local callback = decode_callback(entry)
-  -- The retry period starts when the task ends. If the task ended more than `keep_ms` ago, move its end time forward,
+  -- The retry period starts when the task ends. If the task ended more than `keepMs` ago, move its end time forward,
   -- so that the callback still gets one attempt.
-  local ended_ms = math.max(tonumber(callback.ended) or now_ms, now_ms - keep_ms)
+  local ended_ms = math.max(tonumber(callback.ended) or now_ms, now_ms - ARG.keepMs)
   add_to_index(entry, path_of(callback.to), ended_ms, now_us)
 end
 
@@ -74,7 +70,7 @@ local function find(path, is_probing)
 end
 
 local leased, steps = {}, 0
-while #leased < wanted and steps < BATCH do
+while #leased < ARG.max and steps < BATCH do
   local path, ticket = find({ROOT})
   if not path then break end
   turn, steps = turn + 1, steps + 1
@@ -82,24 +78,24 @@ while #leased < wanted and steps < BATCH do
   local entry = #path == URL_LEVEL and entry_of(ticket)
   if entry then
     local permit = cjson.encode({path = path, to = decode_callback(entry).to, ticket = ticket, lease_until = lease_until})
-    redis.call('ZADD', pending, lease_until, entry)
+    redis.call('ZADD', KEY.pending, lease_until, entry)
     redis.call('ZADD', in_flight, lease_until, permit)
-    redis.call('PEXPIRE', in_flight, ARGV[2])
+    redis.call('PEXPIRE', in_flight, int(ARG.leaseMs))
     count_request(path)
     leased[#leased + 1] = {permit, entry}
   end
 end
 
-local count, is_intact = redis.call('ZCARD', pending), redis.call('EXISTS', index)
+local count, is_intact = redis.call('ZCARD', KEY.pending), redis.call('EXISTS', KEY.index)
 if count > 0 then
-  -- Keep the pending set's TTL between one hour and `keep_ms` (version 1.1 set 90 days). If the set expired while a
+  -- Keep the pending set's TTL between one hour and `keepMs` (version 1.1 set 90 days). If the set expired while a
   -- trigger is running, its callbacks would vanish without being reported as abandoned.
-  local ttl = redis.call('PTTL', pending)
-  redis.call('PEXPIRE', pending, int(ttl < 0 and keep_ms or math.min(math.max(ttl, 3600000), keep_ms)))
-  redis.call('SET', index, 1, 'PX', int(keep_ms))
+  local ttl = redis.call('PTTL', KEY.pending)
+  redis.call('PEXPIRE', KEY.pending, int(ttl < 0 and ARG.keepMs or math.min(math.max(ttl, 3600000), ARG.keepMs)))
+  redis.call('SET', KEY.index, 1, 'PX', int(ARG.keepMs))
 end
-local unindexed = redis.call('ZRANGEBYSCORE', pending, 0, '+inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
+local unindexed = redis.call('ZRANGEBYSCORE', KEY.pending, 0, '+inf', 'WITHSCORES', 'LIMIT', 0, 1)[2]
 if unindexed then next_turn = math.min(next_turn, 1000 * unindexed) end
-if steps == BATCH or steps > 0 and #leased == wanted then next_turn = now_us end
+if steps == BATCH or steps > 0 and #leased == ARG.max then next_turn = now_us end
 local next_ms = next_turn == math.huge and -1 or math.max(0, math.ceil((next_turn - now_us) / 1000))
 return {next_ms, indexed_bytes(), count, is_intact, leased}

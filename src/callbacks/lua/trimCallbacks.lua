@@ -5,12 +5,6 @@
 -- the tree and always takes the branch that uses the most memory. So if callbacks pile up for a receiver that is down,
 -- that receiver's callbacks are evicted first.
 --
--- KEYS: see shared/callbackIndex.
--- ARGV:
---   1. the age at which a callback expires, in ms
---   2. the error message for an expired callback
---   3. the memory limit in bytes
---   4. the error message for an evicted callback
 -- Reply:
 --   1. whether work is left (1 or 0)
 --   2. a list of {recipient, error message}, one per removed callback
@@ -20,19 +14,19 @@ local BATCH = 100
 local failed = {}
 
 local function remove(entry, callback, reason, problem)
-  redis.call('ZREM', pending, entry)
-  give_up(counts, callback, reason, problem)
+  redis.call('ZREM', KEY.pending, entry)
+  give_up(KEY.counts, callback, reason, problem)
   failed[#failed + 1] = {callback.to, problem}
 end
 
-local expired = redis.call('ZRANGEBYSCORE', pending, int(-1000 * (now_ms - ARGV[1])), '(0', 'WITHSCORES', 'LIMIT', 0, BATCH)
+local expired = redis.call('ZRANGEBYSCORE', KEY.pending, int(-1000 * (now_ms - ARG.maxAgeMs)), '(0', 'WITHSCORES', 'LIMIT', 0, BATCH)
 for at = 1, #expired, 2 do
   local callback = decode_callback(expired[at])
-  remove(expired[at], callback, 'expired', ARGV[2])
+  remove(expired[at], callback, 'expired', ARG.expiredProblem)
   remove_from_index(path_of(callback.to), int(expired[at + 1]))
 end
 
-local excess = indexed_bytes() - ARGV[3]
+local excess = indexed_bytes() - ARG.maxBytes
 for _ = 1, BATCH do
   if excess <= 0 then break end
   local path, child = {}, ROOT
@@ -42,7 +36,7 @@ for _ = 1, BATCH do
     path[#path + 1], child = child, string.sub(largest, 2)
   end
   local entry = #path == URL_LEVEL and entry_of(child)
-  if entry then remove(entry, decode_callback(entry), 'dropped', ARGV[4]) end
+  if entry then remove(entry, decode_callback(entry), 'dropped', ARG.droppedProblem) end
   excess = excess - remove_from_index(path, child)
 end
 return {(#expired == 2 * BATCH or excess > 0) and 1 or 0, failed}

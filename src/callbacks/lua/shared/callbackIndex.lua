@@ -1,12 +1,10 @@
 -- The index of a queue's pending callbacks. It decides which callback is sent next and which is dropped first.
 --
--- KEYS of every script that includes this file:
---   1. the pending callbacks (sorted set)
---   2. the key prefix of the index
---   3. the queue's counters (hash)
+-- A script that includes this file must have the signature `INDEX` of pending.ts. `KEY.index` is the prefix of all
+-- keys of the index.
 --
--- A callback stays in KEYS[1] until it is delivered or abandoned, so that a trigger from release 1.1 can also deliver
--- it. The callback's score shows its state:
+-- A callback stays in the sorted set `KEY.pending` until it is delivered or abandoned, so that a trigger from release
+-- 1.1 can also deliver it. The callback's score shows its state:
 --
 -- | score | meaning |
 -- |---|---|
@@ -38,19 +36,16 @@
 -- becomes due.
 -- include redis/clock
 -- include redis/fields
-local pending, index, counts = KEYS[1], KEYS[2], KEYS[3]
-local in_flight = index .. ':in-flight'
+local in_flight = KEY.index .. ':in-flight'
 local ROOT, RECEIVER_LEVEL, URL_LEVEL = 'root', 2, 6
--- The TTL of the index keys. It exceeds the longest time that a callback stays indexed while a trigger is running.
-local INDEX_TTL_MS = 3 * 86400000 + 3600000
 -- Measured Redis memory overhead, in the index and the pending set, of one callback with a unique URL.
 local OVERHEAD_BYTES = 1000
 
-local function key_of(node) return index .. ':' .. node end
+local function key_of(node) return KEY.index .. ':' .. node end
 -- Returns the key of the hash in which finishCallback records an index node's failed requests. `failures` counts
 -- consecutive failures. If the node's callbacks are paused, `held_until` says until when (Unix time in ms), and
 -- `reason` says why.
-local function health_of(node) return index .. ':health:' .. node end
+local function health_of(node) return KEY.index .. ':health:' .. node end
 
 -- Decodes a callback's JSON. This can fail, because cjson rejects unpaired surrogates. The result then has an empty
 -- recipient, so that the callback can still be indexed. JavaScript accepts such JSON, so the callback is still sent.
@@ -79,8 +74,8 @@ local function add_to_index(entry, path, ended_ms, due_us)
   local offset, ticket = tonumber(string.sub(redis.sha1hex(entry), 1, 5), 16), nil
   repeat
     ticket, offset = int(-1000 * ended_ms - offset), offset + 1
-  until redis.call('ZCOUNT', pending, ticket, ticket) == 0
-  redis.call('ZADD', pending, ticket, entry)
+  until redis.call('ZCOUNT', KEY.pending, ticket, ticket) == 0
+  redis.call('ZADD', KEY.pending, ticket, entry)
   for level, node in ipairs(path) do
     local key, child = key_of(node), path[level + 1] or ticket
     local turn = tonumber(redis.call('ZSCORE', key, child))
@@ -90,7 +85,7 @@ local function add_to_index(entry, path, ended_ms, due_us)
   end
 end
 
-local function entry_of(ticket) return redis.call('ZRANGEBYSCORE', pending, ticket, ticket)[1] end
+local function entry_of(ticket) return redis.call('ZRANGEBYSCORE', KEY.pending, ticket, ticket)[1] end
 
 -- Returns the earliest due time (in microseconds, at least `min`) among an index node's children, or nil.
 local function first_turn(node, min)
