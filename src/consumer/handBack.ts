@@ -6,6 +6,7 @@ import type { ConsumerSettings } from '../domain/settings';
 import type { ConsumerChannel, Held } from '../rabbitmq/consumerChannel';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * Returns deliveries to RabbitMQ when a queue is paused, because holding them through a long pause would exceed the
@@ -112,7 +113,7 @@ export class HandBack {
     if (!note) return delivery;
     if (note.length > 1) this.notes.set(name, note.slice(1));
     else this.notes.delete(name);
-    this.write([name, note.slice(1)]).catch(() => undefined);
+    this.write([{ name, progress: note.slice(1) }]).catch(() => undefined);
     if (note.startsWith(LEASED)) return delivery;
     return { ...delivery, redelivered: note.startsWith(WAITED), isUnstarted: true };
   }
@@ -170,12 +171,14 @@ export class HandBack {
       const name = nameOf(delivery);
       notes.set(name, (notes.get(name) ?? '') + this.progressOf(delivery));
     }
-    if (notes.size > 0) await this.write([...notes].flat());
+    if (notes.size > 0)
+      await this.write([...notes].map(([name, progress]) => ({ name, progress })));
   }
 
-  private async write(pairs: readonly string[]): Promise<void> {
+  private async write(notes: readonly { name: string; progress: string }[]): Promise<void> {
     const { redis, queueId } = this.options;
-    await redis.run(noteHandedBackScript, [redis.keys.handedBack(queueId)], [NOTES_MS, ...pairs]);
+    const keys = { notes: redis.keys.handedBack(queueId) };
+    await noteHandedBackScript.run(redis, keys, { ttlMs: NOTES_MS, notes });
   }
 
   private async requeueUnstarted(channel: ConsumerChannel): Promise<void> {
@@ -204,4 +207,10 @@ const wasReturned = ({ redelivered, isUnstarted }: Delivery): boolean =>
 const nameOf = ({ properties, body }: Delivery): string =>
   sha256(`${properties.messageId ?? ''} ${body.toString('latin1')}`).slice(0, 24);
 
-const noteHandedBackScript = luaScript(__dirname, 'noteHandedBack');
+const noteHandedBackScript = luaScript(__dirname, 'noteHandedBack', {
+  keys: { notes: lua.key },
+  args: {
+    ttlMs: lua.numeral,
+    notes: lua.list({ name: lua.text, progress: lua.optional(lua.text) }),
+  },
+});

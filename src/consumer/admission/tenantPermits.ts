@@ -5,6 +5,7 @@ import { Batcher } from '../../redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { Renewer } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
+import { lua } from '../../redis/scriptTypes';
 import type { Permit } from './ticket';
 import type { IdWriter } from '../../tasks/ids/idWriter';
 
@@ -40,12 +41,13 @@ interface Holding {
   start: 'pending' | 'now' | 'recorded';
 }
 
-interface Operation {
-  readonly name: 'acquire' | 'renew' | 'release' | 'wait';
-  readonly task: Task;
-  readonly holder: string;
-  readonly detail: string | number;
-}
+type Operation = Pick<Holding, 'task' | 'holder'> &
+  (
+    | { readonly name: 'acquire'; readonly rank: number }
+    | { readonly name: 'renew' | 'release'; readonly start: Holding['start'] }
+    /** Sets the marker that shows status lookups that the task is waiting for a permit. */
+    | { readonly name: 'wait' }
+  );
 
 const MINUTE_MS = 60_000;
 /**
@@ -103,10 +105,10 @@ export class TenantPermits {
     const { owner, waitForRedis } = this.options;
     const holder = `${owner}:${(this.holders += 1)}`;
     const holding: Holding = { task, holder, start: 'pending' };
-    const request = () => this.batcher.call({ name: 'acquire', task, holder, detail: rank });
+    const request = () => this.batcher.call({ name: 'acquire', task, holder, rank });
     const waitMs = await waitForRedis(request, signal).catch((error: unknown) => {
       // Release the permit, in case Redis granted it and the reply was lost.
-      this.send('release', holding, 'pending');
+      this.send({ name: 'release', ...holding });
       throw error;
     });
     if (waitMs !== 0) return { kind: 'refused', waitMs: Math.max(0, waitMs) };
@@ -115,7 +117,7 @@ export class TenantPermits {
 
   /** Records that the task is waiting for its tenant's limit. Only status lookups use this. */
   recordWait(task: Task): void {
-    this.send('wait', { task, holder: '' }, WAIT_RECORD_TTL_MS);
+    this.send({ name: 'wait', task, holder: '' });
     this.options.ids.add([task]).catch(() => undefined);
   }
 
@@ -125,7 +127,7 @@ export class TenantPermits {
     const release = () => {
       stopRenewing();
       // If the release does not reach Redis, the permit expires.
-      this.send('release', holding, holding.start);
+      this.send({ name: 'release', ...holding });
       on.released();
     };
     return {
@@ -143,35 +145,52 @@ export class TenantPermits {
 
   private async renew(holding: Holding): Promise<void> {
     const { task, holder, start } = holding;
-    await this.batcher.call({ name: 'renew', task, holder, detail: start });
+    await this.batcher.call({ name: 'renew', task, holder, start });
     if (start === 'now') holding.start = 'recorded';
   }
 
-  private send(
-    name: Operation['name'],
-    { task, holder }: Pick<Holding, 'task' | 'holder'>,
-    detail: Operation['detail'],
-  ): void {
-    this.batcher.call({ name, task, holder, detail }).catch(() => undefined);
+  private send(operation: Operation): void {
+    this.batcher.call(operation).catch(() => undefined);
   }
 
-  private async apply(all: readonly Operation[]): Promise<number[]> {
+  private async apply(operations: readonly Operation[]): Promise<number[]> {
     const { redis, queueId, settings, owner, windowMs = MINUTE_MS } = this.options;
-    const keys = all.flatMap(({ task }) => [
-      ...Object.values(redis.keys.tenant(queueId, task.reference.tenant ?? '')),
-      redis.keys.tenantWait(queueId, task.key),
-    ]);
-    const replies = await redis.run(tenantPermitsScript, keys, [
-      settings.tenantAtOnce ?? 0,
-      settings.tenantPerMinute ?? 0,
+    const keys = operations.map(({ task }) => ({
+      ...redis.keys.tenant(queueId, task.reference.tenant ?? ''),
+      marker: redis.keys.tenantWait(queueId, task.key),
+    }));
+    const args = {
+      atOnce: settings.tenantAtOnce ?? 0,
+      perWindow: settings.tenantPerMinute ?? 0,
       windowMs,
-      settings.leaseMs,
-      owner,
-      redis.keys.changedTasks(queueId),
-      ...all.flatMap(({ name, holder, detail }) => [name, holder, detail]),
-    ]);
-    return (replies as string[]).map(Number);
+      leaseMs: settings.leaseMs,
+      markerTtlMs: WAIT_RECORD_TTL_MS,
+      process: owner,
+      channel: redis.keys.changedTasks(queueId),
+      operations,
+    };
+    return (await tenantPermitsScript.run(redis, { operations: keys }, args)).map(Number);
   }
 }
 
-export const tenantPermitsScript = luaScript(__dirname, 'tenantPermits');
+export const tenantPermitsScript = luaScript(__dirname, 'tenantPermits', {
+  keys: {
+    operations: lua.list({ permits: lua.key, starts: lua.key, waiting: lua.key, marker: lua.key }),
+  },
+  args: {
+    atOnce: lua.number,
+    perWindow: lua.number,
+    windowMs: lua.number,
+    leaseMs: lua.number,
+    markerTtlMs: lua.numeral,
+    process: lua.text,
+    channel: lua.text,
+    operations: lua.list({
+      name: lua.choice<Operation['name']>(),
+      holder: lua.text,
+      rank: lua.optional(lua.numeral),
+      start: lua.optional(lua.choice<Holding['start']>()),
+    }),
+  },
+  reply: lua.reply<string[]>(),
+});

@@ -3,47 +3,32 @@
 --
 -- Each request for a permit has a unique holder ID and a rank. If several processes wait, the lowest rank goes first.
 --
--- KEYS: four per operation, all with the same hash tag:
---   1. the tenant's permits (sorted set of holder IDs, scored by expiry in ms; version 1.1 stored task keys)
---   2. the start times of the tenant's tasks (sorted set of holder IDs, scored by time in ms). A task with a permit may
---      still have to wait for a rate limit. Its score stays in the future until it starts, so that it is counted in the
---      right window.
---   3. the first waiting task of each process (hash of `<rank> <expiry in ms>`)
---   4. a marker that is set while the task waits for a permit (string), for status lookups
--- ARGV:
---   1. the maximum number of concurrent tasks (0 for unlimited)
---   2. the maximum number of starts per window (0 for unlimited)
---   3. the window in ms
---   4. the permit's TTL in ms
---   5. the ID of this process
---   6. the pub/sub channel that notifies waiting processes
---   7. and following: name, holder ID and detail of each operation. Operations are applied in order.
+-- A task with a permit may still have to wait for a rate limit. Its score in `starts` stays in the future until it
+-- starts, so that it is counted in the right window.
 --
--- | operation | detail |
--- |---|---|
--- | acquire | the task's rank |
--- | renew, release | whether the task has started: `pending` (not yet), `now` or `recorded` (earlier) |
--- | wait | the marker's TTL in ms |
---
+-- KEY.operations: the keys of each operation, all with the same hash tag: `Keys.tenant`, and `Keys.tenantWait` as
+--   `marker`.
+-- ARG.operations: applied in order. See `Operation` in tenantPermits.ts.
+-- ARG.atOnce, ARG.perWindow: the two limits (0 for unlimited).
+-- ARG.leaseMs: the TTL of a permit.
+-- ARG.channel: notifies waiting processes.
 -- Reply: one number per operation, normally 0. A denied `acquire` returns the ms until it can succeed, or -1 if
 -- unknown.
 -- include redis/clock
-local at_once, in_window, window_ms, lease_ms = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
-local process, channel = ARGV[5], ARGV[6]
 -- A process that is waiting for a permit must keep polling. If a poll is late by more than this many ms, the process
 -- loses its place in line.
 local PATIENCE_MS = 3000
 
-local function is_full(op) return at_once > 0 and redis.call('ZCARD', op.permits) >= at_once end
+local function is_full(op) return ARG.atOnce > 0 and redis.call('ZCARD', op.permits) >= ARG.atOnce end
 
 local function wait_ms(op)
   if is_full(op) then return -1 end
-  if in_window == 0 then return 0 end
-  redis.call('ZREMRANGEBYSCORE', op.starts, '-inf', int(now_ms - window_ms))
-  local surplus = redis.call('ZCARD', op.starts) - in_window
+  if ARG.perWindow == 0 then return 0 end
+  redis.call('ZREMRANGEBYSCORE', op.starts, '-inf', int(now_ms - ARG.windowMs))
+  local surplus = redis.call('ZCARD', op.starts) - ARG.perWindow
   if surplus < 0 then return 0 end
   local start = tonumber(redis.call('ZRANGE', op.starts, surplus, surplus, 'WITHSCORES')[2])
-  return start > now_ms and -1 or start + window_ms - now_ms
+  return start > now_ms and -1 or start + ARG.windowMs - now_ms
 end
 
 -- Returns whether other processes are waiting for this tenant, and whether any of them ranks ahead of this request.
@@ -52,23 +37,23 @@ local function other_waiters(op)
   local all = redis.call('HGETALL', op.waiting)
   for k = 1, #all, 2 do
     local rank, counts_until = string.match(all[k + 1], '^(%S+) (%S+)$')
-    if all[k] ~= process and tonumber(counts_until) > now_ms then
+    if all[k] ~= ARG.process and tonumber(counts_until) > now_ms then
       is_any = true
-      is_first = is_first or tonumber(rank) < tonumber(op.detail)
+      is_first = is_first or tonumber(rank) < tonumber(op.rank)
     end
   end
   return is_any, is_first
 end
 
 local function record_start(op, start)
-  if in_window == 0 or start == 'recorded' then return end
-  redis.call('ZADD', op.starts, int(start == 'now' and now_ms or now_ms + lease_ms), op.holder)
-  extend_ttl(op.starts, window_ms + lease_ms)
+  if ARG.perWindow == 0 or start == 'recorded' then return end
+  redis.call('ZADD', op.starts, int(start == 'now' and now_ms or now_ms + ARG.leaseMs), op.holder)
+  extend_ttl(op.starts, ARG.windowMs + ARG.leaseMs)
 end
 
 local function hold(op, start)
-  redis.call('ZADD', op.permits, int(now_ms + lease_ms), op.holder)
-  extend_ttl(op.permits, lease_ms)
+  redis.call('ZADD', op.permits, int(now_ms + ARG.leaseMs), op.holder)
+  extend_ttl(op.permits, ARG.leaseMs)
   record_start(op, start)
 end
 
@@ -82,32 +67,29 @@ function operations.acquire(op)
   if ms == 0 and is_first then ms = -1 end
   if ms ~= 0 then
     local patience = math.max(0, ms) + PATIENCE_MS
-    redis.call('HSET', op.waiting, process, op.detail .. ' ' .. int(now_ms + patience))
+    redis.call('HSET', op.waiting, ARG.process, op.rank .. ' ' .. int(now_ms + patience))
     extend_ttl(op.waiting, patience)
     return ms
   end
-  redis.call('HDEL', op.waiting, process)
-  redis.call('DEL', op.record)
+  redis.call('HDEL', op.waiting, ARG.process)
+  redis.call('DEL', op.marker)
   hold(op, 'pending')
-  if is_any and not is_full(op) then redis.call('PUBLISH', channel, op.permits) end
+  if is_any and not is_full(op) then redis.call('PUBLISH', ARG.channel, op.permits) end
 end
 
-function operations.renew(op) hold(op, op.detail) end
+function operations.renew(op) hold(op, op.start) end
 
 function operations.release(op)
-  if op.detail == 'pending' then redis.call('ZREM', op.starts, op.holder) else record_start(op, op.detail) end
+  if op.start == 'pending' then redis.call('ZREM', op.starts, op.holder) else record_start(op, op.start) end
   local may_be_wanted = is_full(op) or redis.call('EXISTS', op.waiting) == 1
-  if redis.call('ZREM', op.permits, op.holder) == 1 and may_be_wanted then redis.call('PUBLISH', channel, op.permits) end
+  if redis.call('ZREM', op.permits, op.holder) == 1 and may_be_wanted then redis.call('PUBLISH', ARG.channel, op.permits) end
 end
 
-function operations.wait(op) redis.call('SET', op.record, '1', 'PX', op.detail) end
+function operations.wait(op) redis.call('SET', op.marker, '1', 'PX', ARG.markerTtlMs) end
 
 local replies = {}
-for i = 1, #KEYS / 4 do
-  local key, at = 4 * (i - 1), 6 + 3 * (i - 1)
-  replies[i] = int(operations[ARGV[at + 1]]({
-    permits = KEYS[key + 1], starts = KEYS[key + 2], waiting = KEYS[key + 3], record = KEYS[key + 4],
-    holder = ARGV[at + 2], detail = ARGV[at + 3],
-  }) or 0)
+for i, op in ipairs(ARG.operations) do
+  for name, key in pairs(KEY.operations[i]) do op[name] = key end
+  replies[i] = int(operations[op.name](op) or 0)
 end
 return replies
