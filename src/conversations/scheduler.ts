@@ -70,11 +70,11 @@ export class ConversationScheduler extends Sweeper {
   /** Advances all due conversations, and returns the time in ms until the next conversation is due. */
   private async advanceDue(): Promise<number> {
     const { redis, queueId } = this.options;
-    const dueSet = redis.keys.dueConversations(queueId);
+    const set = redis.keys.dueConversations(queueId);
+    const args = { max: BATCH, leaseMs: PUBLISH_MS, skipped: [] };
     let nextMs = Infinity;
     while (!this.closing.signal.aborted) {
-      const reply = await redis.run(takeDueScript, [dueSet], [BATCH, PUBLISH_MS]);
-      const [next, due] = reply as [string, string[]];
+      const [next, due] = await takeDueScript.run(redis, { set }, args);
       const waits = await Promise.all(due.map((conversation) => this.advance(conversation)));
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next), ...waits);
       if (due.length < BATCH) break;

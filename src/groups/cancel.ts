@@ -53,8 +53,13 @@ export async function haltGroup(
     },
     async announce() {
       if (join !== 'due') return;
-      const due = [group, 0, 0, GROUP_TTL_MS, keys.joinsDue(queueId)];
-      await redis.run(scheduleCheckScript, [keys.joins(queueId)], due);
+      const due = {
+        member: group,
+        delayMs: 0,
+        ttlMs: GROUP_TTL_MS,
+        channel: keys.joinsDue(queueId),
+      };
+      await scheduleCheckScript.run(redis, { set: keys.joins(queueId) }, due);
     },
   };
 }

@@ -110,10 +110,16 @@ export async function register(
   const nonce = writer.slice(0, NONCE_DIGITS);
   const ttlMs = deadlineMs + GROUP_TTL_MS;
   // Schedule the deadline check first, so that the group still closes if this process dies during registration.
-  await redis.run(
-    scheduleCheckScript,
-    [redis.keys.joins(queueId)],
-    [group, deadlineMs, 1, ttlMs, redis.keys.joinsDue(queueId)],
+  await scheduleCheckScript.run(
+    redis,
+    { set: redis.keys.joins(queueId) },
+    {
+      member: group,
+      delayMs: deadlineMs,
+      keepsDueTime: true,
+      ttlMs,
+      channel: redis.keys.joinsDue(queueId),
+    },
   );
   const state = await redis.run(openGroupScript, keys, [
     writer,

@@ -129,13 +129,9 @@ export class GroupProgress {
     await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
     // The Lua script returns a queue ID only if the group has closed and its join task has not been sent yet.
     if (queueId === '') return;
-    await this.wait(() =>
-      redis.run(
-        scheduleCheckScript,
-        [redis.keys.joins(queueId)],
-        [group, 0, 0, GROUP_TTL_MS, redis.keys.joinsDue(queueId)],
-      ),
-    );
+    const [set, channel] = [redis.keys.joins(queueId), redis.keys.joinsDue(queueId)];
+    const due = { member: group, delayMs: 0, ttlMs: GROUP_TTL_MS, channel };
+    await this.wait(() => scheduleCheckScript.run(redis, { set }, due));
   }
 
   /**

@@ -8,6 +8,7 @@ import { nodesOf, primariesOf, type RedisConnection } from './connection';
 import { diagnoseConnection } from './diagnoseConnection';
 import { redisCause } from './errors';
 import { luaScript } from './script';
+import { lua } from './scriptTypes';
 
 /** What a server reports about itself. */
 export interface RedisIdentity {
@@ -86,14 +87,17 @@ async function readMode(redis: RedisClient): Promise<unknown> {
   return Array.isArray(reply) ? reply[reply.indexOf('mode') + 1] : undefined;
 }
 
-const checkPermissionsScript = luaScript(__dirname, 'checkPermissions');
+const checkPermissionsScript = luaScript(__dirname, 'checkPermissions', {
+  keys: { unused: lua.key },
+  args: { channel: lua.text },
+});
 
 async function checkPermissions(redis: RedisClient, settings: RedisSettings): Promise<void> {
   const id = `check-${randomUUID()}`;
-  const [key, channel] = [redis.keys.claim(id), redis.keys.outcomes(id)];
+  const [unused, channel] = [redis.keys.claim(id), redis.keys.outcomes(id)];
   // Run the script twice to test both permissions: the first call uses EVAL, the second EVALSHA.
-  await redis.run(checkPermissionsScript, [key], [channel]);
-  await redis.run(checkPermissionsScript, [key], [channel]);
+  await checkPermissionsScript.run(redis, { unused }, { channel });
+  await checkPermissionsScript.run(redis, { unused }, { channel });
   const [first] = primariesOf(redis.client);
   if (!first) return;
   // Use a separate connection, because MULTI and SUBSCRIBE make a connection unusable for other commands.

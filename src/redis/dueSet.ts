@@ -1,6 +1,7 @@
 import type { RedisClient } from './client';
 import { NotifiedSweeper } from './notifiedSweeper';
 import { luaScript } from './script';
+import { lua } from './scriptTypes';
 
 /** Returned by a handler to leave a job to other processes. This process then skips the job for `declineMs`. */
 export interface Declined {
@@ -73,8 +74,8 @@ export class DueSet extends NotifiedSweeper {
     const { redis, set, leaseMs } = this.options;
     const { declined } = this;
     for (const [member, until] of declined) if (until <= performance.now()) declined.delete(member);
-    const skipped = declined.size > 0 ? [JSON.stringify([...declined.keys()])] : [];
-    const due = (await redis.run(takeDueScript, [set], [MAX, leaseMs, ...skipped])) as Due;
+    const skipped = [...declined.keys()];
+    const due = await takeDueScript.run(redis, { set }, { max: MAX, leaseMs, skipped });
     const [, , gone] = due;
     for (const member of gone) declined.delete(member);
     return due;
@@ -91,16 +92,29 @@ export class DueSet extends NotifiedSweeper {
     }
     if (typeof waitMs === 'object') {
       this.declined.set(member, performance.now() + waitMs.declineMs);
-      await redis.run(scheduleCheckScript, [set], [member, 0, 0, ttlMs, channel]);
+      await scheduleCheckScript.run(redis, { set }, { member, delayMs: 0, ttlMs, channel });
       return Infinity;
     }
-    await redis.run(scheduleCheckScript, [set], [member, waitMs, 0, ttlMs, '']);
+    await scheduleCheckScript.run(redis, { set }, { member, delayMs: waitMs, ttlMs });
     return waitMs + 1;
   }
 }
 
 /** Sets the next due time of a `DueSet` member. */
-export const scheduleCheckScript = luaScript(__dirname, 'scheduleCheck');
+export const scheduleCheckScript = luaScript(__dirname, 'scheduleCheck', {
+  keys: { set: lua.key },
+  args: {
+    member: lua.text,
+    delayMs: lua.number,
+    keepsDueTime: lua.optional(lua.flag),
+    ttlMs: lua.number,
+    channel: lua.optional(lua.text),
+  },
+});
 
 /** Leases the due members of a `DueSet`. */
-export const takeDueScript = luaScript(__dirname, 'takeDue');
+export const takeDueScript = luaScript(__dirname, 'takeDue', {
+  keys: { set: lua.key },
+  args: { max: lua.number, leaseMs: lua.number, skipped: lua.list(lua.text) },
+  reply: lua.reply<Due>(),
+});

@@ -14,8 +14,23 @@ import {
 import { currentTime, learnTime } from '../core/time';
 import type { RedisClient } from './client';
 import { luaScript, pairsOf } from './script';
+import { lua } from './scriptTypes';
 
-const signingKeysScript = luaScript(__dirname, 'signingKeys');
+/** Whether to replace the signing secret: see `signingKeys.lua`. */
+type Mode = 'keep' | 'rotate' | 'rotate_all';
+
+const signingKeysScript = luaScript(__dirname, 'signingKeys', {
+  keys: { secrets: lua.key },
+  args: {
+    newId: lua.text,
+    newSecret: lua.text,
+    mode: lua.choice<Mode>(),
+    overlapMs: lua.number,
+    knownMade: lua.optional(lua.text),
+    known: lua.list({ id: lua.text, text: lua.text }),
+  },
+  reply: lua.reply<[now: string, made: string, signingId: string, ...idsAndSecrets: string[]]>(),
+});
 
 /** Interval at which every process reloads the signing secrets, in ms. */
 const REFRESH_MS = 5000;
@@ -70,7 +85,7 @@ export class Signer {
    * @throws UnavailableError while Redis is unavailable
    */
   async read(): Promise<void> {
-    this.reading ??= this.exchange('0', 0).finally(() => (this.reading = undefined));
+    this.reading ??= this.exchange('keep', 0).finally(() => (this.reading = undefined));
     await this.reading;
   }
 
@@ -81,7 +96,7 @@ export class Signer {
    * @param limitsAll whether secrets that were replaced earlier also expire within `overlapMs`
    */
   async rotate(overlapMs: number, limitsAll = false): Promise<void> {
-    await this.exchange(limitsAll ? '2' : '1', Math.max(MIN_OVERLAP_MS, overlapMs));
+    await this.exchange(limitsAll ? 'rotate_all' : 'rotate', Math.max(MIN_OVERLAP_MS, overlapMs));
   }
 
   /** Signs a message. Leaves it unsigned if Redis has not been reachable since this process started. */
@@ -135,21 +150,18 @@ export class Signer {
     }
   }
 
-  /**
-   * Sends the cached secrets to Redis, in case Redis has lost them, and loads the currently valid secrets.
-   *
-   * @param create `0` creates a secret only if there is none. `1` rotates the secret. `2` rotates it and also makes all
-   *   older secrets expire within `overlapMs`.
-   */
-  private async exchange(create: '0' | '1' | '2', overlapMs: number): Promise<void> {
-    const fresh = [randomBytes(6).toString('hex'), randomBytes(32).toString('base64')] as const;
-    const known = [...this.keys.values()].flatMap(({ id, text }) => [id, text]);
+  /** Sends the cached secrets to Redis, in case Redis has lost them, and loads the currently valid secrets. */
+  private async exchange(mode: Mode, overlapMs: number): Promise<void> {
+    const fresh = {
+      newId: randomBytes(6).toString('hex'),
+      newSecret: randomBytes(32).toString('base64'),
+    };
     const requestedAt = Date.now();
-    const [now, made = '', signing = '', ...valid] = (await this.redis.run(
-      signingKeysScript,
-      [this.redis.keys.signingKeys()],
-      [...fresh, create, overlapMs, this.made, ...known],
-    )) as string[];
+    const [now, made, signing, ...valid] = await signingKeysScript.run(
+      this.redis,
+      { secrets: this.redis.keys.signingKeys() },
+      { ...fresh, mode, overlapMs, knownMade: this.made, known: [...this.keys.values()] },
+    );
     learnTime(Number(now), requestedAt);
     this.keys = new Map(
       pairsOf(valid).map(([id, text]) => {

@@ -10,6 +10,7 @@ import {
 import type { RedisClient } from './client';
 import { batchWithFallback } from './batcher';
 import { luaScript } from './script';
+import { lua } from './scriptTypes';
 
 /*
  * The record of a task is one Redis hash (`Keys.task`). Only Lua scripts write it, and all other code reads it through
@@ -286,14 +287,18 @@ export async function readTasks<F extends TaskField>(
   const records = new Map<string, TaskRecord<F>>();
   await batchWithFallback(keys, async (part) => {
     const hashes = part.map((key) => redis.keys.task(queueId, key));
-    const json = await redis.run(readHashesScript, hashes, namesOf(fields));
-    const stored = JSON.parse(json as string) as Stored[];
+    const stored = await readHashesScript.run(redis, { hashes }, { fields: namesOf(fields) });
     part.forEach((key, at) => records.set(key, decode(stored[at] ?? {}, fields)));
   });
   return records;
 }
 
-const readHashesScript = luaScript(__dirname, 'readHashes', { each: true });
+const readHashesScript = luaScript(__dirname, 'readHashes', {
+  keys: { hashes: lua.list(lua.key) },
+  args: { fields: lua.list(lua.text) },
+  reply: (json) => JSON.parse(json as string) as Stored[],
+  each: true,
+});
 
 export async function readWholeTask(
   redis: RedisClient,

@@ -32,7 +32,8 @@ export async function watchForStoppedExecution(
 ): Promise<void> {
   const set = redis.keys.suspended(installationId(installation));
   const member = JSON.stringify(groups);
-  await redis.run(scheduleCheckScript, [set], [member, MIN_POLL_MS, 1, GROUP_TTL_MS, '']);
+  const check = { member, delayMs: MIN_POLL_MS, keepsDueTime: true, ttlMs: GROUP_TTL_MS };
+  await scheduleCheckScript.run(redis, { set }, check);
 }
 
 /** Returns the `DueSet` handler that polls an execution registered by `watchForStoppedExecution`. */

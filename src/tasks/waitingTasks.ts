@@ -88,11 +88,9 @@ export class WaitingTasks extends Sweeper {
 
   private async checkDue(): Promise<void> {
     const { redis, queueId, everyMs } = this.options;
-    const waits = redis.keys.waits(queueId);
-    const [, due] = (await redis.run(takeDueScript, [waits], [MAX, 6 * everyMs])) as [
-      string,
-      string[],
-    ];
+    const set = redis.keys.waits(queueId);
+    const args = { max: MAX, leaseMs: 6 * everyMs, skipped: [] };
+    const [, due] = await takeDueScript.run(redis, { set }, args);
     for (const key of due) await this.check(key);
   }
 
@@ -178,7 +176,8 @@ export class WaitingTasks extends Sweeper {
 
   private async checkIn(key: string, ms: number): Promise<void> {
     const { redis, queueId } = this.options;
-    await redis.run(scheduleCheckScript, [redis.keys.waits(queueId)], [key, ms, 0, TTL_MS, '']);
+    const set = redis.keys.waits(queueId);
+    await scheduleCheckScript.run(redis, { set }, { member: key, delayMs: ms, ttlMs: TTL_MS });
   }
 }
 

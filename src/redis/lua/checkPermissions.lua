@@ -1,10 +1,9 @@
 -- Tries every command that the scripts and clients use, so that a missing permission fails the credential test rather
 -- than the first task. The test key is deleted afterwards, or expires after a second if the script is interrupted.
 --
--- KEYS: an unused key
--- ARGV: an unused channel
+-- ARG.channel: an unused channel
 -- Reply: 1, or an error that lists the forbidden commands
-local key = KEYS[1]
+local key = KEY.unused
 local CALLS = {
   {'TIME'},
   {'HSET', key, 'a', '1'}, {'PEXPIRE', key, 1000}, {'HSETNX', key, 'a', '1'}, {'HINCRBY', key, 'a', 1}, {'HINCRBYFLOAT', key, 'a', 1},
@@ -15,7 +14,7 @@ local CALLS = {
   {'ZRANK', key, 'a'}, {'ZSCORE', key, 'a'}, {'ZREM', key, 'a'}, {'ZINCRBY', key, 1, 'a'}, {'ZREMRANGEBYRANK', key, 0, 0},
   {'ZREMRANGEBYSCORE', key, 0, 1}, {'ZSCAN', key, 0},
   {'SET', key, '1', 'PX', 1000}, {'GET', key}, {'DEL', key},
-  {'PUBLISH', ARGV[1], ''},
+  {'PUBLISH', ARG.channel, ''},
 }
 local refused, is_refused, other = {}, {}, nil
 for _, call in ipairs(CALLS) do

@@ -1,12 +1,11 @@
 -- Reads the same fields from several hashes. Returns JSON, which the client parses much faster than a nested reply.
 --
--- KEYS: the hashes, all with the same hash tag
--- ARGV: the field names
+-- KEY.hashes: all with the same hash tag
 -- Reply: a JSON array with one object per hash
 local hashes = {}
-for i, key in ipairs(KEYS) do
+for i, key in ipairs(KEY.hashes) do
   local hash = {}
-  for at, value in ipairs(redis.call('HMGET', key, unpack(ARGV))) do hash[ARGV[at]] = value or nil end
+  for at, value in ipairs(redis.call('HMGET', key, unpack(ARG.fields))) do hash[ARG.fields[at]] = value or nil end
   hashes[i] = hash
 end
 return cjson.encode(hashes)

@@ -4,26 +4,20 @@
 -- `made` is the creation time of the hash. If it differs from the caller's value, Redis has lost the hash, and the
 -- caller's secrets are restored.
 --
--- KEYS: `Keys.signingKeys`
--- ARGV:
---   1. ID of a new secret
---   2. the new secret
---   3. the mode:
---      0: store the new secret only if there is no current secret
---      1: replace the current secret with the new secret
---      2: like 1, but all older secrets also expire within ARGV[4] ms
---   4. how long the replaced secret stays valid (ms)
---   5. the value of `made` that the caller last read ('' for none)
---   then the ID and stored value of each secret that the caller knows
+-- ARG.mode:
+--   - `keep`: store the new secret only if there is no current secret
+--   - `rotate`: replace the current secret with the new secret, and keep it valid for `ARG.overlapMs`
+--   - `rotate_all`: like `rotate`, but all older secrets also expire within `ARG.overlapMs`
+-- ARG.knownMade: the value of `made` that the caller last read
+-- ARG.known: the ID and stored value of each secret that the caller knows
 -- Reply: the current time (Unix time in ms), `made`, the ID of the current secret, then the ID and stored value of each
 -- valid secret
 -- include redis/clock
-local hash, new_id, new_secret, must_replace, known_made = KEYS[1], ARGV[1], ARGV[2], ARGV[3] ~= '0', ARGV[5]
-local limits_all, expiry = ARGV[3] == '2', now_ms + tonumber(ARGV[4])
-redis.call('HSETNX', hash, 'made', int(now_ms))
-local made = redis.call('HGET', hash, 'made')
-if known_made ~= '' and known_made ~= made then
-  for i = 6, #ARGV, 2 do redis.call('HSETNX', hash, ARGV[i], ARGV[i + 1]) end
+local must_replace, limits_all, expiry = ARG.mode ~= 'keep', ARG.mode == 'rotate_all', now_ms + ARG.overlapMs
+redis.call('HSETNX', KEY.secrets, 'made', int(now_ms))
+local made = redis.call('HGET', KEY.secrets, 'made')
+if ARG.knownMade and ARG.knownMade ~= made then
+  for _, known in ipairs(ARG.known) do redis.call('HSETNX', KEY.secrets, known.id, known.text) end
 end
 local signing_id
 local reply = {int(now_ms), made, ''}
@@ -31,16 +25,16 @@ local function add(id, secret)
   reply[#reply + 1] = id
   reply[#reply + 1] = secret
 end
-local all = redis.call('HGETALL', hash)
+local all = redis.call('HGETALL', KEY.secrets)
 for i = 1, #all, 2 do
   local id, secret = all[i], all[i + 1]
   local valid_until = tonumber(string.match(secret, ' (%d+)$'))
   if id ~= 'made' and valid_until and valid_until <= now_ms then
-    redis.call('HDEL', hash, id)
+    redis.call('HDEL', KEY.secrets, id)
   elseif id ~= 'made' then
     if (not valid_until and must_replace) or (limits_all and valid_until > expiry) then
       secret = string.match(secret, '^%S+') .. ' ' .. int(expiry)
-      redis.call('HSET', hash, id, secret)
+      redis.call('HSET', KEY.secrets, id, secret)
     elseif not valid_until then
       signing_id = id
     end
@@ -48,9 +42,9 @@ for i = 1, #all, 2 do
   end
 end
 if not signing_id then
-  signing_id = new_id
-  redis.call('HSET', hash, new_id, new_secret)
-  add(new_id, new_secret)
+  signing_id = ARG.newId
+  redis.call('HSET', KEY.secrets, ARG.newId, ARG.newSecret)
+  add(ARG.newId, ARG.newSecret)
 end
 reply[3] = signing_id
 return reply

@@ -41,8 +41,13 @@ async function passDeadline(): Promise<void> {
   await world.keys.client.hset(key, 'due', 1);
   await withRedis(world.redis, async (redis) => {
     const queueId = await queueIdOfQueue(redis, PARENTS);
-    const check = [group, 0, 0, 60_000, redis.keys.joinsDue(queueId)];
-    await redis.run(scheduleCheckScript, [redis.keys.joins(queueId)], check);
+    const check = {
+      member: group,
+      delayMs: 0,
+      ttlMs: 60_000,
+      channel: redis.keys.joinsDue(queueId),
+    };
+    await scheduleCheckScript.run(redis, { set: redis.keys.joins(queueId) }, check);
   });
 }
 
