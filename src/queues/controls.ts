@@ -1,8 +1,9 @@
 import { shellCommand } from '../core/commands';
 import { sleep } from '../core/retryWhileUnavailable';
 import { truncate } from '../core/text';
-import type { RedisClient, ScriptArgument } from '../redis/client';
+import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /** The details of a queue's pause. A paused queue starts no tasks until it is resumed. */
 export interface QueuePause {
@@ -40,7 +41,10 @@ export async function pauseQueue(
   queueId: string,
   by: string | null,
 ): Promise<{ readonly isChanged: boolean; readonly pause: QueuePause }> {
-  const { isChanged, pause } = await run(redis, queueId, 'pause', truncate(by ?? '', MAX_NAME));
+  const { isChanged, pause } = await run(redis, queueId, {
+    action: 'pause',
+    by: truncate(by ?? '', MAX_NAME),
+  });
   return { isChanged, pause: pause as QueuePause };
 }
 
@@ -72,14 +76,14 @@ export async function resumeQueue(
   redis: RedisClient,
   queueId: string,
 ): Promise<{ readonly isChanged: boolean }> {
-  return { isChanged: (await run(redis, queueId, 'resume')).isChanged };
+  return { isChanged: (await run(redis, queueId, { action: 'resume' })).isChanged };
 }
 
 export async function readPause(
   redis: RedisClient,
   queueId: string,
 ): Promise<QueuePause | undefined> {
-  return (await run(redis, queueId, 'read')).pause;
+  return (await run(redis, queueId, { action: 'read' })).pause;
 }
 
 /**
@@ -106,7 +110,7 @@ export async function requestTrial(
   redis: RedisClient,
   queueId: string,
 ): Promise<{ readonly triggers: number; readonly isPaused: boolean; readonly isOutage: boolean }> {
-  const { triggers, pause, isOutage } = await run(redis, queueId, 'trial');
+  const { triggers, pause, isOutage } = await run(redis, queueId, { action: 'trial' });
   return { triggers, isPaused: pause !== undefined, isOutage };
 }
 
@@ -117,9 +121,13 @@ export async function requestTrial(
 export async function sendHeartbeat(
   redis: RedisClient,
   queueId: string,
-  trigger: { readonly id: string; readonly validMs: number; readonly pauseId: string },
+  {
+    id,
+    validMs,
+    pauseId,
+  }: { readonly id: string; readonly validMs: number; readonly pauseId: string },
 ): Promise<Controls> {
-  return await run(redis, queueId, 'heartbeat', trigger.id, trigger.validMs, trigger.pauseId);
+  return await run(redis, queueId, { action: 'heartbeat', trigger: id, validMs, pauseId });
 }
 
 export async function removeTrigger(
@@ -127,19 +135,40 @@ export async function removeTrigger(
   queueId: string,
   id: string,
 ): Promise<void> {
-  await run(redis, queueId, 'leave', id);
+  await run(redis, queueId, { action: 'leave', trigger: id });
 }
 
-type Reply = [number, string, string, string, number, number, string, string, number];
+type Request =
+  | { readonly action: 'read' | 'resume' | 'trial' }
+  | { readonly action: 'pause'; readonly by: string }
+  | {
+      readonly action: 'heartbeat';
+      readonly trigger: string;
+      readonly validMs: number;
+      readonly pauseId: string;
+    }
+  | { readonly action: 'leave'; readonly trigger: string };
 
-async function run(redis: RedisClient, queueId: string, ...action: ScriptArgument[]) {
+type Reply = [
+  changed: 0 | 1,
+  pauseId: string,
+  pausedAt: string,
+  by: string,
+  triggers: number,
+  confirmed: number,
+  trial: string,
+  lateMs: string,
+  outage: 0 | 1,
+];
+
+async function run(redis: RedisClient, queueId: string, request: Request) {
   const { keys } = redis;
-  const reply = await redis.run(
-    controlQueueScript,
-    [keys.paused(queueId), keys.controls(queueId), keys.outage(queueId)],
-    [keys.controlsChanged(queueId), ...action],
+  const reply = await controlQueueScript.run(
+    redis,
+    { pause: keys.paused(queueId), controls: keys.controls(queueId), outage: keys.outage(queueId) },
+    { channel: keys.controlsChanged(queueId), ...request },
   );
-  const [changed, pauseId, ms, by, triggers, confirmed, trial, lateMs, outage] = reply as Reply;
+  const [changed, pauseId, ms, by, triggers, confirmed, trial, lateMs, outage] = reply;
   const at = new Date(Number(ms)).toISOString();
   return {
     isChanged: changed === 1,
@@ -152,4 +181,15 @@ async function run(redis: RedisClient, queueId: string, ...action: ScriptArgumen
   };
 }
 
-const controlQueueScript = luaScript(__dirname, 'controlQueue');
+const controlQueueScript = luaScript(__dirname, 'controlQueue', {
+  keys: { pause: lua.key, controls: lua.key, outage: lua.key },
+  args: {
+    channel: lua.text,
+    action: lua.choice<Request['action']>(),
+    by: lua.optional(lua.text),
+    trigger: lua.optional(lua.text),
+    validMs: lua.optional(lua.number),
+    pauseId: lua.optional(lua.text),
+  },
+  reply: lua.reply<Reply>(),
+});

@@ -14,6 +14,8 @@ import {
 import type { RunResult } from '../domain/outcome';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { NOW_KEYS } from '../redis/scriptKeys';
 import { errorOf, healthSignalOf, classifyError } from '../domain/failures';
 
 /** How often counters are flushed to Redis. A killed process loses at most this interval's counts. */
@@ -165,7 +167,7 @@ export class QueueCounters {
 
   /** Flushes the counts to Redis. Never rejects: on failure, the counts are carried over to the next flush. */
   private async write(): Promise<void> {
-    const { redis, queueId, counts, lastSent = '', ends, returning } = this;
+    const { redis, queueId, counts, lastSent, ends, returning } = this;
     const { running, all, oldestSentAt } = this.inFlight();
     const now = performance.now();
     this.timer = undefined;
@@ -176,16 +178,20 @@ export class QueueCounters {
     this.lastSent = undefined;
     try {
       const { keys } = redis;
-      const later = returning.flatMap(({ id, at }) => [id, Math.round(at - now)]);
-      await redis.run(
-        addCountsScript,
-        [keys.counts(queueId), ...keys.now(queueId), keys.queueMinutes(queueId)],
-        [
-          ...[lastSent, this.id, running, all - running, 3 * REPORT_EVERY_MS],
-          ...[+ends.hasSuccess, ends.failures, ends.error],
-          oldestSentAt === undefined ? '' : Math.round(oldestSentAt),
-          ...[counts.size, ...[...counts].flat(), ...later],
-        ],
+      await addCountsScript.run(
+        redis,
+        { counts: keys.counts(queueId), ...keys.now(queueId), minutes: keys.queueMinutes(queueId) },
+        {
+          ...ends,
+          lastSent: lastSent?.toString(),
+          consumer: this.id,
+          running,
+          waiting: all - running,
+          validMs: 3 * REPORT_EVERY_MS,
+          oldestSentAt: oldestSentAt && Math.round(oldestSentAt),
+          counters: [...counts].map(([name, increment]) => ({ name, increment })),
+          requeued: returning.map(({ id, at }) => ({ id, delayMs: Math.round(at - now) })),
+        },
       );
     } catch (error) {
       // The Redis client is closed, so there is no point in keeping the counts.
@@ -201,7 +207,22 @@ export class QueueCounters {
   }
 }
 
-const addCountsScript = luaScript(__dirname, 'addCounts');
+const addCountsScript = luaScript(__dirname, 'addCounts', {
+  keys: { counts: lua.key, ...NOW_KEYS, minutes: lua.key },
+  args: {
+    lastSent: lua.optional(lua.text),
+    consumer: lua.text,
+    running: lua.numeral,
+    waiting: lua.numeral,
+    validMs: lua.number,
+    hasSuccess: lua.flag,
+    failures: lua.numeral,
+    error: lua.text,
+    oldestSentAt: lua.optional(lua.numeral),
+    counters: lua.list({ name: lua.text, increment: lua.numeral }),
+    requeued: lua.list({ id: lua.text, delayMs: lua.number }),
+  },
+});
 
 /** Adds an execution's result to the summary. Manual stops and rate limiting (HTTP 429) do not count as failures. */
 function endsAfter(before: Ends, result: RunResult): Ends {

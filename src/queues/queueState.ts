@@ -1,5 +1,7 @@
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { NOW_KEYS } from '../redis/scriptKeys';
 
 /** A queue's live state, including the tasks that RabbitMQ's queue depth omits. Consumers report it every second. */
 export interface QueueState {
@@ -31,10 +33,16 @@ export interface QueueFailures {
 
 export async function readQueueState(redis: RedisClient, queueId: string): Promise<QueueState> {
   const { keys } = redis;
-  const all = [...keys.now(queueId), keys.waits(queueId), keys.queueRateLimits(queueId)];
-  const reply = await redis.run(readQueueScript, all, []);
-  const [rateLimits, ...state] = reply as [string[], ...string[]];
-  const [running, heldBack, retrying, suspended, oldest, failures, since, error = ''] = state;
+  const [rateLimits, running, heldBack, retrying, suspended, oldest, failures, since, error] =
+    await readQueueScript.run(
+      redis,
+      {
+        ...keys.now(queueId),
+        waits: keys.waits(queueId),
+        rateLimits: keys.queueRateLimits(queueId),
+      },
+      {},
+    );
   const count = Number(failures);
   return {
     running: Number(running),
@@ -47,4 +55,19 @@ export async function readQueueState(redis: RedisClient, queueId: string): Promi
   };
 }
 
-const readQueueScript = luaScript(__dirname, 'readQueue');
+type Reply = [
+  rateLimits: string[],
+  running: string,
+  heldBack: string,
+  retrying: string,
+  suspended: string,
+  oldestSentAt: string,
+  failures: string,
+  failingSince: string,
+  error: string,
+];
+
+const readQueueScript = luaScript(__dirname, 'readQueue', {
+  keys: { ...NOW_KEYS, waits: lua.key, rateLimits: lua.key },
+  reply: lua.reply<Reply>(),
+});

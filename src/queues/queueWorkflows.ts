@@ -2,7 +2,8 @@ import { withTimeout } from '../core/retryWhileUnavailable';
 import { Sweeper } from '../core/sweeper';
 import type { WorkflowName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
-import { luaScript, pairsOf } from '../redis/script';
+import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 const REPORT_EVERY_MS = 20_000;
 /** A workflow counts as stopped if it has sent no heartbeat for this long. */
@@ -45,7 +46,7 @@ export class QueueSharing {
   /** Stops the heartbeats and unregisters this workflow from the queue. Never rejects. */
   async stop(): Promise<void> {
     this.sweeper.stop();
-    await this.run('').catch(() => undefined);
+    await this.run(undefined).catch(() => undefined);
   }
 
   private async report(): Promise<void> {
@@ -56,13 +57,16 @@ export class QueueSharing {
     this.known = known;
   }
 
-  private async run(name: string): Promise<WorkflowName[]> {
+  private async run(name: string | undefined): Promise<WorkflowName[]> {
     const { redis, queueId, workflow } = this;
     // An unsaved workflow has no ID. It cannot be published, so there is nothing to report.
     if (workflow.id === undefined) return [];
-    const args = [workflow.id, name, HEARTBEAT_TIMEOUT_MS];
-    const others = await redis.run(reportWorkflowScript, [redis.keys.workflows(queueId)], args);
-    return pairsOf(others as string[]).map(([id, known]) => ({ id, name: known }));
+    const others = await reportWorkflowScript.run(
+      redis,
+      { workflows: redis.keys.workflows(queueId) },
+      { id: workflow.id, name, timeoutMs: HEARTBEAT_TIMEOUT_MS },
+    );
+    return others.map(([id, known]) => ({ id, name: known }));
   }
 }
 
@@ -100,4 +104,8 @@ export async function earlierWorkflowsOf(redis: RedisClient, queueId: string): P
   return [...new Set(triggers.map((trigger) => trigger.split('/')[0] ?? ''))].filter(Boolean);
 }
 
-const reportWorkflowScript = luaScript(__dirname, 'reportWorkflow');
+const reportWorkflowScript = luaScript(__dirname, 'reportWorkflow', {
+  keys: { workflows: lua.key },
+  args: { id: lua.text, name: lua.optional(lua.text), timeoutMs: lua.number },
+  reply: lua.reply<[id: string, name: string][]>(),
+});

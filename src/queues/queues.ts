@@ -4,6 +4,7 @@ import { deadQueueOf, type Delays, laneOf } from '../domain/names';
 import type { BrokerSettings, ConsumerSettings } from '../domain/settings';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { clusterOf, earlierName, type KnownClusters } from './clusters';
 import { startFailureOf } from './startFailures';
 
@@ -112,10 +113,18 @@ export async function rememberLanes(
   queueId: string,
   lanes: number,
 ): Promise<number> {
-  return Number(await redis.run(rememberLanesScript, [redis.keys.lanes()], [queueId, lanes]));
+  return await rememberLanesScript.run(
+    redis,
+    { lanes: redis.keys.lanes() },
+    { queueId, count: lanes },
+  );
 }
 
-const rememberLanesScript = luaScript(__dirname, 'rememberLanes');
+const rememberLanesScript = luaScript(__dirname, 'rememberLanes', {
+  keys: { lanes: lua.key },
+  args: { queueId: lua.text, count: lua.numeral },
+  reply: lua.reply<number>(),
+});
 
 /** Returns the sorted names of all queues that triggers have registered in this Redis. */
 export async function consumedQueues(redis: RedisClient): Promise<string[]> {
@@ -383,12 +392,12 @@ export class QueueReporter {
   async end(): Promise<void> {
     this.pause();
     const last = await this.reported;
-    if (last !== undefined) await this.run([last]).catch(() => undefined);
+    if (last !== undefined) await this.run(last).catch(() => undefined);
   }
 
   private report(): void {
     this.reported = this.register()
-      .then(() => this.run([]))
+      .then(() => this.run())
       .catch(() => undefined);
   }
 
@@ -404,11 +413,15 @@ export class QueueReporter {
     this.isRegistered = true;
   }
 
-  private async run(last: readonly string[]): Promise<string> {
+  private async run(last?: string): Promise<string> {
     const { redis, queue } = this;
-    const args = [queue.queueId, ...last];
-    return String(await redis.run(reportQueueScript, [redis.keys.queueReports()], args));
+    const keys = { reports: redis.keys.queueReports() };
+    return await reportQueueScript.run(redis, keys, { queueId: queue.queueId, last });
   }
 }
 
-const reportQueueScript = luaScript(__dirname, 'reportQueue');
+const reportQueueScript = luaScript(__dirname, 'reportQueue', {
+  keys: { reports: lua.key },
+  args: { queueId: lua.text, last: lua.optional(lua.text) },
+  reply: lua.reply<string>(),
+});

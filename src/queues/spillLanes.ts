@@ -1,6 +1,7 @@
 import type { LaneShortage } from '../domain/events';
 import type { RedisClient } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /**
  * The state of a task queue's overflow queues (`SpillLane` in identifiers). Each holds the waiting tasks of one tenant
@@ -51,11 +52,9 @@ export async function lendSpillLanes(
   loans: readonly Loan[],
   request?: LaneRequest,
 ): Promise<SpillLaneState> {
-  const { group = '', first = 0, count = 0, ms = 0, shortage = '' } = request ?? {};
-  const renewals = loans.flatMap((loan) => [loan.lane, loan.group, loan.ms]);
-  const args = [group, first, count, ms, shortage, ...renewals];
-  const reply = await redis.run(lendSpillLanesScript, [redis.keys.spillLanes(queueId)], args);
-  const { shortage: recorded, ...groups } = Object.fromEntries(pairsOf(reply as string[]));
+  const keys = { loans: redis.keys.spillLanes(queueId) };
+  const reply = await lendSpillLanesScript.run(redis, keys, { ...request, loans });
+  const { shortage: recorded, ...groups } = Object.fromEntries(pairsOf(reply));
   return {
     groups: new Map(Object.entries(groups).map(([lane, owner]) => [Number(lane), owner])),
     shortage: recorded ? (recorded as LaneShortage) : undefined,
@@ -66,4 +65,15 @@ export async function readSpillLanes(redis: RedisClient, queueId: string): Promi
   return await lendSpillLanes(redis, queueId, []);
 }
 
-const lendSpillLanesScript = luaScript(__dirname, 'lendSpillLanes');
+const lendSpillLanesScript = luaScript(__dirname, 'lendSpillLanes', {
+  keys: { loans: lua.key },
+  args: {
+    group: lua.optional(lua.text),
+    first: lua.optional(lua.number),
+    count: lua.optional(lua.number),
+    ms: lua.optional(lua.number),
+    shortage: lua.optional(lua.choice<LaneShortage>()),
+    loans: lua.list({ lane: lua.numeral, group: lua.text, ms: lua.number }),
+  },
+  reply: lua.reply<string[]>(),
+});

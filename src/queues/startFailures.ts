@@ -4,6 +4,7 @@ import type { WorkflowName } from '../domain/task';
 import { MissingQueueError } from '../rabbitmq/errors';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * Records why triggers failed to start, so that senders, the dashboard and the CLI can show the reason. A trigger that
@@ -29,7 +30,15 @@ export interface StartFailure {
 const TTL_MS = 60_000;
 const MAX_REASON = 1000;
 
-const script = luaScript(__dirname, 'startFailures');
+const script = luaScript(__dirname, 'startFailures', {
+  keys: { failures: lua.key },
+  args: {
+    trigger: lua.optional(lua.text),
+    record: lua.optional(lua.text),
+    ttlMs: lua.optional(lua.number),
+  },
+  reply: lua.reply<string[]>(),
+});
 
 /** Stores why a trigger failed to start, or deletes its record if `failure` is undefined. */
 export async function recordStartFailure(
@@ -44,7 +53,7 @@ export async function recordStartFailure(
     return;
   }
   const record = JSON.stringify({ ...failure, reason: shorten(failure.reason, MAX_REASON) });
-  await redis.run(script, [key], [trigger, record, ttlMs]);
+  await script.run(redis, { failures: key }, { trigger, record, ttlMs });
 }
 
 /**
@@ -57,7 +66,7 @@ export async function readStartFailures(
   redis: RedisClient,
   vhost?: string,
 ): Promise<StartFailure[]> {
-  const records = (await redis.run(script, [redis.keys.startFailures()], [])) as string[];
+  const records = await script.run(redis, { failures: redis.keys.startFailures() }, {});
   if (records.length === 0) return [];
   const queues =
     vhost === undefined ? {} : await redis.ask((client) => client.hgetall(redis.keys.queues()));

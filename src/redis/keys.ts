@@ -49,35 +49,36 @@ export class Keys {
    */
   readonly listedTenants = (queueId: string) => `${this.ofQueue(queueId)}:list:tenants`;
   /** The stored inputs of tasks. `shared/inputs.lua` describes them. */
-  inputs(queueId: string): readonly [hash: string, order: string] {
-    const base = `${this.ofQueue(queueId)}:inputs`;
-    return [base, `${base}:order`];
+  inputs(queueId: string) {
+    const inputs = `${this.ofQueue(queueId)}:inputs`;
+    return { inputs, inputOrder: `${inputs}:order` };
   }
 
   /** Hash: the task counters of a queue. */
   readonly counts = (queueId: string) => `${this.ofQueue(queueId)}:counts`;
-  /**
-   * The keys that track tasks which RabbitMQ's queue depth does not show:
-   *
-   * - `now` (hash): each consumer's in-flight tasks, and the failures since the last success
-   * - `retrying`, `held-back` (sorted sets): retries and other delayed messages, scored by due time (Unix time in ms)
-   */
-  now(queueId: string): readonly string[] {
-    return ['now', 'retrying', 'held-back'].map((part) => `${this.ofQueue(queueId)}:${part}`);
+  /** The keys that track tasks which RabbitMQ's queue depth does not show. */
+  now(queueId: string) {
+    const base = this.ofQueue(queueId);
+    return {
+      /** Hash: each consumer's in-flight tasks, and the failures since the last success. */
+      now: `${base}:now`,
+      /** Sorted sets of message IDs, scored by due time (Unix time in ms): retries, and other delayed messages. */
+      retriesById: `${base}:retrying`,
+      heldBack: `${base}:held-back`,
+    };
   }
 
   /** Sorted set: keys of tasks awaiting a retry, scored by due time (Unix time in ms). Past entries are trimmed. */
   readonly retries = (queueId: string) => `${this.ofQueue(queueId)}:retries`;
-  /**
-   * Two sorted sets of pending retries, by task key and by message ID: see `shared/retries.lua`. `cancelTask.lua` also
-   * builds these key names and the `retryCopy` name, so keep them in sync.
-   */
-  retrySets(queueId: string): readonly [byKey: string, byMessageId: string] {
-    const [, byMessageId = ''] = this.now(queueId);
-    return [this.retries(queueId), byMessageId];
+  /** Two sorted sets of pending retries, by task key and by message ID: see `shared/retries.lua`. */
+  retrySets(queueId: string) {
+    return { retriesByKey: this.retries(queueId), retriesById: this.now(queueId).retriesById };
   }
 
-  /** String: a copy of a delayed retry message, so that Retry Now can publish it early. Kept until the retry is due. */
+  /**
+   * String: a copy of a delayed retry message, so that Retry Now can publish it early. Kept until the retry is due.
+   * `cancelTask.lua` builds the same key name.
+   */
   readonly retryCopy = (queueId: string, messageId: string) =>
     `${this.ofQueue(queueId)}:retry-copy:${messageId}`;
   /** Sorted set: retries that a trigger should publish early, as `<message ID> <cause> <task key>`. */
@@ -93,9 +94,13 @@ export class Keys {
   readonly handedBack = (queueId: string) => `${this.ofQueue(queueId)}:handed-back`;
 
   /** The keys that `shared/countEnd.lua` updates when a task ends. */
-  ends(queueId: string): readonly string[] {
-    const [, retrying = ''] = this.now(queueId);
-    return [this.waits(queueId), retrying, this.counts(queueId), this.queueMinutes(queueId)];
+  ends(queueId: string) {
+    return {
+      waits: this.waits(queueId),
+      retriesById: this.now(queueId).retriesById,
+      counts: this.counts(queueId),
+      minutes: this.queueMinutes(queueId),
+    };
   }
 
   /** Hash: the topology that each trigger of a queue declared last, as JSON. */

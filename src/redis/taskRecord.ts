@@ -223,6 +223,9 @@ const FIELDS = {
   historyBeforeReplay: text('earlier'),
 } satisfies Record<string, Field<unknown>>;
 
+/** A task's message counts as lost when it is overdue by this many ms, for example because its queue was purged. */
+export const GRACE_MS = 5 * 60_000;
+
 export type TaskField = keyof typeof FIELDS;
 
 export type TaskRecord<F extends TaskField = TaskField> = {

@@ -8,6 +8,8 @@ import { childGroupsOf } from '../groups/parent';
 import { GroupProgress } from '../groups/progress';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { END_KEYS, RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
 import { keepIds } from './ids/idIndex';
 import { relist } from './lists/relist';
@@ -122,12 +124,22 @@ async function cancelTree(
   which: 'known' | 'also if unknown',
 ): Promise<Canceled | undefined> {
   const { keys } = redis;
-  const stops = options.stop ? keys.stops(queueId) : '';
-  const [reply, membership, childGroups] = (await redis.run(
-    cancelTaskScript,
-    [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
-    [REMEMBER_CANCELED_MS, keys.outcomes(queueId), key, stops, which === 'known' ? 1 : 0],
-  )) as [Canceled['state'] | 'already' | 'unknown', string, string];
+  const [reply, membership, childGroups] = await cancelTaskScript.run(
+    redis,
+    {
+      task: keys.task(queueId, key),
+      pendingOutcomes: keys.pendingOutcomes(queueId),
+      ...keys.ends(queueId),
+      ...keys.retrySets(queueId),
+    },
+    {
+      ttlMs: REMEMBER_CANCELED_MS,
+      outcomes: keys.outcomes(queueId),
+      taskKey: key,
+      stops: options.stop ? keys.stops(queueId) : undefined,
+      skipsUnknown: which === 'known',
+    },
+  );
   if (reply === 'unknown') return undefined;
   const groups = await childGroupsOf(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
@@ -149,4 +161,18 @@ async function cancelTree(
   };
 }
 
-const cancelTaskScript = luaScript(__dirname, 'cancelTask');
+type Reply =
+  | [kind: 'unknown']
+  | [kind: Canceled['state'] | 'already', membership: string, childGroups: string];
+
+const cancelTaskScript = luaScript(__dirname, 'cancelTask', {
+  keys: { task: lua.key, pendingOutcomes: lua.key, ...END_KEYS, ...RETRY_KEYS },
+  args: {
+    ttlMs: lua.number,
+    outcomes: lua.text,
+    taskKey: lua.text,
+    stops: lua.optional(lua.text),
+    skipsUnknown: lua.flag,
+  },
+  reply: lua.reply<Reply>(),
+});

@@ -2,6 +2,7 @@ import type { ExecutionEnd } from '../domain/outcome';
 import type { LiveToken } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { recordOutcome, reportExecutionEnd } from './reportOutcome';
 
 /*
@@ -91,7 +92,7 @@ export class InPlaceWait {
   private async record(redis: RedisClient, validMs: number): Promise<void> {
     await Promise.all(
       this.tokens.map(({ queueId, key, fence }) =>
-        redis.run(recordInPlaceScript, [redis.keys.task(queueId, key)], [String(fence), validMs]),
+        recordInPlaceScript.run(redis, { task: redis.keys.task(queueId, key) }, { fence, validMs }),
       ),
     );
   }
@@ -112,4 +113,7 @@ export async function reportEndAfterWait(
   await recordOutcome(redis, token, { kind: 'retry_later', afterMs: 0, counts: false, message });
 }
 
-const recordInPlaceScript = luaScript(__dirname, 'recordInPlace');
+const recordInPlaceScript = luaScript(__dirname, 'recordInPlace', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, validMs: lua.number },
+});

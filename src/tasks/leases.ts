@@ -18,11 +18,10 @@ import { Batcher } from '../redis/batcher';
 import type { RedisClient } from '../redis/client';
 import { Renewer } from '../redis/renewer';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GRACE_MS } from '../redis/taskRecord';
 import type { IdWriter } from './ids/idWriter';
 import type { ListWriter } from './lists/listWriter';
-
-/** A retry message counts as lost when it is overdue by this many ms, for example because its queue was purged. */
-const GRACE_MS = 5 * 60_000;
 
 interface LeaseRequest {
   readonly key: string;
@@ -95,8 +94,9 @@ export class TaskLeases extends Renewer<KeptLease> {
    *
    * @param delayMs the time until the requeued message is delivered again
    */
-  async release(lease: Lease, delayMs: number): Promise<void> {
-    await this.redis.run(releaseLeaseScript, this.keysOf([lease]), [String(lease.fence), delayMs]);
+  async release({ key, fence }: Lease, delayMs: number): Promise<void> {
+    const task = this.redis.keys.task(this.queueId, key);
+    await releaseLeaseScript.run(this.redis, { task }, { fence, delayMs });
   }
 
   /** Keeps renewing a lease until the returned function is called. */
@@ -127,10 +127,8 @@ export class TaskLeases extends Renewer<KeptLease> {
   async handBack(endsInMs: number | undefined): Promise<void> {
     await this.forEachPart(async (some) => {
       const leases = some.map(({ lease }) => lease);
-      const replies = (await this.redis.run(handBackLeasesScript, this.keysOf(leases), [
-        endsInMs ?? '',
-        ...leases.map(({ fence }) => String(fence)),
-      ])) as number[];
+      const args = { endsInMs, fences: leases.map(({ fence }) => fence) };
+      const replies = await handBackLeasesScript.run(this.redis, this.keysOf(leases), args);
       some.forEach((kept, index) => replies[index] === 1 && this.letGo(kept.lease.key, kept));
     });
   }
@@ -157,16 +155,7 @@ export class TaskLeases extends Renewer<KeptLease> {
 
   private async requestLeases(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
     const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.settings;
-    const args = [
-      leaseMs,
-      deduplicationMs,
-      maxCrashes,
-      GRACE_MS + this.lateMs(),
-      `${this.owner}:`,
-      this.isQueued ? 1 : '',
-      ifKeyReused === 'dead_letter' ? 1 : 0,
-      this.redis.keys.changedTasks(this.queueId),
-    ];
+    const deliveries: string[] = [];
     for (const { task, isBehind } of all) {
       const fields = this.index.lists.fieldsOf(task);
       const texts = [
@@ -178,16 +167,24 @@ export class TaskLeases extends Renewer<KeptLease> {
       const sent = task.sentAt === undefined ? '' : Math.round(task.sentAt);
       const rank = isBehind ? '' : Math.round(task.firstSeen);
       const delivery = `${arrivalOf(task)} ${sent} ${rank} ${task.seenBefore ? 1 : 0} ${delayKindOf(task)}`;
-      args.push(
+      deliveries.push(
         task.messageId,
         `${task.fingerprint} ${delivery} ${texts.length} ${fields.length}`,
         ...texts,
         ...fields,
       );
     }
-    const replies = (await this.redis.run(acquireLeaseScript, this.keysOf(all), args)) as (
-      string | string[]
-    )[];
+    const replies = await acquireLeaseScript.run(this.redis, this.keysOf(all), {
+      leaseMs,
+      windowMs: deduplicationMs,
+      maxCrashes,
+      lateMs: this.lateMs(),
+      ownerPrefix: `${this.owner}:`,
+      isQueued: this.isQueued,
+      isStrict: ifKeyReused === 'dead_letter',
+      channel: this.redis.keys.changedTasks(this.queueId),
+      deliveries,
+    });
     return all.map(({ key }, index) => {
       const reply = replies[index] ?? [];
       return typeof reply === 'string'
@@ -196,22 +193,22 @@ export class TaskLeases extends Renewer<KeptLease> {
     });
   }
 
-  private keysOf(some: readonly { readonly key: string }[]): string[] {
-    return some.map(({ key }) => this.redis.keys.task(this.queueId, key));
+  private keysOf(some: readonly { readonly key: string }[]): { tasks: string[] } {
+    return { tasks: some.map(({ key }) => this.redis.keys.task(this.queueId, key)) };
   }
 
   private async renewLeases(some: readonly KeptLease[]): Promise<void> {
-    const leases = some.map(({ lease }) => lease);
-    const replies = (await this.redis.run(renewLeasesScript, this.keysOf(leases), [
-      this.settings.leaseMs,
-      2 * this.settings.deduplicationMs,
-      ...some.flatMap(({ lease, task }) => [
-        String(lease.fence),
-        `${this.owner}:${arrivalOf(task)}`,
-        task.messageId,
-        task.fingerprint,
-      ]),
-    ])) as string[];
+    const keys = this.keysOf(some.map(({ lease }) => lease));
+    const replies = await renewLeasesScript.run(this.redis, keys, {
+      leaseMs: this.settings.leaseMs,
+      ttlMs: 2 * this.settings.deduplicationMs,
+      leases: some.map(({ lease, task }) => ({
+        fence: lease.fence,
+        owner: `${this.owner}:${arrivalOf(task)}`,
+        messageId: task.messageId,
+        fingerprint: task.fingerprint,
+      })),
+    });
     // Yield to the event loop, so that tasks that have just finished are removed first. Otherwise, if a new task has
     // already reused a finished task's key, the finished task's lease would be reported as lost.
     await new Promise((resolve) => setImmediate(resolve));
@@ -219,13 +216,13 @@ export class TaskLeases extends Renewer<KeptLease> {
       const { key } = kept.lease;
       // Skip a task that was settled while the script ran.
       if (this.find(key) !== kept) return;
-      const [result, outcome, outcomeData] = replies.slice(index * 3, index * 3 + 3);
+      const [result, outcome, outcomeData = ''] = replies[index] ?? [];
       kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
       if (result === 'restored') {
         this.index.lists.leased([kept.task]);
         this.index.ids.addByContent(kept.task).catch(() => undefined);
       }
-      if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData ?? ''));
+      if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData));
       else if (result === 'idle') kept.idle('the execution failed');
       else if (kept.missedHeartbeats === MAX_MISSED_HEARTBEATS)
         kept.idle('its n8n process stopped responding');
@@ -303,10 +300,50 @@ function parseAttemptInfo(reply: readonly string[], at: number): AttemptInfo {
   return { attempt, snoozes, ageMs, snoozedMs };
 }
 
-export const acquireLeaseScript = luaScript(__dirname, 'acquireLease', { each: true });
+export const acquireLeaseScript = luaScript(__dirname, 'acquireLease', {
+  keys: { tasks: lua.list(lua.key) },
+  args: {
+    leaseMs: lua.number,
+    windowMs: lua.number,
+    maxCrashes: lua.number,
+    lateMs: lua.number,
+    ownerPrefix: lua.text,
+    isQueued: lua.flag,
+    isStrict: lua.flag,
+    channel: lua.text,
+    deliveries: lua.packed,
+  },
+  constants: { GRACE_MS },
+  reply: lua.reply<(string | [kind: string, ...details: string[]])[]>(),
+  each: true,
+});
 
-const handBackLeasesScript = luaScript(__dirname, 'handBackLeases', { each: true });
+const handBackLeasesScript = luaScript(__dirname, 'handBackLeases', {
+  keys: { tasks: lua.list(lua.key) },
+  args: { endsInMs: lua.optional(lua.number), fences: lua.list(lua.numeral) },
+  reply: lua.reply<(0 | 1)[]>(),
+  each: true,
+});
 
-export const releaseLeaseScript = luaScript(__dirname, 'releaseLease');
+export const releaseLeaseScript = luaScript(__dirname, 'releaseLease', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, delayMs: lua.number },
+});
 
-export const renewLeasesScript = luaScript(__dirname, 'renewLeases', { each: true });
+type RenewalStatus = 'renewed' | 'idle' | 'silent' | 'restored' | 'lost';
+
+export const renewLeasesScript = luaScript(__dirname, 'renewLeases', {
+  keys: { tasks: lua.list(lua.key) },
+  args: {
+    leaseMs: lua.number,
+    ttlMs: lua.number,
+    leases: lua.list({
+      fence: lua.numeral,
+      owner: lua.text,
+      messageId: lua.text,
+      fingerprint: lua.text,
+    }),
+  },
+  reply: lua.reply<[status: RenewalStatus, outcome: string, outcomeData: string][]>(),
+  each: true,
+});

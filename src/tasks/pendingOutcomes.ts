@@ -9,6 +9,7 @@ import type { GroupProgress } from '../groups/progress';
 import type { Delivery } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 interface PendingOutcomesOptions {
   readonly redis: RedisClient;
@@ -44,22 +45,21 @@ export class PendingOutcomes extends Sweeper {
 
   private async settle(key: string): Promise<void> {
     const { redis, queueId, leaseMs, groupProgress } = this.options;
-    const keys = [redis.keys.task(queueId, key), redis.keys.pendingOutcomes(queueId)];
-    for (let counted = 0; ;) {
-      const reply = await redis.run(takePendingOutcomeScript, keys, [
-        leaseMs,
-        this.owner,
-        key,
-        counted,
-      ]);
-      const [kind = '', envelope = '', ...rest] = reply as string[];
-      if (kind === 'nothing' || kind === 'lease_held') return;
-      if (kind === 'count') {
-        const child = parseMembership(envelope);
+    const keys = {
+      task: redis.keys.task(queueId, key),
+      pendingOutcomes: redis.keys.pendingOutcomes(queueId),
+    };
+    for (let isCounted = false; ;) {
+      const args = { leaseMs, owner: this.owner, taskKey: key, isCounted };
+      const reply = await takePendingOutcomeScript.run(redis, keys, args);
+      if (reply[0] === 'nothing' || reply[0] === 'lease_held') return;
+      if (reply[0] === 'count') {
+        const child = parseMembership(reply[1]);
         if (child) await groupProgress.countTask(child, { queueId, key });
-        counted = 1;
+        isCounted = true;
         continue;
       }
+      const [kind, envelope, ...rest] = reply;
       const task = parseWaitingTask(envelope, performance.now());
       const found = parseAcquireResult(key, [kind, ...rest]) as WithoutRun;
       await this.options.settle(task, found);
@@ -67,7 +67,21 @@ export class PendingOutcomes extends Sweeper {
   }
 }
 
-export const takePendingOutcomeScript = luaScript(__dirname, 'takePendingOutcome');
+type Reply =
+  | [kind: 'nothing']
+  | [kind: 'lease_held']
+  | [kind: 'count', membership: string]
+  | [
+      kind: 'outcome_pending' | 'retry_unpublished' | 'dead_letter_unpublished',
+      envelope: string,
+      ...details: string[],
+    ];
+
+export const takePendingOutcomeScript = luaScript(__dirname, 'takePendingOutcome', {
+  keys: { task: lua.key, pendingOutcomes: lua.key },
+  args: { leaseMs: lua.number, owner: lua.text, taskKey: lua.text, isCounted: lua.flag },
+  reply: lua.reply<Reply>(),
+});
 
 /**
  * Serialises a task and its message for Redis. While a task is at a Wait node, its message is out of reach in the delay

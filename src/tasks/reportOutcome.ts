@@ -16,6 +16,8 @@ import type { StoredResult } from '../domain/result';
 import { MAX_PAYLOAD_BYTES, MAX_SHARE } from '../payloads/payloads';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { END_KEYS } from '../redis/scriptKeys';
 import { type Canceled, cancelSwarm } from './cancelSwarm';
 import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 import { relist } from './lists/relist';
@@ -36,6 +38,12 @@ export interface ReportResult {
   readonly before?: string | undefined;
 }
 
+type Reply = [
+  kind: 'recorded' | 'already' | 'stale' | 'other',
+  before: string,
+  membership?: string,
+];
+
 /**
  * Reports the outcome of a delivery, from any process and at any time. The trigger is notified and settles the task.
  *
@@ -50,7 +58,7 @@ export async function reportOutcome(
   { checksMemory, ...outcome }: NodeOutcome,
 ): Promise<ReportResult> {
   const { key } = token;
-  const [reply, before = ''] =
+  const [reply, before] =
     outcome.kind === 'complete'
       ? await recordComplete(redis, token, outcome, !checksMemory)
       : await recordOutcome(redis, token, outcome, { deletesResponses: doubtsResponses(outcome) });
@@ -73,7 +81,7 @@ async function recordComplete(
   token: LiveToken,
   result: StoredResult,
   ignoresMemory: boolean,
-): Promise<string[]> {
+): Promise<Reply> {
   const prepared = await prepareResult(redis, token, result, { ignoresMemory });
   if (prepared.kind !== 'prepared') {
     const error = notStored(prepared);
@@ -163,30 +171,34 @@ export async function recordOutcome(
     deletesResponses,
     output,
   }: { deletesResponses?: boolean; output?: StoredResult | undefined } = {},
-): Promise<string[]> {
+): Promise<Reply> {
   const { keys } = redis;
-  const succeeded = outcome.kind === 'ended' && outcome.end.kind === 'succeeded';
-  const outcomeData = serializeOutcome(outcome);
-  const reply = (await redis.run(
-    reportOutcomeScript,
-    [keys.task(queueId, key), keys.pendingOutcomes(queueId), ...keys.ends(queueId)],
-    [
-      outcome.kind,
-      outcomeData,
-      String(fence),
+  const data = serializeOutcome(outcome);
+  const reply = await reportOutcomeScript.run(
+    redis,
+    {
+      task: keys.task(queueId, key),
+      pendingOutcomes: keys.pendingOutcomes(queueId),
+      ...keys.ends(queueId),
+    },
+    {
+      outcome: outcome.kind,
+      data,
+      fence,
       fingerprint,
-      key,
-      keys.outcomes(queueId),
-      REMEMBER_MS,
-      succeeded ? 1 : 0,
-      outcome.kind === 'complete' ? laterResult(outcome, outcomeData) : '',
-      deletesResponses ? 1 : 0,
-      serializeOutput(output),
-    ],
-  )) as string[];
-  await countEnd(redis, reply[2], { queueId, key });
+      taskKey: key,
+      outcomes: keys.outcomes(queueId),
+      ttlMs: REMEMBER_MS,
+      hasSucceeded: outcome.kind === 'ended' && outcome.end.kind === 'succeeded',
+      laterResult: outcome.kind === 'complete' ? laterResult(outcome, data) : undefined,
+      deletesResponses,
+      output: output && serializeOutput(output),
+    },
+  );
+  const [kind, before, membership] = reply;
+  await countEnd(redis, membership, { queueId, key });
   // For a running task, the consumer that holds the lease updates the task lists. Otherwise update them here.
-  if (reply[0] === 'recorded' && reply[1] !== 'running')
+  if (kind === 'recorded' && before !== 'running')
     await relist(redis, queueId, [key]).catch(() => 0);
   return reply;
 }
@@ -204,8 +216,7 @@ async function countEnd(
   if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, task);
 }
 
-function serializeOutput(output: StoredResult | undefined): string {
-  if (!output) return '';
+function serializeOutput(output: StoredResult): string {
   return output.result === undefined ? 'none' : JSON.stringify(output);
 }
 
@@ -244,7 +255,23 @@ function stale(outcome: string, key: string, state: string): ValidationError {
   );
 }
 
-export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome');
+export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
+  keys: { task: lua.key, pendingOutcomes: lua.key, ...END_KEYS },
+  args: {
+    outcome: lua.choice<TaskOutcome['kind']>(),
+    data: lua.text,
+    fence: lua.numeral,
+    fingerprint: lua.text,
+    taskKey: lua.text,
+    outcomes: lua.text,
+    ttlMs: lua.number,
+    hasSucceeded: lua.flag,
+    laterResult: lua.optional(lua.text),
+    deletesResponses: lua.optional(lua.flag),
+    output: lua.optional(lua.text),
+  },
+  reply: lua.reply<Reply>(),
+});
 
 /**
  * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in

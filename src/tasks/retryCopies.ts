@@ -6,6 +6,8 @@ import type { RedisClient } from '../redis/client';
 import { DueSet } from '../redis/dueSet';
 import { reserveMemory } from '../redis/memory';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { RETRY_KEYS } from '../redis/scriptKeys';
 import { parseWaitingTask, serializeWaitingTask } from './pendingOutcomes';
 
 /*
@@ -78,16 +80,19 @@ async function publishCopy(
 ): Promise<undefined> {
   const [id = '', cause, ...words] = member.split(' ');
   const key = words.join(' ');
-  const keys = [redis.keys.task(queueId, key), redis.keys.retryCopy(queueId, id)];
-  const [json, ...numbers] = (await redis.run(readRetryCopyScript, keys, [id])) as string[];
+  const keys = { task: redis.keys.task(queueId, key), copy: redis.keys.retryCopy(queueId, id) };
+  const [json, ...numbers] = await readRetryCopyScript.run(redis, keys, { retryId: id });
   if (json !== undefined) {
     const [earlyMs = 0, attempt = 1, snoozes = 0] = numbers.map(Number);
     const task = parseWaitingTask(json, performance.now());
     const copy = withRelease(task, id, { cause: cause as ReleaseCause, earlyMs });
     await publish(copy, { id, delayMs: 0, attempt, snoozes });
   }
-  const sets = redis.keys.retrySets(queueId);
-  await redis.run(finishReleaseScript, [...keys, ...sets], [id, key, json === undefined ? 0 : 1]);
+  await finishReleaseScript.run(
+    redis,
+    { ...keys, ...redis.keys.retrySets(queueId) },
+    { retryId: id, taskKey: key, isPublished: json !== undefined },
+  );
 }
 
 /**
@@ -115,6 +120,13 @@ export async function isRedundantOriginal(
   return (await redis.ask((client) => client.get(marker))) === REDUNDANT;
 }
 
-const readRetryCopyScript = luaScript(__dirname, 'readRetryCopy');
+const readRetryCopyScript = luaScript(__dirname, 'readRetryCopy', {
+  keys: { task: lua.key, copy: lua.key },
+  args: { retryId: lua.text },
+  reply: lua.reply<[] | [json: string, earlyMs: string, attempt: string, snoozes: string]>(),
+});
 
-const finishReleaseScript = luaScript(__dirname, 'finishRelease');
+const finishReleaseScript = luaScript(__dirname, 'finishRelease', {
+  keys: { task: lua.key, copy: lua.key, ...RETRY_KEYS },
+  args: { retryId: lua.text, taskKey: lua.text, isPublished: lua.flag },
+});

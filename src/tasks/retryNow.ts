@@ -6,6 +6,8 @@ import type { ReleaseCause } from '../messages/release';
 import { requestTrial } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { RETRY_KEYS } from '../redis/scriptKeys';
 import type { TaskRecord } from '../redis/taskRecord';
 
 /** What Retry Now did with a task. `retryCopies.ts` describes the mechanism. */
@@ -66,7 +68,7 @@ export async function retryQueueNow(redis: RedisClient, queueId: string): Promis
 
 /** Counts the pending retries that an older version scheduled. They can be neither listed nor run early. */
 export async function countOlderRetries(redis: RedisClient, queueId: string): Promise<number> {
-  return Number(await redis.run(countOlderScript, redis.keys.retrySets(queueId), []));
+  return await countOlderScript.run(redis, redis.keys.retrySets(queueId), {});
 }
 
 /** Runs pending retries early if their tasks failed only because a server was unavailable. */
@@ -162,19 +164,26 @@ async function release(
   cause: ReleaseCause,
 ): Promise<Map<string, RetryVerdict>> {
   const { keys } = redis;
-  const sets = [...keys.retrySets(queueId), keys.releasedRetries(queueId)];
+  const sets = { ...keys.retrySets(queueId), released: keys.releasedRetries(queueId) };
   const verdicts = new Map<string, RetryVerdict>();
   for (const page of chunksOf(taskKeys, PAGE)) {
-    const replies = (await redis.run(
-      retryNowScript,
-      [...sets, ...page.map((key) => keys.task(queueId, key))],
-      [cause, keys.retriesReleased(queueId), ...page],
-    )) as (RetryVerdict | 'skipped')[];
+    const replies = await retryNowScript.run(
+      redis,
+      { ...sets, tasks: page.map((key) => keys.task(queueId, key)) },
+      { cause, channel: keys.retriesReleased(queueId), taskKeys: page },
+    );
     replies.forEach((reply, at) => reply !== 'skipped' && verdicts.set(page[at] ?? '', reply));
   }
   return verdicts;
 }
 
-const retryNowScript = luaScript(__dirname, 'retryNow');
+const retryNowScript = luaScript(__dirname, 'retryNow', {
+  keys: { ...RETRY_KEYS, released: lua.key, tasks: lua.list(lua.key) },
+  args: { cause: lua.choice<ReleaseCause>(), channel: lua.text, taskKeys: lua.list(lua.text) },
+  reply: lua.reply<(RetryVerdict | 'skipped')[]>(),
+});
 
-const countOlderScript = luaScript(__dirname, 'countOlderRetries');
+const countOlderScript = luaScript(__dirname, 'countOlderRetries', {
+  keys: RETRY_KEYS,
+  reply: lua.reply<number>(),
+});

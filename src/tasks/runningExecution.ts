@@ -4,6 +4,7 @@ import { DAY_MS } from '../core/time';
 import { batchWithFallback } from '../redis/batcher';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import type { ExecutionEnd } from '../domain/outcome';
 import type { LiveToken } from '../domain/task';
 import { InPlaceWait } from './inPlaceWait';
@@ -99,11 +100,8 @@ async function beginExecution(
 ): Promise<boolean[]> {
   const own = new Map<LiveToken, boolean>();
   await batchWithFallback(tokens, async (some) => {
-    const replies = (await redis.run(beginExecutionScript, keysOf(redis, some), [
-      leaseMs,
-      execution,
-      ...some.flatMap(({ fence, fingerprint }) => [String(fence), fingerprint]),
-    ])) as number[];
+    const args = { leaseMs, execution, tokens: some };
+    const replies = await beginExecutionScript.run(redis, keysOf(redis, some), args);
     some.forEach((token, at) => own.set(token, replies[at] === 1));
   });
   return tokens.map((token) => own.get(token) ?? true);
@@ -120,8 +118,8 @@ async function recordEnd(
 ): Promise<void> {
   if (end.kind === 'failed' && tokens.length > 1) {
     await batchWithFallback(tokens, async (some) => {
-      const fences = some.map(({ fence }) => String(fence));
-      await redis.run(endIdleExecutionScript, keysOf(redis, some), fences);
+      const fences = some.map(({ fence }) => fence);
+      await endIdleExecutionScript.run(redis, keysOf(redis, some), { fences });
     });
   } else {
     await Promise.all(tokens.map((token) => reportExecutionEnd(redis, token, end)));
@@ -156,20 +154,38 @@ export async function extendLease(redis: RedisClient, token: LiveToken, ms: numb
 }
 
 /** @returns the lease's expiry (Unix time in ms), or 0 if the run no longer owns the task */
-async function extend(redis: RedisClient, token: LiveToken, ms: number): Promise<number> {
-  const reply = redis.run(extendLeaseScript, keysOf(redis, [token]), [
-    String(token.fence),
-    Math.round(ms),
-  ]);
-  return Number(await reply);
+async function extend(
+  redis: RedisClient,
+  { queueId, key, fence }: LiveToken,
+  ms: number,
+): Promise<number> {
+  const task = redis.keys.task(queueId, key);
+  return await extendLeaseScript.run(redis, { task }, { fence, ms: Math.round(ms) });
 }
 
-function keysOf(redis: RedisClient, tokens: readonly LiveToken[]): string[] {
-  return tokens.map(({ queueId, key }) => redis.keys.task(queueId, key));
+function keysOf(redis: RedisClient, tokens: readonly LiveToken[]): { tasks: string[] } {
+  return { tasks: tokens.map(({ queueId, key }) => redis.keys.task(queueId, key)) };
 }
 
-const beginExecutionScript = luaScript(__dirname, 'beginExecution', { each: true });
+export const beginExecutionScript = luaScript(__dirname, 'beginExecution', {
+  keys: { tasks: lua.list(lua.key) },
+  args: {
+    leaseMs: lua.number,
+    execution: lua.text,
+    tokens: lua.list({ fence: lua.numeral, fingerprint: lua.text }),
+  },
+  reply: lua.reply<(0 | 1)[]>(),
+  each: true,
+});
 
-const endIdleExecutionScript = luaScript(__dirname, 'endIdleExecution', { each: true });
+const endIdleExecutionScript = luaScript(__dirname, 'endIdleExecution', {
+  keys: { tasks: lua.list(lua.key) },
+  args: { fences: lua.list(lua.numeral) },
+  each: true,
+});
 
-const extendLeaseScript = luaScript(__dirname, 'extendLease');
+const extendLeaseScript = luaScript(__dirname, 'extendLease', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, ms: lua.number },
+  reply: Number,
+});

@@ -7,6 +7,7 @@ import { percentIn } from '../core/values/numbers';
 import type { LiveToken } from '../domain/task';
 import { type WithRedis, withRedisIfFast } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import type { TaskRecord } from '../redis/taskRecord';
 
 /** The progress that the workflow reported for a task's current or last run. */
@@ -35,7 +36,7 @@ export async function reportProgress(
   const shown = message && shorten(maskProse(message), MAX_MESSAGE);
   const progress = JSON.stringify({ percent, message: shown });
   const recorded = await withRedisIfFast(withRedis, (redis) =>
-    redis.run(reportProgressScript, [redis.keys.task(queueId, key)], [String(fence), progress]),
+    reportProgressScript.run(redis, { task: redis.keys.task(queueId, key) }, { fence, progress }),
   );
   return recorded === 1;
 }
@@ -72,4 +73,8 @@ export function formatProgress({ percent, message }: TaskProgress): string {
   return [percent === undefined ? [] : `${percent} %`, message ?? []].flat().join(', ');
 }
 
-const reportProgressScript = luaScript(__dirname, 'reportProgress');
+const reportProgressScript = luaScript(__dirname, 'reportProgress', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, progress: lua.text },
+  reply: lua.reply<0 | 1>(),
+});

@@ -5,12 +5,19 @@ import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import type { DeadLetterRecord, Lease, RetryMessage, Task } from '../domain/task';
 import type { Release } from '../messages/release';
 import { Batcher } from '../redis/batcher';
-import type { RedisClient, ScriptArgument, WaitForRedis } from '../redis/client';
-import { luaScript, type Script } from '../redis/script';
+import type { RedisClient, WaitForRedis } from '../redis/client';
+import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
 import { cancelDescendants } from './cancelSwarm';
 import { cancelQueried } from './reportOutcome';
-import { isRedundantOriginal, markOriginalRedundant, retryCopyOf } from './retryCopies';
+import {
+  isRedundantOriginal,
+  markOriginalRedundant,
+  type RetryCopy,
+  retryCopyOf,
+} from './retryCopies';
 import type { IdWriter } from './ids/idWriter';
 import type { ListWriter } from './lists/listWriter';
 
@@ -28,15 +35,64 @@ import type { ListWriter } from './lists/listWriter';
  * After a crash at any step, RabbitMQ redelivers the task. The consumer then publishes the recorded message if needed.
  */
 
-export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter');
+/** Why a run may not retry or dead-letter its task: see `shared/endRun.lua`. */
+type NotRecorded = Exclude<RecordResult, 'recorded'>;
 
-export const markDeadLetterPublishedScript = luaScript(__dirname, 'markDeadLetterPublished');
+type FinishReply = 'done' | 'already' | Exclude<Finished, 'recorded'>;
 
-export const scheduleRetryScript = luaScript(__dirname, 'scheduleRetry');
+export const recordDeadLetterScript = luaScript(__dirname, 'recordDeadLetter', {
+  keys: { task: lua.key },
+  args: {
+    fence: lua.numeral,
+    deadId: lua.text,
+    reason: lua.text,
+    failure: lua.text,
+    messageId: lua.text,
+    fingerprint: lua.text,
+    ttlMs: lua.number,
+    by: lua.choice<TaskOutcomeKind>(),
+  },
+  reply: lua.reply<'dead_lettered' | NotRecorded>(),
+});
 
-export const markRetryPublishedScript = luaScript(__dirname, 'markRetryPublished');
+export const markDeadLetterPublishedScript = luaScript(__dirname, 'markDeadLetterPublished', {
+  keys: { task: lua.key },
+  args: { deadId: lua.text },
+});
 
-export const finishTasksScript = luaScript(__dirname, 'finishTasks', { each: true });
+export const scheduleRetryScript = luaScript(__dirname, 'scheduleRetry', {
+  keys: { task: lua.key, ...RETRY_KEYS, copy: lua.key },
+  args: {
+    fence: lua.numeral,
+    to: lua.choice<RetryRequest['to']>(),
+    messageId: lua.text,
+    retryId: lua.text,
+    delayMs: lua.number,
+    failedAttempts: lua.numeral,
+    snoozes: lua.numeral,
+    fingerprint: lua.text,
+    ttlMs: lua.number,
+    entry: lua.text,
+    envelope: lua.text,
+    taskKey: lua.text,
+    copyStatus: lua.choice<RetryCopy['status']>(),
+    releaseMs: lua.optional(lua.number),
+    by: lua.choice<TaskOutcomeKind>(),
+  },
+  reply: lua.reply<'retry_scheduled' | NotRecorded>(),
+});
+
+export const markRetryPublishedScript = luaScript(__dirname, 'markRetryPublished', {
+  keys: { task: lua.key },
+  args: { retryId: lua.text },
+});
+
+export const finishTasksScript = luaScript(__dirname, 'finishTasks', {
+  keys: { tasks: lua.list(lua.key) },
+  args: { ttlMs: lua.number, notReported: lua.optional(lua.text), finishes: lua.packed },
+  reply: lua.reply<FinishReply[]>(),
+  each: true,
+});
 
 export interface TaskStateStoreOptions {
   readonly redis: RedisClient;
@@ -87,7 +143,9 @@ const NOT_REPORTED = JSON.stringify(omitted('not_reported'));
 
 /** Records task state transitions. Retries while Redis is unavailable, which is safe as every script is idempotent. */
 export class TaskStateStore {
-  private readonly finishes = new Batcher<Finish, string>((entries) => this.finishAll(entries));
+  private readonly finishes = new Batcher<Finish, FinishReply>((entries) =>
+    this.finishAll(entries),
+  );
 
   constructor(private readonly options: TaskStateStoreOptions) {}
 
@@ -99,7 +157,7 @@ export class TaskStateStore {
    */
   async finish(task: Task, lease: Lease, by: TaskOutcomeKind): Promise<Finished> {
     const result = await this.options.waitForRedis(() => this.finishes.call({ task, lease, by }));
-    return result === 'done' || result === 'already' ? 'recorded' : (result as Finished);
+    return result === 'done' || result === 'already' ? 'recorded' : result;
   }
 
   /** Marks a task as done when its execution succeeds after Task Timeout. Gives up silently after `LATE_LIMIT_MS`. */
@@ -122,36 +180,38 @@ export class TaskStateStore {
       to === 'waiting'
         ? ({ status: 'stored', json: serializeWaitingTask(task) } as const)
         : await waitForRedis(() => retryCopyOf(redis, task));
-    const keys = [
-      this.keyOf(task),
+    const keys = {
+      task: this.keyOf(task),
       ...redis.keys.retrySets(queueId),
-      redis.keys.retryCopy(queueId, retry.id),
-    ];
-    const args = [
-      String(lease.fence),
+      copy: redis.keys.retryCopy(queueId, retry.id),
+    };
+    const args = {
+      fence: lease.fence,
       to,
-      task.messageId,
-      retry.id,
-      retry.delayMs,
-      retry.attempt - 1,
-      retry.snoozes,
-      task.fingerprint,
-      this.options.deduplicationMs,
+      messageId: task.messageId,
+      retryId: retry.id,
+      delayMs: retry.delayMs,
+      failedAttempts: retry.attempt - 1,
+      snoozes: retry.snoozes,
+      fingerprint: task.fingerprint,
+      ttlMs: this.options.deduplicationMs,
       entry,
-      copy.status === 'stored' ? copy.json : '',
-      task.key,
-      copy.status,
-      releaseMs ?? '',
+      envelope: copy.status === 'stored' ? copy.json : '',
+      taskKey: task.key,
+      copyStatus: copy.status,
+      releaseMs,
       by,
-    ];
+    };
     await waitForRedis(() => this.options.ids.extend(task, retry.delayMs));
-    const result = await waitForRedis(() => redis.run(scheduleRetryScript, keys, args));
+    const result = await waitForRedis(() => scheduleRetryScript.run(redis, keys, args));
     this.options.lists.changed(task.key);
-    return result === 'retry_scheduled' ? 'recorded' : (result as RecordResult);
+    return result === 'retry_scheduled' ? 'recorded' : result;
   }
 
   async markRetryPublished(task: Task, retry: RetryMessage): Promise<void> {
-    await this.run(markRetryPublishedScript, task, [retry.id]);
+    const { redis, waitForRedis } = this.options;
+    const keys = { task: this.keyOf(task) };
+    await waitForRedis(() => markRetryPublishedScript.run(redis, keys, { retryId: retry.id }));
   }
 
   async markOriginalRedundant({ messageId }: Task, release: Release): Promise<void> {
@@ -187,22 +247,19 @@ export class TaskStateStore {
     deadLetterRecord: DeadLetterRecord,
     by: TaskOutcomeKind,
   ): Promise<RecordResult> {
-    const result = await this.run(recordDeadLetterScript, task, [
-      String(lease.fence),
-      deadLetterRecord.deadId,
-      deadLetterRecord.reason,
-      deadLetterRecord.failure,
-      task.messageId,
-      task.fingerprint,
-      this.options.deduplicationMs,
-      by,
-    ]);
-    this.options.lists.changed(task.key);
-    return result === 'dead_lettered' ? 'recorded' : (result as RecordResult);
+    const { redis, waitForRedis, deduplicationMs: ttlMs, lists } = this.options;
+    const { messageId, fingerprint } = task;
+    const keys = { task: this.keyOf(task) };
+    const args = { ...deadLetterRecord, fence: lease.fence, messageId, fingerprint, ttlMs, by };
+    const result = await waitForRedis(() => recordDeadLetterScript.run(redis, keys, args));
+    lists.changed(task.key);
+    return result === 'dead_lettered' ? 'recorded' : result;
   }
 
-  async markDeadLetterPublished(task: Task, deadLetterRecord: DeadLetterRecord): Promise<void> {
-    await this.run(markDeadLetterPublishedScript, task, [deadLetterRecord.deadId]);
+  async markDeadLetterPublished(task: Task, { deadId }: DeadLetterRecord): Promise<void> {
+    const { redis, waitForRedis } = this.options;
+    const keys = { task: this.keyOf(task) };
+    await waitForRedis(() => markDeadLetterPublishedScript.run(redis, keys, { deadId }));
   }
 
   /** Returns the outcome that a node has reported and the trigger has not processed yet, if any. */
@@ -222,22 +279,19 @@ export class TaskStateStore {
     );
   }
 
-  private async finishAll(entries: readonly Finish[]): Promise<string[]> {
+  private async finishAll(entries: readonly Finish[]): Promise<FinishReply[]> {
     const { redis, deduplicationMs, expectsOutputs, lists } = this.options;
-    const keys = entries.map(({ task }) => this.keyOf(task));
-    const args = [deduplicationMs, expectsOutputs ? NOT_REPORTED : ''];
+    const tasks = entries.map(({ task }) => this.keyOf(task));
+    const finishes: string[] = [];
     for (const { lease, task, by } of entries)
-      args.push(String(lease.fence), task.fingerprint, by, task.messageId);
-    const replies = (await redis.run(finishTasksScript, keys, args)) as string[];
+      finishes.push(String(lease.fence), task.fingerprint, by, task.messageId);
+    const notReported = expectsOutputs ? NOT_REPORTED : undefined;
+    const args = { ttlMs: deduplicationMs, notReported, finishes };
+    const replies = await finishTasksScript.run(redis, { tasks }, args);
     entries.forEach(({ task }, at) =>
       replies[at] === 'done' ? lists.succeeded(task) : lists.changed(task.key),
     );
     return replies;
-  }
-
-  private async run(script: Script, task: Task, args: readonly ScriptArgument[]): Promise<unknown> {
-    const { redis, waitForRedis } = this.options;
-    return await waitForRedis(() => redis.run(script, [this.keyOf(task)], args));
   }
 
   private keyOf(task: Task): string {

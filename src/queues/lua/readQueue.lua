@@ -1,9 +1,6 @@
 -- Returns the task counts that RabbitMQ's queue depth omits, and the queue's current streak of failures. Read-only.
 --
--- KEYS:
---   1. to 3. the queue's state, pending retries and other delayed messages (see addCounts)
---   4. its tasks that are suspended at a Wait node (sorted set)
---   5. the rate limits used by its executions' LLM requests (set)
+-- KEY.now: the queue's state, which `addCounts.lua` describes
 -- Reply:
 --   1. the names of the rate limits
 --   2. the number of tasks that are running or suspended
@@ -15,7 +12,7 @@
 --   8. when those failures began (Unix time in ms, or '')
 --   9. the last error
 -- include redis/clock
-local state = redis.call('HGETALL', KEYS[1])
+local state = redis.call('HGETALL', KEY.now)
 local running, waiting, failing, oldest = 0, 0, {}, nil
 for at = 1, #state, 2 do
   local field, value = state[at], state[at + 1]
@@ -27,7 +24,7 @@ for at = 1, #state, 2 do
   elseif tonumber(till) > now_ms then running, waiting = running + runs, waiting + waits end
 end
 local after = '(' .. int(now_ms)
-local suspended = redis.call('ZCARD', KEYS[4])
+local suspended = redis.call('ZCARD', KEY.waits)
 running = running + suspended
-return {redis.call('SMEMBERS', KEYS[5]), int(running), int(waiting + redis.call('ZCOUNT', KEYS[3], after, '+inf')), int(redis.call('ZCOUNT', KEYS[2], after, '+inf')),
+return {redis.call('SMEMBERS', KEY.rateLimits), int(running), int(waiting + redis.call('ZCOUNT', KEY.heldBack, after, '+inf')), int(redis.call('ZCOUNT', KEY.retriesById, after, '+inf')),
   int(suspended), oldest and int(oldest) or '', failing.failures or '0', failing.failing_since or '', failing.error or ''}

@@ -2,10 +2,9 @@
 -- concurrently with different numbers. Overwriting a higher number would strand tasks in lane queues that no consumer
 -- reads.
 --
--- KEYS: the numbers of lane queues (hash, by queue ID).
--- ARGV: the task queue's ID; its number of lane queues.
+-- KEY.lanes: the numbers of lane queues (hash, by queue ID)
 -- Reply: the highest number so far.
-local before = tonumber(redis.call('HGET', KEYS[1], ARGV[1])) or 0
-if tonumber(ARGV[2]) <= before then return before end
-redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])
-return tonumber(ARGV[2])
+local before = tonumber(redis.call('HGET', KEY.lanes, ARG.queueId)) or 0
+if tonumber(ARG.count) <= before then return before end
+redis.call('HSET', KEY.lanes, ARG.queueId, ARG.count)
+return tonumber(ARG.count)

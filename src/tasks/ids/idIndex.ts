@@ -2,7 +2,8 @@ import { currentTime } from '../../core/time';
 import type { TaskName } from '../../domain/task';
 import { batchWithFallback } from '../../redis/batcher';
 import type { RedisClient } from '../../redis/client';
-import { luaScript, pairsOf } from '../../redis/script';
+import { luaScript } from '../../redis/script';
+import { lua } from '../../redis/scriptTypes';
 import { readTask } from '../../redis/taskRecord';
 
 /*
@@ -16,6 +17,8 @@ import { readTask } from '../../redis/taskRecord';
  * An entry can outlive its task, and another task can reuse the key. Readers therefore check each entry against the
  * task record.
  */
+
+const MORE = 'more';
 
 export type IdKind = 'task_id' | 'ref';
 
@@ -71,13 +74,11 @@ export async function writeIds(
   const cancels = new Map<IdWrite, PendingCancel>();
   if (writes.length === 0) return cancels;
   await batchWithFallback(writes, async (part) => {
-    const reply = await redis.run(
-      indexIdsScript,
-      part.map(({ kind, id }) => redis.keys.idIndex(queueId, kind, id)),
-      [Math.ceil(ttlMs), ...part.map(({ entry }) => (entry ? JSON.stringify(entry) : ''))],
-    );
-    for (const [at, json] of pairsOf(reply as string[])) {
-      cancels.set(part[Number(at)] as IdWrite, JSON.parse(json) as PendingCancel);
+    const ids = part.map(({ kind, id }) => redis.keys.idIndex(queueId, kind, id));
+    const entries = part.map(({ entry }) => (entry ? JSON.stringify(entry) : ''));
+    const found = await indexIdsScript.run(redis, { ids }, { ttlMs: Math.ceil(ttlMs), entries });
+    for (const [at, json] of found) {
+      cancels.set(part[at] as IdWrite, JSON.parse(json) as PendingCancel);
     }
   });
   return cancels;
@@ -110,7 +111,13 @@ export async function readIdEntries(
     .filter((line) => parseInt(line, 10) > currentTime())
     .map((line) => JSON.parse(line.slice(line.indexOf(' '))) as unknown);
   const entries = values.filter((value): value is IdEntry => Array.isArray(value));
-  return { entries, hasMore: values.includes('more') };
+  return { entries, hasMore: values.includes(MORE) };
 }
 
-const indexIdsScript = luaScript(__dirname, 'indexIds', { each: true });
+const indexIdsScript = luaScript(__dirname, 'indexIds', {
+  keys: { ids: lua.list(lua.key) },
+  args: { ttlMs: lua.numeral, entries: lua.list(lua.text) },
+  constants: { MORE: JSON.stringify(MORE) },
+  reply: lua.reply<[position: number, cancel: string][]>(),
+  each: true,
+});

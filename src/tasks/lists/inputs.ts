@@ -6,12 +6,19 @@ import { titleOf } from '../../domain/taskTitle';
 import type { RedisClient } from '../../redis/client';
 import { reserveMemory } from '../../redis/memory';
 import { luaScript } from '../../redis/script';
+import { lua } from '../../redis/scriptTypes';
+import { INPUT_KEYS } from '../../redis/scriptKeys';
 import { hasFingerprint, readTask } from '../../redis/taskRecord';
 
 /* Stores excerpts of task input, for display only. `shared/inputs.lua` limits their number and lifetime. */
 
 /** The arguments of `storeInputs.lua` for one task. */
-export type InputEntry = readonly [key: string, fingerprint: string, title: string, json: string];
+export interface InputEntry {
+  readonly key: string;
+  readonly fingerprint: string;
+  readonly title: string | undefined;
+  readonly json: string;
+}
 
 const INPUTS_PER_CALL = 100;
 
@@ -28,7 +35,7 @@ export function inputEntryOf(
   const { key, fingerprint } = task;
   // Inline data needs no title here, because its title was already stored when the lease was acquired.
   const title = input === task.reference.data ? undefined : (titleOf(data) ?? titleOf(payload));
-  return [key, fingerprint, title ?? '', JSON.stringify({ fingerprint, ...excerptOf(input) })];
+  return { key, fingerprint, title, json: JSON.stringify({ fingerprint, ...excerptOf(input) }) };
 }
 
 /** Stores input excerpts, unless Redis is nearly full. */
@@ -39,10 +46,10 @@ export async function storeInputs(
 ): Promise<void> {
   const { keys } = redis;
   for (const part of chunksOf(entries, INPUTS_PER_CALL)) {
-    const bytes = part.reduce((sum, [, , , json]) => sum + json.length, 0);
+    const bytes = part.reduce((sum, { json }) => sum + json.length, 0);
     if ((await reserveMemory(redis, bytes)).kind === 'full') return;
-    const hashes = part.map(([key]) => keys.task(queueId, key));
-    await redis.run(storeInputsScript, [...keys.inputs(queueId), ...hashes], part.flat());
+    const tasks = part.map(({ key }) => keys.task(queueId, key));
+    await storeInputsScript.run(redis, { ...keys.inputs(queueId), tasks }, { entries: part });
   }
 }
 
@@ -55,10 +62,10 @@ export async function readTaskInput(
   redis: RedisClient,
   task: TaskName,
 ): Promise<InputExcerpt | undefined> {
-  const [inputs, order] = redis.keys.inputs(task.queueId);
+  const { inputs, inputOrder } = redis.keys.inputs(task.queueId);
   const [json, expiry, record] = await Promise.all([
     redis.ask((client) => client.hget(inputs, task.key)),
-    redis.ask((client) => client.zscore(order, task.key)),
+    redis.ask((client) => client.zscore(inputOrder, task.key)),
     readTask(redis, task, 'fingerprint'),
   ]);
   if (json === null || Number(expiry) <= currentTime()) return undefined;
@@ -66,4 +73,15 @@ export async function readTaskInput(
   return hasFingerprint(record, fingerprint) ? excerpt : undefined;
 }
 
-const storeInputsScript = luaScript(__dirname, 'storeInputs', { each: true });
+const storeInputsScript = luaScript(__dirname, 'storeInputs', {
+  keys: { ...INPUT_KEYS, tasks: lua.list(lua.key) },
+  args: {
+    entries: lua.list({
+      key: lua.text,
+      fingerprint: lua.text,
+      title: lua.optional(lua.text),
+      json: lua.text,
+    }),
+  },
+  each: true,
+});

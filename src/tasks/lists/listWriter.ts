@@ -6,6 +6,7 @@ import type { Loaded, Task, WorkflowName } from '../../domain/task';
 import { titleOf } from '../../domain/taskTitle';
 import type { RedisClient } from '../../redis/client';
 import { luaScript } from '../../redis/script';
+import { lua } from '../../redis/scriptTypes';
 import { type InputEntry, inputEntryOf, storeInputs } from './inputs';
 import { listKey, MAX_LISTED, reconcile, relist, TASKS_PER_CALL } from './relist';
 
@@ -132,12 +133,9 @@ export class ListWriter {
   private async add(state: 'running' | 'done', keys: readonly string[]): Promise<void> {
     const { redis, queueId, settings } = this.options;
     const ttlMs = 2 * settings.deduplicationMs + settings.taskTimeoutMs;
-    for (const part of chunksOf(keys, TASKS_PER_CALL)) {
-      await redis.run(
-        addToListScript,
-        [listKey(redis, queueId, state)],
-        [MAX_LISTED, ttlMs, ...part],
-      );
+    const list = listKey(redis, queueId, state);
+    for (const taskKeys of chunksOf(keys, TASKS_PER_CALL)) {
+      await addToListScript.run(redis, { list }, { maxLength: MAX_LISTED, ttlMs, taskKeys });
     }
   }
 
@@ -186,4 +184,7 @@ export class ListWriter {
   }
 }
 
-const addToListScript = luaScript(__dirname, 'addToList');
+const addToListScript = luaScript(__dirname, 'addToList', {
+  keys: { list: lua.key },
+  args: { maxLength: lua.number, ttlMs: lua.number, taskKeys: lua.list(lua.text) },
+});

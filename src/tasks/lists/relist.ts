@@ -1,6 +1,8 @@
 import { chunksOf } from '../../core/chunks';
 import type { RedisClient } from '../../redis/client';
 import { luaScript } from '../../redis/script';
+import { lua } from '../../redis/scriptTypes';
+import { INPUT_KEYS } from '../../redis/scriptKeys';
 
 /*
  * Each queue has one sorted set of task keys per state. The task record is the source of truth, and these lists are
@@ -33,12 +35,24 @@ export async function relist(
   taskKeys: readonly string[],
 ): Promise<number> {
   const { keys } = redis;
-  const lists = LISTED_STATES.map((state) => listKey(redis, queueId, state));
-  lists.push(keys.listedTenants(queueId), ...keys.inputs(queueId), keys.retrySets(queueId)[1]);
+  const listOf = (state: ListedState) => listKey(redis, queueId, state);
+  const shared = {
+    running: listOf('running'),
+    waiting: listOf('waiting'),
+    done: listOf('done'),
+    canceled: listOf('canceled'),
+    retrying: listOf('retrying'),
+    tenants: keys.listedTenants(queueId),
+    ...keys.inputs(queueId),
+    retriesById: keys.retrySets(queueId).retriesById,
+  };
   let removed = 0;
   for (const part of chunksOf(taskKeys, TASKS_PER_CALL)) {
-    const all = lists.concat(part.map((key) => keys.task(queueId, key)));
-    removed += Number(await redis.run(relistTasksScript, all, [MAX_LISTED, MAX_TENANTS, ...part]));
+    removed += await relistTasksScript.run(
+      redis,
+      { ...shared, tasks: part.map((key) => keys.task(queueId, key)) },
+      { maxLength: MAX_LISTED, maxTenants: MAX_TENANTS, taskKeys: part },
+    );
   }
   return removed;
 }
@@ -66,4 +80,19 @@ export async function reconcile(redis: RedisClient, queueId: string): Promise<vo
   );
 }
 
-const relistTasksScript = luaScript(__dirname, 'relistTasks', { each: true });
+const relistTasksScript = luaScript(__dirname, 'relistTasks', {
+  keys: {
+    running: lua.key,
+    waiting: lua.key,
+    done: lua.key,
+    canceled: lua.key,
+    retrying: lua.key,
+    tenants: lua.key,
+    ...INPUT_KEYS,
+    retriesById: lua.key,
+    tasks: lua.list(lua.key),
+  },
+  args: { maxLength: lua.number, maxTenants: lua.number, taskKeys: lua.list(lua.text) },
+  reply: lua.reply<number>(),
+  each: true,
+});

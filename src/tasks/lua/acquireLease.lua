@@ -1,17 +1,13 @@
 -- Decides for a batch of deliveries whether each may run its task, and grants the leases. The deduplication rules are
 -- in docs/background/design.md#which-messages-are-the-same-task.
 --
--- KEYS: the task hash of each delivery, all with the same hash tag
--- ARGV:
---   1. lease duration (ms)
---   2. deduplication window (ms)
---   3. maximum number of crashes
---   4. grace period: how long to wait for an overdue message (ms)
---   5. owner prefix
---   6. 1 if executions may wait in n8n's own queue, else ''
---   7. 1 if reusing a key for different content is an error, else 0
---   8. the channel that wakes deliveries waiting for a key
--- Then for each delivery:
+-- KEY.tasks: the task hash of each delivery, all with the same hash tag
+-- ARG.windowMs: the deduplication window
+-- ARG.lateMs: how late messages may be because the queue was paused recently
+-- ARG.isQueued: executions may wait in n8n's own queue
+-- ARG.isStrict: reusing a key for different content is an error
+-- ARG.channel: wakes deliveries that wait for a key
+-- ARG.deliveries: packed, for each delivery:
 --   a. The message ID ('' for none).
 --   b. These values joined by spaces, because each extra argument costs time in the client:
 --      - fingerprint (content hash)
@@ -49,12 +45,12 @@
 -- include tasks/attemptInfo
 -- include redis/fields
 -- include tasks/history
-local lease_ms, window, max_crashes, grace = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
-local idle, is_strict, channel = ARGV[6], ARGV[7] == '1', ARGV[8]
-local now, lease_until, first_fence = int(now_ms), int(now_ms + lease_ms), next_fence()
+-- How long to wait for an overdue message, in ms.
+local grace = GRACE_MS + ARG.lateMs
+local now, lease_until, first_fence = int(now_ms), int(now_ms + ARG.leaseMs), next_fence()
 -- Keep task records for twice the deduplication window. A duplicate that was sent within the window may be delivered
 -- much later if the queue has a backlog.
-local ttl = int(2 * window + lease_ms)
+local ttl = int(2 * ARG.windowMs + ARG.leaseMs)
 -- include tasks/duplicates
 
 local function description_of(delivery) return unpack(ARGV, delivery.first_field, delivery.last_field) end
@@ -66,7 +62,7 @@ local function begin(key, delivery, fence, longer_ttl)
     'fingerprint', delivery.fingerprint, 'attempts', '0', 'snoozes', '0', 'crashes', '0', 'first_seen', now, description_of(delivery))
   if delivery.sent ~= '' then redis.call('HSET', key, 'sent', delivery.sent) end
   if delivery.group ~= '' then redis.call('HSET', key, 'group', delivery.group) end
-  if idle ~= '' then redis.call('HSET', key, 'idle', idle) end
+  if ARG.isQueued then redis.call('HSET', key, 'idle', '1') end
   if delivery.lines ~= '' then redis.call('HSET', key, 'lines', delivery.lines) end
   redis.call('PEXPIRE', key, longer_ttl or ttl)
   if delivery.is_wait_limit then
@@ -139,7 +135,7 @@ local function acquire(key, delivery, is_new)
     redis.call('HDEL', key, 'released', 'dead_id', 'from', 'reason', 'failure', 'published', 'retry_id', 'retry_at', 'envelope', 'ended',
       'previous_id', 'heard_until', 'stop')
     if not keep_outcome then redis.call('HDEL', key, 'outcome', 'outcome_data') end
-    if idle == '' then redis.call('HDEL', key, 'idle') else redis.call('HSET', key, 'idle', idle) end
+    if ARG.isQueued then redis.call('HSET', key, 'idle', '1') else redis.call('HDEL', key, 'idle') end
     -- Add this message to the task's message IDs, so that its redelivery is recognised.
     if id ~= '' and not has(ids, name) and #ids < MAX_PAST then redis.call('HSET', key, 'ids', ids .. '\n' .. name) end
     if previous_id then redis.call('HSET', key, 'previous_id', previous_id) end
@@ -173,7 +169,7 @@ local function acquire(key, delivery, is_new)
       crashes = crashes + 1
       add_note(key, 'its process vanished', false)
     end
-    if crashes >= max_crashes then return {'crash_loop', take(), int(crashes), attempt, snoozed, age, snoozing} end
+    if crashes >= ARG.maxCrashes then return {'crash_loop', take(), int(crashes), attempt, snoozed, age, snoozing} end
     return run_again(is_crash and int(crashes) or '0')
   end
   local function is_message(known) return (id ~= '' and id == known) or (id == '' and delivery.seen) end
@@ -185,12 +181,12 @@ local function acquire(key, delivery, is_new)
     end
     if is_owner then
       if task.timed_out then return {'wait_timed_out', fence, attempt, snoozed, age, snoozing} end
-      if crashes >= max_crashes then return {'crash_loop', fence, int(crashes), attempt, snoozed, age, snoozing} end
+      if crashes >= ARG.maxCrashes then return {'crash_loop', fence, int(crashes), attempt, snoozed, age, snoozing} end
       return {'acquired', fence, int(crashes), attempt, snoozed, age, snoozing, first_seen, task.waited or ''}
     end
     if left <= 0 then return take_over(not task.released and not task.idle) end
     if is_message(task.id) or is_message(task.previous_id) or is_lost_retry then
-      register_wake_channel(key, task, channel)
+      register_wake_channel(key, task, ARG.channel)
       return {'lease_held', int(left), task.execution and not task.idle and '1' or '0'}
     end
     if is_own then return {'superseded', int(left), state} end
@@ -236,13 +232,13 @@ local function acquire(key, delivery, is_new)
   return {'duplicate', state}
 end
 
-local replies, at, is_met = {}, 8, {}
-local are_all_new = redis.call('EXISTS', unpack(KEYS)) == 0
+local replies, at, is_met = {}, ARG.deliveries - 1, {}
+local are_all_new = redis.call('EXISTS', unpack(KEY.tasks)) == 0
 -- Reuse one table for all deliveries, to avoid allocations.
 local delivery = {}
-for i, key in ipairs(KEYS) do
+for i, key in ipairs(KEY.tasks) do
   local fingerprint, arrival, sent, rank, seen, delay, texts, fields = string.match(ARGV[at + 2], '^(%S*) (%S*) (%S*) (%S*) (.) (%S*) (.) (.*)')
-  delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARGV[5] .. arrival
+  delivery.id, delivery.fingerprint, delivery.owner = ARGV[at + 1], fingerprint, ARG.ownerPrefix .. arrival
   delivery.sent, delivery.rank, delivery.seen = sent, rank, seen == '1'
   delivery.is_delayed, delivery.is_wait_limit = delay ~= '', delay == 'wait_limit'
   if texts == '0' then

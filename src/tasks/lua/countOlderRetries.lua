@@ -1,8 +1,7 @@
 -- Counts the pending retries that were scheduled by an earlier version of this package. Such retries are indexed only
 -- by message ID, while newer retries are also indexed by task key.
 --
--- KEYS: `Keys.retrySets`
 -- Reply: the count
 -- include redis/clock
 local after = '(' .. int(now_ms)
-return math.max(0, redis.call('ZCOUNT', KEYS[2], after, '+inf') - redis.call('ZCOUNT', KEYS[1], after, '+inf'))
+return math.max(0, redis.call('ZCOUNT', KEY.retriesById, after, '+inf') - redis.call('ZCOUNT', KEY.retriesByKey, after, '+inf'))

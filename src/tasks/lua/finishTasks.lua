@@ -1,11 +1,10 @@
 -- Marks tasks as done. A success counts even if the run has lost its lease, so an outdated fencing token is accepted.
 --
--- KEYS: the hash of each task, all with the same hash tag
--- ARGV:
---   1. minimum TTL of the finished record (ms)
---   2. placeholder result for an execution that has not reported its output ('' if no output is expected)
---   then for each task: fencing token, fingerprint, the outcome to apply (`ended` if the execution just finished),
---   message ID
+-- KEY.tasks: all with the same hash tag
+-- ARG.ttlMs: minimum TTL of the finished record
+-- ARG.notReported: placeholder result for an execution that has not reported its output; nil if no output is expected
+-- ARG.finishes: packed, for each task: fencing token, fingerprint, the outcome to apply (`ended` if the execution just
+--   finished), message ID
 -- Reply, for each task one of:
 --   - `done`: the success was recorded
 --   - `already`: the task was done before
@@ -21,11 +20,10 @@
 -- include tasks/messageName
 -- include tasks/notDone
 -- include tasks/result
-local ttl, not_reported = tonumber(ARGV[1]), ARGV[2]
-local replies = {}
-for i, key in ipairs(KEYS) do
-  local at = 2 + (i - 1) * 4
-  local fence, fingerprint, is_end = ARGV[at + 1], ARGV[at + 2], ARGV[at + 3] == 'ended'
+local replies, at = {}, ARG.finishes
+for i, key in ipairs(KEY.tasks) do
+  local fence, fingerprint, is_end, message_id = ARGV[at], ARGV[at + 1], ARGV[at + 2] == 'ended', ARGV[at + 3]
+  at = at + 4
   local task = read_fields(key, 'state', 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'call',
     'answers', 'callbacks', 'output')
   local outcome = task.outcome
@@ -35,19 +33,19 @@ for i, key in ipairs(KEYS) do
   elseif is_other then
     -- The record now belongs to a different task, which has reused the idempotency key. Add our task's message to the
     -- record's `past` list. If the message is redelivered, it is then recognised as a duplicate.
-    local name, past = name_of(ARGV[at + 4], fingerprint), task.past and task.past .. '\n' or ''
+    local name, past = name_of(message_id, fingerprint), task.past and task.past .. '\n' or ''
     if not string.find(past, name, 1, true) then redis.call('HSET', key, 'past', past .. name) end
     replies[i] = 'other'
   elseif task.state == 'done' then
     set_fingerprint(key, task, fingerprint)
-    extend_ttl(key, ttl)
+    extend_ttl(key, ARG.ttlMs)
     replies[i] = 'already'
   elseif is_end and task.state == 'running' and task.fence == fence and outcome and outcome ~= 'complete' and outcome ~= 'ended' then
     replies[i] = 'outcome_pending'
   elseif is_end and outcome ~= 'complete' and is_not_done(task, fence) then
     replies[i] = 'outcome_settled'
   else
-    if not task.state then redis.call('HSET', key, 'fence', fence, 'id', ARGV[at + 4]) end
+    if not task.state then redis.call('HSET', key, 'fence', fence, 'id', message_id) end
     set_fingerprint(key, task, fingerprint)
     if task.state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
     redis.call('HDEL', key, 'owner', 'lease_until', 'released', 'envelope', 'idle')
@@ -56,10 +54,10 @@ for i, key in ipairs(KEYS) do
     -- Store the result before `end_task`, which takes a snapshot of the record for the callbacks.
     if task.output then
       set_automatic_result(key, task.output)
-    elseif is_end and outcome ~= 'complete' and not_reported ~= '' then
-      redis.call('HSET', key, 'result', not_reported, 'result_source', 'missing')
+    elseif is_end and outcome ~= 'complete' and ARG.notReported then
+      redis.call('HSET', key, 'result', ARG.notReported, 'result_source', 'missing')
     end
-    end_task(key, task, 'done', ttl)
+    end_task(key, task, 'done', ARG.ttlMs)
     replies[i] = 'done'
   end
 end

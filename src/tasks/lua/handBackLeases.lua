@@ -3,18 +3,17 @@
 --   - A task that runs in this process becomes available when the process exits.
 --   - A task whose execution continues, for example in another process, keeps its lease.
 --
--- KEYS: the hash of each task, all with the same hash tag
--- ARGV: time until this process exits (ms; '' if the executions continue), then each task's fencing token
+-- KEY.tasks: all with the same hash tag
+-- ARG.endsInMs: the time until this process exits; nil if the executions continue
 -- Reply: for each task 1 if the lease was released, else 0
 -- include redis/clock
 -- include redis/fields
-local ends_in = ARGV[1]
 local replies = {}
-for i, key in ipairs(KEYS) do
+for i, key in ipairs(KEY.tasks) do
   local task = read_fields(key, 'state', 'fence', 'idle', 'lease_until')
   replies[i] = 0
-  if task.state == 'running' and task.fence == ARGV[i + 1] and (task.idle or ends_in ~= '') then
-    local lease_until = math.min(tonumber(task.lease_until) or 0, now_ms + (task.idle and 0 or tonumber(ends_in)))
+  if task.state == 'running' and task.fence == ARG.fences[i] and (task.idle or ARG.endsInMs) then
+    local lease_until = math.min(tonumber(task.lease_until) or 0, now_ms + (task.idle and 0 or ARG.endsInMs))
     redis.call('HSET', key, 'lease_until', int(lease_until), 'released', 1)
     replies[i] = 1
   end

@@ -1,14 +1,12 @@
 -- Reads the stored copy of a retry message, so that it can be published early. Read-only.
 --
--- KEYS: the task hash, `Keys.retryCopy`
--- ARGV: ID of the retry message
 -- Reply: the task (JSON), time until the delayed original is due (ms), attempt number, snoozes. An empty list if the
 -- copy is gone or the task is no longer waiting for this retry.
 -- include redis/fields
 -- include tasks/attemptInfo
 -- include tasks/retries
-local task = read_fields(KEYS[1], 'state', 'retry_id', 'retry_at', 'attempts', 'snoozes')
-local copy = is_delayed(task) and task.retry_id == ARGV[1] and redis.call('GET', KEYS[2])
+local task = read_fields(KEY.task, 'state', 'retry_id', 'retry_at', 'attempts', 'snoozes')
+local copy = is_delayed(task) and task.retry_id == ARG.retryId and redis.call('GET', KEY.copy)
 if not copy then return {} end
 local attempt, snoozes = attempt_info(task)
 return {copy, int(task.retry_at - now_ms), attempt, snoozes}

@@ -11,19 +11,14 @@
 --     lost, and running the task twice is safer than skipping it.
 -- - Nothing changes if the key has been reused by a task with different content.
 --
--- KEYS: the task hash, `Keys.pendingOutcomes`, `Keys.ends`
--- ARGV:
---   1. outcome
---   2. outcome data (JSON, or '')
---   3. fencing token
---   4. first digits of the fingerprint
---   5. task key
---   6. the `Keys.outcomes` channel
---   7. minimum TTL of a finished record (ms)
---   8. 1 if the execution succeeded, else 0
---   9. the result to store if the task is already complete ('' for none)
---   10. 1 to delete the task's cached LLM responses when the outcome is recorded, else 0
---   11. the output of a successful execution ('' if not reported, `none` for no items)
+-- ARG.data: the outcome's data (JSON, or '')
+-- ARG.fingerprint: only its first digits
+-- ARG.outcomes: the `Keys.outcomes` channel
+-- ARG.ttlMs: minimum TTL of a finished record
+-- ARG.hasSucceeded: whether the execution succeeded
+-- ARG.laterResult: the result to store if the task is already complete
+-- ARG.deletesResponses: delete the task's cached LLM responses when the outcome is recorded
+-- ARG.output: the output of a successful execution (`none` for no items; nil if not reported)
 -- Reply:
 --   1. `recorded`, `already`, `stale` (the run no longer owns the task) or `other` (the key was reused)
 --   2. the task's previous state, or the earlier outcome if one is still unsettled
@@ -37,53 +32,51 @@
 -- include tasks/notDone
 -- include tasks/publishOutcome
 -- include tasks/result
-local key, outcome, data, fence, digits, task_key = KEYS[1], ARGV[1], ARGV[2], ARGV[3], ARGV[4], ARGV[5]
-local ended_well, output = ARGV[8] == '1', ARGV[11] or ''
-local task = read_fields(key, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
+local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
   'answers', 'retry_id', 'callbacks', 'occupied', 'result_source')
 local state, group = task.state or '', task.group or ''
-if is_other_content(task, digits) then return {'other', state} end
-local is_current = (state == 'running' or state == 'waiting') and task.fence == fence
+if is_other_content(task, ARG.fingerprint) then return {'other', state} end
+local is_current = (state == 'running' or state == 'waiting') and task.fence == ARG.fence
 -- The execution has ended, so unblock its conversation. The trigger does this too, but may have crashed.
-if outcome == 'ended' and task.occupied and vacate(key, fence) then wake_waiters(key, task) end
+if ARG.outcome == 'ended' and task.occupied and vacate(KEY.task, ARG.fence) then wake_waiters(KEY.task, task) end
 
-if outcome == 'ended' and not is_current then
-  local is_known = tonumber(fence) >= 1000 * (tonumber(task.first_seen) or 0)
-  local counts = ended_well and state ~= '' and state ~= 'canceled' and is_known and not is_not_done(task, fence)
+if ARG.outcome == 'ended' and not is_current then
+  local is_known = tonumber(ARG.fence) >= 1000 * (tonumber(task.first_seen) or 0)
+  local counts = ARG.hasSucceeded and state ~= '' and state ~= 'canceled' and is_known and not is_not_done(task, ARG.fence)
   if not counts then return {'stale', state} end
 end
-if outcome == 'complete' or (outcome == 'ended' and not is_current) then
+if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   -- If Redis lost the task record, restore its fingerprint (content hash). Without a fingerprint, a different task that
   -- later reuses the idempotency key would count as already done.
-  set_fingerprint(key, task, digits)
+  set_fingerprint(KEY.task, task, ARG.fingerprint)
   if state == 'done' or (state == 'running' and task.outcome == 'complete') then
     -- The task is already complete, but accept a late result: it may come from a sub-workflow that outlived the main
     -- execution.
     local is_taken = false
-    if ARGV[9] ~= '' then
-      if task.result_source then redis.call('HDEL', key, 'result', 'result_source') end
-      is_taken = redis.call('HSETNX', key, 'result', ARGV[9]) == 1
-    elseif output ~= '' and task.result_source == 'missing' then
-      set_automatic_result(key, output)
+    if ARG.laterResult then
+      if task.result_source then redis.call('HDEL', KEY.task, 'result', 'result_source') end
+      is_taken = redis.call('HSETNX', KEY.task, 'result', ARG.laterResult) == 1
+    elseif ARG.output and task.result_source == 'missing' then
+      set_automatic_result(KEY.task, ARG.output)
       is_taken = true
     end
     return {is_taken and 'recorded' or 'already', state == 'done' and state or 'complete', state == 'done' and group or ''}
   end
-  redis.call('HDEL', key, 'output')
-  if data ~= '' and outcome == 'complete' then redis.call('HSET', key, 'result', data) end
-  if output ~= '' then set_automatic_result(key, output) end
+  redis.call('HDEL', KEY.task, 'output')
+  if ARG.data ~= '' and ARG.outcome == 'complete' then redis.call('HSET', KEY.task, 'result', ARG.data) end
+  if ARG.output then set_automatic_result(KEY.task, ARG.output) end
   if state == 'running' then
-    redis.call('HSET', key, 'outcome', 'complete')
-    redis.call('HDEL', key, 'outcome_data')
-    publish_outcome(ARGV[6], state, task.owner, {'complete', task_key, fence, ''})
+    redis.call('HSET', KEY.task, 'outcome', 'complete')
+    redis.call('HDEL', KEY.task, 'outcome_data')
+    publish_outcome(ARG.outcomes, state, task.owner, {'complete', ARG.taskKey, ARG.fence, ''})
     return {'recorded', state}
   end
   -- Add the task to the pending outcomes, so that a trigger updates its group if the caller crashes before doing so.
-  if state == 'waiting' and task.group then redis.call('SADD', KEYS[2], task_key) end
-  if state == 'dead_lettered' then add_note(key, 'dead-lettered: ' .. (task.reason or ''), true) end
-  redis.call('HDEL', key, 'outcome', 'outcome_data', 'envelope', 'failure', 'reason', 'error')
-  end_task(key, task, 'done', ARGV[7])
-  count_end(task, task_key, 'done')
+  if state == 'waiting' and task.group then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end
+  if state == 'dead_lettered' then add_note(KEY.task, 'dead-lettered: ' .. (task.reason or ''), true) end
+  redis.call('HDEL', KEY.task, 'outcome', 'outcome_data', 'envelope', 'failure', 'reason', 'error')
+  end_task(KEY.task, task, 'done', ARG.ttlMs)
+  count_end(task, ARG.taskKey, 'done')
   return {'recorded', state, group}
 end
 
@@ -91,14 +84,14 @@ if not is_current then return {'stale', state} end
 -- The first outcome wins, except that `ended` may be overwritten. A pause at a Wait node also reports `ended`, and the
 -- execution may resume before the trigger has processed that report.
 if task.outcome and task.outcome ~= 'ended' then return {'already', task.outcome} end
-redis.call('HSET', key, 'outcome', outcome, 'outcome_data', data)
+redis.call('HSET', KEY.task, 'outcome', ARG.outcome, 'outcome_data', ARG.data)
 -- Delete the cached LLM responses atomically with the outcome, or an immediate retry could still reuse them.
-if ARGV[10] == '1' then delete_responses(key, task) end
-if output ~= '' then redis.call('HSET', key, 'output', output) end
-if outcome ~= 'ended' then
-  mark_not_done(key, task, fence)
-  redis.call('HDEL', key, 'output')
+if ARG.deletesResponses then delete_responses(KEY.task, task) end
+if ARG.output then redis.call('HSET', KEY.task, 'output', ARG.output) end
+if ARG.outcome ~= 'ended' then
+  mark_not_done(KEY.task, task, ARG.fence)
+  redis.call('HDEL', KEY.task, 'output')
 end
-if state == 'waiting' then redis.call('SADD', KEYS[2], task_key) end
-publish_outcome(ARGV[6], state, task.owner, {outcome, task_key, fence, data})
+if state == 'waiting' then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end
+publish_outcome(ARG.outcomes, state, task.owner, {ARG.outcome, ARG.taskKey, ARG.fence, ARG.data})
 return {'recorded', state}

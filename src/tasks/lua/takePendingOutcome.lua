@@ -4,8 +4,7 @@
 -- If the caller crashes while settling the task, RabbitMQ has no delivery to requeue. Another process then uses this
 -- script to take over.
 --
--- KEYS: the task hash, `Keys.pendingOutcomes`
--- ARGV: lease duration (ms), owner, task key, 1 if the task has been counted in its group (else 0)
+-- ARG.isCounted: the task has been counted in its group
 -- Reply: one of the lists below. `attempt_info` stands for four values, as in `acquireLease.lua`.
 --
 -- | reply | meaning |
@@ -18,16 +17,15 @@
 -- | nothing | the task is settled, and was removed from the set |
 -- include tasks/attemptInfo
 -- include redis/fields
-local key = KEYS[1]
-local task = read_fields(key, 'state', 'fence', 'outcome', 'outcome_data', 'envelope', 'lease_until', 'attempts', 'snoozes', 'first_seen', 'published',
+local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'outcome_data', 'envelope', 'lease_until', 'attempts', 'snoozes', 'first_seen', 'published',
   'retry_id', 'retry_at', 'dead_id', 'reason', 'failure', 'group', 'snoozed_at')
 local state, envelope = task.state, task.envelope
 local has_outcome = task.outcome and (state == 'waiting' or state == 'running')
 local is_unpublished = task.published == '0' and (state == 'retrying' or state == 'dead_lettered')
 if not envelope or not (has_outcome or is_unpublished) then
   local has_ended = state == 'done' or state == 'dead_lettered' or state == 'canceled'
-  if has_ended and task.group and ARGV[4] ~= '1' then return {'count', task.group} end
-  redis.call('SREM', KEYS[2], ARGV[3])
+  if has_ended and task.group and not ARG.isCounted then return {'count', task.group} end
+  redis.call('SREM', KEY.pendingOutcomes, ARG.taskKey)
   return {'nothing'}
 end
 if state ~= 'waiting' and (tonumber(task.lease_until) or 0) > now_ms then return {'lease_held'} end
@@ -38,5 +36,5 @@ if state == 'retrying' then
 end
 -- Keep the fencing token unchanged. The execution may only have paused at another Wait node, and will then need the
 -- same token to report its outcome.
-redis.call('HSET', key, 'state', 'running', 'owner', ARGV[2], 'lease_until', int(now_ms + tonumber(ARGV[1])))
+redis.call('HSET', KEY.task, 'state', 'running', 'owner', ARG.owner, 'lease_until', int(now_ms + ARG.leaseMs))
 return {'outcome_pending', envelope, task.fence, task.outcome, task.outcome_data or '', attempt_info(task)}

@@ -81,7 +81,7 @@ test('Retry Now on a whole queue releases every retry and removes the stored cop
   await untilSettled(trigger, 'done', count - 1);
   await onQueue(async ({ keys, client }, id) => {
     const copies = retryMessages().map(({ messageId }) => keys.retryCopy(id, messageId));
-    const all = [...copies, ...keys.retrySets(id), keys.releasedRetries(id)];
+    const all = [...copies, ...Object.values(keys.retrySets(id)), keys.releasedRetries(id)];
     await until('the keys are gone', async () => (await client.exists(all)) === 0);
   });
 });

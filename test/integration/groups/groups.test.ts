@@ -248,14 +248,23 @@ test.each([
     // Call the Lua script directly, to simulate a process that records the child's outcome and then crashes before
     // updating the group.
     await withRedis(world.redis, (redis) =>
-      redis.run(
-        reportOutcomeScript,
-        [
-          redis.keys.task(queueId, key),
-          redis.keys.pendingOutcomes(queueId),
+      reportOutcomeScript.run(
+        redis,
+        {
+          task: redis.keys.task(queueId, key),
+          pendingOutcomes: redis.keys.pendingOutcomes(queueId),
           ...redis.keys.ends(queueId),
-        ],
-        [kind, error, String(fence), fingerprint, key, redis.keys.outcomes(queueId), 60_000],
+        },
+        {
+          outcome: kind,
+          data: error,
+          fence,
+          fingerprint,
+          taskKey: key,
+          outcomes: redis.keys.outcomes(queueId),
+          ttlMs: 60_000,
+          hasSucceeded: false,
+        },
       ),
     );
     expect(groupIn(await parents.join())).toMatchObject(counts);

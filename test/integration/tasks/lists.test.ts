@@ -201,7 +201,7 @@ test('a task that is evicted from a full task list can still be found by its ID'
   expect([await input('slow'), await input('k0')]).toMatchObject([{ value: { n: -1 } }, undefined]);
   await expect(get('shared')).rejects.toThrow('is the ref of more than 10 tasks');
   await withRedis(async ({ client, keys }) => {
-    const [inputs, order] = keys.inputs(queueId);
+    const { inputs, inputOrder: order } = keys.inputs(queueId);
     const ref = keys.idIndex(queueId, 'ref', 'shared');
     expect([await client.hlen(inputs), await client.zcard(order)]).toEqual([2000, 2000]);
     expect(await client.strlen(ref)).toBeLessThan(400);

@@ -1,13 +1,12 @@
 -- Adds entries to the task ID and ref index, whose format `idIndex.ts` describes. Idempotent.
 --
--- KEYS: the index key of each ID, all with the same hash tag. A key may be repeated.
--- ARGV:
---   1. minimum TTL of the entries (ms)
---   then for each key: the entry to add, or '' to extend the key's existing task entries
--- Reply: for each key with a pending cancellation, its 0-based position in KEYS and the `PendingCancel` (JSON)
+-- KEY.ids: the index key of each ID, all with the same hash tag. A key may be repeated.
+-- ARG.ttlMs: minimum TTL of the entries
+-- ARG.entries: for each key the entry to add, or '' to extend the key's existing task entries
+-- Reply: for each key with a pending cancellation, its 0-based position in `KEY.ids` and the `PendingCancel` (JSON)
 -- include redis/clock
-local MAX_TASKS, MORE = 10, '"more"'
-local ttl, expiry = ARGV[1], int(now_ms + ARGV[1])
+local MAX_TASKS = 10
+local expiry = int(now_ms + ARG.ttlMs)
 
 local function is_cancel(entry) return string.sub(entry, 1, 1) == '{' end
 
@@ -38,14 +37,11 @@ local function merge(key, entry)
 end
 
 local cancels, prefix = {}, expiry .. ' '
-for i, key in ipairs(KEYS) do
-  local entry = ARGV[i + 1]
+for i, key in ipairs(KEY.ids) do
+  local entry = ARG.entries[i]
   -- Fast path: most IDs are new and need only one command.
-  local is_new = entry ~= '' and redis.call('SET', key, prefix .. entry, 'NX', 'PX', ttl)
+  local is_new = entry ~= '' and redis.call('SET', key, prefix .. entry, 'NX', 'PX', ARG.ttlMs)
   local cancel = not is_new and merge(key, entry)
-  if cancel then
-    cancels[#cancels + 1] = i - 1
-    cancels[#cancels + 1] = cancel
-  end
+  if cancel then cancels[#cancels + 1] = {i - 1, cancel} end
 end
 return cancels

@@ -1,27 +1,18 @@
 -- Moves each task to the list for its current state. It changes no task record, so any process may run it at any time.
+-- All keys must have the same hash tag. The key of each state's list is named after the state.
 --
--- KEYS, all with the same hash tag:
---   1-5. the lists of running, waiting, done, canceled and retrying tasks
---   6. `Keys.listedTenants`
---   7-8. `Keys.inputs`
---   9. the sorted set of retries by message ID
---   then the task hashes
--- ARGV: maximum length of a list, maximum number of tenants, then the key of each task
 -- Reply: the number of stale entries removed
 -- include tasks/inputs
-local STATES, FIRST_TASK = {'running', 'waiting', 'done', 'canceled', 'retrying'}, 10
-local tenant_list, inputs, input_order = KEYS[6], KEYS[7], KEYS[8]
-local has_inputs, now = redis.call('EXISTS', input_order) == 1, int(now_ms)
+local STATES = {'running', 'waiting', 'done', 'canceled', 'retrying'}
+local has_inputs, now = redis.call('EXISTS', KEY.inputOrder) == 1, int(now_ms)
 local states, times, tenants, ttls = {}, {}, {}, {}
-local count = #ARGV - 2
 
-for i = 1, count do
-  local hash = KEYS[FIRST_TASK + i - 1]
+for i, hash in ipairs(KEY.tasks) do
   local state, ended, tenant, retry_id = unpack(redis.call('HMGET', hash, 'state', 'ended', 'tenant', 'retry_id'))
-  if has_inputs then rank_input(input_order, ARGV[i + 2], state, ended) end
+  if has_inputs then rank_input(KEY.inputOrder, ARG.taskKeys[i], state, ended) end
   -- A task whose lease was released is back in RabbitMQ, so it belongs in no list.
   if state == 'running' and redis.call('HGET', hash, 'released') then state = false end
-  if retry_id and ended then redis.call('ZREM', KEYS[9], retry_id) end
+  if retry_id and ended then redis.call('ZREM', KEY.retriesById, retry_id) end
   if state == 'canceled' then
     -- Leave two kinds of record out of the `canceled` list:
     -- - a key that was canceled before any message arrived (no fingerprint)
@@ -35,31 +26,31 @@ for i = 1, count do
 end
 
 local removed = 0
-for at, state in ipairs(STATES) do
-  local list, entries, others, is_used = KEYS[at], {}, {}, redis.call('EXISTS', KEYS[at]) == 1
-  for i = 1, (is_used or ttls[state]) and count or 0 do
+for _, state in ipairs(STATES) do
+  local list, entries, others, is_used = KEY[state], {}, {}, redis.call('EXISTS', KEY[state]) == 1
+  for i = 1, (is_used or ttls[state]) and #KEY.tasks or 0 do
     if states[i] == state then
       local last = #entries
-      entries[last + 1], entries[last + 2] = times[i], ARGV[i + 2]
+      entries[last + 1], entries[last + 2] = times[i], ARG.taskKeys[i]
     else
-      others[#others + 1] = ARGV[i + 2]
+      others[#others + 1] = ARG.taskKeys[i]
     end
   end
   if #others > 0 then removed = removed + redis.call('ZREM', list, unpack(others)) end
   -- Never add to the `retrying` list here: `scheduleRetry.lua` does that.
   if #entries > 0 and state ~= 'retrying' then
     -- NX for the running and waiting lists, so that a task keeps the time at which it first entered the list.
-    redis.call('ZADD', list, at <= 2 and 'NX' or 'CH', unpack(entries))
-    redis.call('ZREMRANGEBYRANK', list, 0, -1 - ARGV[1])
+    redis.call('ZADD', list, (state == 'running' or state == 'waiting') and 'NX' or 'CH', unpack(entries))
+    redis.call('ZREMRANGEBYRANK', list, 0, -1 - ARG.maxLength)
     extend_ttl(list, ttls[state] + 60000)
   end
 end
 
 if next(tenants) then
-  for tenant in pairs(tenants) do redis.call('ZADD', tenant_list, now, tenant) end
-  redis.call('ZREMRANGEBYRANK', tenant_list, 0, -1 - ARGV[2])
-  redis.call('ZREMRANGEBYSCORE', tenant_list, '-inf', int(now_ms - UNFINISHED_MS))
-  extend_ttl(tenant_list, UNFINISHED_MS)
+  for tenant in pairs(tenants) do redis.call('ZADD', KEY.tenants, now, tenant) end
+  redis.call('ZREMRANGEBYRANK', KEY.tenants, 0, -1 - ARG.maxTenants)
+  redis.call('ZREMRANGEBYSCORE', KEY.tenants, '-inf', int(now_ms - UNFINISHED_MS))
+  extend_ttl(KEY.tenants, UNFINISHED_MS)
 end
-if has_inputs then trim_inputs(inputs, input_order) end
+if has_inputs then trim_inputs(KEY.inputs, KEY.inputOrder) end
 return removed

@@ -1,6 +1,6 @@
 -- Deduplicates and orders tasks that share an idempotency key. Several tasks can use one key in sequence, such as
--- successive updates to one customer. `acquireLease.lua` includes this file, and defines the variables `window`,
--- `grace`, `is_strict` and `channel`.
+-- successive updates to one customer. `acquireLease.lua` includes this file, and defines `ARG` and the variables
+-- `grace` and `ttl`.
 --
 -- `order_of(key, delivery, task)` compares a delivery with the task that currently has the key:
 --
@@ -32,8 +32,6 @@ local MAX_PAST = 4000
 -- Tasks with the same idempotency key run one at a time. The task that is next in line loses its place if it does not
 -- poll for this many ms.
 local AHEAD_MS = 60000
--- If the queue was paused recently, its messages are late by this many ms. `grace` is five minutes plus this delay.
-local late_ms = math.max(0, grace - 300000)
 local POLL_MS = 1000
 
 local function has(list, name) return list and string.find('\n' .. list .. '\n', '\n' .. name .. '\n', 1, true) end
@@ -76,7 +74,7 @@ local function order_of(key, delivery, task)
   -- Cap the sending time at now, because the sender's clock may be ahead.
   local sent = math.min(tonumber(delivery.sent) or now_ms, now_ms)
   local ended = (state == 'done' or state == 'dead_lettered' or state == 'canceled') and (tonumber(task.ended) or now_ms)
-  local is_later = ended and sent > ended + window
+  local is_later = ended and sent > ended + ARG.windowMs
   if is_canceled_early(task, delivery, is_later) then
     set_fingerprint(key, task, delivery.fingerprint)
     local ids = task.ids and task.ids .. '\n' .. name or name
@@ -102,12 +100,12 @@ local function order_of(key, delivery, task)
     task.ahead, is_ahead = nil, false
   end
   local other_is_ahead = not rank
-    or task.ahead and not is_ahead and task.ahead_until + late_ms > now_ms and tonumber(task.ahead_sent) <= rank
+    or task.ahead and not is_ahead and task.ahead_until + math.max(0, ARG.lateMs) > now_ms and tonumber(task.ahead_sent) <= rank
   if same_content and not other_is_ahead then
     if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
     return nil
   end
-  if is_strict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
+  if ARG.isStrict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
 
   local wait
   if state == 'running' then
@@ -126,7 +124,7 @@ local function order_of(key, delivery, task)
   if not other_is_ahead then
     redis.call('HSET', key, 'ahead', name, 'ahead_sent', int(rank), 'ahead_until', int(now_ms + wait + AHEAD_MS))
   end
-  register_wake_channel(key, task, channel)
+  register_wake_channel(key, task, ARG.channel)
   return 'waiting_for_key', int(wait)
 end
 

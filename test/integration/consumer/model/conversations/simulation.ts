@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { join } from 'node:path';
 
 import { ValidationError } from '../../../../../src/core/errors';
 import type { DeliveryItem } from '../../../../../src/domain/host';
@@ -7,7 +6,7 @@ import { HEADER } from '../../../../../src/domain/names';
 import type { RunEnd } from '../../../../../src/domain/outcome';
 import { consumerSchema, conversationSchema } from '../../../../../src/domain/settings';
 import type { LiveToken } from '../../../../../src/domain/task';
-import { luaScript } from '../../../../../src/redis/script';
+import { beginExecutionScript } from '../../../../../src/tasks/runningExecution';
 import { cancelTask } from '../../../../../src';
 import {
   cancelQueried,
@@ -48,11 +47,6 @@ const MAX_TIMER_MS = TASK_TIMEOUT_MS + 1000;
  * deliveries.
  */
 const MAX_WORK = 3000;
-
-const beginExecutionScript = luaScript(
-  join(__dirname, '../../../../../src/tasks'),
-  'beginExecution',
-);
 
 export interface Setup {
   readonly triggers: number;
@@ -315,9 +309,12 @@ export class ChatSimulation {
    */
   private async recordId(execution: Execution): Promise<void> {
     const { redis } = this.data;
-    const { key, fence, fingerprint } = execution.token;
-    const args = [LEASE_MS, this.executions.indexOf(execution), String(fence), fingerprint];
-    await redis.run(beginExecutionScript, [redis.keys.task(QUEUE_ID, key)], args);
+    const { token } = execution;
+    await beginExecutionScript.run(
+      redis,
+      { tasks: [redis.keys.task(QUEUE_ID, token.key)] },
+      { leaseMs: LEASE_MS, execution: String(this.executions.indexOf(execution)), tokens: [token] },
+    );
   }
 
   private startProcess(index: number): void {
