@@ -1,6 +1,7 @@
 import { Alarm } from '../core/alarm';
 import { ClosedError, REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import type { RedisClient, WithRedis } from '../redis/client';
+import { groupRecord, readGroupRecord } from '../redis/groupRecord';
 import { closeGroupScript } from './joins';
 
 /** Initial poll interval, in ms. It is short because the group may close before the Pub/Sub subscription is active. */
@@ -30,11 +31,14 @@ export async function awaitGroup(
 }
 
 async function watch(redis: RedisClient, group: string, signal: AbortSignal): Promise<GroupEnd> {
-  const keys = redis.keys.group(group);
-  const read = (field: string) => redis.ask((client) => client.hget(keys[0] ?? '', field));
-  const end = async () => ((await read('abandoned')) ? 'abandoned' : 'closed');
-  const queueId = await read('queue_id');
-  if (queueId === null) return await end();
+  const keys = redis.keys.groupKeys(group);
+  const fields = groupRecord.namesOf(['state']);
+  const end = async (): Promise<GroupEnd> => {
+    const { isAbandoned } = await readGroupRecord(redis, group, 'isAbandoned');
+    return isAbandoned ? 'abandoned' : 'closed';
+  };
+  const { queueId } = await readGroupRecord(redis, group, 'queueId');
+  if (queueId === undefined) return await end();
   const alarm = new Alarm();
   const wake = () => alarm.wake();
   const stopListening = redis.listen(redis.keys.joinsDue(queueId), (due) => {
@@ -43,9 +47,9 @@ async function watch(redis: RedisClient, group: string, signal: AbortSignal): Pr
   signal.addEventListener('abort', wake);
   try {
     for (let pollMs = FIRST_POLL_MS; !signal.aborted; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
-      const [kind, leftMs] = (await redis.run(closeGroupScript, keys, ['state'])) as string[];
+      const [kind, leftMs] = await closeGroupScript.run(redis, keys, { fields });
       if (kind !== 'wait') return await end();
-      await alarm.woken(performance.now() + Math.min(pollMs, Number(leftMs) + 1));
+      await alarm.woken(performance.now() + Math.min(pollMs, leftMs + 1));
     }
     throw new ClosedError('closed');
   } finally {

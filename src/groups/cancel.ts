@@ -2,8 +2,10 @@ import { GROUP_TTL_MS, joinKey } from '../domain/groups';
 import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
+import { nonceOf } from '../redis/groupRecord';
 import { luaScript } from '../redis/script';
-import { NONCE_DIGITS } from './children';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import { installationId } from './continuation';
 
 /** A group that has been halted, so that none of its queued children will start. */
@@ -34,11 +36,11 @@ export async function haltGroup(
   isAbandoned: boolean,
 ): Promise<HaltedGroup | undefined> {
   const { keys } = redis;
-  const [, children = ''] = keys.group(group);
-  const reply = await redis.run(cancelGroupScript, keys.group(group), [isAbandoned ? 1 : 0]);
-  const [wasOpen, total, writer = '', queueId = '', join] = reply as string[];
-  if (wasOpen === undefined) return undefined;
-  const key = joinKey({ group, nonce: writer.slice(0, NONCE_DIGITS) });
+  const groupKeys = keys.groupKeys(group);
+  const reply = await cancelGroupScript.run(redis, groupKeys, { isAbandoned });
+  if (reply.length === 0) return undefined;
+  const [wasOpen, total, writer, queueId, join] = reply;
+  const key = joinKey({ group, nonce: nonceOf(writer) });
   const hasJoin = !queueId.startsWith(installationId(''));
   return {
     wasOpen: wasOpen === '1',
@@ -47,7 +49,7 @@ export async function haltGroup(
       for (let from = 0; from < Number(total); from += PAGE) {
         const length = Math.min(PAGE, Number(total) - from);
         const fields = Array.from({ length }, (_, at) => `tasks:${from + at}`);
-        const page = await redis.ask((client) => client.hmget(children, ...fields));
+        const page = await redis.ask((client) => client.hmget(groupKeys.children, ...fields));
         yield page.flatMap(parseStartedTasks);
       }
     },
@@ -76,4 +78,18 @@ function parseTask(text: string): TaskName {
   return { queueId, key };
 }
 
-const cancelGroupScript = luaScript(__dirname, 'cancelGroup');
+type Reply =
+  | []
+  | [
+      wasOpen: '0' | '1',
+      total: string,
+      writer: string,
+      queueId: string,
+      join: 'due' | 'sent' | 'ended',
+    ];
+
+const cancelGroupScript = luaScript(__dirname, 'cancelGroup', {
+  keys: GROUP_KEYS,
+  args: { isAbandoned: lua.flag },
+  reply: lua.reply<Reply>(),
+});

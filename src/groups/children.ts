@@ -7,7 +7,7 @@ import { HEADER } from '../domain/names';
 import type { DispatchSettings } from '../domain/settings';
 import { type DispatchRequest, type Origin, readRequest } from '../dispatch/request';
 import { prepare, type Prepared, publishSigned } from '../dispatch/sendTask';
-import type { JoinCondition, JoinSpec } from '../messages/encode';
+import type { JoinSpec } from '../messages/encode';
 import type { Outgoing } from '../domain/message';
 import {
   BrokerAvailability,
@@ -19,7 +19,10 @@ import { missingQueueExplainer } from '../queues/startFailures';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
+import { nonceOf, readGroupRecord } from '../redis/groupRecord';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import { signerOf } from '../redis/signingKeys';
 import { titleOf } from '../domain/taskTitle';
 import type { GroupDescription } from './description';
@@ -66,19 +69,13 @@ export function readChild(
   }
 }
 
-/**
- * Length of a group's nonce. Group IDs can be reused while records of the old children still exist, so the nonce tells
- * the old and the new group apart.
- */
-export const NONCE_DIGITS = 8;
 /** Number of children registered per script call. */
 const CHUNK = 200;
 
 /** Key of the join task of a registered group. */
 export async function joinKeyOf(redis: RedisClient, group: string): Promise<string> {
-  const [base = ''] = redis.keys.group(group);
-  const writer = await redis.ask((client) => client.hget(base, 'writer'));
-  return joinKey({ group, nonce: (writer ?? '').slice(0, NONCE_DIGITS) });
+  const { nonce = '' } = await readGroupRecord(redis, group, 'nonce');
+  return joinKey({ group, nonce });
 }
 
 /**
@@ -104,10 +101,10 @@ export async function register(
   },
 ): Promise<Outgoing[] | undefined> {
   const { group, origin = 'event', place = '', queueId, settings, join, children, message } = work;
-  const keys = redis.keys.group(group);
-  const { deadlineMs, deduplicationMs, joinWhen, atLeast = '' } = settings;
+  const keys = redis.keys.groupKeys(group);
+  const { deadlineMs, deduplicationMs, joinWhen, atLeast } = settings;
   const writer = randomUUID();
-  const nonce = writer.slice(0, NONCE_DIGITS);
+  const nonce = nonceOf(writer);
   const ttlMs = deadlineMs + GROUP_TTL_MS;
   // Schedule the deadline check first, so that the group still closes if this process dies during registration.
   await scheduleCheckScript.run(
@@ -121,22 +118,22 @@ export async function register(
       channel: redis.keys.joinsDue(queueId),
     },
   );
-  const state = await redis.run(openGroupScript, keys, [
+  const state = await openGroupScript.run(redis, keys, {
     writer,
-    children.length,
-    JSON.stringify({ ...join, nonce } satisfies JoinSpec),
+    total: children.length,
+    joinSpec: JSON.stringify({ ...join, nonce } satisfies JoinSpec),
     deadlineMs,
-    deduplicationMs,
+    rememberMs: deduplicationMs,
     queueId,
-    { all: '', at_least: atLeast, first_success: 1 }[joinWhen],
-    joinWhen === 'first_success' ? 1 : 0,
+    minDone: { all: undefined, at_least: atLeast, first_success: 1 }[joinWhen],
+    stopsChildren: joinWhen === 'first_success',
     ttlMs,
-    origin === 'event' ? '' : origin.name,
-    origin === 'event' || origin.formerName === undefined ? 0 : 1,
+    origin: origin === 'event' ? '' : origin.name,
+    mayBeFormer: origin !== 'event' && origin.formerName !== undefined,
     place,
-    work.lineage ? JSON.stringify(work.lineage) : '',
-    work.about ? JSON.stringify(work.about) : '',
-  ]);
+    lineage: work.lineage && JSON.stringify(work.lineage),
+    about: work.about && JSON.stringify(work.about),
+  });
   if (state === 'taken') throw groupIdInUse(group);
   if (state !== 'opening') return undefined;
   if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
@@ -146,17 +143,17 @@ export async function register(
       children.slice(from, from + CHUNK).map(async (child) => {
         const sent = await message(child, nonce);
         messages[child.index] = sent;
-        return [
-          child.index,
-          JSON.stringify(registered(child, sent, work.about)),
-          packMessage(sent),
-        ];
+        return {
+          index: child.index,
+          registered: JSON.stringify(registered(child, sent, work.about)),
+          message: packMessage(sent),
+        };
       }),
     );
-    const reply = await redis.run(addChildrenScript, keys, [writer, ...added.flat()]);
+    const reply = await addChildrenScript.run(redis, keys, { writer, children: added });
     if (reply === 'lost') return await lostGroup(redis, group);
   }
-  const sealed = await redis.run(sealGroupScript, keys, [writer]);
+  const sealed = await sealGroupScript.run(redis, keys, { writer });
   return sealed === 'lost' ? await lostGroup(redis, group) : messages;
 }
 
@@ -180,8 +177,8 @@ function registered(
  * @throws RejectedError if a concurrent fan-out has taken over the group
  */
 async function lostGroup(redis: RedisClient, group: string): Promise<undefined> {
-  const [base = ''] = redis.keys.group(group);
-  if (await redis.ask((client) => client.hget(base, 'abandoned'))) return undefined;
+  const { isAbandoned } = await readGroupRecord(redis, group, 'isAbandoned');
+  if (isAbandoned) return undefined;
   throw registeredByAnother(group);
 }
 
@@ -233,16 +230,14 @@ export async function publishChildren(
   messages: readonly Outgoing[] | undefined,
   maxUnconfirmed: number,
 ): Promise<PublishedChildren> {
-  const [base = '', , unpublished = ''] = redis.keys.group(group);
-  const [total, stop, join] = await redis.ask((client) =>
-    client.hmget(base, 'total', 'stop', 'join'),
-  );
-  const result = { children: Number(total), published: 0, failed: 0 };
-  const closedBy = join == null ? undefined : (JSON.parse(join) as JoinCondition).closed_by;
+  const { unpublished } = redis.keys.groupKeys(group);
+  const record = await readGroupRecord(redis, group, 'total', 'stopsChildren', 'joinCondition');
+  const result = { children: record.total ?? 0, published: 0, failed: 0 };
+  const closedBy = record.joinCondition?.closed_by;
   // Publish nothing more in two cases:
   // - The group timed out, and has already counted the remaining children as unpublished.
   // - The group closed and canceled its remaining children.
-  if (closedBy === 'deadline' || (closedBy && stop === '1')) return result;
+  if (closedBy === 'deadline' || (closedBy && record.stopsChildren)) return result;
 
   const progress = new GroupProgress(redis, { limitMs: 0 });
   const signer = await signerOf(redis).ready();
@@ -301,11 +296,41 @@ async function* storedMessages(
   }
 }
 
-const openGroupScript = luaScript(__dirname, 'openGroup');
+const openGroupScript = luaScript(__dirname, 'openGroup', {
+  keys: GROUP_KEYS,
+  args: {
+    writer: lua.text,
+    total: lua.numeral,
+    joinSpec: lua.text,
+    deadlineMs: lua.number,
+    rememberMs: lua.numeral,
+    queueId: lua.text,
+    minDone: lua.optional(lua.numeral),
+    stopsChildren: lua.flag,
+    ttlMs: lua.numeral,
+    origin: lua.text,
+    mayBeFormer: lua.flag,
+    place: lua.text,
+    lineage: lua.optional(lua.text),
+    about: lua.optional(lua.text),
+  },
+  reply: lua.reply<'opening' | 'open' | 'closed' | 'taken'>(),
+});
 
-const addChildrenScript = luaScript(__dirname, 'addChildren');
+const addChildrenScript = luaScript(__dirname, 'addChildren', {
+  keys: GROUP_KEYS,
+  args: {
+    writer: lua.text,
+    children: lua.list({ index: lua.numeral, registered: lua.text, message: lua.text }),
+  },
+  reply: lua.reply<'opening' | 'lost'>(),
+});
 
-const sealGroupScript = luaScript(__dirname, 'sealGroup');
+const sealGroupScript = luaScript(__dirname, 'sealGroup', {
+  keys: GROUP_KEYS,
+  args: { writer: lua.text },
+  reply: lua.reply<'open' | 'lost'>(),
+});
 
 /** Serialises a message for storage in Redis until it is published. */
 export function packMessage({ body, ...rest }: Outgoing): string {

@@ -6,6 +6,8 @@ import { recordResumer, RESUMER_HEARTBEAT_MS } from '../monitoring/resumeHealth'
 import type { RedisClient } from '../redis/client';
 import { DueSet, type DueSetOptions } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import { JoinDispatcher, type JoinDispatcherOptions } from './joins';
 import { unlistClosedGroup } from './swarmIndex';
 
@@ -38,11 +40,11 @@ export async function takeGroup(
   group: string,
   waiting: WaitingExecution,
 ): Promise<TakenGroup | undefined> {
-  const [plan, installation, abandoned] = (await redis.run(
-    takeGroupScript,
-    redis.keys.group(group),
-    [JSON.stringify(waiting)],
-  )) as [string, string?, string?];
+  const [plan, installation, abandoned] = await takeGroupScript.run(
+    redis,
+    redis.keys.groupKeys(group),
+    { waiting: JSON.stringify(waiting) },
+  );
   if (plan === '') return undefined;
   await unlistClosedGroup(redis, group);
   // The group needs no more completion checks, so remove it from the `joins` set. A trigger normally does this, but
@@ -51,7 +53,11 @@ export async function takeGroup(
   return { ...(JSON.parse(plan) as JoinSpec), ...(abandoned && { isAbandoned: true }) };
 }
 
-const takeGroupScript = luaScript(__dirname, 'takeGroup');
+const takeGroupScript = luaScript(__dirname, 'takeGroup', {
+  keys: GROUP_KEYS,
+  args: { waiting: lua.text },
+  reply: lua.reply<[joinSpec: string, installation?: string, abandoned?: '1']>(),
+});
 
 interface SharedDispatcherOptions extends JoinDispatcherOptions {
   /** Checks whether a suspended execution has been stopped. Called for each due member of `Keys.suspended`. */

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 
 import type { WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 const THIS_PROCESS = randomUUID();
 
@@ -41,12 +42,30 @@ export class FullWorker {
   }
 
   private async run(step: 'register' | 'renew', workers: number): Promise<boolean> {
-    const args = [this.name, Math.min(workers, Number.MAX_SAFE_INTEGER), this.ttlMs, step];
+    const args = {
+      worker: this.name,
+      workers: Math.min(workers, Number.MAX_SAFE_INTEGER),
+      ttlMs: this.ttlMs,
+      step,
+    };
     const reply = await this.withRedis((redis) =>
-      redis.run(registerFullWorkerScript, [redis.keys.fullWorkers(this.installation)], args),
+      registerFullWorkerScript.run(
+        redis,
+        { fullWorkers: redis.keys.fullWorkers(this.installation) },
+        args,
+      ),
     );
     return reply === 1;
   }
 }
 
-const registerFullWorkerScript = luaScript(__dirname, 'registerFullWorker');
+const registerFullWorkerScript = luaScript(__dirname, 'registerFullWorker', {
+  keys: { fullWorkers: lua.key },
+  args: {
+    worker: lua.text,
+    workers: lua.number,
+    ttlMs: lua.number,
+    step: lua.choice<'register' | 'renew'>(),
+  },
+  reply: lua.reply<0 | 1>(),
+});

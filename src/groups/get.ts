@@ -1,16 +1,10 @@
 import { ValidationError } from '../core/errors';
 import type { ChildEnd, ClosedBy, GroupCounts } from '../domain/groups';
 import type { ResultReport } from '../domain/result';
-import {
-  reportSwarmUsageIn,
-  reportUsageIn,
-  reportUsageOf,
-  usageIn,
-  type UsageReport,
-} from '../domain/usage';
-import type { JoinCondition } from '../messages/encode';
+import { reportUsageOf, usageIn, type UsageReport } from '../domain/usage';
 import type { Json } from '../core/json';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 import type { ChildCompletion } from './progress';
 import { withResults } from './results';
 import { isoTime } from '../core/time';
@@ -51,31 +45,42 @@ export interface ChildReport extends ResultReport {
   readonly swarm_usage?: UsageReport | undefined;
 }
 
+const REPORT_FIELDS = [
+  'state',
+  'total',
+  'done',
+  'deadLettered',
+  'canceled',
+  'unpublished',
+  'late',
+  'deadline',
+  'closedAt',
+  'joinCondition',
+  'joinedAt',
+  'usage',
+  'swarmUsage',
+] as const;
+
 export async function getGroup(redis: RedisClient, id: string): Promise<GroupReport> {
-  const [base = '', , , ends = ''] = redis.keys.group(id);
-  const [found, ended] = await redis.ask((client) =>
-    Promise.all([client.hgetall(base), client.hlen(ends)]),
-  );
-  const number = (name: string) => Number(found[name] ?? 0);
-  const condition =
-    found.join === undefined ? undefined : (JSON.parse(found.join) as JoinCondition);
-  const total = number('total');
-  const usage = reportUsageIn(found);
-  const swarmUsage = reportSwarmUsageIn(found);
+  const [record, ended] = await Promise.all([
+    readGroupRecord(redis, id, ...REPORT_FIELDS),
+    redis.ask((client) => client.hlen(redis.keys.groupKeys(id).completions)),
+  ]);
+  const { total = 0, joinCondition: condition, usage, swarmUsage } = record;
   return {
     group_id: id,
-    state: (found.state ?? 'unknown') as GroupReport['state'],
+    state: record.state ?? 'unknown',
     closed_by: condition?.closed_by,
-    joined_at: isoTime(found.sent),
+    joined_at: isoTime(record.joinedAt),
     total,
-    done: number('done'),
-    dead_lettered: number('dead_lettered'),
-    canceled: number('canceled'),
-    unpublished: condition?.unpublished ?? number('unpublished'),
+    done: record.done,
+    dead_lettered: record.deadLettered,
+    canceled: record.canceled,
+    unpublished: condition?.unpublished ?? record.unpublished,
     open: condition?.open ?? total - ended,
-    late: number('late'),
-    deadline: isoTime(found.due),
-    closed_at: isoTime(found.closed),
+    late: record.late,
+    deadline: isoTime(record.deadline),
+    closed_at: isoTime(record.closedAt),
     ...(usage && { usage }),
     ...(swarmUsage && { swarm_usage: swarmUsage }),
   };
@@ -94,18 +99,16 @@ export async function getChildren(
   from: number,
   max: number,
 ): Promise<ChildReport[]> {
-  const [base = '', children = '', , ends = '', results = ''] = redis.keys.group(id);
-  const [total, canceledAt] = await redis.ask((client) =>
-    client.hmget(base, 'total', 'canceled_at'),
-  );
-  if (total == null) throw unknownGroup(id);
-  const length = Math.max(0, Math.min(max, Number(total) - from));
+  const { children, completions, results } = redis.keys.groupKeys(id);
+  const { total, canceledAt } = await readGroupRecord(redis, id, 'total', 'canceledAt');
+  if (total === undefined) throw unknownGroup(id);
+  const length = Math.max(0, Math.min(max, total - from));
   if (length === 0) return [];
   const indexes = Array.from({ length }, (_, at) => String(from + at));
   const [registered, ended, reported, used] = await redis.ask((client) =>
     Promise.all([
       client.hmget(children, ...indexes),
-      client.hmget(ends, ...indexes),
+      client.hmget(completions, ...indexes),
       client.hmget(results, ...indexes),
       client.hmget(children, ...indexes.map((index) => `usage:${index}`)),
     ]),
@@ -124,7 +127,7 @@ export async function getChildren(
       ...end,
       ...swarmUsageOf(used[at], end.usage),
       // In a canceled group, report an unfinished child as canceled: the trigger drops its message on delivery.
-      ...(canceledAt != null && ended[at] == null && { state: 'canceled' as const }),
+      ...(canceledAt !== undefined && ended[at] == null && { state: 'canceled' as const }),
       ...(result != null && { result: JSON.parse(result) as Json }),
     };
   });

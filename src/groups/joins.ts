@@ -1,20 +1,25 @@
 import { GROUP_TTL_MS } from '../domain/groups';
 import type { WaitingExecution } from '../domain/host';
-import {
-  reportSwarmUsageIn,
-  reportUsageIn,
-  SWARM_FIELDS,
-  USED_FIELDS,
-  type UsageReport,
-} from '../domain/usage';
+import type { UsageReport } from '../domain/usage';
 import { type JoinCondition, joinMessage, type JoinSpec } from '../messages/encode';
 import type { Outgoing } from '../domain/message';
 import type { RedisClient } from '../redis/client';
 import { type Declined, DueSet, type DueSetOptions } from '../redis/dueSet';
+import { groupRecord } from '../redis/groupRecord';
+import type { HashValues } from '../redis/hashRecord';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import { unlistClosedGroup } from './swarmIndex';
 
-const USAGE = [...USED_FIELDS, ...SWARM_FIELDS];
+const CLOSED_FIELDS = [
+  'joinSpec',
+  'joinCondition',
+  'closedAt',
+  'waiting',
+  'usage',
+  'swarmUsage',
+] as const;
 
 /** A closed group whose join task has yet to be published, or whose waiting execution has yet to be resumed. */
 export interface ClosedGroup {
@@ -63,7 +68,7 @@ export function joinPublisher(options: {
   const { redis, queue, publish, joined } = options;
   return async ({ group, spec, condition, closedAt, usage, swarmUsage }, signal) => {
     await publish(joinMessage(group, spec, condition, queue, closedAt, usage, swarmUsage), signal);
-    await redis.run(markJoinedScript, redis.keys.group(group), []);
+    await markJoinedScript.run(redis, redis.keys.groupKeys(group), {});
     joined(group, condition);
     return undefined;
   };
@@ -82,30 +87,34 @@ export class JoinDispatcher extends DueSet {
       channel: redis.keys.joinsDue(queueId),
       ttlMs: GROUP_TTL_MS,
       async handle(group, signal) {
-        const [kind, ...reply] = (await redis.run(closeGroupScript, redis.keys.group(group), [
-          'waiting',
-          ...USAGE,
-        ])) as string[];
-        if (kind === 'wait') return Number(reply[0]);
+        const keys = redis.keys.groupKeys(group);
+        const fields = groupRecord.namesOf(CLOSED_FIELDS);
+        const [kind, detail] = await closeGroupScript.run(redis, keys, { fields });
+        if (kind === 'wait') return detail;
         await unlistClosedGroup(redis, group);
         if (kind !== 'closed') return undefined;
-        const [plan = '', join = '', closedAt, waiting, ...values] = reply;
-        const used = Object.fromEntries(USAGE.map((name, at) => [name, values[at]]));
-        const closed = {
-          group,
-          spec: JSON.parse(plan) as JoinSpec,
-          condition: JSON.parse(join) as JoinCondition,
-          closedAt: Number(closedAt),
-          usage: reportUsageIn(used),
-          swarmUsage: reportSwarmUsageIn(used),
-          waiting: waiting ? (JSON.parse(waiting) as WaitingExecution) : undefined,
-        };
-        return await deliver(closed, signal);
+        const {
+          joinSpec: spec,
+          joinCondition: condition,
+          closedAt,
+          ...rest
+        } = groupRecord.decodeValues(detail, CLOSED_FIELDS);
+        if (!spec || !condition || !closedAt)
+          throw new Error(`The record of group "${group}" is incomplete`);
+        return await deliver({ group, spec, condition, closedAt, ...rest }, signal);
       },
     });
   }
 }
 
-export const closeGroupScript = luaScript(__dirname, 'closeGroup');
+export const closeGroupScript = luaScript(__dirname, 'closeGroup', {
+  keys: GROUP_KEYS,
+  args: { fields: lua.list(lua.text) },
+  reply: lua.reply<
+    | [kind: 'gone' | 'joined']
+    | [kind: 'wait', leftMs: number]
+    | [kind: 'closed', values: HashValues]
+  >(),
+});
 
-const markJoinedScript = luaScript(__dirname, 'markJoined');
+const markJoinedScript = luaScript(__dirname, 'markJoined', { keys: GROUP_KEYS });

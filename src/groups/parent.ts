@@ -5,6 +5,7 @@ import type { TaskName, TaskTenant } from '../domain/task';
 import type { JoinSpec } from '../messages/encode';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /** The task that calls Fan Out or Hand Off, with the fencing token of its current attempt. */
 export interface Parent extends SwarmTask {
@@ -38,9 +39,39 @@ interface Successor {
   readonly callbacks: readonly string[];
 }
 
-const readParentScript = luaScript(__dirname, 'readParent');
+/** Length at which a task's `childGroups` field overflows into a separate set. */
+const MAX_LISTED = 4000;
 
-const delegateTaskScript = luaScript(__dirname, 'delegateTask');
+type ParentReply =
+  | [owns: '0', reason: string]
+  | [
+      owns: '1',
+      state: string,
+      since: string,
+      membership: string,
+      delegatedTo: string,
+      callbacks: string,
+      successor: string,
+    ];
+
+const readParentScript = luaScript(__dirname, 'readParent', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, leaseMs: lua.number },
+  reply: lua.reply<ParentReply>(),
+});
+
+const delegateTaskScript = luaScript(__dirname, 'delegateTask', {
+  keys: { task: lua.key, furtherGroups: lua.key },
+  args: {
+    fence: lua.numeral,
+    to: lua.optional(lua.text),
+    childGroup: lua.optional(lua.text),
+    successor: lua.optional(lua.text),
+    passedOn: lua.list(lua.text),
+  },
+  constants: { MAX_LISTED },
+  reply: lua.reply<0 | 1>(),
+});
 
 /** The parent's lease is extended to at least this many ms, so that it does not expire during the fan-out. */
 const LEASE_MS = 30_000;
@@ -51,9 +82,9 @@ const LEASE_MS = 30_000;
  * @throws ValidationError if this attempt no longer owns the task
  */
 export async function readParentTask(redis: RedisClient, parent: Parent): Promise<ParentTask> {
-  const key = redis.keys.task(parent.queueId, parent.key);
-  const [owns, state, since = '', membership, delegated, callbacks = '{}', successor] =
-    (await redis.run(readParentScript, [key], [String(parent.fence), LEASE_MS])) as string[];
+  const task = redis.keys.task(parent.queueId, parent.key);
+  const [owns, state, since, membership, delegated, callbacks, successor] =
+    await readParentScript.run(redis, { task }, { fence: parent.fence, leaseMs: LEASE_MS });
   if (owns !== '1') throw lostTask(parent, state);
   return {
     since,
@@ -76,22 +107,17 @@ export async function delegate(
   redis: RedisClient,
   parent: Parent,
   to: string,
-  childGroup = '',
+  childGroup?: string,
   successor?: Successor,
 ): Promise<void> {
-  const key = redis.keys.task(parent.queueId, parent.key);
-  const passed = successor ? [successor.key, ...successor.callbacks] : [''];
-  const args = [String(parent.fence), to, childGroup, ...passed];
-  const done = await redis.run(
-    delegateTaskScript,
-    [key, redis.keys.furtherGroups(parent.queueId, parent.key)],
-    args,
+  const { queueId, key, fence } = parent;
+  const done = await delegateTaskScript.run(
+    redis,
+    { task: redis.keys.task(queueId, key), furtherGroups: redis.keys.furtherGroups(queueId, key) },
+    { fence, to, childGroup, successor: successor?.key, passedOn: successor?.callbacks ?? [] },
   );
   if (done !== 1) throw lostTask(parent);
 }
-
-/** Length at which a task's `childGroups` field overflows into a separate set. Must match `delegateTask.lua`. */
-const MAX_LISTED = 4000;
 
 /**
  * Returns the IDs of all groups that a task has fanned out.

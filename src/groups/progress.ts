@@ -15,6 +15,8 @@ import type { TaskName } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { scheduleCheckScript } from '../redis/dueSet';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
 import { resultOf } from '../domain/outcome';
 import { extendResult } from '../payloads/resultPayloads';
@@ -104,7 +106,7 @@ export class GroupProgress {
     const { state } = await this.wait(() => readTask(redis, task, 'state'));
     if (state !== 'done' && state !== 'canceled' && state !== 'dead_lettered') return;
     await this.wait(() =>
-      redis.run(endJoinScript, redis.keys.group(group), [nonce, state, keepDeadMs]),
+      endJoinScript.run(redis, redis.keys.groupKeys(group), { nonce, state, keepDeadMs }),
     );
     await this.wait(() => expireResults(redis, group));
   }
@@ -115,17 +117,17 @@ export class GroupProgress {
     const { usage, span, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
-    const failure = end === 'done' ? '' : JSON.stringify({ index, ...completion });
-    const [, queueId = '', ttlMs = 0] = (await this.wait(() =>
-      redis.run(endChildScript, redis.keys.group(group), [
+    const failure = end === 'done' ? undefined : JSON.stringify({ index, ...completion });
+    const [, queueId, ttlMs = 0] = await this.wait(() =>
+      endChildScript.run(redis, redis.keys.groupKeys(group), {
         nonce,
         index,
-        end,
-        JSON.stringify({ ...completion, usage, span }),
+        ending: end,
+        completion: JSON.stringify({ ...completion, usage, span }),
         failure,
-        result === undefined ? '' : JSON.stringify(result),
-      ]),
-    )) as [kind: string, queueId?: string, ttlMs?: number];
+        result: result === undefined ? '' : JSON.stringify(result),
+      }),
+    );
     await this.wait(() => extendResult(redis, { result, claims: ended.claims }, ttlMs));
     // The Lua script returns a queue ID only if the group has closed and its join task has not been sent yet.
     if (queueId === '') return;
@@ -141,8 +143,8 @@ export class GroupProgress {
    */
   async admit(child: GroupMembership, task: TaskName, signal: AbortSignal): Promise<boolean> {
     const { redis } = this;
-    const args = [child.nonce, child.index, JSON.stringify([task.queueId, task.key])];
-    const run = () => redis.run(admitChildScript, redis.keys.group(child.group), args);
+    const args = { ...child, task: JSON.stringify([task.queueId, task.key]) };
+    const run = () => admitChildScript.run(redis, redis.keys.groupKeys(child.group), args);
     return (await this.wait(run, signal)) === 0;
   }
 
@@ -151,8 +153,33 @@ export class GroupProgress {
   }
 }
 
-export const endChildScript = luaScript(__dirname, 'endChild');
+export const endChildScript = luaScript(__dirname, 'endChild', {
+  keys: GROUP_KEYS,
+  args: {
+    nonce: lua.text,
+    index: lua.numeral,
+    ending: lua.choice<ChildEnd>(),
+    completion: lua.text,
+    failure: lua.optional(lua.text),
+    result: lua.text,
+  },
+  reply:
+    lua.reply<
+      [kind: 'counted' | 'already' | 'late' | 'unknown', queueId: string, ttlMs?: number]
+    >(),
+});
 
-const admitChildScript = luaScript(__dirname, 'admitChild');
+const admitChildScript = luaScript(__dirname, 'admitChild', {
+  keys: GROUP_KEYS,
+  args: { nonce: lua.text, index: lua.numeral, task: lua.text },
+  reply: lua.reply<0 | 1>(),
+});
 
-const endJoinScript = luaScript(__dirname, 'endJoin');
+const endJoinScript = luaScript(__dirname, 'endJoin', {
+  keys: GROUP_KEYS,
+  args: {
+    nonce: lua.text,
+    state: lua.choice<'done' | 'canceled' | 'dead_lettered'>(),
+    keepDeadMs: lua.number,
+  },
+});

@@ -2,6 +2,7 @@ import type { Json } from '../core/json';
 import type { ResultReport, StoredResult } from '../domain/result';
 import { expireResult, loadResult } from '../payloads/resultPayloads';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 
 /*
  * A child task's large result is stored as a separate payload. The payload must live as long as the child's group, so
@@ -45,8 +46,8 @@ export async function withResults<Child extends StoredResult>(
 export async function expireResults(redis: RedisClient, id: string): Promise<void> {
   const ttlMs = await payloadTtl(redis, id);
   if (ttlMs === undefined) return;
-  const [base = '', , , completions = '', results = ''] = redis.keys.group(id);
-  const total = Number(await redis.ask((client) => client.hget(base, 'total')));
+  const { completions, results } = redis.keys.groupKeys(id);
+  const { total = 0 } = await readGroupRecord(redis, id, 'total');
   for (let from = 0; from < total; from += PAGE) {
     const indexes = Array.from({ length: PAGE }, (_, at) => String(from + at));
     const [values, ends] = await redis.ask((client) =>
@@ -63,7 +64,7 @@ export async function expireResults(redis: RedisClient, id: string): Promise<voi
 
 /** Returns the group's TTL in ms, or undefined if none of its results is stored as a separate payload. */
 async function payloadTtl(redis: RedisClient, id: string): Promise<number | undefined> {
-  const [base = ''] = redis.keys.group(id);
-  const hasPayloads = await redis.ask((client) => client.hget(base, 'has_payloads'));
-  return hasPayloads ? await redis.ask((client) => client.pttl(base)) : undefined;
+  const { group } = redis.keys.groupKeys(id);
+  const { hasPayloads } = await readGroupRecord(redis, id, 'hasPayloads');
+  return hasPayloads ? await redis.ask((client) => client.pttl(group)) : undefined;
 }

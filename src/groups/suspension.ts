@@ -1,7 +1,9 @@
-import { GROUP_TTL_MS } from '../domain/groups';
 import { recordMissedResume, recordSuspension } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
+import { groupRecord } from '../redis/groupRecord';
+import type { HashValues } from '../redis/hashRecord';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * An execution can suspend while it waits for a group of tasks. Normally a trigger resumes it as soon as the group
@@ -63,8 +65,8 @@ export async function planWakeUp(
   group: string,
   timer: HostTimer,
 ): Promise<{ readonly wakeInMs: number; readonly leftMs: number }> {
-  const { installation, now, due, opened } = await readTimes(redis, group);
-  const times = { ageMs: now - opened, leftMs: Math.max(0, due - now) };
+  const { installation, now, deadline, openedAt } = await readTimes(redis, group);
+  const times = { ageMs: now - openedAt, leftMs: Math.max(0, deadline - now) };
   const unattendedMs = wakeUpDelay(times, timer, false);
   const hasTrigger = await recordSuspension(redis, installation, unattendedMs);
   return { wakeInMs: wakeUpDelay(times, timer, hasTrigger), leftMs: times.leftMs };
@@ -82,31 +84,36 @@ export async function checkWakeUp(
   wakeAt: number,
   { leadMs }: HostTimer,
 ): Promise<void> {
-  const { installation, now, due, ended } = await readTimes(redis, group);
+  const { installation, now, deadline, closedAt } = await readTimes(redis, group);
   const lateMs = Date.now() - wakeAt;
   // A timer that is late by more than one polling interval means that n8n was down. Triggers cannot resume an execution
   // while n8n is down, so do not record a missed resume.
   if (lateMs > MIN_INTERVAL_MS) return;
-  const unclaimedMs = now - lateMs - leadMs - Math.min(due, ended);
+  const unclaimedMs = now - lateMs - leadMs - Math.min(deadline, closedAt);
   if (unclaimedMs > GRACE_MS / 2) await recordMissedResume(redis, installation, group);
 }
 
-/** Reads a group's timestamps (Unix time in ms, by the Redis clock). `ended` is Infinity while the group is open. */
+const TIME_FIELDS = ['queueId', 'openedAt', 'deadline', 'closedAt'] as const;
+
+/**
+ * Reads a group's timestamps (Unix time in ms, by the Redis clock). `closedAt` is Infinity while the group is open. A
+ * group that does not exist is due now.
+ */
 async function readTimes(redis: RedisClient, group: string) {
-  const [base = ''] = redis.keys.group(group);
-  const [now, installation = '', due, ttl, closed] = (await redis.run(
-    readTimesScript,
-    [base],
-    [],
-  )) as string[];
-  const deadlineMs = Number(ttl) - GROUP_TTL_MS;
-  return {
-    installation,
-    now: Number(now),
-    due: Number(due),
-    opened: Number(due) - deadlineMs,
-    ended: closed ? Number(closed) : Infinity,
-  };
+  const fields = groupRecord.namesOf(TIME_FIELDS);
+  const [now, values] = await readTimesScript.run(redis, redis.keys.groupKeys(group), { fields });
+  const record = groupRecord.decodeValues(values, TIME_FIELDS);
+  const {
+    queueId: installation = '',
+    openedAt = now,
+    deadline = now,
+    closedAt = Infinity,
+  } = record;
+  return { installation, now, openedAt, deadline, closedAt };
 }
 
-const readTimesScript = luaScript(__dirname, 'readGroupTimes');
+const readTimesScript = luaScript(__dirname, 'readGroupTimes', {
+  keys: { group: lua.key },
+  args: { fields: lua.list(lua.text) },
+  reply: lua.reply<[now: number, values: HashValues]>(),
+});

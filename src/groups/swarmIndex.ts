@@ -1,6 +1,7 @@
 import type { Lineage } from '../costs/swarms';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * The indexes by which the dashboard finds swarms and their groups. Entries can be stale, so readers check each against
@@ -24,17 +25,11 @@ export async function indexGroup(
   ttlMs: number,
 ): Promise<void> {
   const { keys } = redis;
-  await redis.run(
-    indexGroupScript,
-    [keys.swarm(swarm)],
-    [group, MAX_LISTED_GROUPS + OTHER_LEDGER_FIELDS],
-  );
+  const maxFields = MAX_LISTED_GROUPS + OTHER_LEDGER_FIELDS;
+  await indexGroupScript.run(redis, { ledger: keys.swarm(swarm) }, { group, maxFields });
   if (ancestors[0]?.child) return;
-  await redis.run(
-    indexSwarmScript,
-    [keys.swarms(), keys.openSwarms()],
-    [swarm, group, MAX_LISTED_SWARMS, ttlMs],
-  );
+  const lists = { swarms: keys.swarms(), openSwarms: keys.openSwarms() };
+  await indexSwarmScript.run(redis, lists, { swarm, group, maxLength: MAX_LISTED_SWARMS, ttlMs });
 }
 
 /**
@@ -47,5 +42,12 @@ export async function unlistClosedGroup(redis: RedisClient, group: string): Prom
   await redis.ask((client) => client.zrem(redis.keys.openSwarms(), group)).catch(() => undefined);
 }
 
-const indexGroupScript = luaScript(__dirname, 'indexGroup');
-const indexSwarmScript = luaScript(__dirname, 'indexSwarm');
+const indexGroupScript = luaScript(__dirname, 'indexGroup', {
+  keys: { ledger: lua.key },
+  args: { group: lua.text, maxFields: lua.number },
+});
+
+const indexSwarmScript = luaScript(__dirname, 'indexSwarm', {
+  keys: { swarms: lua.key, openSwarms: lua.key },
+  args: { swarm: lua.text, group: lua.text, maxLength: lua.number, ttlMs: lua.number },
+});

@@ -227,16 +227,28 @@ export class Keys {
   readonly queueMinutes = (queueId: string, now = currentTime()) =>
     `${this.ofQueue(queueId)}:minutes:${Math.floor(now / HOUR_MS)}`;
 
-  /**
-   * The KEYS of every group script, all hashes: the group, its children, their unpublished messages, their completions,
-   * and their results.
-   */
-  group(id: string): readonly string[] {
+  /** The hashes of a fan-out group. All but the first are keyed by child index. */
+  groupKeys(id: string) {
     const base = `${this.base}:{group|${short(id)}}:group`;
-    return [
-      base,
-      ...['children', 'unpublished', 'completions', 'results'].map((part) => `${base}:${part}`),
-    ];
+    return {
+      /** The record of the group. `groupRecord.ts` lists its fields. */
+      group: base,
+      /**
+       * Each `RegisteredChild` (JSON). Also `tasks:<index>` (see `admitChild.lua`), `usage:<index>` (see
+       * `addNestedUsage.lua`) and `marks:<n>` (see `shared/marks.lua`).
+       */
+      children: `${base}:children`,
+      /** The messages that have not been published yet. */
+      unpublished: `${base}:unpublished`,
+      /** Each `ChildCompletion` (JSON), prefixed with `!` if the child ended after the group had closed. */
+      completions: `${base}:completions`,
+      results: `${base}:results`,
+    };
+  }
+
+  /** `groupKeys` as a list. */
+  group(id: string): readonly string[] {
+    return Object.values(this.groupKeys(id));
   }
 
   /** The keys of every rate limit script. `shared/window.lua` describes their contents. */

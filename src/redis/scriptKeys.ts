@@ -15,3 +15,12 @@ export const END_KEYS = { waits: key, retriesById: key, counts: key, minutes: ke
 
 /** `Keys.inputs` */
 export const INPUT_KEYS = { inputs: key, inputOrder: key };
+
+/** `Keys.groupKeys` */
+export const GROUP_KEYS = {
+  group: key,
+  children: key,
+  unpublished: key,
+  completions: key,
+  results: key,
+};

@@ -9,6 +9,17 @@ import {
 } from '../domain/usage';
 import type { RedisClient } from './client';
 import { batchWithFallback } from './batcher';
+import {
+  counter,
+  type Field,
+  flag,
+  HashRecord,
+  json,
+  number,
+  type RecordOf,
+  type Stored,
+  text,
+} from './hashRecord';
 import { luaScript } from './script';
 import { lua } from './scriptTypes';
 
@@ -16,37 +27,6 @@ import { lua } from './scriptTypes';
  * The record of a task is one Redis hash (`Keys.task`). Only Lua scripts write it, and all other code reads it through
  * this module. The stored field names are part of the released format and never change.
  */
-
-/** A hash as Redis returns it. */
-type Stored = Readonly<Record<string, string | undefined>>;
-
-/** A property of the record: the hash fields that it is stored in, and how to decode them. */
-interface Field<T> {
-  readonly names: readonly string[];
-  decode(stored: Stored): T;
-}
-
-const text = (name: string): Field<string | undefined> => ({
-  names: [name],
-  decode: (stored) => stored[name],
-});
-
-const number = (name: string): Field<number | undefined> => ({
-  names: [name],
-  decode: (stored) => (stored[name] === undefined ? undefined : Number(stored[name])),
-});
-
-/** A numeric field that defaults to 0. */
-const counter = (name: string): Field<number> => ({
-  names: [name],
-  decode: (stored) => Number(stored[name] ?? 0),
-});
-
-/** A boolean field, stored as 1 for true and absent for false. */
-const flag = (name: string): Field<boolean> => ({
-  names: [name],
-  decode: (stored) => stored[name] === '1',
-});
 
 /** Properties whose names end in `At` or `Until` are Unix time in ms, by the Redis clock. */
 const FIELDS = {
@@ -195,11 +175,7 @@ const FIELDS = {
    * The nodes after a Wait node that may incur untracked costs, and the fencing token of the attempt that listed them.
    * If n8n has not saved which nodes actually ran, all listed nodes are reported as unmetered.
    */
-  unmeteredAfterWait: {
-    names: ['after_wait'],
-    decode: ({ after_wait: json }: Stored) =>
-      json === undefined ? undefined : (JSON.parse(json) as UnmeteredChange & { fence: number }),
-  },
+  unmeteredAfterWait: json<UnmeteredChange & { fence: number }>('after_wait'),
 
   // Fields for the task's swarm (its tree of fanned-out tasks). See costs/swarms.ts.
   /** LLM usage of the task and all its descendants. Undefined if the descendants made no LLM request. */
@@ -228,25 +204,18 @@ export const GRACE_MS = 5 * 60_000;
 
 export type TaskField = keyof typeof FIELDS;
 
-export type TaskRecord<F extends TaskField = TaskField> = {
-  readonly [K in keyof Pick<typeof FIELDS, F>]: ReturnType<(typeof FIELDS)[K]['decode']>;
-};
+export type TaskRecord<F extends TaskField = TaskField> = RecordOf<typeof FIELDS, F>;
 
-const ALL_FIELDS = Object.keys(FIELDS) as TaskField[];
-
-const namesOf = (fields: readonly TaskField[]): string[] =>
-  fields.flatMap((field) => FIELDS[field].names);
+const taskRecord = new HashRecord(FIELDS);
 
 /** Every hash field that a script may write. */
-export const STORED_TASK_FIELDS: ReadonlySet<string> = new Set(namesOf(ALL_FIELDS));
-
-function decode<F extends TaskField>(stored: Stored, fields: readonly F[]): TaskRecord<F> {
-  const entries = fields.map((field) => [field, FIELDS[field].decode(stored)]);
-  return Object.fromEntries(entries) as TaskRecord<F>;
-}
+export const STORED_TASK_FIELDS: ReadonlySet<string> = new Set(
+  taskRecord.namesOf(taskRecord.properties),
+);
 
 /** Decodes raw hash fields, such as a snapshot taken by a Lua script, into a task record. */
-export const decodeTask = (stored: Stored): TaskRecord => decode(stored, ALL_FIELDS);
+export const decodeTask = (stored: Stored): TaskRecord =>
+  taskRecord.decode(stored, taskRecord.properties);
 
 /**
  * Returns whether a record has this content hash. Compares by prefix, because a record that was rebuilt from a delivery
@@ -265,15 +234,12 @@ export function readTask<F extends TaskField>(
 }
 
 /** Like `readTask`, for a Redis key that a scan found. */
-export async function readTaskAt<F extends TaskField>(
+export function readTaskAt<F extends TaskField>(
   redis: RedisClient,
   redisKey: string,
   ...fields: readonly [F, ...F[]]
 ): Promise<TaskRecord<F>> {
-  const names = namesOf(fields);
-  const values = await redis.ask((client) => client.hmget(redisKey, ...names));
-  const stored = Object.fromEntries(names.map((name, at) => [name, values[at] ?? undefined]));
-  return decode(stored, fields);
+  return taskRecord.read(redis, redisKey, fields);
 }
 
 /**
@@ -290,8 +256,12 @@ export async function readTasks<F extends TaskField>(
   const records = new Map<string, TaskRecord<F>>();
   await batchWithFallback(keys, async (part) => {
     const hashes = part.map((key) => redis.keys.task(queueId, key));
-    const stored = await readHashesScript.run(redis, { hashes }, { fields: namesOf(fields) });
-    part.forEach((key, at) => records.set(key, decode(stored[at] ?? {}, fields)));
+    const stored = await readHashesScript.run(
+      redis,
+      { hashes },
+      { fields: taskRecord.namesOf(fields) },
+    );
+    part.forEach((key, at) => records.set(key, taskRecord.decode(stored[at] ?? {}, fields)));
   });
   return records;
 }
@@ -299,7 +269,7 @@ export async function readTasks<F extends TaskField>(
 const readHashesScript = luaScript(__dirname, 'readHashes', {
   keys: { hashes: lua.list(lua.key) },
   args: { fields: lua.list(lua.text) },
-  reply: (json) => JSON.parse(json as string) as Stored[],
+  reply: (reply) => JSON.parse(reply as string) as Stored[],
   each: true,
 });
 

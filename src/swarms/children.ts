@@ -76,7 +76,7 @@ export async function readChildren(
 ): Promise<SwarmChild[]> {
   if (indexes.length === 0) return [];
   const { redis } = scope;
-  const [, children = '', , completions = ''] = redis.keys.group(group.group);
+  const { children, completions } = redis.keys.groupKeys(group.group);
   const read = (hash: string, prefix = '') =>
     redis.ask((client) => client.hmget(hash, ...indexes.map((index) => `${prefix}${index}`)));
   const [entries, started, used, ends] = await Promise.all([

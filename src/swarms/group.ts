@@ -1,20 +1,17 @@
 import type { Lineage } from '../costs/swarms';
-import { type ClosedBy, GROUP_TTL_MS, type GroupName, joinKey } from '../domain/groups';
+import { type ClosedBy, type GroupName, joinKey } from '../domain/groups';
 import type { TaskName } from '../domain/task';
-import {
-  reportSwarmUsageIn,
-  reportUsageIn,
-  SWARM_FIELDS,
-  type UsageReport,
-  USED_FIELDS,
-} from '../domain/usage';
-import { NONCE_DIGITS } from '../groups/children';
+import type { UsageReport } from '../domain/usage';
 import { installationId } from '../groups/continuation';
 import type { GroupDescription } from '../groups/description';
-import type { JoinCondition, JoinSpec } from '../messages/encode';
+import type { JoinSpec } from '../messages/encode';
 import type { RedisClient } from '../redis/client';
+import { type GroupRecord, groupRecord, readGroupRecord } from '../redis/groupRecord';
+import type { HashValues } from '../redis/hashRecord';
 import { parseQueueId } from '../redis/keys';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { GROUP_KEYS } from '../redis/scriptKeys';
 import type { SwarmTaskState } from './states';
 
 /** The group and index of a child task. A follow-up task that continues the child's work has the same position. */
@@ -57,12 +54,24 @@ export interface SwarmGroup extends GroupHead {
 }
 
 const FIELDS = [
-  ...'writer about lineage queue_id min_done due ttl closed join late_at join_ended join_dead abandoned stop unpublished'.split(
-    ' ',
-  ),
-  ...USED_FIELDS,
-  ...SWARM_FIELDS,
-];
+  'nonce',
+  'about',
+  'lineage',
+  'queueId',
+  'minDone',
+  'openedAt',
+  'deadline',
+  'closedAt',
+  'joinCondition',
+  'lateAt',
+  'joinEndedAt',
+  'hasDeadJoin',
+  'isAbandoned',
+  'stopsChildren',
+  'unpublished',
+  'usage',
+  'swarmUsage',
+] as const;
 
 /** Maps the one-character status marks of `groups/lua/shared/marks.lua` to states. */
 const MARKED: Readonly<Record<string, SwarmTaskState>> = {
@@ -76,12 +85,8 @@ const MARKED: Readonly<Record<string, SwarmTaskState>> = {
 /** Number of children per call of `deriveMarks.lua`. */
 const PAGE = 1000;
 
-type Stored = Readonly<Record<string, string | undefined>>;
-
 export const parseStored = (json: string | null | undefined): unknown =>
   json ? JSON.parse(json) : undefined;
-
-const numberIn = (text: string | undefined) => (text ? Number(text) : undefined);
 
 export function positionOfKey(key = ''): Position | undefined {
   const [, group, nonce = '', index] =
@@ -96,17 +101,17 @@ export function positionOfKey(key = ''): Position | undefined {
 export const isInVhost = (group: GroupHead, vhost: string): boolean =>
   (group.vhost ?? vhost) === vhost;
 
-const storedOf = (values: readonly (string | null)[]): Stored =>
-  Object.fromEntries(FIELDS.map((name, at) => [name, values[at] ?? undefined]));
-
-function headOf(group: string, stored: Stored, planJson: string | null): GroupHead {
-  const { writer = '', queue_id: queueId = '' } = stored;
-  const name = { group, nonce: writer.slice(0, NONCE_DIGITS) };
-  const plan = parseStored(planJson) as JoinSpec | undefined;
-  const about = (parseStored(stored.about) as GroupDescription | undefined) ?? {
+function headOf(
+  group: string,
+  record: GroupRecord<(typeof FIELDS)[number]>,
+  plan: JoinSpec | undefined,
+): GroupHead {
+  const { nonce = '', queueId = '', openedAt = 0, deadline = 0 } = record;
+  const name = { group, nonce };
+  const about = (parseStored(record.about) as GroupDescription | undefined) ?? {
     tenant: plan?.tenant,
   };
-  const lineage = parseStored(stored.lineage) as Lineage | undefined;
+  const lineage = parseStored(record.lineage) as Lineage | undefined;
   const join = queueId.startsWith(installationId('')) ? undefined : { queueId, key: joinKey(name) };
   const task = lineage?.ancestors[0] ?? join;
   return {
@@ -117,17 +122,17 @@ function headOf(group: string, stored: Stored, planJson: string | null): GroupHe
     parentKey: lineage ? undefined : plan?.parent,
     vhost: task ? parseQueueId(task.queueId).vhost : about.vhost,
     join,
-    minDone: numberIn(stored.min_done),
-    openedAt: Number(stored.due) - (Number(stored.ttl) - GROUP_TTL_MS),
-    deadline: Number(stored.due),
-    closedAt: numberIn(stored.closed),
-    closedBy: (parseStored(stored.join) as JoinCondition | undefined)?.closed_by,
-    lateAt: numberIn(stored.late_at),
-    continuedAt: numberIn(stored.join_ended),
-    hasDeadJoin: stored.join_dead !== undefined,
-    isAbandoned: stored.abandoned !== undefined,
-    usage: reportUsageIn(stored),
-    swarmUsage: reportSwarmUsageIn(stored),
+    minDone: record.minDone,
+    openedAt,
+    deadline,
+    closedAt: record.closedAt,
+    closedBy: record.joinCondition?.closed_by,
+    lateAt: record.lateAt,
+    continuedAt: record.joinEndedAt,
+    hasDeadJoin: record.hasDeadJoin,
+    isAbandoned: record.isAbandoned,
+    usage: record.usage,
+    swarmUsage: record.swarmUsage,
   };
 }
 
@@ -136,50 +141,48 @@ export async function readGroupHead(
   redis: RedisClient,
   id: string,
 ): Promise<GroupHead | undefined> {
-  const [base = ''] = redis.keys.group(id);
-  const stored = storedOf(await redis.ask((client) => client.hmget(base, ...FIELDS)));
-  if (stored.writer === undefined) return undefined;
-  return headOf(
-    id,
-    stored,
-    stored.about ? null : await redis.ask((client) => client.hget(base, 'plan')),
-  );
+  const record = await readGroupRecord(redis, id, ...FIELDS);
+  if (record.nonce === undefined) return undefined;
+  const { joinSpec } = record.about ? {} : await readGroupRecord(redis, id, 'joinSpec');
+  return headOf(id, record, joinSpec);
 }
 
 /** Like `readGroupHead`, but includes the state of every child, at a cost of one byte per child. */
 export async function readGroup(redis: RedisClient, id: string): Promise<SwarmGroup | undefined> {
-  const keys = redis.keys.group(id);
-  const [, , unpublished = '', completions = ''] = keys;
-  const [values, written = '', ended, plan = null] = (await redis.run(
-    readGroupScript,
-    keys,
-    FIELDS,
-  )) as [(string | null)[]?, string?, number?, (string | null)?];
-  if (!values) return undefined;
-  const stored = storedOf(values);
-  const head = headOf(id, stored, plan);
+  const keys = redis.keys.groupKeys(id);
+  const reply = await readGroupScript.run(redis, keys, { fields: groupRecord.namesOf(FIELDS) });
+  if (reply.length === 0) return undefined;
+  const [values, written, ended, plan] = reply;
+  const record = groupRecord.decodeValues(values, FIELDS);
+  const head = headOf(id, record, parseStored(plan) as JoinSpec | undefined);
   const isComplete = written.replace(/[.s]+/g, '').length === ended;
   let marks = isComplete ? written : '';
   for (let from = marks.length; from < written.length; from += PAGE) {
-    marks += (await redis.run(
-      deriveMarksScript,
-      [completions],
-      [from, written.slice(from, from + PAGE)],
-    )) as string;
+    const page = written.slice(from, from + PAGE);
+    marks += await deriveMarksScript.run(redis, keys, { from, marks: page });
   }
-  const unstarted = head.closedBy && stored.stop === '1' ? 'canceled' : 'queued';
+  const unstarted = head.closedBy && record.stopsChildren ? 'canceled' : 'queued';
   // A child with no stored status normally has not started. Versions up to 1.1 store no status for running children, so
   // in their groups such a child is only known to be unfinished.
   const unmarked = isComplete && head.lineage ? unstarted : 'unfinished';
   const states = Array.from(marks, (mark) => MARKED[mark] ?? unmarked);
-  const neverSent = (parseStored(stored.join) as JoinCondition | undefined)?.unpublished ?? 0;
+  const neverSent = record.joinCondition?.unpublished ?? 0;
   if (neverSent === states.length && ended === 0) states.fill('unpublished');
-  else if (neverSent > Number(stored.unpublished)) {
-    const indexes = (await redis.ask((client) => client.hkeys(unpublished))).map(Number);
+  else if (neverSent > record.unpublished) {
+    const indexes = (await redis.ask((client) => client.hkeys(keys.unpublished))).map(Number);
     for (const index of indexes) if (marks[index] === '.') states[index] = 'unpublished';
   }
   return { ...head, states, unstarted };
 }
 
-const readGroupScript = luaScript(__dirname, 'readGroup');
-const deriveMarksScript = luaScript(__dirname, 'deriveMarks');
+const readGroupScript = luaScript(__dirname, 'readGroup', {
+  keys: GROUP_KEYS,
+  args: { fields: lua.list(lua.text) },
+  reply: lua.reply<[] | [values: HashValues, marks: string, ended: number, plan: string | null]>(),
+});
+
+const deriveMarksScript = luaScript(__dirname, 'deriveMarks', {
+  keys: { completions: lua.key },
+  args: { from: lua.number, marks: lua.text },
+  reply: lua.reply<string>(),
+});

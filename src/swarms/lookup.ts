@@ -128,7 +128,7 @@ export async function findChild(
   const [, group = '', digits] = /^(.{1,255})\.(\d{1,6})$/s.exec(id) ?? [];
   const named = positionOfKey(id) ?? { group, index: Number(digits) };
   if (named.group === '' || !(await hasGroup(redis, vhost, named.group))) return undefined;
-  const [, children = ''] = redis.keys.group(named.group);
+  const { children } = redis.keys.groupKeys(named.group);
   const child = parseStored(
     await redis.ask((client) => client.hget(children, String(named.index))),
   ) as RegisteredChild | undefined;

@@ -3,6 +3,7 @@ import { readJoinKey } from '../domain/groups';
 import type { LiveToken } from '../domain/task';
 import { DAY_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 import { readTask } from '../redis/taskRecord';
 import { registeredQueues } from '../queues/queues';
 
@@ -162,7 +163,6 @@ async function chosenTasks(
 async function joinedBy(redis: RedisClient, key: string): Promise<string | undefined> {
   const join = readJoinKey(key);
   if (!join) return undefined;
-  const [base = ''] = redis.keys.group(join.group);
-  const writer = await redis.ask((client) => client.hget(base, 'writer'));
-  return writer?.startsWith(join.nonce) ? join.group : undefined;
+  const { nonce } = await readGroupRecord(redis, join.group, 'nonce');
+  return nonce === join.nonce ? join.group : undefined;
 }

@@ -143,7 +143,7 @@ function isBound(
 
 async function queueOfChild(redis: RedisClient, { group_id: group, index }: SentTask) {
   if (group === undefined || index === undefined) return undefined;
-  const [, children = ''] = redis.keys.group(group);
+  const { children } = redis.keys.groupKeys(group);
   const child = await redis.ask((client) => client.hget(children, String(index)));
   return child === null ? undefined : (JSON.parse(child) as RegisteredChild).queue;
 }

@@ -1,9 +1,10 @@
 import { currentTime } from '../core/time';
 import { GROUP_TTL_MS } from '../domain/groups';
-import type { RunHost, WaitingExecution } from '../domain/host';
+import type { RunHost } from '../domain/host';
 import { installationId } from '../groups/continuation';
 import type { RedisClient } from '../redis/client';
 import { type DueSetOptions, scheduleCheckScript } from '../redis/dueSet';
+import { readGroupRecord } from '../redis/groupRecord';
 import { abandonGroups } from './cancelSwarm';
 
 /*
@@ -43,21 +44,24 @@ export function stoppedExecutionCheck(
 ): DueSetOptions['handle'] {
   return async (member) => {
     const groups = JSON.parse(member) as [string, ...string[]];
-    const [base = ''] = redis.keys.group(groups[0]);
-    const [state, waiting, due, ttl] = await redis.ask((client) =>
-      client.hmget(base, 'state', 'waiting', 'due', 'ttl'),
+    const record = await readGroupRecord(
+      redis,
+      groups[0],
+      'state',
+      'waiting',
+      'openedAt',
+      'deadline',
     );
-    const leftMs = Number(due) - currentTime();
+    const { state, waiting, openedAt = 0, deadline = 0 } = record;
+    const now = currentTime();
     // An execution can have several fan-out groups, and `state` describes only the first. Keep polling after that group
     // closes, because the others must still be cancelled if a user stops the execution.
-    const mayHaveWork = state === 'open' || (groups.length > 1 && leftMs > 0);
+    const mayHaveWork = state === 'open' || (groups.length > 1 && deadline > now);
     if (!waiting || !mayHaveWork) return undefined;
-    const ageMs = Number(ttl) - GROUP_TTL_MS - leftMs;
+    const ageMs = now - openedAt;
     const pollMs = Math.round(Math.min(Math.max(ageMs * BACKOFF_FACTOR, MIN_POLL_MS), MAX_POLL_MS));
     // If n8n's database is unavailable, assume that the execution was not stopped, and poll again.
-    const wasStopped = await host
-      .wasStopped?.(JSON.parse(waiting) as WaitingExecution)
-      .catch(() => false);
+    const wasStopped = await host.wasStopped?.(waiting).catch(() => false);
     // Undefined means that the execution belongs to another n8n installation that shares this installation's ID.
     // Decline to handle it, so that the other installation polls it instead.
     if (wasStopped === undefined) return { declineMs: pollMs };

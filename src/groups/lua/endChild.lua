@@ -3,14 +3,9 @@
 --
 -- Each group has a random nonce, so that a late child cannot affect a newer group with the same ID.
 --
--- KEYS: `Keys.group`
--- ARGV:
---   1. the group's nonce
---   2. the child's index
---   3. `done`, `dead_lettered`, `canceled` or `unpublished`
---   4. the `ChildCompletion` (JSON)
---   5. the entry for the join's `failures` list (JSON; '' for a success)
---   6. the child's result (JSON; '' for none)
+-- ARG.completion: the `ChildCompletion` (JSON)
+-- ARG.failure: the entry for the join's `failures` list (JSON; nil for a success)
+-- ARG.result: the child's result (JSON; '' for none)
 -- Reply:
 --   1. `counted`, `already`, `late` (the group had closed) or `unknown` (no such group)
 --   2. the ID of the join queue if the join is due and has not been sent, else ''
@@ -18,18 +13,17 @@
 -- include groups/closeGroup
 -- include groups/marks
 local MAX_FAILURES = 20
-local nonce, index, ending, completion, failure, result = unpack(ARGV)
-local group = read_fields(base, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended',
+local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended',
   'canceled_at')
-if not group.state or string.sub(group.writer, 1, #nonce) ~= nonce then return {'unknown', ''} end
+if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)
-  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', base)}
+  return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', KEY.group)}
 end
 
 -- When a group is cancelled, all its unfinished children are counted as cancelled. Do not count this child again.
-local was_counted = group.canceled_at and ending == 'canceled'
-local is_first = redis.call('HSETNX', completions, index, (is_closed and not was_counted and '!' or '') .. completion) == 1
+local was_counted = group.canceled_at and ARG.ending == 'canceled'
+local is_first = redis.call('HSETNX', KEY.completions, ARG.index, (is_closed and not was_counted and '!' or '') .. ARG.completion) == 1
 -- A child can report success more than once. Store the new result if there is none yet, or if it has a higher rank than
 -- the stored result. A result reported by the workflow ranks highest, an automatically captured result ranks second,
 -- and a missing result ranks last (see `tasks/lua/shared/result.lua`).
@@ -39,51 +33,51 @@ local is_first = redis.call('HSETNX', completions, index, (is_closed and not was
 local RANKS = {missing = 1, automatic = 2}
 local function rank_of(text) return RANKS[string.match(text, '"source":"(%a+)"') or ''] or 3 end
 local takes_result = is_first
-if not is_first and ending == 'done' then
-  local known, known_result = redis.call('HGET', completions, index), redis.call('HGET', results, index) or ''
-  takes_result = string.find(known, '"end":"done"', 1, true) and result ~= known_result and
-    (known_result == '' or rank_of(completion) > rank_of(known))
+if not is_first and ARG.ending == 'done' then
+  local known, known_result = redis.call('HGET', KEY.completions, ARG.index), redis.call('HGET', KEY.results, ARG.index) or ''
+  takes_result = string.find(known, '"end":"done"', 1, true) and ARG.result ~= known_result and
+    (known_result == '' or rank_of(ARG.completion) > rank_of(known))
   if takes_result then
-    redis.call('HSET', completions, index, string.match(known, '^!?') .. completion)
-    redis.call('HDEL', results, index)
+    redis.call('HSET', KEY.completions, ARG.index, string.match(known, '^!?') .. ARG.completion)
+    redis.call('HDEL', KEY.results, ARG.index)
   end
 end
-if takes_result and result ~= '' then
-  redis.call('HSET', results, index, result)
-  if string.find(result, '^{"agent_swarm_result":{"claim"') then redis.call('HSET', base, 'has_payloads', 1) end
+if takes_result and ARG.result ~= '' then
+  redis.call('HSET', KEY.results, ARG.index, ARG.result)
+  if string.find(ARG.result, '^{"agent_swarm_result":{"claim"') then redis.call('HSET', KEY.group, 'has_payloads', 1) end
 end
-local ttl = redis.call('PTTL', base)
-redis.call('PEXPIRE', completions, ttl)
-redis.call('PEXPIRE', results, ttl)
+local ttl = redis.call('PTTL', KEY.group)
+redis.call('PEXPIRE', KEY.completions, ttl)
+redis.call('PEXPIRE', KEY.results, ttl)
 if not is_first then
   -- This child has already ended once, so its message was redelivered, possibly because RabbitMQ was restored from a
   -- backup. A restore could also have lost the group's join task, so clear `joined` to have that task sent again. The
   -- trigger drops any duplicate.
   if is_closed and group.joined == '1' and not group.join_ended then
-    redis.call('HDEL', base, 'joined')
+    redis.call('HDEL', KEY.group, 'joined')
     group.joined = nil
   end
   return reply('already')
 end
-redis.call('HDEL', unpublished, index)
-mark_child(children, index, ending)
+redis.call('HDEL', KEY.unpublished, ARG.index)
+mark_child(KEY.children, ARG.index, ARG.ending)
 if was_counted then return reply('counted') end
 if is_closed then
-  redis.call('HINCRBY', base, 'late', 1)
-  redis.call('HSET', base, 'late_at', int(now_ms))
+  redis.call('HINCRBY', KEY.group, 'late', 1)
+  redis.call('HSET', KEY.group, 'late_at', int(now_ms))
   return reply('late')
 end
-local count = redis.call('HINCRBY', base, ending, 1)
+local count = redis.call('HINCRBY', KEY.group, ARG.ending, 1)
 local failure_count = tonumber(group.failure_count)
-if failure ~= '' and failure_count < MAX_FAILURES then
-  local failures = group.failures == '' and failure or group.failures .. ',' .. failure
-  redis.call('HSET', base, 'failure_count', int(failure_count + 1), 'failures', failures)
+if ARG.failure and failure_count < MAX_FAILURES then
+  local failures = group.failures == '' and ARG.failure or group.failures .. ',' .. ARG.failure
+  redis.call('HSET', KEY.group, 'failure_count', int(failure_count + 1), 'failures', failures)
 end
-local open = tonumber(group.total) - redis.call('HLEN', completions)
+local open = tonumber(group.total) - redis.call('HLEN', KEY.completions)
 local min_done = tonumber(group.min_done)
 local closed_by
 if min_done then
-  local done = ending == 'done' and count or tonumber(redis.call('HGET', base, 'done'))
+  local done = ARG.ending == 'done' and count or tonumber(redis.call('HGET', KEY.group, 'done'))
   closed_by = done >= min_done and 'enough' or (done + open < min_done and 'hopeless')
 else
   closed_by = open <= 0 and 'all'

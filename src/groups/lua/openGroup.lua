@@ -1,35 +1,24 @@
 -- Starts the registration of a group. If the same fan-out has already registered the group completely, nothing changes.
 -- A different fan-out may reuse the ID once the group's join has ended. An interrupted registration starts over.
 --
--- KEYS: `Keys.group`
--- ARGV:
---   1. writer (a random ID of this registration)
---   2. number of children
---   3. the `JoinSpec` (JSON)
---   4. time until the deadline (ms)
---   5. how long the group is kept after its join has ended (ms)
---   6. ID of the join queue
---   7. number of successes that closes the group ('' to wait for all children)
---   8. 1 to stop the remaining children when the group closes, else 0
---   9. TTL (ms)
---   10. origin: the name of the requester ('' if the group ID alone identifies the fan-out)
---   11. 1 if version 1.0, which stored no origin, may have registered the group, else 0
---   12. call site (node and item)
---   13. the `Lineage` (JSON, or '')
---   14. the `GroupDescription` (JSON, or '')
+-- ARG.writer: a random ID of this registration
+-- ARG.deadlineMs: the time until the deadline
+-- ARG.origin: the name of the requester ('' if the group ID alone identifies the fan-out)
+-- ARG.mayBeFormer: version 1.0, which stored no origin, may have registered the group
+-- ARG.place: the call site (node and item)
+-- The other arguments are stored in the group hash, whose fields src/redis/groupRecord.ts describes.
 -- Reply: `opening`, `open`, `closed`, or `taken` if another fan-out is using the ID
 -- include redis/clock
 -- include redis/fields
-local origin, may_be_former, place = ARGV[10], ARGV[11] == '1', ARGV[12]
-local group = read_fields(KEYS[1], 'state', 'origin', 'place', 'join_ended', 'abandoned')
+local group = read_fields(KEY.group, 'state', 'origin', 'place', 'join_ended', 'abandoned')
 if group.abandoned and not group.state then return 'closed' end
 
 local function is_own()
-  if origin == '' then return true end
-  if not group.origin then return may_be_former end
+  if ARG.origin == '' then return true end
+  if not group.origin then return ARG.mayBeFormer end
   -- A workflow loop can reach the same node again. Normally each pass is a new fan-out. But if the previous pass left
   -- children unpublished, treat this pass as its retry, so that they are published.
-  return group.origin == origin and (group.place == place or redis.call('HLEN', KEYS[3]) > 0)
+  return group.origin == ARG.origin and (group.place == ARG.place or redis.call('HLEN', KEY.unpublished) > 0)
 end
 
 if group.state and group.state ~= 'opening' then
@@ -37,10 +26,11 @@ if group.state and group.state ~= 'opening' then
   if not group.join_ended then return 'taken' end
 end
 redis.call('DEL', unpack(KEYS))
-redis.call('HSET', KEYS[1], 'state', 'opening', 'writer', ARGV[1], 'total', ARGV[2], 'plan', ARGV[3], 'due', int(now_ms + tonumber(ARGV[4])),
-  'remember_ms', ARGV[5], 'queue_id', ARGV[6], 'min_done', ARGV[7], 'stop', ARGV[8], 'ttl', ARGV[9],
-  'origin', origin, 'place', place, 'done', '0', 'dead_lettered', '0', 'canceled', '0', 'unpublished', '0', 'late', '0', 'failures', '', 'failure_count', '0')
-if ARGV[13] ~= '' then redis.call('HSET', KEYS[1], 'lineage', ARGV[13]) end
-if ARGV[14] ~= '' then redis.call('HSET', KEYS[1], 'about', ARGV[14]) end
-redis.call('PEXPIRE', KEYS[1], ARGV[9])
+redis.call('HSET', KEY.group, 'state', 'opening', 'writer', ARG.writer, 'total', ARG.total, 'plan', ARG.joinSpec,
+  'due', int(now_ms + ARG.deadlineMs), 'remember_ms', ARG.rememberMs, 'queue_id', ARG.queueId, 'min_done', ARG.minDone or '',
+  'stop', ARG.stopsChildren and '1' or '0', 'ttl', ARG.ttlMs, 'origin', ARG.origin, 'place', ARG.place,
+  'done', '0', 'dead_lettered', '0', 'canceled', '0', 'unpublished', '0', 'late', '0', 'failures', '', 'failure_count', '0')
+if ARG.lineage then redis.call('HSET', KEY.group, 'lineage', ARG.lineage) end
+if ARG.about then redis.call('HSET', KEY.group, 'about', ARG.about) end
+redis.call('PEXPIRE', KEY.group, ARG.ttlMs)
 return 'opening'

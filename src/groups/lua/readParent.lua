@@ -1,7 +1,6 @@
 -- Checks that a run still owns its task before a fan-out or hand-off, and extends the lease.
 --
--- KEYS: the task hash
--- ARGV: fencing token, minimum remaining lease (ms)
+-- ARG.leaseMs: the minimum remaining lease
 -- Reply, one of:
 --   - {1, state, first_seen, group, delegated_to, callbacks, successor} if the run owns the task. An unset field is
 --     returned as '', except that `callbacks` defaults to '{}'.
@@ -9,12 +8,11 @@
 --     reported.
 -- include redis/fields
 -- include redis/lease
-local key = KEYS[1]
-local task = read_fields(key, 'state', 'fence', 'first_seen', 'group', 'lease_until', 'outcome', 'delegated_to', 'callbacks', 'successor')
+local task = read_fields(KEY.task, 'state', 'fence', 'first_seen', 'group', 'lease_until', 'outcome', 'delegated_to', 'callbacks', 'successor')
 -- A run normally gives up its task when it reports an outcome. Ignore the outcome `ended`, though, because an execution
 -- also reports `ended` when it pauses at a Wait node. The execution may resume before the trigger has processed that
 -- report, and must then still own the task.
 local state, outcome = task.state, task.outcome ~= 'ended' and task.outcome
-if (state ~= 'running' and state ~= 'waiting') or task.fence ~= ARGV[1] or outcome then return {'0', outcome or state or ''} end
-if state == 'running' then lengthen_lease(key, task, tonumber(ARGV[2])) end
+if (state ~= 'running' and state ~= 'waiting') or task.fence ~= ARG.fence or outcome then return {'0', outcome or state or ''} end
+if state == 'running' then lengthen_lease(KEY.task, task, ARG.leaseMs) end
 return {'1', state, task.first_seen or '', task.group or '', task.delegated_to or '', task.callbacks or '{}', task.successor or ''}

@@ -3,16 +3,15 @@
 -- A new registration is rejected if all other workers are already full. A renewal is always recorded, because the
 -- worker's executions have already begun to wait.
 --
--- KEYS: `Keys.fullWorkers` (sorted set, scored by expiry)
--- ARGV: worker name, total number of workers, TTL (ms), `register` or `renew`
+-- KEY.fullWorkers: a sorted set, scored by expiry
+-- ARG.workers: the total number of workers
 -- Reply: 1 if at least one other worker is not full, else 0
 -- include redis/clock
-local key, worker, ttl = KEYS[1], ARGV[1], tonumber(ARGV[3])
-redis.call('ZREMRANGEBYSCORE', key, '-inf', int(now_ms))
-redis.call('ZREM', key, worker)
-local has_room = redis.call('ZCARD', key) + 1 < tonumber(ARGV[2])
-if has_room or ARGV[4] == 'renew' then
-  redis.call('ZADD', key, int(now_ms + ttl), worker)
-  extend_ttl(key, ttl)
+redis.call('ZREMRANGEBYSCORE', KEY.fullWorkers, '-inf', int(now_ms))
+redis.call('ZREM', KEY.fullWorkers, ARG.worker)
+local has_room = redis.call('ZCARD', KEY.fullWorkers) + 1 < ARG.workers
+if has_room or ARG.step == 'renew' then
+  redis.call('ZADD', KEY.fullWorkers, int(now_ms + ARG.ttlMs), ARG.worker)
+  extend_ttl(KEY.fullWorkers, ARG.ttlMs)
 end
 return has_room and 1 or 0

@@ -1,11 +1,10 @@
 -- Completes the registration of a group, after which its children may be published.
 --
--- KEYS: `Keys.group`
--- ARGV: writer (the ID of this registration)
+-- ARG.writer: the ID of this registration
 -- Reply: `open`, or `lost` if another fan-out has taken the group over or the group has closed
 -- include redis/fields
-local group = read_fields(KEYS[1], 'state', 'writer', 'total')
-if group.state == 'open' and group.writer == ARGV[1] then return 'open' end
-if group.state ~= 'opening' or group.writer ~= ARGV[1] or redis.call('HLEN', KEYS[2]) ~= tonumber(group.total) then return 'lost' end
-redis.call('HSET', KEYS[1], 'state', 'open')
+local group = read_fields(KEY.group, 'state', 'writer', 'total')
+if group.state == 'open' and group.writer == ARG.writer then return 'open' end
+if group.state ~= 'opening' or group.writer ~= ARG.writer or redis.call('HLEN', KEY.children) ~= tonumber(group.total) then return 'lost' end
+redis.call('HSET', KEY.group, 'state', 'open')
 return 'open'
