@@ -4,7 +4,7 @@ import type { IDisplayOptions, INode } from 'n8n-workflow';
  * All node versions, oldest first. A node keeps the version that it was created with, so a change to the behaviour or
  * the defaults of a released version needs a new version.
  */
-export const VERSIONS = [1, 2, 2.1, 3];
+export const VERSIONS = [1, 2, 2.1, 3, 4];
 
 /** The version that newly added nodes get. */
 export const CURRENT_VERSION = Math.max(...VERSIONS);

@@ -16,6 +16,7 @@ afterAll(() => world?.stop());
 test.each([
   [2.1, 3],
   [3, 2.1],
+  [4, 3],
 ])(
   'a trigger of version %d works with nodes of version %d and their credential',
   async (ofTrigger, ofOthers) => {

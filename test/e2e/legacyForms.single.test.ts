@@ -6,7 +6,8 @@ import { type INode, type INodeTypeDescription, NodeHelpers } from 'n8n-workflow
 import { LEGACY_VERSIONS } from '../../nodes/shared/versions';
 import { type Editor, openEditor } from '../support/editor';
 import type { SavedWorkflow, WorkflowDraft } from '../support/n8nRecords';
-import { RELEASES, unpackRelease } from '../support/release';
+import { triggerParameters } from '../support/nodeParameters';
+import { RELEASES, releasesSince, unpackRelease } from '../support/release';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import { ACTION, type SwarmWorld, TRIGGER } from '../support/swarmWorld';
 import { draft, inTurn, type NodeDraft, nodesOf } from '../support/workflowNodes';
@@ -23,7 +24,8 @@ let released: INodeTypeDescription[];
 beforeAll(async () => {
   world = await joinSwarmWorld('single');
   editor = await openEditor(world.n8n);
-  released = readJson(await unpackRelease('1.1.0'), 'dist/types/nodes.json') as typeof released;
+  const folders = await Promise.all(releasesSince('1.1.0').map((one) => unpackRelease(one)));
+  released = folders.flatMap((one) => readJson(one, 'dist/types/nodes.json') as typeof released);
 });
 afterAll(async () => {
   await editor?.stop();
@@ -33,12 +35,15 @@ afterAll(async () => {
 const readJson = (...path: string[]): unknown => JSON.parse(readFileSync(join(...path), 'utf8'));
 
 /**
- * Returns this package's nodes with their parameters as release 1.1.0 resolves them, including the defaults that n8n
- * does not save.
+ * Returns this package's nodes with their parameters, including the defaults that n8n does not save. They are resolved
+ * by release 1.1.0, or by the later release that introduced the node's version.
  */
 const asReleased = (nodes: readonly INode[]) =>
   nodes.flatMap((node) => {
-    const description = released.find(({ name }) => PREFIX + name === node.type);
+    const description = released.find(
+      ({ name, version }) =>
+        PREFIX + name === node.type && [version].flat().includes(node.typeVersion),
+    );
     if (!description) return [];
     const { name, typeVersion, credentials } = node;
     const parameters = NodeHelpers.getNodeParameters(
@@ -90,7 +95,7 @@ async function openAndSave(
   return after;
 }
 
-test.each(LEGACY_VERSIONS)(
+test.each([...LEGACY_VERSIONS, 3])(
   'nodes of version %d behave the same after their workflow is saved in the editor',
   async (typeVersion) => {
     const { n8n, plain, witness, credentials } = world;
@@ -98,17 +103,21 @@ test.each(LEGACY_VERSIONS)(
     const name = `legacy-${typeVersion * 10}`;
     const queue = { __rl: true, mode: 'name', value: name };
     const retries = { maxAttempts: 2, initialBackoffSeconds: 0.1 };
-    const trigger = {
-      queue,
-      ...(typeVersion < 2.1 ? { retries } : { options: retries }),
-      leasesAndTimeouts: { maxHoldSeconds: 20 },
-      deadLetters: { deadQueue: `${name}-failed` },
-    };
-    const dispatch = {
-      queue,
-      ref: 'row/1',
-      options: { taskId: name, tenant: 'acme', groupId: 'g' },
-    };
+    const leasesAndTimeouts = { maxHoldSeconds: 20 };
+    const deadLetters = { deadQueue: `${name}-failed` };
+    const isLegacy = LEGACY_VERSIONS.includes(typeVersion);
+    const trigger = isLegacy
+      ? {
+          queue,
+          ...(typeVersion < 2.1 ? { retries } : { options: retries }),
+          leasesAndTimeouts,
+          deadLetters,
+        }
+      : triggerParameters({ queue, ...retries, ...deadLetters }, typeVersion);
+    const options = { tenant: 'acme', groupId: 'g' };
+    const dispatch = isLegacy
+      ? { queue, ref: 'row/1', options: { ...options, taskId: name } }
+      : { queue, ref: 'row/1', deduplicateBy: 'task_id', taskId: name, options };
     const nodes: NodeDraft[] = [
       { name: 'Trigger', type: TRIGGER, typeVersion, parameters: trigger, credentials },
       node.effect(),

@@ -33,6 +33,7 @@ const BEHAVIOUR = [
   { version: 2, ...VERSION_2 },
   { version: 2.1, ...VERSION_2_1 },
   { version: 3, ...VERSION_2_1 },
+  { version: 4, ...VERSION_2_1 },
 ];
 
 const PACKAGE = 'n8n-nodes-agent-swarm';

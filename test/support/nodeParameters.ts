@@ -4,6 +4,7 @@ import { triggerForm } from '../../nodes/AgentSwarmTrigger/description';
 import type { FrozenField } from '../../nodes/legacy/frozenForm';
 import { TRIGGER, TRIGGER_COLLECTIONS } from '../../nodes/legacy/trigger';
 import { flattenFields, type Property } from '../../nodes/shared/fields';
+import { behaviourOf } from '../../nodes/shared/versions';
 import { NEWEST_VERSION } from './nodeVersions';
 
 type Values = Record<string, unknown>;
@@ -17,7 +18,7 @@ const isGroup = ({ options }: Property) => options?.[0]?.name === 'values';
  * is empty for a top-level field.
  */
 function pathOf(name: string, typeVersion: number): string[] {
-  if (typeVersion < 3) {
+  if (!behaviourOf({ typeVersion }).hasGroupedForm) {
     const has = (collection: string) => name in ((TRIGGER[collection] as FrozenField).fields ?? {});
     return has('rateLimit') ? ['rateLimit', 'chosen'] : TRIGGER_COLLECTIONS.filter(has).slice(0, 1);
   }
@@ -65,10 +66,9 @@ export function modelParameters(fields: object, typeVersion = NEWEST_VERSION): I
   const { options: given = {}, ...top } = fields as Values & { options?: Values };
   const { prices: group, reuseAnswers: option, ...options } = given;
   const { prices = (group as Values | undefined)?.values, reuseAnswers = option, ...others } = top;
-  const parameters =
-    typeVersion < 3
-      ? { ...others, prices, reuseAnswers, options }
-      : { ...others, options: { ...options, reuseAnswers, prices: prices && { values: prices } } };
+  const parameters = behaviourOf({ typeVersion }).hasGroupedForm
+    ? { ...others, options: { ...options, reuseAnswers, prices: prices && { values: prices } } }
+    : { ...others, prices, reuseAnswers, options };
   return parameters as INodeParameters;
 }
 

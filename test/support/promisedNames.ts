@@ -14,7 +14,7 @@ import { withWording } from '../../nodes/legacy/frozenForm';
 import { MONITOR_TRIGGER } from '../../nodes/legacy/monitorTrigger';
 import { RUN_IN_PARALLEL } from '../../nodes/legacy/runInParallel';
 import { TRIGGER } from '../../nodes/legacy/trigger';
-import { type Form, propertiesOf } from '../../nodes/shared/fields';
+import { versionsWith } from '../../nodes/shared/versions';
 import { agentSwarm } from '../../src/cli/program';
 import { ALERT_TYPES, monitorSchema } from '../../src/monitoring/settings';
 import type { AgentSwarmError } from '../../src/core/errors';
@@ -172,7 +172,21 @@ function fieldsOf(properties: readonly INodeProperties[], above = ''): string[] 
   });
 }
 
-/** Lists the form fields of each node and operation. */
+/**
+ * Returns the fields that a node version shows for an operation. Leaves out Tool Description, and the variants that
+ * replace a field in a tool or under another condition. `test/unit/nodes/versions.test.ts` pins those.
+ */
+function operationForm(version: number, resource: string, operation: string): INodeProperties[] {
+  const shown = fieldsIn(version, descriptionOf('agentSwarm').properties).filter(
+    ({ name, displayOptions: { show } = {} }) =>
+      name !== 'toolDescription' &&
+      show?.resource?.includes(resource) &&
+      show.operation?.includes(operation),
+  );
+  return shown.filter((field) => shown.find(({ name }) => name === field.name) === field);
+}
+
+/** Lists the form fields of each node and operation: those of the legacy versions together, then each later version. */
 function formFields(): Record<string, string[]> {
   const nodes = Object.entries({
     agentSwarmTrigger: TRIGGER,
@@ -182,24 +196,27 @@ function formFields(): Record<string, string[]> {
   }).map(([type, frozen]) => ({
     title: type,
     frozen,
-    current: fieldsIn(NEWEST_VERSION, descriptionOf(type).properties),
+    formOf: (version: number) => fieldsIn(version, descriptionOf(type).properties),
   }));
   const operations = Object.entries(RESOURCES).flatMap(([resource, all]) =>
-    Object.entries<{ fields: Form }>(OPERATIONS[resource as keyof typeof OPERATIONS])
-      .sort(([a], [b]) => a.localeCompare(b, 'en'))
-      .map(([name, { fields }]) => ({
+    Object.keys(OPERATIONS[resource as keyof typeof OPERATIONS])
+      .sort((a, b) => a.localeCompare(b, 'en'))
+      .map((name) => ({
         title: `agentSwarm ${resource} ${name}`,
         frozen: all[name] ?? {},
-        current: propertiesOf(fields),
+        formOf: (version: number) => operationForm(version, resource, name),
       })),
   );
   const forms = [...nodes, ...operations];
   return Object.fromEntries([
     ...forms.map(
-      ({ title, frozen, current }) => [title, fieldsOf(withWording(frozen, current))] as const,
+      ({ title, frozen, formOf }) =>
+        [title, fieldsOf(withWording(frozen, formOf(NEWEST_VERSION)))] as const,
     ),
-    ...forms.map(
-      ({ title, current }) => [`${title}, version ${NEWEST_VERSION}`, fieldsOf(current)] as const,
+    ...versionsWith('hasGroupedForm').flatMap((version) =>
+      forms.map(
+        ({ title, formOf }) => [`${title}, version ${version}`, fieldsOf(formOf(version))] as const,
+      ),
     ),
   ]);
 }
@@ -223,7 +240,7 @@ async function commands(words: readonly string[] = []): Promise<string[]> {
   const out = (text: string) => (help += text);
   await agentSwarm({ argv: ['node', 'agent-swarm', ...words, '--help'], env: {}, out, error: out });
   const matches = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([it]) => it);
-  const options = help.split(/(?<=^ +(?:-\w, )?)(?=--)/gm).flatMap((text) => {
+  const options = help.split(/(?<=^ {2}(?:-\w, )?)(?=--)/gm).flatMap((text) => {
     const [option] = /^--[\w-]+/.exec(text) ?? [];
     const [start = ''] = /\(default: [^)]+\)/.exec(text.replace(/\s+/g, ' ')) ?? [];
     return option ? [`${option} ${start}`.trimEnd()] : [];

@@ -5,22 +5,28 @@ import { monitorTriggerDescription } from '../../../nodes/AgentSwarmMonitorTrigg
 import { triggerDescription } from '../../../nodes/AgentSwarmTrigger/description';
 import { rateLimitedChatModelDescription } from '../../../nodes/RateLimitedChatModel/description';
 import { runInParallelDescription } from '../../../nodes/RunInParallel/description';
+import { fieldsIn, NEWEST_VERSION } from '../../../test/support/nodeVersions';
 import { withGenerated } from '../generatedPart';
 import { renderNode } from './nodePage';
 import { renderOperations } from './operationsPage';
 
+const newest = (node: INodeTypeDescription): INodeTypeDescription => ({
+  ...node,
+  properties: fieldsIn(NEWEST_VERSION, node.properties),
+});
+
 /** Maps the path of each reference page in docs/ to the description of the node's latest version. */
 export const NODE_PAGES: ReadonlyMap<string, INodeTypeDescription> = new Map([
-  ['reference/nodes/agent-swarm.md', agentSwarmDescription],
-  ['reference/nodes/agent-swarm-trigger.md', triggerDescription],
-  ['reference/nodes/agent-swarm-monitor-trigger.md', monitorTriggerDescription],
-  ['reference/nodes/rate-limited-chat-model.md', rateLimitedChatModelDescription],
-  ['reference/nodes/run-in-parallel.md', runInParallelDescription],
+  ['reference/nodes/agent-swarm.md', newest(agentSwarmDescription)],
+  ['reference/nodes/agent-swarm-trigger.md', newest(triggerDescription)],
+  ['reference/nodes/agent-swarm-monitor-trigger.md', newest(monitorTriggerDescription)],
+  ['reference/nodes/rate-limited-chat-model.md', newest(rateLimitedChatModelDescription)],
+  ['reference/nodes/run-in-parallel.md', newest(runInParallelDescription)],
 ]);
 
 export function renderNodePages(): [file: string, text: string][] {
   return [...NODE_PAGES].map(([file, node]) => {
-    const render = node === agentSwarmDescription ? renderOperations : renderNode;
+    const render = node.name === agentSwarmDescription.name ? renderOperations : renderNode;
     return [file, withGenerated(file, render(node))];
   });
 }

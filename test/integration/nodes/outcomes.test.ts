@@ -488,6 +488,7 @@ describe('Task: Cancel', () => {
     [1, {}, undefined],
     [2, {}, '1'],
     [2, { stopExecution: false }, undefined],
+    [3, {}, '1'],
     [NEWEST_VERSION, {}, '1'],
   ])(
     'respects the Stop Execution setting or its default in node version %s, given the parameters %j',

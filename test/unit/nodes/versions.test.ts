@@ -1,71 +1,161 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { type INodeProperties, type INodeTypeDescription, NodeHelpers } from 'n8n-workflow';
+import {
+  type INode,
+  type INodeProperties,
+  type INodeTypeDescription,
+  NodeHelpers,
+  Workflow,
+} from 'n8n-workflow';
 
+import { behaviourOf } from '../../../nodes/shared/versions';
 import { descriptionOf, NODE_TYPES } from '../../support/nodeTypes';
-import { RELEASES, unpackRelease } from '../../support/release';
+import { fieldsIn } from '../../support/nodeVersions';
+import { RELEASES, releasesSince, unpackRelease } from '../../support/release';
 
-test.each(NODE_TYPES)('a new $description.displayName node gets version 3', ({ description }) => {
+test.each(NODE_TYPES)('a new $description.displayName node gets version 4', ({ description }) => {
   // The editor uses `defaultVersion`, or else the last entry of `version`.
-  expect(description.defaultVersion ?? [description.version].flat().at(-1)).toBe(3);
+  expect(description.defaultVersion ?? [description.version].flat().at(-1)).toBe(4);
 });
 
 // All versions of a node must share one description. When a node is used as a tool, n8n 2.0 ignores the version and
 // takes the first description that it loaded.
-test('one description serves all released node versions', () => {
+test('one description serves all node versions', () => {
   const versions = NODE_TYPES.map(({ description }) => [description.name, description.version]);
   expect(Object.fromEntries(versions)).toEqual({
-    agentSwarm: [1, 2, 2.1, 3],
-    agentSwarmTrigger: [1, 2, 2.1, 3],
-    agentSwarmMonitorTrigger: [1, 2, 2.1, 3],
-    rateLimitedChatModel: [1, 2, 2.1, 3],
-    runInParallel: [2, 2.1, 3],
+    agentSwarm: [1, 2, 2.1, 3, 4],
+    agentSwarmTrigger: [1, 2, 2.1, 3, 4],
+    agentSwarmMonitorTrigger: [1, 2, 2.1, 3, 4],
+    rateLimitedChatModel: [1, 2, 2.1, 3, 4],
+    runInParallel: [2, 2.1, 3, 4],
   });
 });
 
-/** One line for each field and choice of a node version, with its operation, tab, type and default. */
-function linesOf(version: number, fields: readonly INodeProperties[], above = ''): string[] {
-  return fields.flatMap(
-    ({ name, type, default: value, options = [], displayOptions, isNodeSetting }) => {
-      const {
-        '@version': versions,
-        '@tool': tool,
-        resource,
-        operation,
-      } = displayOptions?.show ?? {};
-      if (type === 'notice' || (versions && !NodeHelpers.checkConditions(versions, [version])))
-        return [];
-      const path = `${above || JSON.stringify({ resource, operation, tool, isNodeSetting })} ${name}`;
-      const nested = options.flatMap((option) => {
-        if ('value' in option) return `${path} may be ${String(option.value)}`;
-        return 'values' in option
-          ? linesOf(version, option.values, `${path} ${option.name}`)
-          : linesOf(version, [option], path);
-      });
-      return [`${path}: ${type} = ${JSON.stringify(value)}`, ...nested];
-    },
+test.each(NODE_TYPES)(
+  'version 4 of $description.displayName uses the credential of version 3',
+  ({ description: { credentials } }) => {
+    expect(fieldsIn(4, credentials)).toMatchObject([{ name: 'agentSwarmApi' }]);
+    expect(fieldsIn(4, credentials)).toEqual(fieldsIn(3, credentials));
+  },
+);
+
+// These counts never change: a new difference starts in a version that is not released yet.
+test.each([
+  [1, 0],
+  [2, 6],
+  [2.1, 8],
+  [3, 38],
+])('the released node version %d differs from version 1 in %d ways', (typeVersion, count) => {
+  expect(Object.values(behaviourOf({ typeVersion })).filter(Boolean)).toHaveLength(count);
+});
+
+/** Returns each node version of a release, with its description then and now. */
+async function versionsOf(release: string) {
+  const file = join(await unpackRelease(release), 'dist/types/nodes.json');
+  const released = JSON.parse(readFileSync(file, 'utf8')) as INodeTypeDescription[];
+  return released.flatMap((before) =>
+    [before.version].flat().map((version) => ({
+      title: `${before.name} ${version}`,
+      version,
+      before,
+      now: descriptionOf(before.name),
+    })),
   );
+}
+
+type Place = (field: INodeProperties) => object;
+
+/** Tells fields of the same name apart by their operation and tab, and by whether they belong to a tool. */
+const byOperation: Place = ({ displayOptions, isNodeSetting }) => {
+  const { '@tool': tool, resource, operation } = displayOptions?.show ?? {};
+  return { resource, operation, tool, isNodeSetting };
+};
+
+const byAllConditions: Place = ({ displayOptions: { show = {}, hide } = {}, isNodeSetting }) => ({
+  show: Object.entries(show).sort(),
+  hide,
+  isNodeSetting,
+});
+
+/** One line for each field and choice, with its place, type and default. */
+function linesOf(fields: readonly INodeProperties[], placeOf: Place, above = ''): string[] {
+  return fields.flatMap((field) => {
+    const { name, type, default: value, options = [] } = field;
+    if (type === 'notice') return [];
+    const path = `${above} ${name} ${JSON.stringify(placeOf(field))}`;
+    const nested = options.flatMap((option) => {
+      if ('value' in option) return `${path} may be ${String(option.value)}`;
+      return 'values' in option
+        ? linesOf(option.values, placeOf, `${path} ${option.name}`)
+        : linesOf([option], placeOf, path);
+    });
+    return [`${path}: ${type} = ${JSON.stringify(value)}`, ...nested];
+  });
+}
+
+/** Returns the lines of a release's forms that the same node versions no longer have. */
+async function lostSince(release: string, placeOf: Place): Promise<string[]> {
+  return (await versionsOf(release)).flatMap(({ title, version, before, now }) => {
+    const kept = new Set(linesOf(fieldsIn(version, now.properties), placeOf, title));
+    const released = linesOf(fieldsIn(version, before.properties), placeOf, title);
+    expect(released.length).toBeGreaterThan(10);
+    return released.filter((line) => !kept.has(line));
+  });
 }
 
 test.each(RELEASES)(
   'every field of release %s keeps its name, tab, type, choices and default',
   async (release) => {
-    const file = join(await unpackRelease(release), 'dist/types/nodes.json');
-    const released = JSON.parse(readFileSync(file, 'utf8')) as INodeTypeDescription[];
-    const missing = released.flatMap(({ name: type, version, properties }) =>
-      [version].flat().flatMap((typeVersion) => {
-        const now = new Set(linesOf(typeVersion, descriptionOf(type).properties));
-        const before = linesOf(typeVersion, properties);
-        expect(before.length).toBeGreaterThan(10);
-        return before
-          .filter((line) => !now.has(line))
-          .map((line) => `${type} ${typeVersion} ${line}`);
-      }),
-    );
     // Ignore tool descriptions when comparing with 1.0.0, because release 1.1.0 reworded two of them.
     const isSuperseded = (line: string) =>
-      release === '1.0.0' && line.includes(' toolDescription:');
-    expect(missing.filter((line) => !isSuperseded(line))).toEqual([]);
+      release === '1.0.0' && line.includes(' toolDescription ');
+    const lost = await lostSince(release, byOperation);
+    expect(lost.filter((line) => !isSuperseded(line))).toEqual([]);
   },
 );
+
+/** Returns what n8n makes of a node whose form was left untouched, for each operation, as a node and as a tool. */
+function untouchedNodes(typeVersion: number, description: INodeTypeDescription, forms: object[]) {
+  return [description.name, `${description.name}Tool`].flatMap((name) => {
+    const type = { description: { ...description, name } };
+    return forms.map((parameters) => {
+      const node = { name: 'Node', type: name, typeVersion, parameters } as INode;
+      const nodeTypes = { getByNameAndVersion: () => type } as never;
+      // The constructor fills in the node's defaults.
+      const workflow = new Workflow({ nodes: [node], connections: {}, active: false, nodeTypes });
+      return {
+        parameters: node.parameters,
+        inputs: NodeHelpers.getNodeInputs(workflow, node, type.description),
+        outputs: NodeHelpers.getNodeOutputs(workflow, node, type.description),
+        credentials: fieldsIn(typeVersion, description.credentials),
+      };
+    });
+  });
+}
+
+const operationsOf = ({ properties }: INodeTypeDescription): object[] =>
+  properties
+    .filter(({ name }) => name === 'operation')
+    .flatMap(({ displayOptions, options = [] }) =>
+      options.map((option) => ({
+        resource: displayOptions?.show?.resource?.[0],
+        operation: 'value' in option && option.value,
+      })),
+    );
+
+// Earlier releases had no version 3, and declared their conditions and credentials differently.
+describe.each(releasesSince('1.2.0'))('every node version of release %s', (release) => {
+  test('shows each field under the same conditions', async () => {
+    expect(await lostSince(release, byAllConditions)).toEqual([]);
+  });
+
+  test('gets the same defaults, inputs, outputs and credentials from n8n', async () => {
+    for (const { title, version, before, now } of await versionsOf(release)) {
+      const forms = () => [{}, ...operationsOf(before)];
+      expect({ [title]: untouchedNodes(version, now, forms()) }).toMatchObject({
+        [title]: untouchedNodes(version, before, forms()),
+      });
+    }
+  });
+});

@@ -156,7 +156,7 @@ test.each([
   { ifRunFails: 'dead_letter', maxAttempts: 20, initialBackoffSeconds: 1 },
   { rateLimit: 'llm', mode: 'reserve', requests: 2, initialLimits: { requestsPerMinute: 5 } },
 ])('a saved trigger with %j has the same settings in every version', (fields) => {
-  const [newest, ...earlier] = [3, 2.1, 2, 1].map((version) =>
+  const [newest, ...earlier] = [4, 3, 2.1, 2, 1].map((version) =>
     readSaved(version, triggerParameters(fields, version)),
   );
   expect(newest).not.toEqual(read());
