@@ -5,7 +5,6 @@ import {
   type Ask,
   type AskOptions,
   askSchema,
-  type Constraint,
   type CreateResult,
   type EndResult,
   type ExtendResult,
@@ -24,79 +23,95 @@ import type { ProviderLimits } from '../domain/reportedLimits';
 import { readSettings } from '../core/validation';
 import { truncate } from '../core/text';
 import { Batcher } from '../redis/batcher';
-import type { RedisClient, ScriptArgument } from '../redis/client';
-import { luaScript, type Script } from '../redis/script';
+import type { RedisClient } from '../redis/client';
 import type { Reservation } from './reservation';
+import {
+  type AmountReply,
+  blockRateLimitScript,
+  createRateLimitScript,
+  extendReservationScript,
+  pauseRateLimitScript,
+  readRateLimitScript,
+  reconcileReservationScript,
+  releaseReservationScript,
+  reportUsageScript,
+  type ReserveReply,
+  reserveScript,
+  type StateReply,
+} from './scripts';
+
+export { reconcileReservationScript, reserveScript };
 
 /** Parses the reply of `reserve.lua` for one request. */
-function parseReserveResult(id: string, reply: readonly string[]): ReserveResult {
-  const [kind, first = '', second = '', third = '', fourth] = reply;
-  switch (kind) {
+function parseReserveResult(id: string, reply: ReserveReply | undefined): ReserveResult {
+  switch (reply?.[0]) {
     case 'granted': {
-      const reserved = toAmount([first, second, third].map(Number));
-      return { kind, id, reserved, waited: fourth === '1' };
+      const [kind, requests, input, output, waited] = reply;
+      return { kind, id, reserved: toAmount([requests, input, output]), waited: waited === '1' };
     }
-    case 'wait':
-      return {
-        kind,
-        constraint: first as Constraint,
-        ms: Number(second),
-        askAgainMs: Number(third),
-      };
-    case 'oversized':
-      return {
-        kind,
-        constraint: first as Constraint,
-        limit: Number(second),
-        asked: Number(third),
-      };
-    case 'blocked':
-      return { kind, ms: Number(first), ...(second !== '' && { reason: second }) };
-    case 'warming_up':
-      return { kind, ms: Number(first) };
+    case 'wait': {
+      const [kind, constraint, ms, askAgainMs] = reply;
+      return { kind, constraint, ms: Number(ms), askAgainMs: Number(askAgainMs) };
+    }
+    case 'oversized': {
+      const [kind, constraint, limit, asked] = reply;
+      return { kind, constraint, limit: Number(limit), asked: Number(asked) };
+    }
+    case 'blocked': {
+      const [kind, ms, reason] = reply;
+      return { kind, ms: Number(ms), ...(reason !== '' && { reason }) };
+    }
+    case 'warming_up': {
+      const [kind, ms] = reply;
+      return { kind, ms: Number(ms) };
+    }
     case 'paused':
     case 'unknown':
-      return { kind };
+      return { kind: reply[0] };
     default:
-      throw new Error(`Redis returned an unknown result: ${String(kind)}`);
+      throw new Error(`Redis returned an unknown result: ${String(reply?.[0])}`);
   }
 }
 
-/** Parses the reply of `createRateLimit.lua`. */
-function parseCreateResult([kind, warmUpMs]: readonly string[]): CreateResult {
-  if (kind === 'created') return { kind, warmUpMs: Number(warmUpMs) };
-  return { kind: kind as 'updated' | 'exists' };
-}
-
-/** Parses the reply of `readRateLimit.lua`. Returns undefined if the rate limit does not exist. */
-function parseState(reply: readonly string[]): RateLimitState<RateLimitLimits> | undefined {
-  const [limits, ...figures] = reply;
-  if (limits === undefined) return undefined;
-  const numbers = figures.map(Number);
-  const [input = 0, output = 0, calls = 0, waiting = 0, paused, blockedMs = 0, warmUpMs = 0] =
-    numbers.slice(6);
-  const window = numbers[13] ?? -1;
-  const [reason, provider, lastReason, endedMs] = figures.slice(15);
+/** Parses the reply of `readRateLimit.lua`. */
+function parseState([
+  limits,
+  minute,
+  day,
+  input,
+  output,
+  calls,
+  waiting,
+  paused,
+  blockedMs,
+  warmUpMs,
+  window,
+  nextTryMs,
+  reason,
+  provider,
+  lastReason,
+  endedMs,
+]: StateReply): RateLimitState<RateLimitLimits> {
   return {
     limits: rateLimitSchema.parse(JSON.parse(limits)),
-    minute: toAmount(numbers),
-    day: toAmount(numbers.slice(3)),
-    reserved: { input, output },
-    calls,
-    ...(window >= 0 && { window }),
-    waiting,
-    paused: paused === 1,
-    blockedMs,
-    nextTryMs: numbers[14] ?? 0,
+    minute: toAmount(minute),
+    day: toAmount(day),
+    reserved: { input: Number(input), output: Number(output) },
+    calls: Number(calls),
+    ...(Number(window) >= 0 && { window: Number(window) }),
+    waiting: Number(waiting),
+    paused: paused === '1',
+    blockedMs: Number(blockedMs),
+    nextTryMs: Number(nextTryMs),
     ...(reason && { blockedReason: reason }),
     ...(lastReason && { lastBlock: { reason: lastReason, endedMs: Number(endedMs) } }),
     ...(provider && { provider: JSON.parse(provider) as RateLimitState<unknown>['provider'] }),
-    warmUpMs,
+    warmUpMs: Number(warmUpMs),
   };
 }
 
-function toAmount([requests = 0, input = 0, output = 0]: readonly number[]): Amount {
-  return { requests, input, output };
+function toAmount([requests, input, output]: AmountReply): Amount {
+  return { requests: Number(requests), input: Number(input), output: Number(output) };
 }
 
 /** The subset of the Redis client that `RateLimits` uses. */
@@ -161,10 +176,11 @@ export class RateLimits {
     const known = await this.redis.ask((client) => client.sismember(keys.rateLimits(), name));
     const lost = this.seen.has(name) || known === 1;
     const knowledge = options.skipWarmUp ? 'new' : lost ? 'lost' : 'unsure';
-    const reply = await this.call(createRateLimitScript, name, [text, options.ifThere, knowledge]);
+    const args = { limits: text, ifThere: options.ifThere, knowledge } as const;
+    const [kind, warmUpMs] = await createRateLimitScript.run(this.redis, this.keysOf(name), args);
     await openCounts(this.redis, keys.rateLimitCounts(name));
     if (known === 0) await this.redis.ask((client) => client.sadd(keys.rateLimits(), name));
-    return parseCreateResult(reply as string[]);
+    return kind === 'created' ? { kind, warmUpMs: Number(warmUpMs) } : { kind };
   }
 
   /** Names of all rate limits, sorted. */
@@ -275,41 +291,28 @@ export class RateLimits {
   /** Renews reservations of one rate limit. */
   async extend(name: string, reservations: readonly Reservation[]): Promise<ExtendResult[]> {
     if (reservations.length === 0) return [];
-    return (await this.call(extendReservationScript, name, [
-      Math.max(...reservations.map(({ leaseMs }) => leaseMs)),
-      ...reservations.flatMap(({ id, tenant, reserved: { requests, input, output } }) => [
-        id,
-        tenant,
-        requests,
-        input,
-        output,
-      ]),
-    ])) as ExtendResult[];
+    return await extendReservationScript.run(this.redis, this.keysOf(name), {
+      leaseMs: Math.max(...reservations.map(({ leaseMs }) => leaseMs)),
+      reservations: reservations.map(({ id, tenant, reserved }) => ({ id, tenant, ...reserved })),
+    });
   }
 
   /** Ends the reservation of a request that was sent, and charges its actual usage. */
   async reconcile(reservation: Reservation, usage: UsageOptions = {}): Promise<EndResult> {
-    const read = readSettings(usageSchema, usage);
-    const { requests = '', input = '', output = '', ok, refused, provider } = read;
-    const result = refused ? 'refused' : ok ? 'good' : 'failed';
+    const { requests, input, output, ok, refused, provider } = readSettings(usageSchema, usage);
     const { rateLimit, id, tenant, learn, reserved } = reservation;
-    const [reply] = (await this.call(
-      reconcileReservationScript,
-      rateLimit,
-      [
-        id,
-        tenant,
-        reserved.input,
-        reserved.output,
-        requests,
-        input,
-        output,
-        result,
-        provider ? JSON.stringify(provider) : '',
-      ],
-      [this.learnedKey(rateLimit, learn)],
-    )) as string[];
-    return reply as EndResult;
+    const keys = { ...this.keysOf(rateLimit), learned: this.learnedKey(rateLimit, learn) };
+    return await reconcileReservationScript.run(this.redis, keys, {
+      id,
+      tenant,
+      reservedInput: reserved.input,
+      reservedOutput: reserved.output,
+      requests,
+      input,
+      output,
+      result: refused ? 'refused' : ok ? 'good' : 'failed',
+      reportedLimits: provider ? JSON.stringify(provider) : undefined,
+    });
   }
 
   /**
@@ -320,14 +323,13 @@ export class RateLimits {
    */
   async report(name: string, id: string, call: string, used: UsageOptions): Promise<ReportResult> {
     const { requests = 0, input = 0, output = 0 } = readSettings(usageSchema, used);
-    const args = [id, call, requests, input, output];
-    return (await this.call(reportUsageScript, name, args)) as ReportResult;
+    const args = { id, call, requests, input, output };
+    return await reportUsageScript.run(this.redis, this.keysOf(name), args);
   }
 
   /** Refunds the reservation of a request that was definitely not sent, or removes the request from the wait queue. */
   async release(name: string, id: string): Promise<EndResult> {
-    const [reply] = (await this.call(releaseReservationScript, name, [id])) as string[];
-    return reply as EndResult;
+    return await releaseReservationScript.run(this.redis, this.keysOf(name), { id });
   }
 
   /**
@@ -344,19 +346,24 @@ export class RateLimits {
     id: string = randomUUID(),
     { reason = 'the provider asks to wait', overloaded = false }: BlockReason = {},
   ): Promise<number | undefined> {
-    const wait = ms === undefined ? '' : Math.max(0, Math.ceil(ms));
-    const args = [wait, id, truncate(mask(reason), MAX_REASON), overloaded ? 1 : ''];
-    const left = Number(await this.call(blockRateLimitScript, name, args));
+    const args = {
+      ms: ms === undefined ? undefined : Math.max(0, Math.ceil(ms)),
+      id,
+      reason: truncate(mask(reason), MAX_REASON),
+      overloaded,
+    };
+    const left = Number(await blockRateLimitScript.run(this.redis, this.keysOf(name), args));
     return left < 0 ? undefined : left;
   }
 
   /** @returns whether the rate limit exists */
   async setPaused(name: string, to: 'pause' | 'resume' | 'unblock'): Promise<boolean> {
-    return Number(await this.call(pauseRateLimitScript, name, [to])) === 1;
+    return (await pauseRateLimitScript.run(this.redis, this.keysOf(name), { action: to })) === 1;
   }
 
   async state(name: string): Promise<RateLimitState<RateLimitLimits> | undefined> {
-    return parseState((await this.call(readRateLimitScript, name, [])) as string[]);
+    const reply = await readRateLimitScript.run(this.redis, this.keysOf(name), {});
+    return reply.length === 0 ? undefined : parseState(reply);
   }
 
   private async addTo(key: string, name: string): Promise<void> {
@@ -386,24 +393,13 @@ export class RateLimits {
   }
 
   private async reserveAll(name: string, asks: readonly Ask[]): Promise<ReserveResult[]> {
-    const replies = (await this.call(
-      reserveScript,
-      name,
-      asks.flatMap((ask) => [
-        ask.id,
-        ask.tenant,
-        ask.begun ? 1 : 0,
-        ask.requests,
-        ask.input,
-        ask.output,
-        ask.outputOnArrival ?? ask.output,
-        ask.leaseMs,
-        ask.most,
-        ask.behind,
-      ]),
-      asks.map(({ learn }) => this.learnedKey(name, learn)),
-    )) as string[][];
-    return asks.map(({ id }, index) => parseReserveResult(id, replies[index] ?? []));
+    const learned = asks.map(({ learn }) => this.learnedKey(name, learn));
+    const replies = await reserveScript.run(
+      this.redis,
+      { ...this.keysOf(name), learned },
+      { asks: asks.map((ask) => ({ ...ask, outputOnArrival: ask.outputOnArrival ?? ask.output })) },
+    );
+    return asks.map(({ id }, index) => parseReserveResult(id, replies[index]));
   }
 
   /**
@@ -412,30 +408,14 @@ export class RateLimits {
    */
   private learnedKey(name: string, kind: string): string {
     const { keys } = this.redis;
-    return kind === '' ? (keys.rateLimit(name)[0] as string) : keys.learned(name, kind);
+    return kind === '' ? keys.rateLimitKeys(name).limiter : keys.learned(name, kind);
   }
 
-  private async call(
-    script: Script,
-    name: string,
-    args: readonly ScriptArgument[],
-    more: readonly string[] = [],
-  ): Promise<unknown> {
+  private keysOf(name: string) {
     const { keys } = this.redis;
-    const all = [...keys.rateLimit(name), ...more, keys.rateLimitMinutes(name)];
-    return await this.redis.run(script, all, args);
+    return { ...keys.rateLimitKeys(name), minutes: keys.rateLimitMinutes(name) };
   }
 }
-
-const blockRateLimitScript = luaScript(__dirname, 'blockRateLimit');
-const createRateLimitScript = luaScript(__dirname, 'createRateLimit');
-const reportUsageScript = luaScript(__dirname, 'reportUsage');
-const readRateLimitScript = luaScript(__dirname, 'readRateLimit');
-const pauseRateLimitScript = luaScript(__dirname, 'pauseRateLimit');
-const extendReservationScript = luaScript(__dirname, 'extendReservation');
-export const reconcileReservationScript = luaScript(__dirname, 'reconcileReservation');
-const releaseReservationScript = luaScript(__dirname, 'releaseReservation');
-export const reserveScript = luaScript(__dirname, 'reserve');
 
 /** Creates a rate limit's metrics hash if it is missing. The Lua scripts update the hash but never create it. */
 async function openCounts(redis: Pick<RedisClient, 'ask'>, key: string): Promise<void> {

@@ -7,19 +7,16 @@
 -- request. During such a block, one probe request is allowed after a minute and then every ten minutes. A successful
 -- probe ends the block.
 --
--- KEYS: the rate limit's keys (see shared/window.lua).
--- ARGV:
--- - the retry delay in ms, or '' if unknown
--- - the rejected request's reservation ID, or a new ID
--- - the provider's error message
--- - 1 if the provider is overloaded, or '' if a limit was hit, which also lowers the adaptive limits
+-- ARG.ms: the retry delay, or nil if unknown.
+-- ARG.id: the rejected request's reservation ID, or a new ID.
+-- ARG.reason: the provider's error message.
+-- ARG.overloaded: false if a limit was hit, which also lowers the adaptive limits.
 -- Reply: ms until the block ends, or -1 if the rate limit does not exist.
 -- include rateLimiter/window
 -- include rateLimiter/aimd
 -- include rateLimiter/rateLimitCounts
 if not limits then return -1 end
-local id = ARGV[2]
-local record = load(id)
+local record = load(ARG.id)
 local granted_at = record and record.at
 -- Escalate the backoff only once per burst of provider rejections. A request that was admitted before the previous
 -- rejection is part of the same burst.
@@ -27,13 +24,13 @@ local is_new_period
 if granted_at then is_new_period = granted_at > state('refused_at') else is_new_period = state('blocked') <= now_ms end
 if not (record and record.p) then
   if not granted_at or now_ms - granted_at < SPANS.m.ms then charge(now_ms, {p = record and record.r or 1}, '') end
-  if ARGV[4] == '' then decrease(is_new_period) end
+  if not ARG.overloaded then decrease(is_new_period) end
   if is_new_period then set_state('refusals', int(state('refusals') + 1)) end
-  local ms = tonumber(ARGV[1]) or is_new_period and math.min(60000, 500 * 2 ^ state('refusals')) or 0
+  local ms = ARG.ms or is_new_period and math.min(60000, 500 * 2 ^ state('refusals')) or 0
   if is_new_period or now_ms + ms > state('blocked') then
     local is_tried = state('next_try') > 0 and state('blocked') > now_ms
     set_state('blocked', int(now_ms + ms))
-    set_state('blocked_reason', ARGV[3])
+    set_state('blocked_reason', ARG.reason)
     if ms <= FIRST_TRY_MS then
       set_state('next_try', 0)
     elseif is_new_period or not is_tried then
@@ -45,9 +42,9 @@ if not (record and record.p) then
   if is_new_period then count('blocks') end
   if record then
     record.p = true
-    redis.call('HSET', COUNTERS, 'h:' .. id, cjson.encode(record))
+    redis.call('HSET', KEY.counters, 'h:' .. ARG.id, cjson.encode(record))
   else
-    save(id, {s = 'ended', p = true}, window_end())
+    save(ARG.id, {s = 'ended', p = true}, window_end())
   end
 end
 write()

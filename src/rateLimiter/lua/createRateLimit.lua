@@ -7,32 +7,30 @@
 -- If the caller is unsure whether data was lost, that minute is counted from Redis's last restart. For example, if
 -- Redis restarted 40 s ago, any lost requests are at least 40 s old, so the warm-up takes about 20 s.
 --
--- KEYS: the rate limit's keys (see shared/window.lua).
--- ARGV:
--- - the limits as JSON
--- - `keep` or `update`: what to do if the rate limit exists
--- - `new`, `lost` or `unsure`: whether an earlier rate limit with this name was lost
+-- ARG.limits: JSON.
+-- ARG.ifThere: what to do if the rate limit exists.
+-- ARG.knowledge: whether an earlier rate limit with this name was lost.
 -- Reply: {'created', warm-up in ms}, {'updated'} or {'exists'}.
 -- include rateLimiter/window
 if limits then
   write()
-  if ARGV[2] ~= 'update' then return {'exists'} end
+  if ARG.ifThere ~= 'update' then return {'exists'} end
   -- Reset the adaptive limits, because they were learned under the old configuration.
-  if limiter.limits ~= ARGV[1] then redis.call('HDEL', LIMITER, 'rate', 'window') end
-  redis.call('HSET', LIMITER, 'limits', ARGV[1])
+  if limiter.limits ~= ARG.limits then redis.call('HDEL', KEY.limiter, 'rate', 'window') end
+  redis.call('HSET', KEY.limiter, 'limits', ARG.limits)
   return {'updated'}
 end
-margin = cjson.decode(ARGV[1]).guardMs
+margin = cjson.decode(ARG.limits).guardMs
 local warm_up_ms = window_end() - now_ms
 -- The warm-up waits for the last minute's usage to expire, so skip it if there are no per-minute limits.
-if ARGV[3] == 'new' or not next(cjson.decode(ARGV[1]).minute) then
+if ARG.knowledge == 'new' or not next(cjson.decode(ARG.limits).minute) then
   warm_up_ms = 0
-elseif ARGV[3] == 'unsure' then
+elseif ARG.knowledge == 'unsure' then
   -- Use `pcall`, because the Redis user's ACL may not allow INFO.
   local info = redis.pcall('INFO', 'server')
   local uptime = type(info) == 'string' and tonumber(string.match(info, 'uptime_in_seconds:(%d+)'))
   warm_up_ms = math.max(0, warm_up_ms - (uptime or 0) * 1000)
 end
-redis.call('DEL', LIMITER, COUNTERS, WINDOW, EXPIRIES, WAITERS)
-redis.call('HSET', LIMITER, 'limits', ARGV[1], 'created', int(now_ms), 'warm_until', int(now_ms + warm_up_ms))
+redis.call('DEL', KEY.limiter, KEY.counters, KEY.window, KEY.expiries, KEY.waiters)
+redis.call('HSET', KEY.limiter, 'limits', ARG.limits, 'created', int(now_ms), 'warm_until', int(now_ms + warm_up_ms))
 return {'created', int(warm_up_ms)}

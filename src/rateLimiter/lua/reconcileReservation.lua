@@ -1,17 +1,11 @@
--- Ends the reservations of requests that were sent, and charges their actual usage at the current time, whether it is
--- above or below the reserved amount. If a reservation had expired, the amount charged at expiry is refunded.
+-- Ends the reservation of a request that was sent, and charges its actual usage at the current time, whether it is
+-- above or below the reserved amount. If the reservation had expired, the amount charged at expiry is refunded.
 -- Idempotent.
 --
--- KEYS:
--- - the rate limit's keys (see shared/window.lua)
--- - per request, its response length histogram (see shared/estimate.lua), or KEYS[1] as a placeholder
--- ARGV, nine values per request:
--- - reservation ID and tenant
--- - reserved input and output tokens
--- - used requests, input tokens and output tokens; '' means the reserved amount
--- - `good`, `failed` or `refused`
--- - the limits reported in the response headers as JSON, or ''
--- Reply, per request:
+-- KEY.learned: the response length histogram (see shared/estimate.lua), or `KEY.limiter` as a placeholder.
+-- ARG.requests, ARG.input, ARG.output: the actual usage; nil means the reserved amount.
+-- ARG.reportedLimits: the limits reported in the response headers, as JSON.
+-- Reply, one of:
 -- - `ended`
 -- - `already`: the reservation had already ended
 -- - `unknown`: the reservation was not found, but the usage was charged
@@ -30,7 +24,7 @@ local function count_usage(used, tenant)
   for _, metric in ipairs({'i', 'o'}) do count('tenant:' .. name .. ':' .. metric, used[metric]) end
 end
 
--- Ends one reservation and charges its usage. An amount missing from `used` is taken from earlier reports
+-- Ends the reservation and charges its usage. An amount missing from `used` is taken from earlier reports
 -- (`reportUsage.lua`), or else from the reservation. `tenant` is '' unless per-tenant shares are enabled.
 --
 -- Returns the reply, the time when the reservation was granted, and the usage to add to the metrics.
@@ -38,7 +32,7 @@ end
 -- If a request failed and its usage is unknown, the rate limit is charged the reserved amount to be safe, but the
 -- metrics get 0. The exception is a reservation for a whole task (ID prefix `task-`): the metrics get the full amount,
 -- because the task may have made requests before it failed.
-local function reconcile(id, tenant, used, reserved_tokens, result, reported_limits)
+local function reconcile(id, tenant, used, result)
   local record = load(id)
   if record and record.s == 'ended' then return 'already' end
   local is_known = record and record.s ~= 'waiting'
@@ -46,7 +40,7 @@ local function reconcile(id, tenant, used, reserved_tokens, result, reported_lim
   if is_known then
     tenant = record.t
     if record.s == 'running' then hold(record, -1) else refund(record.ended, {i = record.i, o = record.o}, tenant) end
-    if reported_limits ~= '' and not limits.strict then correct(record, cjson.decode(reported_limits), result == 'refused') end
+    if ARG.reportedLimits and not limits.strict then correct(record, cjson.decode(ARG.reportedLimits), result == 'refused') end
     if provider and (provider.counts ~= 'kept' or result == 'refused') then
       settle(record, {r = used.r or record.r, i = used.i or record.i, c = used.o or record.c})
     end
@@ -61,8 +55,8 @@ local function reconcile(id, tenant, used, reserved_tokens, result, reported_lim
   local is_unknown = result == 'failed' and string.sub(id, 1, 5) ~= 'task-'
   local shown = is_unknown and {i = used.i or reported.i or 0, o = used.o or reported.o or 0} or used
   used.r = used.r or reported.r or reserved.r
-  used.i = used.i or reported.i or reserved_tokens.i
-  used.o = used.o or reported.o or reserved_tokens.o
+  used.i = used.i or reported.i or ARG.reservedInput
+  used.o = used.o or reported.o or ARG.reservedOutput
   if used.r < reserved.r then refund(reserved.at, {r = reserved.r - used.r}, tenant) end
   charge(now_ms, {r = math.max(0, used.r - reserved.r), i = used.i, o = used.o}, tenant)
   reserved.s = 'ended'
@@ -75,29 +69,17 @@ local function reconcile(id, tenant, used, reserved_tokens, result, reported_lim
   return 'ended', reserved.at, shown
 end
 
-local replies = {}
-for k = 1, #ARGV / 9 do
-  local at = (k - 1) * 9
-  if not limits then
-    replies[k] = 'none'
-  else
-    local function number(n) return tonumber(ARGV[at + n]) end
-    local used = {r = number(5), i = number(6), o = number(7)}
-    local tenant = ARGV[at + 2]
-    local share_of = limits.tenantShare < 1 and tenant or ''
-    local ended_as, reported_limits = ARGV[at + 8], ARGV[at + 9]
-    local result, granted_at, shown = reconcile(ARGV[at + 1], share_of, used, {i = number(3), o = number(4)}, ended_as, reported_limits)
-    replies[k] = result
-    if result ~= 'already' then count_usage(shown, tenant) end
-    if ended_as == 'good' and result == 'ended' then
-      if not limiter.answered then set_state('answered', 1) end
-      increase()
-      if granted_at > state('refused_at') then unblock() end
-      if KEYS[5 + k] ~= LIMITER and number(7) then learn(KEYS[5 + k], used.o) end
-    end
-  end
+if not limits then return 'none' end
+local used = {r = ARG.requests, i = ARG.input, o = ARG.output}
+local reply, granted_at, shown = reconcile(ARG.id, limits.tenantShare < 1 and ARG.tenant or '', used, ARG.result)
+if reply ~= 'already' then count_usage(shown, ARG.tenant) end
+if ARG.result == 'good' and reply == 'ended' then
+  if not limiter.answered then set_state('answered', 1) end
+  increase()
+  if granted_at > state('refused_at') then unblock() end
+  if KEY.learned ~= KEY.limiter and ARG.output then learn(KEY.learned, ARG.output) end
 end
 write()
 write_provider()
 write_counts()
-return replies
+return reply

@@ -1,9 +1,7 @@
--- Refunds the capacity reserved for requests that were definitely not sent. A request that is still waiting is only
+-- Refunds the capacity reserved for a request that was definitely not sent. A request that is still waiting is only
 -- removed from the wait queue. Idempotent.
 --
--- KEYS: the rate limit's keys (see shared/window.lua).
--- ARGV: reservation IDs.
--- Reply: per ID, `ended`, `already` (already charged, or unknown ID) or `none` (the rate limit does not exist).
+-- Reply: `ended`, `already` (already charged, or unknown ID) or `none` (the rate limit does not exist).
 -- include rateLimiter/window
 -- include rateLimiter/providerLimits
 local function release(id)
@@ -18,8 +16,7 @@ local function release(id)
   return 'ended'
 end
 
-local replies = {}
-for k, id in ipairs(ARGV) do replies[k] = limits and release(id) or 'none' end
+local reply = limits and release(ARG.id) or 'none'
 write()
 write_provider()
-return replies
+return reply

@@ -5,17 +5,8 @@
 -- Capacity is held back for a waiter as long as it keeps polling. Requests waiting for a daily limit or a tenant's
 -- share stay out of the wait queue, because their long waits would hold up the rest.
 --
--- KEYS:
--- - the rate limit's keys (see shared/window.lua)
--- - per request, its response length histogram (see shared/estimate.lua), or KEYS[1] as a placeholder
--- ARGV, ten values per request:
--- - reservation ID and tenant
--- - 1 if the execution has already made a request, else 0
--- - requests, input tokens and output tokens
--- - the output tokens that the provider counts up front
--- - the lease duration in ms
--- - the largest fraction of a limit that the request may take
--- - the number of requests queued behind it in its process
+-- KEY.learned: per request, its response length histogram (see shared/estimate.lua), or `KEY.limiter` as a placeholder.
+-- ARG.asks: the requests. `askSchema` in domain/rateLimits.ts describes their fields.
 -- Reply: one list per request.
 --
 -- | reply | meaning |
@@ -53,7 +44,7 @@ end
 local function until_left(account, metrics, span, missing)
   local from, last = 0, now_ms + 1000
   while from < 2048 do
-    local page = redis.call('ZRANGE', WINDOW, from, from + 31, 'WITHSCORES')
+    local page = redis.call('ZRANGE', KEY.window, from, from + 31, 'WITHSCORES')
     for k = 1, #page, 2 do
       local cell = page[k]
       if string.sub(cell, 1, 1) == span and string.match(cell, ':(.*)$') == account then
@@ -154,19 +145,22 @@ local function grant(id, n, tenant, lease_ms, has_waited)
   return {'granted', int(n.r), int(n.i), int(n.o), has_waited and '1' or '0'}
 end
 
-local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
+local function reserve(ask, learned)
+  local id, tenant = ask.id, limits.tenantShare < 1 and ask.tenant or ''
+  local n = {r = ask.requests, i = ask.input, o = ask.output, c = ask.outputOnArrival}
+  if not limits.strict and learned ~= KEY.limiter then n.o = math.min(n.o, usual(learned) or n.o) end
   local record = load(id)
   if record and record.s ~= 'waiting' then
     return {'granted', int(record.r), int(record.i), int(record.o), record.w and '1' or '0'}
   end
-  local never = oversized(n, max_share)
+  local never = oversized(n, ask.most)
   if never then return never end
   if limiter.paused then return {'paused'} end
   if state('warm_until') > now_ms then return {'warming_up', int(state('warm_until') - now_ms)} end
   if blocked_ms() > 0 then return {'blocked', int(blocked_ms()), state('next_try') > 0 and limiter.blocked_reason or ''} end
-  local position = position_of(id, has_started, record)
+  local position = position_of(id, ask.begun, record)
   local found = obstacles(n, position.before, tenant)
-  if #found == 0 then return grant(id, n, tenant, lease_ms, record and true or false) end
+  if #found == 0 then return grant(id, n, tenant, ask.leaseMs, record and true or false) end
   -- The reply contains the longest wait and the name of one limit. Of the limits that would block this request even at
   -- the head of the queue, name the one with the longest wait. If there is no such limit, the name is `line`: the
   -- request is only waiting its turn.
@@ -181,24 +175,13 @@ local function reserve(id, tenant, has_started, n, lease_ms, max_share, behind)
     if obstacle.name == 'tenant_share' or string.sub(obstacle.name, -4) == '_day' then joins_queue = false end
   end
   local poll_ms = poll_interval_ms(ms, position.rank, is_exact)
-  if joins_queue then enqueue_waiter(id, position, n, poll_ms, behind) else stop_waiting(id) end
+  if joins_queue then enqueue_waiter(id, position, n, poll_ms, ask.behind) else stop_waiting(id) end
   if not record then count('waits:' .. name) end
   return {'wait', name, int(math.ceil(ms)), int(poll_ms)}
 end
 
 local replies = {}
-for k = 1, #ARGV / 10 do
-  local at = (k - 1) * 10
-  if not limits then
-    replies[k] = {'unknown'}
-  else
-    local function number(n) return tonumber(ARGV[at + n]) end
-    local n = {r = number(4), i = number(5), o = number(6), c = number(7)}
-    if not limits.strict and KEYS[5 + k] ~= LIMITER then n.o = math.min(n.o, usual(KEYS[5 + k]) or n.o) end
-    local tenant = limits.tenantShare < 1 and ARGV[at + 2] or ''
-    replies[k] = reserve(ARGV[at + 1], tenant, ARGV[at + 3] == '1', n, number(8), number(9), number(10))
-  end
-end
+for k, ask in ipairs(ARG.asks) do replies[k] = limits and reserve(ask, KEY.learned[k]) or {'unknown'} end
 write()
 write_provider()
 write_counts()

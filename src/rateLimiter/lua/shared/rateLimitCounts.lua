@@ -9,14 +9,14 @@
 -- with BUSYKEY.
 -- include redis/minutes
 local MAX_TENANTS = 100
-local COUNTS, counted = KEYS[1] .. ':counts', {}
+local COUNTS, counted = KEY.limiter .. ':counts', {}
 local function count(name, n) counted[name] = (counted[name] or 0) + (n or 1) end
 local function write_counts()
   if redis.pcall('EXISTS', COUNTS) ~= 1 then return end
   for name, n in pairs(counted) do
     if n ~= 0 then
       redis.pcall('HINCRBY', COUNTS, name, int(n))
-      count_minute(KEYS[#KEYS], name, n)
+      count_minute(KEY.minutes, name, n)
     end
   end
 end

@@ -14,7 +14,7 @@ local GRACE_MS, MIN_MS, MAX_MS, MAX_READ = 2000, 100, 5000, 16
 local LATER = 10000000000000
 
 -- Count the waiters once, so that an empty wait queue costs only one Redis command per script.
-local waiting = limits and redis.call('ZCARD', WAITERS) or 0
+local waiting = limits and redis.call('ZCARD', KEY.waiters) or 0
 local function position_of(id, has_started, record)
   local first_requested = record and record.a or now_ms
   local position = {
@@ -22,12 +22,12 @@ local function position_of(id, has_started, record)
     before = {r = 0, i = 0, o = 0, c = 0, calls = 0},
   }
   if waiting == 0 then return position end
-  local rank = redis.call('ZRANK', WAITERS, id)
-  if not rank or not record or record.b ~= has_started then rank = redis.call('ZCOUNT', WAITERS, '-inf', int(position.score)) end
+  local rank = redis.call('ZRANK', KEY.waiters, id)
+  if not rank or not record or record.b ~= has_started then rank = redis.call('ZCOUNT', KEY.waiters, '-inf', int(position.score)) end
   if rank == 0 then return position end
   position.rank = rank
   local before = position.before
-  for _, other in ipairs(redis.call('ZRANGE', WAITERS, 0, math.min(rank, MAX_READ) - 1)) do
+  for _, other in ipairs(redis.call('ZRANGE', KEY.waiters, 0, math.min(rank, MAX_READ) - 1)) do
     local needs = other ~= id and load(other)
     if needs then
       before.calls = before.calls + 1
@@ -40,7 +40,7 @@ local function position_of(id, has_started, record)
   return position
 end
 local function stop_waiting(id)
-  if waiting > 0 and redis.call('ZREM', WAITERS, id) == 1 then
+  if waiting > 0 and redis.call('ZREM', KEY.waiters, id) == 1 then
     waiting = waiting - 1
     forget(id)
   end
@@ -56,8 +56,8 @@ local function measure_gap()
 end
 -- Adds or refreshes a waiter. `behind` is the number of requests queued behind it in its own process.
 local function enqueue_waiter(id, position, n, poll_ms, behind)
-  waiting = waiting + redis.call('ZADD', WAITERS, int(position.score), id)
-  redis.call('PEXPIREAT', WAITERS, int(now_ms + MAX_MS + GRACE_MS + 1000))
+  waiting = waiting + redis.call('ZADD', KEY.waiters, int(position.score), id)
+  redis.call('PEXPIREAT', KEY.waiters, int(now_ms + MAX_MS + GRACE_MS + 1000))
   local record = {s = 'waiting', a = position.first_requested, b = position.has_started, r = n.r, i = n.i, o = n.o, c = n.c, q = behind}
   save(id, record, now_ms + poll_ms + GRACE_MS)
 end

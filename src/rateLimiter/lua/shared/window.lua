@@ -1,14 +1,9 @@
 -- The prelude of every rate limit script. It loads the rate limit and maintains its sliding-window counters. Timestamps
 -- are Unix time in ms.
 --
--- KEYS of every script, all with the same hash tag:
--- - LIMITER: a hash with the configuration and state
--- - COUNTERS: a hash with the usage counters and reservation records
--- - WINDOW: a sorted set of time buckets (cells), scored by when they leave the window
--- - EXPIRIES: a sorted set of reservation IDs, scored by when their lease ends or their record is deleted
--- - WAITERS: a sorted set of waiting requests, in queue order
+-- Every script has the keys of `Keys.rateLimitKeys`, and this hour's `Keys.rateLimitMinutes` as `KEY.minutes`.
 --
--- Fields of LIMITER:
+-- Fields of `KEY.limiter`:
 -- - `limits` (JSON), `created` (timestamp), `paused` (1 if paused)
 -- - `blocked`, `blocked_reason`, `next_try`: the end of a block, the provider's error, and the time of the next probe
 -- - `refused_at`, `refusals`: the time of the provider's last rejection, and the number of consecutive rejections
@@ -17,8 +12,8 @@
 -- - `window`, `rate`: see shared/aimd
 -- - `grant_gap`, `granted_at`: see shared/waiters
 --
--- Usage is counted in cells. A cell covers 250 ms of the minute window, or 1 min of the day window. Its fields are
--- named `<metric><span><number>:<tenant>`:
+-- Usage is counted in cells. A cell covers 250 ms of the minute window, or 1 min of the day window. Its fields in
+-- `KEY.counters` are named `<metric><span><number>:<tenant>`:
 -- - metric: r (requests), i (input tokens), o (output tokens) or p (requests rejected with 429)
 -- - span: m (minute) or d (day)
 -- - tenant: '' for the total of all tenants
@@ -44,7 +39,6 @@
 --
 -- A request reported without its own reservation also gets a record, so that it is counted only once.
 -- include redis/clock
-local LIMITER, COUNTERS, WINDOW, EXPIRIES, WAITERS = KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]
 local SPANS = {m = {ms = 60000, cell_ms = 250, name = 'minute'}, d = {ms = 86400000, cell_ms = 60000, name = 'day'}}
 -- Minimum TTL of the counters. It covers the longest lease, the one-minute window and the largest safety margin.
 local KEEP_MS = 720000
@@ -54,7 +48,7 @@ local FIRST_TRY_MS, TRY_EVERY_MS = 60000, 600000
 
 local limiter, limits = {}, nil
 do
-  local all = redis.call('HGETALL', LIMITER)
+  local all = redis.call('HGETALL', KEY.limiter)
   for k = 1, #all, 2 do limiter[all[k]] = all[k + 1] end
   limits = limiter.limits and cjson.decode(limiter.limits)
 end
@@ -63,7 +57,7 @@ local has_day_limits = limits and next(limits.day) ~= nil
 local function state(field) return tonumber(limiter[field]) or 0 end
 local function set_state(field, value)
   limiter[field] = value
-  redis.call('HSET', LIMITER, field, value)
+  redis.call('HSET', KEY.limiter, field, value)
 end
 
 -- Returns the time in ms until a blocked rate limit allows the next request. That can be before the block ends, because
@@ -75,7 +69,7 @@ local function blocked_ms()
 end
 local function unblock()
   for _, field in ipairs({'blocked', 'blocked_reason', 'next_try', 'refusals'}) do
-    if limiter[field] then redis.call('HDEL', LIMITER, field) end
+    if limiter[field] then redis.call('HDEL', KEY.limiter, field) end
     limiter[field] = nil
   end
 end
@@ -84,7 +78,7 @@ local counters, changed = {}, {}
 local function counter(field)
   local n = counters[field]
   if not n then
-    n = tonumber(redis.call('HGET', COUNTERS, field)) or 0
+    n = tonumber(redis.call('HGET', KEY.counters, field)) or 0
     counters[field] = n
   end
   return n
@@ -98,7 +92,7 @@ end
 -- Writes the changed counters. Counters at 0 are deleted, so that fields for inactive tenants do not accumulate.
 local function write()
   for field in pairs(changed) do
-    if counters[field] == 0 then redis.call('HDEL', COUNTERS, field) else redis.call('HSET', COUNTERS, field, int(counters[field])) end
+    if counters[field] == 0 then redis.call('HDEL', KEY.counters, field) else redis.call('HSET', KEY.counters, field, int(counters[field])) end
   end
   changed = {}
 end
@@ -125,13 +119,13 @@ local function charge(at, amounts, tenant)
         add(metric .. sum, n)
       end
     end
-    if is_used then redis.call('ZADD', WINDOW, int(leaves_at), cell) end
+    if is_used then redis.call('ZADD', KEY.window, int(leaves_at), cell) end
   end)
 end
 -- Refunds a charge made at the time `at`, unless it has already left the window.
 local function refund(at, amounts, tenant)
   each_cell(at, tenant, function(cell, sum)
-    if redis.call('ZSCORE', WINDOW, cell) then
+    if redis.call('ZSCORE', KEY.window, cell) then
       for metric, n in pairs(amounts) do
         add(metric .. cell, -n)
         add(metric .. sum, -n)
@@ -153,19 +147,19 @@ local function hold(record, sign)
 end
 
 local function load(id)
-  local text = redis.call('HGET', COUNTERS, 'h:' .. id)
+  local text = redis.call('HGET', KEY.counters, 'h:' .. id)
   return text and cjson.decode(text)
 end
 -- Stores a reservation record. After `expires_at`, `collect` deletes the record or, if its request is still in flight,
 -- marks it as expired (`lapsed`).
 local function save(id, record, expires_at)
-  redis.call('HSET', COUNTERS, 'h:' .. id, cjson.encode(record))
-  redis.call('ZADD', EXPIRIES, int(expires_at), id)
+  redis.call('HSET', KEY.counters, 'h:' .. id, cjson.encode(record))
+  redis.call('ZADD', KEY.expiries, int(expires_at), id)
 end
 local function forget(id)
-  redis.call('HDEL', COUNTERS, 'h:' .. id)
-  redis.call('ZREM', EXPIRIES, id)
-  redis.call('ZREM', WAITERS, id)
+  redis.call('HDEL', KEY.counters, 'h:' .. id)
+  redis.call('ZREM', KEY.expiries, id)
+  redis.call('ZREM', KEY.waiters, id)
 end
 -- Returns the time when the current usage will have left the one-minute window. A reservation's record is kept for that
 -- long after the reservation ends, so that a repeated script call does not count the usage twice.
@@ -174,28 +168,28 @@ local function window_end() return now_ms + SPANS.m.ms + SPANS.m.cell_ms + margi
 -- Creates the counter keys and extends their TTL. If a key is unexpectedly missing, recent usage may have been lost.
 -- All counters are then reset, and nothing is granted until that usage has left the provider's window.
 local function open_counters()
-  local found, counted_until = redis.call('EXISTS', COUNTERS, WINDOW, EXPIRIES), state('counted_until')
+  local found, counted_until = redis.call('EXISTS', KEY.counters, KEY.window, KEY.expiries), state('counted_until')
   if found ~= 3 then
     if found > 0 or counted_until > now_ms then
-      redis.call('DEL', COUNTERS, WINDOW, EXPIRIES, WAITERS)
+      redis.call('DEL', KEY.counters, KEY.window, KEY.expiries, KEY.waiters)
       set_state('warm_until', int(math.max(state('warm_until'), window_end())))
     end
     -- Add placeholder entries, because Redis deletes empty keys, which would look like data loss.
-    redis.call('HSET', COUNTERS, 'x', 1)
-    redis.call('ZADD', WINDOW, '+inf', 'x')
-    redis.call('ZADD', EXPIRIES, '+inf', 'x')
+    redis.call('HSET', KEY.counters, 'x', 1)
+    redis.call('ZADD', KEY.window, '+inf', 'x')
+    redis.call('ZADD', KEY.expiries, '+inf', 'x')
     counted_until = 0
   end
   local needed_until = now_ms + KEEP_MS + (has_day_limits and SPANS.d.ms or 0)
   if counted_until < needed_until then
     set_state('counted_until', int(needed_until + 60000))
-    for _, key in ipairs({COUNTERS, WINDOW, EXPIRIES}) do redis.call('PEXPIREAT', key, int(needed_until + 61000)) end
+    for _, key in ipairs({KEY.counters, KEY.window, KEY.expiries}) do redis.call('PEXPIREAT', key, int(needed_until + 61000)) end
   end
 end
 -- Ends expired reservations and removes usage that has left the sliding window. To keep the script fast, each call
 -- handles at most a few hundred entries. The rest count against the limit until a later call.
 local function collect()
-  local expired = redis.call('ZRANGEBYSCORE', EXPIRIES, '-inf', int(now_ms), 'WITHSCORES', 'LIMIT', 0, 200)
+  local expired = redis.call('ZRANGEBYSCORE', KEY.expiries, '-inf', int(now_ms), 'WITHSCORES', 'LIMIT', 0, 200)
   for k = 1, #expired, 2 do
     local id, ended = expired[k], tonumber(expired[k + 1])
     local record = load(id)
@@ -208,14 +202,14 @@ local function collect()
       forget(id)
     end
   end
-  for _, cell in ipairs(redis.call('ZRANGEBYSCORE', WINDOW, '-inf', int(now_ms - margin), 'LIMIT', 0, 500)) do
+  for _, cell in ipairs(redis.call('ZRANGEBYSCORE', KEY.window, '-inf', int(now_ms - margin), 'LIMIT', 0, 500)) do
     local sum = string.sub(cell, 1, 1) .. string.match(cell, ':.*$')
     for _, metric in ipairs({'r', 'i', 'o', 'p'}) do
       local n = counter(metric .. cell)
       add(metric .. sum, -n)
       add(metric .. cell, -n)
     end
-    redis.call('ZREM', WINDOW, cell)
+    redis.call('ZREM', KEY.window, cell)
   end
 end
 if limits then
