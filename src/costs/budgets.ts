@@ -1,9 +1,11 @@
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 
 import { ClosedError, retryWhileUnavailable, sleep } from '../core/retryWhileUnavailable';
 import type { TaskName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { readTask } from '../redis/taskRecord';
 import { bookAbandonedRequests } from './inFlight';
 import { dayIn, daysOfMonth, endOf, monthOf, UTC } from './periods';
@@ -61,6 +63,16 @@ export interface ReservationWait {
   readonly maxMs: number;
   readonly signal?: AbortSignal | undefined;
 }
+
+/** A budget as `reserveBudgets.lua` receives it. */
+interface Limit extends Pick<Budget, 'name' | 'limit'> {
+  readonly period: 'day' | 'month';
+  readonly spent: number | undefined;
+  readonly reservedName: string;
+}
+
+type Reply =
+  [kind: 'reserved' | 'wait' | 'abandoned'] | [kind: 'used_up', index: string, spent: string];
 
 /**
  * TTL of a reservation, in ms. The process keeps renewing the reservation during the request. If the process dies, the
@@ -139,7 +151,7 @@ async function reserve(
   request: ReservationRequest,
   day: string,
   id: string,
-): Promise<string[]> {
+): Promise<Reply> {
   const readLimits = () => withRedis((redis) => limitsOf(redis, request.budgets));
   for (;;) {
     const limits = await readLimits();
@@ -151,7 +163,7 @@ async function reserve(
     // The script cannot read how much a task or swarm has spent, because those totals are in other Redis Cluster hash
     // slots. They were read beforehand and may be stale: if another request finished in between, the script saw neither
     // its reservation nor its cost. So read the totals again, and start over if they have changed.
-    if (reply[0] !== 'reserved' || String(await readLimits()) === String(limits)) return reply;
+    if (reply[0] !== 'reserved' || isDeepStrictEqual(await readLimits(), limits)) return reply;
     await release(withRedis, day, id);
   }
 }
@@ -166,16 +178,16 @@ function reservedName({ name, task, swarm }: Budget): string {
   return !task && !swarm && /^task\n.*\n/s.test(name) ? `\x012${escaped}` : escaped;
 }
 
-/** Converts budgets to the arguments of `reserveBudgets.lua`, four per budget. */
-async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise<string[]> {
-  const all = budgets.map(async (budget) => {
+/** Converts budgets to the arguments of `reserveBudgets.lua`, and reads what their tasks and swarms have spent. */
+async function limitsOf(redis: RedisClient, budgets: readonly Budget[]): Promise<Limit[]> {
+  const all = budgets.map(async (budget): Promise<Limit> => {
     const { name, limit, isMonthly, task, swarm } = budget;
     const period = isMonthly ? 'month' : 'day';
     const ofTask = task && (await readTask(redis, task, 'cost')).cost;
-    const scope = swarm ? await costOfSwarm(redis, swarm) : (ofTask ?? period);
-    return [name, limit, scope, reservedName(budget)].map(String);
+    const spent = swarm ? await costOfSwarm(redis, swarm) : ofTask;
+    return { name, limit, period, spent, reservedName: reservedName(budget) };
   });
-  return (await Promise.all(all)).flat();
+  return await Promise.all(all);
 }
 
 /**
@@ -189,22 +201,72 @@ async function runScript(
   { budgets, cost, required, timeZone }: ReservationRequest,
   day: string,
   id: string,
-  limits: readonly string[],
-): Promise<string[]> {
+  limits: readonly Limit[],
+): Promise<Reply> {
   const { keys } = redis;
-  const periods = [day, monthOf(day)];
-  const { inFlight } = keys.inFlightRequests();
+  const month = keys.costs(monthOf(day));
   const days = budgets.some(({ isMonthly }) => isMonthly) ? daysOfMonth(monthOf(day)) : [];
-  const periodKeys = periods.flatMap((period) => {
-    const { budgets: spent, limits, running, refused, sums, shares, ends } = keys.costs(period);
-    return [spent, limits, running, refused, sums, shares, ends];
-  });
-  const ends = periods.map((period) => endOf(period, timeZone));
-  return (await redis.run(
-    reserveBudgetsScript,
-    [...periodKeys, inFlight, ...days.map((each) => keys.costs(each).budgets)],
-    [id, cost, required, LEASE_MS, KEEP_MS, ...ends, ...limits],
-  )) as string[];
+  return await reserveBudgetsScript.run(
+    redis,
+    {
+      ...keys.costs(day),
+      monthBudgets: month.budgets,
+      monthLimits: month.limits,
+      monthRunning: month.running,
+      monthRefused: month.refused,
+      monthSums: month.sums,
+      monthShares: month.shares,
+      monthEnds: month.ends,
+      inFlight: keys.inFlightRequests().inFlight,
+      days: days.map((each) => keys.costs(each).budgets),
+    },
+    {
+      reservation: id,
+      cost,
+      required,
+      leaseMs: LEASE_MS,
+      keepMs: KEEP_MS,
+      dayEndsAt: endOf(day, timeZone),
+      monthEndsAt: endOf(monthOf(day), timeZone),
+      budgets: limits,
+    },
+  );
 }
 
-const reserveBudgetsScript = luaScript(__dirname, 'reserveBudgets');
+const reserveBudgetsScript = luaScript(__dirname, 'reserveBudgets', {
+  keys: {
+    budgets: lua.key,
+    limits: lua.key,
+    running: lua.key,
+    refused: lua.key,
+    sums: lua.key,
+    shares: lua.key,
+    ends: lua.key,
+    monthBudgets: lua.key,
+    monthLimits: lua.key,
+    monthRunning: lua.key,
+    monthRefused: lua.key,
+    monthSums: lua.key,
+    monthShares: lua.key,
+    monthEnds: lua.key,
+    inFlight: lua.key,
+    days: lua.list(lua.key),
+  },
+  args: {
+    reservation: lua.text,
+    cost: lua.number,
+    required: lua.number,
+    leaseMs: lua.number,
+    keepMs: lua.number,
+    dayEndsAt: lua.numeral,
+    monthEndsAt: lua.numeral,
+    budgets: lua.list({
+      name: lua.text,
+      limit: lua.number,
+      period: lua.choice<Limit['period']>(),
+      spent: lua.optional(lua.number),
+      reservedName: lua.text,
+    }),
+  },
+  reply: lua.reply<Reply>(),
+});

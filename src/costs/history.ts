@@ -1,6 +1,7 @@
 import { currentTime, DAY_MS, HOUR_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { addDays, addMonths, dayIn, daysBetween, monthOf, UTC } from './periods';
 
 /*
@@ -57,28 +58,26 @@ export async function updateHistory(redis: RedisClient): Promise<void> {
   const today = dayIn(UTC);
   const firstMonth = addMonths(monthOf(addDays(today, -1)), -MONTHS_KEPT);
   const days = daysBetween(`${firstMonth}-01`, addDays(today, 1));
-  const due = (await redis.run(
-    surveyDaysScript,
-    [
-      ...[keys.costHistory(), keys.costTotals()],
-      ...days.map((day) => keys.costs(day)).flatMap(({ usage, tenants }) => [usage, tenants]),
-    ],
-    [HISTORY_TTL_MS, (DAYS_KEPT + MARGIN_DAYS) * DAY_MS, ...days],
-  )) as string[];
+  const due = await surveyDaysScript.run(
+    redis,
+    {
+      history: keys.costHistory(),
+      totals: keys.costTotals(),
+      days: days.map((day) => keys.costs(day)),
+    },
+    { ttlMs: HISTORY_TTL_MS, dueMs: (DAYS_KEPT + MARGIN_DAYS) * DAY_MS, days },
+  );
   for (const day of due) await rollUp(redis, day);
 }
 
 async function rollUp(redis: RedisClient, day: string): Promise<void> {
   const month = monthOf(day);
-  const figures = [day, month].flatMap((period) => {
-    const { usage, tenants, unpricedTenants, estimatedTenants } = redis.keys.costs(period);
-    return [usage, tenants, unpricedTenants, estimatedTenants];
-  });
-  const keys = [redis.keys.costHistory(), ...figures];
+  const periods = [day, month].map((period) => redis.keys.costs(period));
+  const keys = { history: redis.keys.costHistory(), periods };
   const expiresAt = Date.parse(addMonths(month, MONTHS_KEPT + 1)) + MARGIN_DAYS * DAY_MS;
+  const args = { day, batchSize: BATCH_SIZE, expiresAt };
   let isDone = false;
-  while (!isDone)
-    isDone = (await redis.run(rollUpDayScript, keys, [day, BATCH_SIZE, expiresAt])) === 1;
+  while (!isDone) isDone = (await rollUpDayScript.run(redis, keys, args)) === 1;
 }
 
 /** When each client last ran `updateHistory`, as Unix time in ms. */
@@ -92,5 +91,22 @@ export async function maintainHistory(redis: RedisClient): Promise<void> {
   await updateHistory(redis).catch(() => undefined);
 }
 
-const surveyDaysScript = luaScript(__dirname, 'surveyDays');
-const rollUpDayScript = luaScript(__dirname, 'rollUpDay');
+const surveyDaysScript = luaScript(__dirname, 'surveyDays', {
+  keys: { history: lua.key, totals: lua.key, days: lua.list({ usage: lua.key, tenants: lua.key }) },
+  args: { ttlMs: lua.number, dueMs: lua.number, days: lua.list(lua.text) },
+  reply: lua.reply<string[]>(),
+});
+
+const rollUpDayScript = luaScript(__dirname, 'rollUpDay', {
+  keys: {
+    history: lua.key,
+    periods: lua.list({
+      usage: lua.key,
+      tenants: lua.key,
+      unpricedTenants: lua.key,
+      estimatedTenants: lua.key,
+    }),
+  },
+  args: { day: lua.text, batchSize: lua.number, expiresAt: lua.numeral },
+  reply: lua.reply<0 | 1>(),
+});

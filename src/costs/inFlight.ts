@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 
 import type { WithRedis } from '../redis/client';
-import { luaScript, pairsOf } from '../redis/script';
+import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import {
   KEEP_MS,
   type PaidCall,
@@ -43,17 +44,17 @@ export interface InFlightRequest {
  */
 export function trackRequest(withRedis: WithRedis, estimate: PaidCall): InFlightRequest {
   const id = randomUUID();
-  let unregistered = JSON.stringify(withoutGrants(estimate));
+  let unregistered: string | undefined = JSON.stringify(withoutGrants(estimate));
   const beat = async (): Promise<void> => {
     const abandoned = await withRedis((redis) =>
-      redis.run(trackScript, Object.values(redis.keys.inFlightRequests()), [
+      trackScript.run(redis, redis.keys.inFlightRequests(), {
         id,
-        LEASE_MS,
-        KEEP_MS,
-        unregistered,
-      ]),
+        leaseMs: LEASE_MS,
+        keepMs: KEEP_MS,
+        estimate: unregistered,
+      }),
     );
-    unregistered = '';
+    unregistered = undefined;
     if (abandoned !== 0) bookAbandonedRequests(withRedis).catch(() => undefined);
   };
   let lastBeat = beat().catch(() => undefined);
@@ -81,10 +82,9 @@ export function trackRequest(withRedis: WithRedis, estimate: PaidCall): InFlight
  */
 export async function bookAbandonedRequests(withRedis: WithRedis): Promise<void> {
   for (;;) {
-    const reply = await withRedis((redis) =>
-      redis.run(claimScript, Object.values(redis.keys.inFlightRequests()), [BATCH_SIZE]),
+    const claimed = await withRedis((redis) =>
+      claimScript.run(redis, redis.keys.inFlightRequests(), { max: BATCH_SIZE }),
     );
-    const claimed = pairsOf(reply as string[]);
     if (claimed.length === 0) return;
     await Promise.all(
       claimed.map(([id, estimate]) =>
@@ -94,5 +94,21 @@ export async function bookAbandonedRequests(withRedis: WithRedis): Promise<void>
   }
 }
 
-const trackScript = luaScript(__dirname, 'trackRequest');
-const claimScript = luaScript(__dirname, 'claimAbandoned');
+const IN_FLIGHT_KEYS = { inFlight: lua.key, estimates: lua.key };
+
+const trackScript = luaScript(__dirname, 'trackRequest', {
+  keys: IN_FLIGHT_KEYS,
+  args: {
+    id: lua.text,
+    leaseMs: lua.number,
+    keepMs: lua.numeral,
+    estimate: lua.optional(lua.text),
+  },
+  reply: lua.reply<number>(),
+});
+
+const claimScript = luaScript(__dirname, 'claimAbandoned', {
+  keys: IN_FLIGHT_KEYS,
+  args: { max: lua.numeral },
+  reply: lua.reply<[id: string, estimate: string][]>(),
+});

@@ -5,6 +5,7 @@ import type { LiveToken } from '../domain/task';
 import { STORED_FIELDS, type StoredUsage, SWARM, type Usage, USED } from '../domain/usage';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { DAYS_KEPT, HISTORY_TTL_MS, maintainHistory } from './history';
 import { monthOf, UTC } from './periods';
 import { addToSwarm, groupJoinedBy, readLineage } from './swarms';
@@ -132,7 +133,7 @@ async function record(
   // Add the cost to the swarm's total before `addToDay` releases the request's budget reservation. In the opposite
   // order, the cost would briefly count as neither reserved nor spent.
   if (swarm) await persist(withRedis, (redis) => addToSwarm(redis, swarm, usage.cost, tracking));
-  const costs = totals.flatMap(({ total }) => total);
+  const costs = totals.flatMap(({ total }) => total ?? []);
   return await persist(withRedis, (redis) => addToDay(redis, call, usage, costs, tracking));
 }
 
@@ -140,6 +141,12 @@ type RequestUsage = Omit<StoredUsage, 'shared' | 'unmetered'>;
 
 /** One task's share of a request's usage. `unmetered` is JSON in the format described in `usageFields.lua`. */
 type Share = Partial<Omit<StoredUsage, 'unmetered'>> & { readonly unmetered?: string };
+
+/** A task's cost so far, under the task's name in the day's ranking. */
+interface TaskTotal {
+  readonly name: string;
+  readonly cost: string;
+}
 
 const listDateOf = ({ listDate = '' }: Pick<PaidCall, 'listDate'>): number =>
   Number(listDate.replaceAll('-', ''));
@@ -168,7 +175,7 @@ function mapAmounts<T extends Record<string, number>>(amounts: T, map: (n: numbe
 /**
  * Adds usage to a task, its fan-out group and its ancestor tasks. Returns:
  *
- * - `total`: the task's cost so far and the task's name, or empty if the usage was not added
+ * - `total`: the task's cost so far and the task's name, or undefined if the usage was not added
  * - `swarmLimit`: the Max Cost per Swarm that the task inherits from its ancestors
  */
 export async function addToTask(
@@ -176,30 +183,36 @@ export async function addToTask(
   task: LiveToken,
   share: Share,
   { id, step }: Tracking = { id: '' },
-): Promise<{ readonly total: string[]; readonly swarmLimit?: number | undefined }> {
+): Promise<{ readonly total?: TaskTotal; readonly swarmLimit?: number | undefined }> {
   const { queueId, key, fingerprint, fence } = task;
-  const amounts = amountsOf(share, USED);
-  const [cost, group, rootOf] = (await persist(withRedis, (redis) =>
-    redis.run(
-      addUsageScript,
-      [redis.keys.task(queueId, key), ...(step ? [redis.keys.costEstimate(id, task)] : [])],
-      ['fingerprint', fingerprint, fence, step ?? '', ...amounts],
+  const usage = amountsOf(share, USED);
+  const [cost, group, rootOf] = await persist(withRedis, (redis) =>
+    addUsageScript.run(
+      redis,
+      {
+        hash: redis.keys.task(queueId, key),
+        markers: step ? [redis.keys.costEstimate(id, task)] : [],
+      },
+      { identity: 'fingerprint', prefix: fingerprint, fence, step, usage },
     ),
-  )) as string[];
+  );
   const child = parseMembership(group);
   if (child) {
     await persist(withRedis, (redis) => {
       const [hash = ''] = redis.keys.group(child.group);
-      return redis.run(addUsageScript, [hash], ['writer', child.nonce, '', '', ...amounts]);
+      const args = { identity: 'writer', prefix: child.nonce, usage } as const;
+      return addUsageScript.run(redis, { hash, markers: [] }, args);
     });
   }
-  if (cost === undefined) return { total: [] };
+  if (cost === undefined) return {};
   const swarmLimit = await rollUp(withRedis, task, child, rootOf, share);
-  return { total: [cost, `${queueId}\n${key}`], swarmLimit };
+  return { total: { name: `${queueId}\n${key}`, cost }, swarmLimit };
 }
 
-const amountsOf = (share: Share, prefix: string): (string | number)[] =>
-  STORED_FIELDS.flatMap((name) => (share[name] ? [prefix + name, share[name]] : []));
+const amountsOf = (share: Share, prefix: string) =>
+  STORED_FIELDS.flatMap((name) =>
+    share[name] ? [{ name: prefix + name, amount: String(share[name]) }] : [],
+  );
 
 /**
  * Adds a task's share of an LLM request's usage to the totals of its swarm, its ancestor tasks and their groups.
@@ -224,27 +237,21 @@ async function rollUp(
   const outer = ancestors
     .flatMap((one) => one.child ?? [])
     .filter((one) => serializeMembership(one) !== own);
-  const addToChild = (
-    redis: RedisClient,
-    { group, nonce, index }: GroupMembership,
-    isNested: 0 | 1,
-  ) =>
-    redis.run(addNestedUsageScript, redis.keys.group(group), [
-      nonce,
-      index,
-      isNested,
-      ...amountsOf(share, ''),
-    ]);
+  const addToChild = (redis: RedisClient, member: GroupMembership, isNested: boolean) => {
+    const [group = '', children = ''] = redis.keys.group(member.group);
+    const args = { ...member, isNested, usage: amountsOf(share, '') };
+    return addNestedUsageScript.run(redis, { group, children }, args);
+  };
   await Promise.all([
     swarm && cost !== undefined && persist(withRedis, (redis) => addToSwarm(redis, swarm, cost)),
-    child && persist(withRedis, (redis) => addToChild(redis, child, 0)),
-    ...outer.map((one) => persist(withRedis, (redis) => addToChild(redis, one, 1))),
+    child && persist(withRedis, (redis) => addToChild(redis, child, false)),
+    ...outer.map((one) => persist(withRedis, (redis) => addToChild(redis, one, true))),
     ...ancestors.map(({ queueId, key, fingerprint, fence }) =>
       persist(withRedis, (redis) =>
-        redis.run(
-          addUsageScript,
-          [redis.keys.task(queueId, key)],
-          ['fingerprint', fingerprint, fence, '', ...amountsOf(share, SWARM)],
+        addUsageScript.run(
+          redis,
+          { hash: redis.keys.task(queueId, key), markers: [] },
+          { identity: 'fingerprint', prefix: fingerprint, fence, usage: amountsOf(share, SWARM) },
         ),
       ),
     ),
@@ -256,49 +263,51 @@ async function addToDay(
   redis: RedisClient,
   call: Omit<PaidCall, 'used'>,
   usage: RequestUsage,
-  taskTotals: readonly string[],
+  tasks: readonly TaskTotal[],
   { id, step }: Tracking,
 ): Promise<boolean> {
-  const { workflow, provider, model, tenant, budgets, reservation = '', timeZone = UTC } = call;
+  const { workflow, provider, model, tenant, budgets, reservation, timeZone = UTC } = call;
   const { keys } = redis;
   const day = keys.costs(call.day);
   const queueId = call.tasks[0]?.queueId;
   const named = `${provider}:${model}`;
-  const lists = [
-    // Omit `estimated` when it is 0, as it is for most requests.
-    Object.entries(usage)
-      .filter(([name, amount]) => name !== 'estimated' || amount !== 0)
-      .flat(),
-    [
-      'all\n\n',
-      `workflow\n${workflow.id}\n`,
-      `model\n${named}\n`,
-      ...(queueId === undefined ? [] : [`queue\n${queueId}\n`]),
-    ],
-    // Skip the metrics totals for negative corrections, because Prometheus interprets a decreasing counter as a reset.
-    Object.values(usage).some((amount) => amount < 0) ? [] : [`${queueId ?? ''}\n${named}\n`],
-    budgets,
-    taskTotals,
-    [`workflow\n${workflow.id}\nname`, workflow.name],
-  ];
-  const reply = await redis.run(
-    recordCostsScript,
-    [
-      ...[day.usage, day.tenants, day.unpricedTenants, day.estimatedTenants, day.tasks],
-      ...[day, keys.costs(monthOf(call.day))].flatMap((period) => [
-        period.budgets,
-        period.limits,
-        period.shares,
-        period.running,
-        period.sums,
-      ]),
-      ...[keys.costTotals(), keys.costTimeZones()],
-      ...[...Object.values(keys.inFlightRequests()), keys.costEstimate(id)],
-    ],
-    [
-      ...[KEEP_MS, HISTORY_TTL_MS, reservation, id, step ?? '', usage.cost, tenant, timeZone],
-      ...lists.flatMap((list) => [list.length, ...list]),
-    ],
+  const isCorrection = Object.values(usage).some((amount) => amount < 0);
+  const reply = await recordCostsScript.run(
+    redis,
+    {
+      ...day,
+      ...keys.inFlightRequests(),
+      totals: keys.costTotals(),
+      timeZones: keys.costTimeZones(),
+      marker: keys.costEstimate(id),
+      periods: [day, keys.costs(monthOf(call.day))],
+    },
+    {
+      keepMs: KEEP_MS,
+      historyMs: HISTORY_TTL_MS,
+      reservation,
+      request: id,
+      step,
+      cost: usage.cost,
+      tenant,
+      timeZone,
+      workflowField: `workflow\n${workflow.id}\nname`,
+      workflowName: workflow.name,
+      // Omit `estimated` when it is 0, as it is for most requests.
+      usage: Object.entries(usage)
+        .filter(([name, amount]) => name !== 'estimated' || amount !== 0)
+        .map(([name, amount]) => ({ name, amount })),
+      dayPrefixes: [
+        'all\n\n',
+        `workflow\n${workflow.id}\n`,
+        `model\n${named}\n`,
+        ...(queueId === undefined ? [] : [`queue\n${queueId}\n`]),
+      ],
+      // Skip the metrics totals for negative corrections: Prometheus interprets a decreasing counter as a reset.
+      totalPrefixes: isCorrection ? [] : [`${queueId ?? ''}\n${named}\n`],
+      budgets,
+      tasks,
+    },
   );
   await maintainHistory(redis);
   return reply === 1;
@@ -311,23 +320,84 @@ async function addToDay(
  */
 export async function recordNotSent(
   redis: RedisClient,
-  { day, reservation = '' }: Pick<PaidCall, 'day' | 'reservation'>,
-  trackingId = '',
+  { day, reservation }: Pick<PaidCall, 'day' | 'reservation'>,
+  trackingId?: string,
 ): Promise<boolean> {
   const { keys } = redis;
   const periods = [day, monthOf(day)].map((period) => keys.costs(period));
-  const reply = await redis.run(
-    endReservationScript,
-    [
-      ...periods.flatMap(({ running, sums }) => [running, sums]),
-      ...Object.values(keys.inFlightRequests()),
-    ],
-    [reservation, trackingId],
+  const args = { reservation, request: trackingId };
+  return (
+    (await endReservationScript.run(redis, { ...keys.inFlightRequests(), periods }, args)) === 1
   );
-  return reply === 1;
 }
 
-const addUsageScript = luaScript(__dirname, 'addUsage');
-const addNestedUsageScript = luaScript(__dirname, 'addNestedUsage');
-const recordCostsScript = luaScript(__dirname, 'recordCosts');
-const endReservationScript = luaScript(__dirname, 'endReservation');
+/** `Usage` fields and their amounts. An amount is text, because that of `unmetered` is JSON. */
+const SHARE = lua.list({ name: lua.text, amount: lua.text });
+const STEP = lua.optional(lua.choice<NonNullable<Tracking['step']>>());
+
+const addUsageScript = luaScript(__dirname, 'addUsage', {
+  keys: { hash: lua.key, markers: lua.list(lua.key) },
+  args: {
+    identity: lua.choice<'fingerprint' | 'writer'>(),
+    prefix: lua.text,
+    fence: lua.optional(lua.number),
+    step: STEP,
+    usage: SHARE,
+  },
+  reply: lua.reply<[cost: string, membership: string, rootOf: string] | []>(),
+});
+
+const addNestedUsageScript = luaScript(__dirname, 'addNestedUsage', {
+  keys: { group: lua.key, children: lua.key },
+  args: { nonce: lua.text, index: lua.numeral, isNested: lua.flag, usage: SHARE },
+});
+
+const recordCostsScript = luaScript(__dirname, 'recordCosts', {
+  keys: {
+    usage: lua.key,
+    tenants: lua.key,
+    unpricedTenants: lua.key,
+    estimatedTenants: lua.key,
+    tasks: lua.key,
+    totals: lua.key,
+    timeZones: lua.key,
+    inFlight: lua.key,
+    estimates: lua.key,
+    marker: lua.key,
+    periods: lua.list({
+      budgets: lua.key,
+      limits: lua.key,
+      shares: lua.key,
+      running: lua.key,
+      sums: lua.key,
+    }),
+  },
+  args: {
+    keepMs: lua.numeral,
+    historyMs: lua.numeral,
+    reservation: lua.optional(lua.text),
+    request: lua.optional(lua.text),
+    step: STEP,
+    cost: lua.numeral,
+    tenant: lua.optional(lua.text),
+    timeZone: lua.text,
+    workflowField: lua.text,
+    workflowName: lua.text,
+    usage: lua.list({ name: lua.text, amount: lua.numeral }),
+    dayPrefixes: lua.list(lua.text),
+    totalPrefixes: lua.list(lua.text),
+    budgets: lua.list(lua.text),
+    tasks: lua.list({ cost: lua.text, name: lua.text }),
+  },
+  reply: lua.reply<0 | 1>(),
+});
+
+const endReservationScript = luaScript(__dirname, 'endReservation', {
+  keys: {
+    inFlight: lua.key,
+    estimates: lua.key,
+    periods: lua.list({ running: lua.key, sums: lua.key }),
+  },
+  args: { reservation: lua.optional(lua.text), request: lua.optional(lua.text) },
+  reply: lua.reply<0 | 1>(),
+});

@@ -8,6 +8,7 @@ import {
 import type { RedisClient } from '../redis/client';
 import { parseQueueId } from '../redis/keys';
 import { luaScript, pairsOf } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { dayIn, daysOfMonth, monthOf, UTC } from './periods';
 
 /** LLM costs by queue, workflow, model and tenant. Each list is sorted by cost, highest first. */
@@ -252,21 +253,17 @@ export async function readPeriodBudgets(
   period: string,
   most: number,
 ): Promise<PeriodBudget[]> {
-  const { budgets, limits, refused, shares, ends } = redis.keys.costs(period);
-  const [fullest, refusing] = (await redis.run(
-    listBudgetsScript,
-    [budgets, limits, refused, shares],
-    [min, Number.isFinite(most) ? most : 0],
-  )) as [string[], string[]];
+  const keys = redis.keys.costs(period);
+  const args = { min, most: Number.isFinite(most) ? most : 0 };
+  const [fullest, refusing] = await listBudgetsScript.run(redis, keys, args);
   const names = [...new Set([...fullest, ...refusing])];
   const isMonthly = period === monthOf(period);
   const named = isMonthly ? [...daysOfMonth(period).reverse(), period] : [period];
   const usages = named.map((each) => redis.keys.costs(each).usage);
   const rows: BudgetRow[] = [];
   for (let at = 0; at < names.length; at += BATCH_SIZE) {
-    const keys = [budgets, limits, refused, ends, ...usages];
-    const reply = await redis.run(readBudgetsScript, keys, names.slice(at, at + BATCH_SIZE));
-    rows.push(...(reply as BudgetRow[]));
+    const batch = names.slice(at, at + BATCH_SIZE);
+    rows.push(...(await readBudgetsScript.run(redis, { ...keys, usages }, { names: batch })));
   }
   const uses = rows.map(([name, spent, limit, hasRefused, workflow, endsAt]): PeriodBudget => {
     const [budget, tenant] = splitAt(name);
@@ -287,8 +284,19 @@ export async function readPeriodBudgets(
   return wanted.sort(fullestFirst).slice(0, most);
 }
 
-const listBudgetsScript = luaScript(__dirname, 'listBudgets');
-const readBudgetsScript = luaScript(__dirname, 'readBudgets');
+const BUDGET_KEYS = { budgets: lua.key, limits: lua.key, refused: lua.key };
+
+const listBudgetsScript = luaScript(__dirname, 'listBudgets', {
+  keys: { ...BUDGET_KEYS, shares: lua.key },
+  args: { min: lua.numeral, most: lua.number },
+  reply: lua.reply<[fullest: string[], refusing: string[]]>(),
+});
+
+const readBudgetsScript = luaScript(__dirname, 'readBudgets', {
+  keys: { ...BUDGET_KEYS, ends: lua.key, usages: lua.list(lua.key) },
+  args: { names: lua.list(lua.text) },
+  reply: lua.reply<BudgetRow[]>(),
+});
 
 /** Groups the fields of a usage hash, which have the form `<name>\n<Usage field>`, by name. */
 export function usagesIn(found: Readonly<Record<string, string>>): Map<string, StoredUsage> {

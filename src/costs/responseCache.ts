@@ -3,6 +3,7 @@ import type { TaskName, LiveToken } from '../domain/task';
 import { type RedisClient, type WithRedis, withRedisIfFast } from '../redis/client';
 import { reserveMemory } from '../redis/memory';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * Caches a task's LLM responses in one Redis hash, so that a retry does not pay for the same requests again. The cache
@@ -28,7 +29,7 @@ const MAX_RESPONSE_BYTES = 1024 * 1024;
 const MAX_TASK_BYTES = 8 * 1024 * 1024;
 
 /**
- * Prefix of a cached response in the compact format. `storeResponse.lua` hard-codes the same prefix, to hide such
+ * Prefix of a cached response in the compact format. `storeResponse.lua` checks for this prefix, to hide such
  * responses from release 1.1.0, which would misread them.
  */
 export const COMPACT_PREFIX = '#';
@@ -60,12 +61,16 @@ export async function readAnswer(
   token: LiveToken,
   names: CallNames | undefined,
 ): Promise<BeforeCall> {
-  const { exact, similar } = names ?? { exact: '', similar: '' };
-  const given = [String(token.fence), token.isLast ? 1 : 0, exact, similar];
+  const args = {
+    fence: token.fence,
+    isLast: token.isLast ?? false,
+    exact: names?.exact,
+    similar: names?.similar ?? '',
+  };
   const reply = await withRedisIfFast(withRedis, (redis) =>
-    redis.run(readResponseScript, keysOf(redis, token), given),
+    readResponseScript.run(redis, keysOf(redis, token), args),
   );
-  const [isStopped, response] = (reply ?? []) as [number?, string?];
+  const [isStopped, response] = reply ?? [];
   return { isStopped: isStopped === 1, answer: response || undefined };
 }
 
@@ -76,7 +81,7 @@ export async function storeAnswer(
   { exact, similar }: CallNames,
   answer: string,
 ): Promise<void> {
-  await store(withRedis, token, ['response', exact, answer, similar]);
+  await store(withRedis, token, { kind: 'response', field: exact, value: answer, similar });
 }
 
 /**
@@ -89,20 +94,24 @@ export async function storeTurnRecord(
   turn: string,
   record: object,
 ): Promise<void> {
-  await store(withRedis, token, ['turn', turnField(turn), `${JSON.stringify(record)},`, '']);
+  const value = `${JSON.stringify(record)},`;
+  await store(withRedis, token, { kind: 'turn', field: turnField(turn), value, similar: '' });
 }
 
-async function store(
-  withRedis: WithRedis,
-  token: LiveToken,
-  entry: readonly [kind: 'response' | 'turn', field: string, value: string, similar: string],
-): Promise<void> {
-  const bytes = Buffer.byteLength(entry.join(''));
+interface Entry {
+  readonly kind: 'response' | 'turn';
+  readonly field: string;
+  readonly value: string;
+  readonly similar: string;
+}
+
+async function store(withRedis: WithRedis, token: LiveToken, entry: Entry): Promise<void> {
+  const bytes = Buffer.byteLength(Object.values(entry).join(''));
   if (bytes > MAX_RESPONSE_BYTES) return;
   await withRedisIfFast(withRedis, async (redis) => {
     if ((await reserveMemory(redis, bytes)).kind === 'full') return;
-    const given = [String(token.fence), KEEP_MS, MAX_TASK_BYTES, ...entry];
-    await redis.run(storeResponseScript, keysOf(redis, token), given);
+    const args = { fence: token.fence, ttlMs: KEEP_MS, maxBytes: MAX_TASK_BYTES, ...entry };
+    await storeResponseScript.run(redis, keysOf(redis, token), args);
   });
 }
 
@@ -160,11 +169,29 @@ export async function forgetSimilarPrompts(
   );
 }
 
-const keysOf = ({ keys }: RedisClient, { queueId, key }: TaskName) => [
-  keys.task(queueId, key),
-  keys.answers(queueId, key),
-];
+const keysOf = ({ keys }: RedisClient, { queueId, key }: TaskName) => ({
+  task: keys.task(queueId, key),
+  cache: keys.answers(queueId, key),
+});
 
-const readResponseScript = luaScript(__dirname, 'readResponse');
+const CACHE_KEYS = { task: lua.key, cache: lua.key };
 
-const storeResponseScript = luaScript(__dirname, 'storeResponse');
+const readResponseScript = luaScript(__dirname, 'readResponse', {
+  keys: CACHE_KEYS,
+  args: { fence: lua.numeral, isLast: lua.flag, exact: lua.optional(lua.text), similar: lua.text },
+  reply: lua.reply<[isStopped: 0 | 1, response: string]>(),
+});
+
+const storeResponseScript = luaScript(__dirname, 'storeResponse', {
+  keys: CACHE_KEYS,
+  args: {
+    fence: lua.numeral,
+    ttlMs: lua.numeral,
+    maxBytes: lua.number,
+    kind: lua.choice<Entry['kind']>(),
+    field: lua.text,
+    value: lua.text,
+    similar: lua.text,
+  },
+  constants: { COMPACT_PREFIX },
+});

@@ -10,6 +10,7 @@ import type { LiveToken, TaskName } from '../domain/task';
 import { mayJoin } from '../messages/grants';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { readTask } from '../redis/taskRecord';
 
 /*
@@ -114,7 +115,7 @@ export async function swarmOfTask(
 ): Promise<Swarm> {
   const { record, lineage, swarm } = await locate(redis, task);
   if (declared !== undefined && declared < (record.swarmLimit ?? Infinity)) {
-    await markSwarm(redis, task, '', declared);
+    await markSwarm(redis, task, { limit: declared });
   }
   const root = lineage ? undefined : { queueId: task.queueId, key: task.key };
   return { swarm, limit: lowest(lineage?.limit, record.swarmLimit), root };
@@ -155,7 +156,10 @@ export async function startLineage(
   }
   const { record, child, isJoin, lineage, swarm: own } = await locate(redis, starter);
   const ownLimit = lowest(record.swarmLimit, declared);
-  const [swarm = own, rootCost] = await markSwarm(redis, starter, lineage ? '' : own, ownLimit);
+  const [swarm = own, rootCost] = await markSwarm(redis, starter, {
+    rootOf: lineage ? undefined : own,
+    limit: ownLimit,
+  });
   await updateLedger(redis, swarm, { keepMs, rootCost });
   const { queueId, key, fence } = starter;
   const self = { queueId, key, fence, fingerprint: record.fingerprint ?? '', child };
@@ -183,12 +187,12 @@ export async function addToSwarm(
   redis: RedisClient,
   swarm: string,
   cost: number,
-  tracking?: { readonly id: string; readonly step?: string },
+  tracking?: { readonly id: string; readonly step?: 'book' | 'revoke' },
 ): Promise<void> {
   const ledger = redis.keys.swarm(swarm);
-  const { id = '', step = '' } = tracking ?? {};
-  const keys = [ledger, `${ledger}:cost-estimate:${id}`];
-  await redis.run(updateSwarmScript, keys, [UNLIMITED_MS, cost, '', '', step]);
+  const { id = '', step } = tracking ?? {};
+  const keys = { ledger, markers: [`${ledger}:cost-estimate:${id}`] };
+  await updateSwarmScript.run(redis, keys, { keepMs: UNLIMITED_MS, cost, step });
 }
 
 async function updateLedger(
@@ -200,19 +204,29 @@ async function updateLedger(
     readonly limit?: number;
   },
 ): Promise<void> {
-  const { keepMs, rootCost = '', limit = '' } = update;
-  await redis.run(updateSwarmScript, [redis.keys.swarm(swarm)], [keepMs, 0, rootCost, limit, '']);
+  const keys = { ledger: redis.keys.swarm(swarm), markers: [] };
+  await updateSwarmScript.run(redis, keys, { ...update, cost: 0 });
 }
 
-async function markSwarm(
+const markSwarm = (
   redis: RedisClient,
   { queueId, key, fence }: SwarmTask,
-  rootOf: string,
-  limit: number | undefined,
-): Promise<string[]> {
-  const args = [String(fence), rootOf, limit ?? ''];
-  return (await redis.run(markSwarmScript, [redis.keys.task(queueId, key)], args)) as string[];
-}
+  marks: { readonly rootOf?: string | undefined; readonly limit: number | undefined },
+) => markSwarmScript.run(redis, { task: redis.keys.task(queueId, key) }, { fence, ...marks });
 
-const updateSwarmScript = luaScript(__dirname, 'updateSwarm');
-const markSwarmScript = luaScript(__dirname, 'markSwarm');
+const updateSwarmScript = luaScript(__dirname, 'updateSwarm', {
+  keys: { ledger: lua.key, markers: lua.list(lua.key) },
+  args: {
+    keepMs: lua.number,
+    cost: lua.numeral,
+    rootCost: lua.optional(lua.text),
+    limit: lua.optional(lua.numeral),
+    step: lua.optional(lua.choice<'book' | 'revoke'>()),
+  },
+});
+
+const markSwarmScript = luaScript(__dirname, 'markSwarm', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, rootOf: lua.optional(lua.text), limit: lua.optional(lua.numeral) },
+  reply: lua.reply<[swarm: string, rootCost: string] | []>(),
+});

@@ -2,6 +2,7 @@ import type { LiveToken } from '../domain/task';
 import type { UnmeteredChange } from '../domain/usage';
 import type { WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { HISTORY_TTL_MS } from './history';
 import { dayIn } from './periods';
 import { addToTask, persist } from './recordCosts';
@@ -22,10 +23,16 @@ export async function recordUnmetered(
   const unmetered = JSON.stringify(Object.fromEntries(counts));
   const queues = tasks.slice(0, 1).map(({ queueId }) => `queue\n${queueId}\n`);
   const prefixes = ['all\n\n', `workflow\n${workflow.id}\n`, ...queues];
-  const args = [HISTORY_TTL_MS, unmetered, workflow.id, workflow.name, ...prefixes];
+  const args = {
+    ttlMs: HISTORY_TTL_MS,
+    change: unmetered,
+    workflowId: workflow.id,
+    workflowName: workflow.name,
+    prefixes,
+  };
   const [ofTasks] = await Promise.all([
     Promise.all(tasks.map((task) => addToTask(withRedis, task, { unmetered }))),
-    persist(withRedis, (redis) => redis.run(addToDayScript, [redis.keys.costs(day).usage], args)),
+    persist(withRedis, (redis) => addToDayScript.run(redis, redis.keys.costs(day), args)),
   ]);
   return ofTasks.some(({ swarmLimit }) => swarmLimit !== undefined);
 }
@@ -39,11 +46,24 @@ export async function expectUnmetered(
   { queueId, key, fence }: LiveToken,
   change: UnmeteredChange,
 ): Promise<void> {
-  const args = [String(fence), JSON.stringify({ ...change, fence })];
+  const args = { fence, change: JSON.stringify({ ...change, fence }) };
   await persist(withRedis, (redis) =>
-    redis.run(expectScript, [redis.keys.task(queueId, key)], args),
+    expectScript.run(redis, { task: redis.keys.task(queueId, key) }, args),
   );
 }
 
-const addToDayScript = luaScript(__dirname, 'addUnmeteredToDay');
-const expectScript = luaScript(__dirname, 'expectUnmetered');
+const addToDayScript = luaScript(__dirname, 'addUnmeteredToDay', {
+  keys: { usage: lua.key },
+  args: {
+    ttlMs: lua.numeral,
+    change: lua.text,
+    workflowId: lua.text,
+    workflowName: lua.text,
+    prefixes: lua.list(lua.text),
+  },
+});
+
+const expectScript = luaScript(__dirname, 'expectUnmetered', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, change: lua.text },
+});

@@ -1,16 +1,10 @@
 -- Updates a day's list of unmetered nodes: nodes that made paid requests whose cost could not be measured.
 --
--- KEYS: the day's usage hash (`Keys.costs`).
--- ARGV:
--- - the hash's TTL in ms
--- - the change, as a JSON object that maps node names to 1 or -1
--- - workflow ID
--- - workflow name
--- - the prefixes of the fields to update
+-- ARG.change: a JSON object that maps node names to 1 or -1.
+-- ARG.prefixes: the prefixes of the fields to update.
 -- Reply: 1.
 -- include costs/usageFields
-local usage = KEYS[1]
-for k = 5, #ARGV do add_usage('', usage, ARGV[k] .. 'unmetered', ARGV[2]) end
-redis.call('HSET', usage, 'workflow\n' .. ARGV[3] .. '\nname', ARGV[4])
-redis.call('PEXPIRE', usage, ARGV[1])
+for _, prefix in ipairs(ARG.prefixes) do add_usage('', KEY.usage, prefix .. 'unmetered', ARG.change) end
+redis.call('HSET', KEY.usage, 'workflow\n' .. ARG.workflowId .. '\nname', ARG.workflowName)
+redis.call('PEXPIRE', KEY.usage, ARG.ttlMs)
 return 1

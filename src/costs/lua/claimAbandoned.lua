@@ -3,20 +3,16 @@
 -- A claimed request stays in the sorted set, with a score of 0, until its estimated cost is recorded. This lets another
 -- process take over if the caller dies.
 --
--- KEYS: `Keys.inFlightRequests`.
--- ARGV: the maximum number of requests to claim.
--- Reply: a flat list of request IDs and their estimates.
+-- Reply: a list of {request ID, estimate}.
 -- include redis/clock
-local IDS, ESTIMATES = unpack(KEYS)
 local found = {}
-for _, id in ipairs(redis.call('ZRANGEBYSCORE', IDS, '-inf', int(now_ms), 'LIMIT', 0, ARGV[1])) do
-  local estimate = redis.call('HGET', ESTIMATES, id)
+for _, id in ipairs(redis.call('ZRANGEBYSCORE', KEY.inFlight, '-inf', int(now_ms), 'LIMIT', 0, ARG.max)) do
+  local estimate = redis.call('HGET', KEY.estimates, id)
   if estimate then
-    redis.call('ZADD', IDS, 0, id)
-    found[#found + 1] = id
-    found[#found + 1] = estimate
+    redis.call('ZADD', KEY.inFlight, 0, id)
+    found[#found + 1] = {id, estimate}
   else
-    redis.call('ZREM', IDS, id)
+    redis.call('ZREM', KEY.inFlight, id)
   end
 end
 return found

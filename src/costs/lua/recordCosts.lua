@@ -1,79 +1,54 @@
 -- Records an LLM request's usage and cost under the day on which it started, and removes its budget reservation and its
 -- in-flight entry.
 --
--- KEYS:
--- - the day's `usage`, `tenants`, `unpricedTenants`, `estimatedTenants` and `tasks` (`Keys.costs`)
--- - `budgets`, `limits`, `shares`, `running` and `sums`, first for the day and then for the month
--- - `Keys.costTotals` (for metrics), `Keys.costTimeZones`, `Keys.inFlightRequests` and `Keys.costEstimate`
--- ARGV:
--- - TTL of the day's budgets and tasks, then TTL of its other keys, in ms
--- - reservation ID and request ID; either may be ''
--- - the step for `may_apply`: `book`, `revoke` or ''
--- - cost, tenant (or '') and time zone
--- The remaining ARGV are six lists, each preceded by its length:
--- - the usage, as pairs of field and amount
--- - field prefixes to update in the day's usage hash
--- - field prefixes to update in the totals
--- - budget names
--- - tasks, as pairs of total cost so far and name
--- - strings to store in the usage hash, as pairs of field and value
+-- KEY.periods: the day, then the month.
+-- KEY.marker, ARG.step: see `may_apply`.
+-- ARG.keepMs: the TTL of the day's budgets and tasks. ARG.historyMs: the TTL of its other keys.
+-- ARG.dayPrefixes, ARG.totalPrefixes: the prefixes of the fields to update in `KEY.usage` and in `KEY.totals`.
+-- ARG.tasks: each task's total cost so far.
 -- Reply: 1 if another process may have recorded the request's estimated cost, else 0.
 -- include costs/runningCosts
 -- include costs/usageFields
 -- include costs/inFlight
 -- include costs/estimateOnce
-local USAGE, TENANTS, UNPRICED, ESTIMATED, TASKS, BUDGETS, LIMITS, SHARES, RUNNING, SUMS, MONTH_BUDGETS, MONTH_LIMITS,
-  MONTH_SHARES, MONTH_RUNNING, MONTH_SUMS, TOTALS, TIME_ZONES, IN_FLIGHT, ESTIMATES, ONCE = unpack(KEYS)
-local keep_ms, history_ms, reservation, request, step, cost, tenant, time_zone = unpack(ARGV)
 local MAX_TASKS = 1000
-local at = 9
-local function list()
-  local from = at + 1
-  at = from + tonumber(ARGV[at])
-  return {unpack(ARGV, from, at - 1)}
-end
+local day, month = unpack(KEY.periods)
 
-if reservation ~= '' then
-  end_running(RUNNING, SUMS, reservation)
-  end_running(MONTH_RUNNING, MONTH_SUMS, reservation)
+if ARG.reservation then
+  for _, period in ipairs(KEY.periods) do end_running(period.running, period.sums, ARG.reservation) end
 end
-local was_abandoned = end_tracking(IN_FLIGHT, ESTIMATES, request)
-if not may_apply(ONCE, step) then return was_abandoned end
+local was_abandoned = end_tracking(ARG.request)
+if not may_apply(KEY.marker, ARG.step) then return was_abandoned end
 
-local used = list()
 local function add(key, prefixes)
   for _, prefix in ipairs(prefixes) do
-    for k = 1, #used, 2 do add_usage('HINCRBY', key, prefix .. used[k], used[k + 1]) end
+    for _, used in ipairs(ARG.usage) do add_usage('HINCRBY', key, prefix .. used.name, used.amount) end
   end
 end
-add(USAGE, list())
-add(TOTALS, list())
+add(KEY.usage, ARG.dayPrefixes)
+add(KEY.totals, ARG.totalPrefixes)
 -- `revoke` subtracts an estimated cost from the daily totals only, so they stop matching the all-time totals. Count
 -- each `revoke`, so that `surveyDays.lua` does not mistake the difference for expired data.
-if step == 'revoke' then redis.call('HINCRBY', TOTALS, 'revoked', 1) end
-for _, name in ipairs(list()) do
-  local spent, limit = redis.call('ZINCRBY', BUDGETS, cost, name), tonumber(redis.call('HGET', LIMITS, name) or 0)
-  if limit > 0 then redis.call('ZADD', SHARES, spent / limit, name) end
+if ARG.step == 'revoke' then redis.call('HINCRBY', KEY.totals, 'revoked', 1) end
+for _, name in ipairs(ARG.budgets) do
+  local spent, limit = redis.call('ZINCRBY', day.budgets, ARG.cost, name), tonumber(redis.call('HGET', day.limits, name) or 0)
+  if limit > 0 then redis.call('ZADD', day.shares, spent / limit, name) end
   -- The monthly spend stored here is only for alerts and the dashboard. `reserveBudgets.lua` sums the days instead.
-  local month_limit = tonumber(redis.call('HGET', MONTH_LIMITS, name) or 0)
-  if month_limit > 0 then redis.call('ZADD', MONTH_SHARES, redis.call('ZINCRBY', MONTH_BUDGETS, cost, name) / month_limit, name) end
+  local month_limit = tonumber(redis.call('HGET', month.limits, name) or 0)
+  if month_limit > 0 then redis.call('ZADD', month.shares, redis.call('ZINCRBY', month.budgets, ARG.cost, name) / month_limit, name) end
 end
-if tenant ~= '' then
-  redis.call('ZINCRBY', TENANTS, cost, tenant)
-  local inexact = {unpriced = UNPRICED, estimated = ESTIMATED}
-  for k = 1, #used, 2 do
-    local key = used[k + 1] ~= '0' and inexact[used[k]]
-    if key and tonumber(redis.call('ZINCRBY', key, used[k + 1], tenant)) == 0 then redis.call('ZREM', key, tenant) end
+if ARG.tenant then
+  redis.call('ZINCRBY', KEY.tenants, ARG.cost, ARG.tenant)
+  local inexact = {unpriced = KEY.unpricedTenants, estimated = KEY.estimatedTenants}
+  for _, used in ipairs(ARG.usage) do
+    local key = used.amount ~= '0' and inexact[used.name]
+    if key and tonumber(redis.call('ZINCRBY', key, used.amount, ARG.tenant)) == 0 then redis.call('ZREM', key, ARG.tenant) end
   end
 end
-redis.call('ZADD', TIME_ZONES, int(now_ms), time_zone)
-local tasks = list()
-if #tasks > 0 then
-  redis.call('ZADD', TASKS, unpack(tasks))
-  redis.call('ZREMRANGEBYRANK', TASKS, 0, -MAX_TASKS - 1)
-end
-local texts = list()
-if #texts > 0 then redis.call('HSET', USAGE, unpack(texts)) end
-for _, key in ipairs({TASKS, BUDGETS, SHARES, TIME_ZONES}) do redis.call('PEXPIRE', key, keep_ms) end
-for _, key in ipairs({USAGE, TENANTS, UNPRICED, ESTIMATED}) do redis.call('PEXPIRE', key, history_ms) end
+redis.call('ZADD', KEY.timeZones, int(now_ms), ARG.timeZone)
+for _, task in ipairs(ARG.tasks) do redis.call('ZADD', KEY.tasks, task.cost, task.name) end
+if #ARG.tasks > 0 then redis.call('ZREMRANGEBYRANK', KEY.tasks, 0, -MAX_TASKS - 1) end
+redis.call('HSET', KEY.usage, ARG.workflowField, ARG.workflowName)
+for _, key in ipairs({KEY.tasks, day.budgets, day.shares, KEY.timeZones}) do redis.call('PEXPIRE', key, ARG.keepMs) end
+for _, key in ipairs({KEY.usage, KEY.tenants, KEY.unpricedTenants, KEY.estimatedTenants}) do redis.call('PEXPIRE', key, ARG.historyMs) end
 return was_abandoned

@@ -7,42 +7,30 @@
 -- A reservation expires unless it is renewed. To renew it, repeat the call; the budgets may be omitted.
 -- `recordCosts.lua` and `endReservation.lua` remove reservations.
 --
--- KEYS:
--- - `budgets`, `limits`, `running`, `refused`, `sums`, `shares` and `ends` (`Keys.costs`) for the day, then for the
---   month
--- - the sorted set of in-flight request IDs
--- - if any budget is monthly, the `budgets` key of every day of the month
--- ARGV:
--- - reservation ID, `cost` and `required`
--- - TTL of the reservation, then TTL of the period's keys, in ms
--- - end of the day, then end of the month, as Unix time in ms
--- - four values per budget:
---   1. its name
---   2. its limit
---   3. `day` or `month`; for a task or swarm budget, the amount already spent
---   4. its name, escaped as in reservation IDs
+-- KEY.days: if any budget is monthly, the `budgets` key of every day of the month.
+-- ARG.leaseMs: the TTL of the reservation. ARG.keepMs: the TTL of the periods' keys.
+-- ARG.dayEndsAt, ARG.monthEndsAt: Unix time in ms.
+-- ARG.budgets: a task or swarm budget has `spent`, the amount already spent, and its `period` is ignored.
+--   `reservedName` is the name, escaped as in reservation IDs.
 -- Reply, one of:
 -- - {'reserved'}
 -- - {'wait'}
 -- - {'abandoned'}: the caller must first record the estimated costs of abandoned requests
--- - {'used_up', index of the budget, amount spent}
+-- - {'used_up', index of the budget (from 0), amount spent}
 -- include costs/runningCosts
-local function period_at(at, ends_at)
-  local budgets, limits, running, refused, sums, shares, ends = unpack(KEYS, at, at + 6)
-  return {budgets = budgets, limits = limits, running = running, refused = refused, sums = sums, shares = shares, ends = ends,
-    ends_at = ends_at}
-end
-local periods = {day = period_at(1, ARGV[6]), month = period_at(8, ARGV[7])}
-local IN_FLIGHT, FIRST_DAY, FIRST_BUDGET = KEYS[15], 16, 8
-local reservation, cost, required = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local lease_ms, keep_ms = tonumber(ARGV[4]), ARGV[5]
+local periods = {
+  day = {budgets = KEY.budgets, limits = KEY.limits, running = KEY.running, refused = KEY.refused, sums = KEY.sums,
+    shares = KEY.shares, ends = KEY.ends, ends_at = ARG.dayEndsAt},
+  month = {budgets = KEY.monthBudgets, limits = KEY.monthLimits, running = KEY.monthRunning, refused = KEY.monthRefused,
+    sums = KEY.monthSums, shares = KEY.monthShares, ends = KEY.monthEnds, ends_at = ARG.monthEndsAt},
+}
 
 -- Stores the reservation under both the current day and the current month. Monthly and per-task budgets need the
 -- month's entry, because the request may still be running after midnight.
 local function reserve()
   for _, period in pairs(periods) do
-    if redis.call('ZADD', period.running, int(now_ms + lease_ms), reservation) == 1 then add_running(period.sums, reservation, 1) end
-    extend_ttl(period.running, lease_ms)
+    if redis.call('ZADD', period.running, int(now_ms + ARG.leaseMs), ARG.reservation) == 1 then add_running(period.sums, ARG.reservation, 1) end
+    extend_ttl(period.running, ARG.leaseMs)
   end
   return {'reserved'}
 end
@@ -52,9 +40,9 @@ end
 local function spent_in(period, name)
   if period == periods.day then return tonumber(redis.call('ZSCORE', period.budgets, name) or 0) end
   local spent = 0
-  for k = FIRST_DAY, #KEYS do spent = spent + tonumber(redis.call('ZSCORE', KEYS[k], name) or 0) end
+  for _, day in ipairs(KEY.days) do spent = spent + tonumber(redis.call('ZSCORE', day, name) or 0) end
   redis.call('ZADD', period.budgets, int(spent), name)
-  extend_ttl(period.budgets, keep_ms)
+  extend_ttl(period.budgets, ARG.keepMs)
   return spent
 end
 
@@ -63,31 +51,31 @@ local function publish_limit(period, name, limit, spent)
   redis.call('HSET', period.limits, name, int(limit))
   redis.call('HSET', period.ends, name, period.ends_at)
   redis.call('ZADD', period.shares, limit > 0 and spent / limit or 1, name)
-  for _, key in ipairs({period.limits, period.ends, period.shares}) do extend_ttl(key, keep_ms) end
+  for _, key in ipairs({period.limits, period.ends, period.shares}) do extend_ttl(key, ARG.keepMs) end
 end
 
 local function reserved_in(period, name) return tonumber(redis.call('HGET', period.sums, 'of:' .. name) or 0) end
 
-if #ARGV < FIRST_BUDGET or redis.call('ZSCORE', periods.day.running, reservation) then return reserve() end
-if redis.call('ZCOUNT', IN_FLIGHT, '-inf', int(now_ms)) > 0 then return {'abandoned'} end
+if #ARG.budgets == 0 or redis.call('ZSCORE', periods.day.running, ARG.reservation) then return reserve() end
+if redis.call('ZCOUNT', KEY.inFlight, '-inf', int(now_ms)) > 0 then return {'abandoned'} end
 for _, period in pairs(periods) do refresh_running(period.running, period.sums) end
 
 local must_wait = false
-for k = FIRST_BUDGET, #ARGV, 4 do
-  local name, limit, period = ARGV[k], tonumber(ARGV[k + 1]), periods[ARGV[k + 2]]
-  local spent = period and spent_in(period, name) or tonumber(ARGV[k + 2])
+for k, budget in ipairs(ARG.budgets) do
+  local name, limit, period = budget.name, budget.limit, not budget.spent and periods[budget.period]
+  local spent = budget.spent or spent_in(period, name)
   if period then publish_limit(period, name, limit, spent) end
-  if spent + required > limit then
+  if spent + ARG.required > limit then
     if period then
       redis.call('HSET', period.refused, name, int(limit))
-      extend_ttl(period.refused, keep_ms)
+      extend_ttl(period.refused, ARG.keepMs)
     end
-    return {'used_up', int((k - FIRST_BUDGET) / 4), int(spent)}
+    return {'used_up', int(k - 1), int(spent)}
   end
   -- The month's total can be too low, because earlier releases add their reservations only to the day's total. Every
   -- budget that is not daily therefore uses the larger of the two totals.
-  local reserved = reserved_in(periods.day, ARGV[k + 3])
-  if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, ARGV[k + 3])) end
-  if reserved > 0 and spent + reserved + cost > limit then must_wait = true end
+  local reserved = reserved_in(periods.day, budget.reservedName)
+  if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, budget.reservedName)) end
+  if reserved > 0 and spent + reserved + ARG.cost > limit then must_wait = true end
 end
 return must_wait and {'wait'} or reserve()

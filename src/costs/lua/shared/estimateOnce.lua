@@ -4,10 +4,10 @@
 -- - `revoke`: the original process, if it is alive after all, subtracts the estimate again.
 --
 -- Steps may repeat and arrive in any order, so the last step is stored at `key`. `may_apply(key, step)` returns whether
--- the caller should apply the step. An empty step means a normal request, which is always applied.
+-- the caller should apply the step. A normal request has no step, and is always applied.
 local ESTIMATE_TTL_MS = 86400000
 local function may_apply(key, step)
-  if step == '' then return true end
+  if not step then return true end
   local before = redis.call('GET', key)
   if step == 'book' and before then return false end
   redis.call('SET', key, step, 'PX', ESTIMATE_TTL_MS)
