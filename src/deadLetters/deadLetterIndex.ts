@@ -4,6 +4,7 @@ import { unpackBody } from '../messages/body';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { type Keys, queueIdOf } from '../redis/keys';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { clusterOf, knownClusters } from '../queues/clusters';
 import {
   type DeadLetter,
@@ -64,13 +65,16 @@ export class DeadLetterIndex {
   async add(message: DeadLetterMessage, entry?: string): Promise<void> {
     const summary = readDeadLetter(message);
     const isShort = unpackBody(message, MAX_BODY) !== undefined;
-    const whole = isShort ? JSON.stringify(readWholeDeadLetter(message, summary)) : '';
-    const time = Date.parse(summary.failed_at ?? '') || 0;
-    const args = [entry ?? summary.id, time, JSON.stringify(summary), whole, MAX_DEAD_LETTERS];
-    await this.withRedis(async (redis) => {
-      const { order, summaries, contents } = redis.keys.deadLetters(this.queueId);
-      await redis.run(indexDeadLetterScript, [order, summaries, contents], args);
-    });
+    const args = {
+      entry: entry ?? summary.id,
+      failedAt: Date.parse(summary.failed_at ?? '') || 0,
+      summary: JSON.stringify(summary),
+      content: isShort ? JSON.stringify(readWholeDeadLetter(message, summary)) : undefined,
+      maxEntries: MAX_DEAD_LETTERS,
+    };
+    await this.withRedis((redis) =>
+      indexDeadLetterScript.run(redis, redis.keys.deadLetters(this.queueId), args),
+    );
   }
 
   async remove(ids: readonly string[]): Promise<void> {
@@ -96,21 +100,18 @@ export class DeadLetterIndex {
 
   /** @param visit returns false to stop the iteration */
   async forEach(visit: (summary: DeadLetterSummary) => boolean): Promise<void> {
-    let before = ['', '-inf'];
-    while (before.length > 0) {
-      const reply = await this.withRedis(async (redis) => {
-        const { order, summaries } = redis.keys.deadLetters(this.queueId);
-        return (await redis.run(
-          readDeadLettersScript,
-          [order, summaries],
-          [...before, PAGE],
-        )) as string[];
-      });
+    let args = { after: '', afterScore: '-inf', pageSize: PAGE };
+    for (;;) {
+      const reply = await this.withRedis((redis) =>
+        readDeadLettersScript.run(redis, redis.keys.deadLetters(this.queueId), args),
+      );
+      const [after, afterScore, ...texts] = reply;
+      if (after === undefined || afterScore === undefined) return;
+      args = { ...args, after, afterScore };
       // Empty the reply array, because it stays in memory long after the call. Otherwise reading 10,000 dead letters
       // takes 150 MB (measured).
-      const texts = reply.splice(0);
-      before = texts.splice(0, 2);
-      for (const text of texts as (string | null)[]) {
+      reply.splice(0);
+      for (const text of texts) {
         if (text !== null && !visit(JSON.parse(text) as DeadLetterSummary)) return;
       }
     }
@@ -188,5 +189,19 @@ export class DeadLetterIndex {
   }
 }
 
-const indexDeadLetterScript = luaScript(__dirname, 'indexDeadLetter');
-const readDeadLettersScript = luaScript(__dirname, 'readDeadLetters');
+const indexDeadLetterScript = luaScript(__dirname, 'indexDeadLetter', {
+  keys: { order: lua.key, summaries: lua.key, contents: lua.key },
+  args: {
+    entry: lua.text,
+    failedAt: lua.numeral,
+    summary: lua.text,
+    content: lua.optional(lua.text),
+    maxEntries: lua.number,
+  },
+});
+
+const readDeadLettersScript = luaScript(__dirname, 'readDeadLetters', {
+  keys: { order: lua.key, summaries: lua.key },
+  args: { after: lua.text, afterScore: lua.text, pageSize: lua.number },
+  reply: lua.reply<[last?: string, score?: string, ...summaries: (string | null)[]]>(),
+});

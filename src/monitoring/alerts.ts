@@ -4,6 +4,7 @@ import type { MonitorEvent, MonitorSettings } from './settings';
 import type { RedisSettings } from '../domain/settings';
 import { withRedis } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { type AlertCheck, checkRules, type Condition, deletedCheck, isWatched } from './alertRules';
 import type { Snapshot } from './snapshot';
 
@@ -126,8 +127,6 @@ export function toEvent(check: AlertCheck, firingSince: number, resolvedAt?: num
   };
 }
 
-const exchangeAlertsScript = luaScript(__dirname, 'exchangeAlerts');
-
 /** How long Redis keeps a monitor's state after its last check, in ms. */
 const TTL_MS = 30 * 24 * 3_600_000;
 /**
@@ -162,7 +161,25 @@ export interface AlertState {
   readonly toEmit: readonly { readonly field: string; readonly event: MonitorEvent }[];
 }
 
-type Reply = [firing: string[], notes: string[], events: string[], createdAt: string, key: string];
+const exchangeAlertsScript = luaScript(__dirname, 'exchangeAlerts', {
+  keys: { shared: lua.key, own: lua.key },
+  args: {
+    installation: lua.text,
+    ttlMs: lua.numeral,
+    confirmMs: lua.number,
+    notes: lua.list({ id: lua.text, text: lua.text }),
+    changes: lua.list({
+      status: lua.choice<AlertChange['status']>(),
+      id: lua.text,
+      since: lua.numeral,
+      event: lua.text,
+    }),
+  },
+  reply:
+    lua.reply<
+      [firing: string[], notes: string[], events: string[], createdAt: string, key: string]
+    >(),
+});
 
 /** Stores a monitor's alert state in Redis, where all processes of an n8n installation share it. */
 export class AlertStore {
@@ -184,17 +201,21 @@ export class AlertStore {
     notes: ReadonlyMap<string, string> = new Map(),
     installation = '',
   ): Promise<AlertState> {
-    const changed = changes.flatMap(({ status, id, since, event }) => {
-      return [status, id, since, event ? JSON.stringify(event) : ''];
+    const args = {
+      installation,
+      ttlMs: TTL_MS,
+      confirmMs: CONFIRM_MS,
+      notes: [...notes].map(([id, text]) => ({ id, text })),
+      changes: changes.map(({ event, ...change }) => ({
+        ...change,
+        event: event ? JSON.stringify(event) : '',
+      })),
+    };
+    const [firing, rawNotes, events, createdAt, key] = await withRedis(redis, (client) => {
+      const { keys } = client;
+      const hashes = { shared: keys.alerts(this.id), own: keys.alertsOf(this.id, installation) };
+      return exchangeAlertsScript.run(client, hashes, args);
     });
-    const reply = await withRedis(redis, (client) =>
-      client.run(
-        exchangeAlertsScript,
-        [client.keys.alerts(this.id), client.keys.alertsOf(this.id, installation)],
-        [installation, TTL_MS, CONFIRM_MS, notes.size, ...[...notes].flat(), ...changed],
-      ),
-    );
-    const [firing, rawNotes, events, createdAt, key] = reply as Reply;
     this.key = key;
     return {
       firing: new Map(pairsOf(firing).map(([id, since]) => [id, Number(since)])),

@@ -1,5 +1,6 @@
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * Nodes record in Redis which n8n internals they could not find, so that `agent-swarm doctor` and the dashboard, which
@@ -29,13 +30,21 @@ export async function recordMissingInternals(
   ttlMs = 3 * MISSING_INTERNALS_RENEWAL_MS,
 ): Promise<void> {
   const members = reports.map((report) => JSON.stringify(report));
-  await redis.run(script, [redis.keys.missingInternals()], [ttlMs, ...members]);
+  await script.run(redis, { reports: redis.keys.missingInternals() }, { ttlMs, reports: members });
 }
 
 /** Returns the internal n8n APIs that running processes have reported as missing, sorted by name. */
 export async function readMissingInternals(redis: RedisClient): Promise<MissingInternal[]> {
-  const members = (await redis.run(script, [redis.keys.missingInternals()], [])) as string[];
+  const members = await script.run(
+    redis,
+    { reports: redis.keys.missingInternals() },
+    { reports: [] },
+  );
   return members.sort().map((member) => JSON.parse(member) as MissingInternal);
 }
 
-const script = luaScript(__dirname, 'missingInternals');
+const script = luaScript(__dirname, 'missingInternals', {
+  keys: { reports: lua.key },
+  args: { ttlMs: lua.optional(lua.number), reports: lua.list(lua.text) },
+  reply: lua.reply<string[]>(),
+});

@@ -1,6 +1,7 @@
 import { DAY_MS, HOUR_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /*
  * Detects executions that keep waiting at Run in Parallel after their tasks have finished.
@@ -39,15 +40,54 @@ const NO_TRIGGER: ResumeCause = {
   hint: 'Check that its main process is running, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
 };
 
-const KEY_PARTS = ['resumers', 'unattended', 'failures', 'cause'] as const;
+type Action =
+  | { readonly action: 'heartbeat'; readonly installation: string }
+  | { readonly action: 'suspended'; readonly installation: string; readonly waitMs: number }
+  | { readonly action: 'failed'; readonly group: string; readonly cause: string }
+  | {
+      readonly action: 'missed';
+      readonly group: string;
+      readonly cause: string;
+      readonly installation: string;
+    }
+  | { readonly action: 'resumed'; readonly group: string };
 
-const script = luaScript(__dirname, 'resumeHealth');
+const HEALTH_KEYS = { resumers: lua.key, unattended: lua.key, failures: lua.key, cause: lua.key };
 
-const run = (redis: RedisClient, ...args: (string | number)[]) =>
-  redis.run(script, KEY_PARTS.map(redis.keys.resumeHealth), [SILENT_MS, SHOWN_MS, TTL_MS, ...args]);
+const recordScript = luaScript(__dirname, 'resumeHealth', {
+  keys: HEALTH_KEYS,
+  args: {
+    action: lua.choice<Action['action']>(),
+    installation: lua.text,
+    group: lua.text,
+    cause: lua.optional(lua.text),
+    waitMs: lua.optional(lua.number),
+  },
+  constants: { SILENT_MS, SHOWN_MS, RETRIED_MS, TTL_MS },
+  reply: lua.reply<0 | 1>(),
+});
+
+const readScript = luaScript(__dirname, 'readResumeHealth', {
+  keys: HEALTH_KEYS,
+  constants: { SILENT_MS, SHOWN_MS },
+  reply:
+    lua.reply<
+      [failures: number, cause: string, unattended: number, silent: string[], now: string]
+    >(),
+});
+
+const keysOf = ({ keys }: RedisClient) => ({
+  resumers: keys.resumeHealth('resumers'),
+  unattended: keys.resumeHealth('unattended'),
+  failures: keys.resumeHealth('failures'),
+  cause: keys.resumeHealth('cause'),
+});
+
+const record = (redis: RedisClient, action: Action) =>
+  recordScript.run(redis, keysOf(redis), { installation: '', group: '', ...action });
 
 export async function recordResumer(redis: RedisClient, installation: string): Promise<void> {
-  await run(redis, 'heartbeat', installation);
+  await record(redis, { action: 'heartbeat', installation });
 }
 
 /**
@@ -61,7 +101,7 @@ export async function recordSuspension(
   installation: string,
   waitMs: number,
 ): Promise<boolean> {
-  return (await run(redis, 'suspended', installation, waitMs)) === 1;
+  return (await record(redis, { action: 'suspended', installation, waitMs })) === 1;
 }
 
 export async function recordResumeFailure(
@@ -69,11 +109,11 @@ export async function recordResumeFailure(
   group: string,
   cause: ResumeCause,
 ): Promise<void> {
-  await run(redis, 'failed', group, JSON.stringify(cause));
+  await record(redis, { action: 'failed', group, cause: JSON.stringify(cause) });
 }
 
 export async function recordResumeSuccess(redis: RedisClient, group: string): Promise<void> {
-  await run(redis, 'resumed', group, RETRIED_MS);
+  await record(redis, { action: 'resumed', group });
 }
 
 /**
@@ -85,14 +125,13 @@ export async function recordMissedResume(
   installation: string,
   group: string,
 ): Promise<void> {
-  await run(redis, 'missed', group, JSON.stringify(NO_TRIGGER), installation);
+  await record(redis, { action: 'missed', group, cause: JSON.stringify(NO_TRIGGER), installation });
 }
-
-type Reply = [failures: number, cause: string, unattended: number, silent: string[], now: string];
 
 /** Why executions are not being resumed; undefined when nothing is wrong. */
 export async function readResumeProblem(redis: RedisClient): Promise<ResumeProblem | undefined> {
-  const [executions, cause, unattended, silent, now] = (await run(redis, 'read')) as Reply;
+  const reply = await readScript.run(redis, keysOf(redis), {});
+  const [executions, cause, unattended, silent, now] = reply;
   if (executions > 0) return { ...(JSON.parse(cause) as ResumeCause), executions };
   if (unattended > 0) return NO_TRIGGER;
   for (const installation of silent) {

@@ -6,6 +6,7 @@ import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import { MAX_SHARE, reserveMemory } from '../redis/memory';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 import { claimId, isClaim, newClaim } from '../messages/claims';
 
 export { MAX_SHARE };
@@ -54,8 +55,22 @@ export interface LoadedPayload {
   readonly leftMs: number;
 }
 
-const storePayloadScript = luaScript(__dirname, 'storePayload');
-const extendPayloadTtlScript = luaScript(__dirname, 'extendPayloadTtl');
+const storePayloadScript = luaScript(__dirname, 'storePayload', {
+  keys: { payload: lua.key },
+  args: {
+    content: lua.bytes,
+    contentType: lua.text,
+    ttlMs: lua.numeral,
+    claims: lua.optional(lua.text),
+    isFile: lua.flag,
+    fileName: lua.text,
+  },
+});
+
+const extendPayloadTtlScript = luaScript(__dirname, 'extendPayloadTtl', {
+  keys: { payload: lua.key },
+  args: { minMs: lua.numeral },
+});
 
 /**
  * Stores a payload as a Redis hash with a TTL, under a new reference (claim).
@@ -82,15 +97,16 @@ export async function writePayload(
   ttlMs: number,
   admit?: (bytes: number) => Promise<void>,
 ): Promise<StoredPayload> {
-  const [content, contentType, ...name] =
+  const [content, contentType, fileName] =
     payload.kind === 'json'
-      ? [Buffer.from(stringify(payload.value)), JSON_TYPE]
+      ? [Buffer.from(stringify(payload.value)), JSON_TYPE, '']
       : [payload.bytes, payload.contentType, payload.fileName ?? ''];
   const bytes = content.length;
   await admit?.(bytes);
   const claim = newClaim();
-  const stored = [content, contentType, ttlMs, (payload.claims ?? []).join(' '), ...name];
-  await redis.run(storePayloadScript, [keyOf(redis, claim)], stored);
+  const claims = payload.claims?.join(' ');
+  const args = { content, contentType, ttlMs, claims, isFile: payload.kind !== 'json', fileName };
+  await storePayloadScript.run(redis, { payload: keyOf(redis, claim) }, args);
   return { claim, bytes, contentType, expiresAt: currentTime() + ttlMs };
 }
 
@@ -163,7 +179,9 @@ export async function extendPayloads(
 ): Promise<void> {
   const keys = claims.filter(isClaim).map((claim) => keyOf(redis, claim));
   await Promise.all(
-    keys.map((key) => redis.run(extendPayloadTtlScript, [key], [Math.ceil(minMs)])),
+    keys.map((payload) =>
+      extendPayloadTtlScript.run(redis, { payload }, { minMs: Math.ceil(minMs) }),
+    ),
   );
 }
 

@@ -8,20 +8,12 @@
 --
 -- The script writes to the hash on every call, so that it fails if Redis is read-only.
 --
--- Two n8n installations that share a Redis may have monitors with the same ID. The first installation claims KEYS[1],
--- which is also the key that version 1.0 uses. Every other installation uses its own KEYS[2].
+-- Two n8n installations that share a Redis may have monitors with the same ID. The first installation claims
+-- `KEY.shared`, which is also the key that version 1.0 uses. Every other installation uses its `KEY.own`.
 --
--- KEYS:
--- - the monitor's hash
--- - the monitor's hash for this installation
---
--- ARGV:
--- - installation
--- - TTL of the hash (ms)
--- - confirmation timeout (ms)
--- - number of notes (state that rules keep between checks)
--- - for each note: alert ID, text
--- - for each change: status (see `AlertChange`), alert ID, start (Unix time in ms), event (JSON)
+-- ARG.confirmMs: the confirmation timeout.
+-- ARG.notes: the state that rules keep between checks.
+-- ARG.changes: see `AlertChange`. `event` is JSON.
 --
 -- Reply:
 -- - firing alerts, as a flat list of alert ID and start
@@ -30,20 +22,19 @@
 -- - creation time of the hash (Unix time in microseconds), which changes if Redis loses the hash
 -- - key of the hash
 -- include redis/clock
-local hash, first_change = KEYS[2], 5 + 2 * tonumber(ARGV[4])
-local confirm_ms = tonumber(ARGV[3])
+local hash = KEY.own
 if redis.call('EXISTS', hash) == 0 then
-  redis.call('HSETNX', KEYS[1], 'of', ARGV[1])
-  if redis.call('HGET', KEYS[1], 'of') == ARGV[1] then hash = KEYS[1] end
+  redis.call('HSETNX', KEY.shared, 'of', ARG.installation)
+  if redis.call('HGET', KEY.shared, 'of') == ARG.installation then hash = KEY.shared end
 end
 local before = redis.call('HGETALL', hash)
 redis.call('HSET', hash, 'checked', int(now_ms))
 redis.call('HSETNX', hash, 'made', int(now_us))
-for note = 5, first_change - 1, 2 do redis.call('HSET', hash, 'note:' .. ARGV[note], ARGV[note + 1]) end
+for _, note in ipairs(ARG.notes) do redis.call('HSET', hash, 'note:' .. note.id, note.text) end
 
 local events = {}
 local function deliver_event(field, event)
-  redis.call('HSET', hash, field, int(now_ms + confirm_ms) .. ' ' .. event)
+  redis.call('HSET', hash, field, int(now_ms + ARG.confirmMs) .. ' ' .. event)
   events[#events + 1] = field
   events[#events + 1] = event
 end
@@ -74,8 +65,8 @@ local function add_event(status, alert, since, event)
   end
 end
 
-for i = first_change, #ARGV, 4 do
-  local status, alert, since, event = ARGV[i], ARGV[i + 1], ARGV[i + 2], ARGV[i + 3]
+for _, change in ipairs(ARG.changes) do
+  local status, alert, since, event = change.status, change.id, change.since, change.event
   local firing_since = redis.call('HGET', hash, 'since:' .. alert)
   if status == 'restored' and not firing_since then
     -- After a Redis data loss, each process restores the firing alerts that it remembers. Skip an alert that another
@@ -103,5 +94,5 @@ for i = 1, #after, 2 do
     list[#list + 1] = after[i + 1]
   end
 end
-redis.call('PEXPIRE', hash, ARGV[2])
+redis.call('PEXPIRE', hash, ARG.ttlMs)
 return {firing, notes, events, redis.call('HGET', hash, 'made'), hash}
