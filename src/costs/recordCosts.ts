@@ -199,7 +199,7 @@ export async function addToTask(
   const child = parseMembership(group);
   if (child) {
     await persist(withRedis, (redis) => {
-      const [hash = ''] = redis.keys.group(child.group);
+      const hash = redis.keys.groupKeys(child.group).group;
       const args = { identity: 'writer', prefix: child.nonce, usage } as const;
       return addUsageScript.run(redis, { hash, markers: [] }, args);
     });
@@ -238,9 +238,8 @@ async function rollUp(
     .flatMap((one) => one.child ?? [])
     .filter((one) => serializeMembership(one) !== own);
   const addToChild = (redis: RedisClient, member: GroupMembership, isNested: boolean) => {
-    const [group = '', children = ''] = redis.keys.group(member.group);
     const args = { ...member, isNested, usage: amountsOf(share, '') };
-    return addNestedUsageScript.run(redis, { group, children }, args);
+    return addNestedUsageScript.run(redis, redis.keys.groupKeys(member.group), args);
   };
   await Promise.all([
     swarm && cost !== undefined && persist(withRedis, (redis) => addToSwarm(redis, swarm, cost)),
