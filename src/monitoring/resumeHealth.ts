@@ -1,5 +1,6 @@
 import { DAY_MS, HOUR_MS } from '../core/time';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 
@@ -157,13 +158,8 @@ async function hasOverdueExecution(
   const groups = await redis.ask((client) =>
     client.zrangebyscore(keys.joins(installation), from, to, 'LIMIT', 0, SAMPLE),
   );
-  const waiting = await Promise.all(
-    groups.map((group) => {
-      const [base = ''] = keys.group(group);
-      return redis.ask((client) => client.hget(base, 'waiting'));
-    }),
-  );
-  return waiting.some(Boolean);
+  const records = await Promise.all(groups.map((id) => readGroupRecord(redis, id, 'waiting')));
+  return records.some(({ waiting }) => waiting !== undefined);
 }
 
 /** Formats a resume problem for the alert and for the `doctor` and `top` commands. */
