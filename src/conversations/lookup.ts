@@ -5,6 +5,8 @@ import type { KeyScope, TaskName, TaskQuery } from '../domain/task';
 import { conversationIdOf, type ConversationName } from '../messages/conversation';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
+import { CONVERSATION_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
 
 /* Resolves a key to a conversation or one of its messages, for the Get and Cancel operations and for status URLs. */
@@ -113,7 +115,7 @@ export async function readConversation(
   queueId: string,
   id: string,
 ): Promise<ConversationRecord | undefined> {
-  const [hash] = redis.keys.conversation(queueId, id);
+  const { conversation: hash } = redis.keys.conversation(queueId, id);
   const [fields, waiting] = await redis.ask((client) =>
     Promise.all([
       client.hmget(hash, 'chat', 'tenant', 'client', 'run', 'last_end'),
@@ -136,8 +138,7 @@ export async function cancelWaiting(
   { conversation, message }: Target,
 ): Promise<{ readonly count: number; readonly run: string | undefined }> {
   const keys = redis.keys.conversation(queueId, conversation);
-  const reply = await redis.run(cancelMessagesScript, keys, [message?.name ?? '']);
-  const [count, run] = reply as [number, string];
+  const [count, run] = await cancelMessagesScript.run(redis, keys, { name: message?.name });
   return { count, run: run || undefined };
 }
 
@@ -221,4 +222,8 @@ function keyOrChat(key: string): ValidationError {
   );
 }
 
-const cancelMessagesScript = luaScript(__dirname, 'cancelMessages');
+const cancelMessagesScript = luaScript(__dirname, 'cancelMessages', {
+  keys: CONVERSATION_KEYS,
+  args: { name: lua.optional(lua.text) },
+  reply: lua.reply<[count: number, run: string]>(),
+});

@@ -12,9 +12,12 @@ import {
 } from '../messages/conversation';
 import { headerBytesOf, type RunName, type StoredMessage } from '../messages/conversationRun';
 import { callbacksIn } from '../messages/decode';
-import type { RedisClient, ScriptArgument } from '../redis/client';
+import type { RedisClient } from '../redis/client';
 import { reserveMemory } from '../redis/memory';
 import { luaScript } from '../redis/script';
+import { CONVERSATION_KEYS } from '../redis/scriptKeys';
+import { lua } from '../redis/scriptTypes';
+import { GRACE_MS } from '../redis/taskRecord';
 
 /*
  * A conversation is identified by queue, API client, tenant and chat ID. Its messages wait in a mailbox in Redis, and
@@ -98,30 +101,31 @@ export class Mailboxes {
     const { keys } = redis;
     const { chat } = conversation;
     const memory = await reserveMemory(redis, json.length);
-    const reply = await redis.run(
-      collectMessageScript,
-      [
+    const [kind, detail] = await collectMessageScript.run(
+      redis,
+      {
         ...keys.conversation(queueId, conversationIdOf(conversation)),
-        ...[keys.messageIndex(queueId, task.key), keys.chatIndex(queueId, chat)],
-        ...[keys.task(queueId, task.key), keys.task(queueId, chat)],
-      ],
-      named({
+        messageIndex: keys.messageIndex(queueId, task.key),
+        chatIndex: keys.chatIndex(queueId, chat),
+        ownTask: keys.task(queueId, task.key),
+        chatTask: keys.task(queueId, chat),
+      },
+      {
         ...conversation,
         ...messageFields(message),
-        body: memory.kind === 'reserved' && json,
-        header_bytes: headerBytesOf(stored, task),
-        copy_ms: copyMs,
-        is_canceled: isCanceled,
-        window: settings.deduplicationMs,
-        retention: 2 * settings.deduplicationMs,
-        dead_retention: settings.deadLetterPayloadMs,
-        max_messages: maxMessages,
-        stops: ifRunning === 'start_again' && keys.stops(queueId),
-      }),
+        body: memory.kind === 'reserved' ? json : undefined,
+        headerBytes: headerBytesOf(stored, task),
+        copyMs,
+        isCanceled,
+        windowMs: settings.deduplicationMs,
+        retentionMs: 2 * settings.deduplicationMs,
+        deadRetentionMs: settings.deadLetterPayloadMs,
+        maxMessages,
+        stops: ifRunning === 'start_again' ? keys.stops(queueId) : undefined,
+      },
     );
-    const [kind, detail] = reply as [CollectResult['kind'], string];
     if (kind === 'collected') return { kind, run: detail || undefined };
-    return kind === 'duplicate' ? { kind, state: detail as TaskState } : { kind };
+    return kind === 'duplicate' ? { kind, state: detail } : { kind };
   }
 
   /**
@@ -131,11 +135,7 @@ export class Mailboxes {
   async checkCopy(task: Task, { conversation, name }: Copy, copyMs: number): Promise<CopyResult> {
     const { redis, queueId } = this.options;
     const keys = redis.keys.conversation(queueId, conversation);
-    return (await redis.run(checkCopyScript, keys, [
-      name,
-      copyMs,
-      callbacksOf(task),
-    ])) as CopyResult;
+    return await checkCopyScript.run(redis, keys, { name, copyMs, callbacks: callbacksOf(task) });
   }
 
   /**
@@ -146,26 +146,22 @@ export class Mailboxes {
   async advance(conversation: string, published?: string): Promise<AdvanceResult> {
     const { redis, queueId, settings } = this.options;
     const { quietMs, maxWaitMs, maxMessages, ifRunning } = this.options.conversation;
-    const reply = await redis.run(
-      advanceConversationScript,
-      redis.keys.conversation(queueId, conversation),
-      named({
-        random: randomBytes(32).toString('hex'),
-        published,
-        debounce: quietMs,
-        // If the maximum wait is shorter than the debounce interval (`quietMs`), use their sum. Otherwise the maximum
-        // wait would always expire first.
-        max_wait: maxWaitMs < quietMs ? quietMs + maxWaitMs : maxWaitMs,
-        max_messages: maxMessages,
-        restarts: ifRunning === 'start_again',
-        lease: settings.leaseMs,
-        publish_ms: PUBLISH_MS,
-        channel: redis.keys.changedTasks(queueId),
-      }),
-    );
-    const [kind, ...details] = reply as string[];
-    if (kind === 'publish') return { kind, run: parseRun(conversation, details) };
-    return { kind: 'wait', ms: kind === 'idle' ? Infinity : Number(details[0]) };
+    const keys = redis.keys.conversation(queueId, conversation);
+    const reply = await advanceConversationScript.run(redis, keys, {
+      random: randomBytes(32).toString('hex'),
+      published,
+      debounceMs: quietMs,
+      // If the maximum wait is shorter than the debounce interval (`quietMs`), use their sum. Otherwise the maximum
+      // wait would always expire first.
+      maxWaitMs: maxWaitMs < quietMs ? quietMs + maxWaitMs : maxWaitMs,
+      maxMessages,
+      restarts: ifRunning === 'start_again',
+      leaseMs: settings.leaseMs,
+      publishMs: PUBLISH_MS,
+      channel: redis.keys.changedTasks(queueId),
+    });
+    if (reply[0] === 'publish') return { kind: 'publish', run: parseRun(conversation, reply) };
+    return { kind: 'wait', ms: reply[0] === 'idle' ? Infinity : Number(reply[1]) };
   }
 }
 
@@ -186,21 +182,32 @@ function messageFields({ task, conversation: { chat }, name, arrival }: Incoming
     name,
     id: messageId,
     content: fingerprint,
-    fingerprint: hasOwnKey(task, chat) && fingerprint,
+    fingerprint: hasOwnKey(task, chat) ? fingerprint : undefined,
     legacy: legacyNameOf(task),
     sent: Math.round(firstSeen),
-    sent_exactly: isTimeExact && firstSeen,
+    sentExactly: isTimeExact ? firstSeen : undefined,
     position: `${arrival}:${name}`,
     deadline,
     callbacks: callbacksOf(task),
-    is_redelivered: seenBefore,
-    is_key_chat: key === chat,
+    isRedelivered: seenBefore,
+    isKeyChat: key === chat,
   };
 }
 
-function parseRun(conversation: string, reply: readonly string[]): SealedRun {
-  const [key = '', fingerprint = '', chat = '', client = '', isExpired, callbacks = '{}'] = reply;
-  const messages = reply.slice(6).map((json) => JSON.parse(json) as StoredMessage);
+type PublishReply = [
+  kind: 'publish',
+  key: string,
+  fingerprint: string,
+  chat: string,
+  client: string,
+  isExpired: '1' | '',
+  callbacks: string,
+  ...messages: string[],
+];
+
+function parseRun(conversation: string, reply: PublishReply): SealedRun {
+  const [, key, fingerprint, chat, client, isExpired, callbacks, ...bodies] = reply;
+  const messages = bodies.map((json) => JSON.parse(json) as StoredMessage);
   return {
     ...{ key, fingerprint, conversation, client, messages },
     // The task ID is normally the chat ID. A message that missed its deadline keeps its own task ID, so that the dead
@@ -210,15 +217,66 @@ function parseRun(conversation: string, reply: readonly string[]): SealedRun {
   };
 }
 
-/** Flattens an object into the name-value pairs that the Lua helper `named_arguments` reads from ARGV. */
-function named(values: Record<string, string | number | boolean | undefined>): ScriptArgument[] {
-  return Object.entries(values).flatMap(([name, value]) =>
-    value === undefined || value === false ? [] : [name, value === true ? 1 : value],
-  );
-}
+export const collectMessageScript = luaScript(__dirname, 'collectMessage', {
+  keys: {
+    ...CONVERSATION_KEYS,
+    messageIndex: lua.key,
+    chatIndex: lua.key,
+    ownTask: lua.key,
+    chatTask: lua.key,
+  },
+  args: {
+    chat: lua.text,
+    tenant: lua.text,
+    client: lua.text,
+    name: lua.text,
+    id: lua.optional(lua.text),
+    fingerprint: lua.optional(lua.text),
+    legacy: lua.optional(lua.text),
+    sent: lua.numeral,
+    position: lua.text,
+    deadline: lua.optional(lua.numeral),
+    body: lua.optional(lua.text),
+    headerBytes: lua.numeral,
+    callbacks: lua.optional(lua.text),
+    content: lua.text,
+    isRedelivered: lua.flag,
+    isCanceled: lua.flag,
+    isKeyChat: lua.flag,
+    sentExactly: lua.optional(lua.number),
+    copyMs: lua.number,
+    windowMs: lua.number,
+    retentionMs: lua.numeral,
+    deadRetentionMs: lua.numeral,
+    maxMessages: lua.number,
+    stops: lua.optional(lua.text),
+  },
+  reply: lua.reply<
+    | [kind: 'collected', run: string]
+    | [kind: 'duplicate', state: TaskState]
+    | [kind: 'task' | 'full']
+  >(),
+});
 
-export const collectMessageScript = luaScript(__dirname, 'collectMessage');
+const checkCopyScript = luaScript(__dirname, 'checkCopy', {
+  keys: CONVERSATION_KEYS,
+  args: { name: lua.text, copyMs: lua.number, callbacks: lua.optional(lua.text) },
+  reply: lua.reply<CopyResult>(),
+});
 
-const checkCopyScript = luaScript(__dirname, 'checkCopy');
-
-const advanceConversationScript = luaScript(__dirname, 'advanceConversation');
+const advanceConversationScript = luaScript(__dirname, 'advanceConversation', {
+  keys: CONVERSATION_KEYS,
+  args: {
+    random: lua.text,
+    published: lua.optional(lua.text),
+    publishMs: lua.number,
+    channel: lua.text,
+    debounceMs: lua.number,
+    maxWaitMs: lua.number,
+    maxMessages: lua.number,
+    restarts: lua.flag,
+    leaseMs: lua.number,
+  },
+  constants: { GRACE_MS },
+  reply: lua.reply<PublishReply | [kind: 'wait', ms: string] | [kind: 'idle']>(),
+});

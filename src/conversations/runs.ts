@@ -3,6 +3,7 @@ import type { Lease } from '../domain/task';
 import { conversationOfRun } from '../messages/conversation';
 import type { RedisClient, WaitForRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
+import { lua } from '../redis/scriptTypes';
 
 /**
  * Updates a conversation when its task is aborted or the task's execution ends. Ignores tasks outside conversations.
@@ -24,7 +25,7 @@ export class ConversationRuns {
     if (!hasFailed(result) || conversationOfRun(key) === undefined) return false;
     const { redis, queueId } = this;
     const withdraw = () =>
-      redis.run(withdrawRunScript, [redis.keys.task(queueId, key)], [String(fence)]);
+      withdrawRunScript.run(redis, { task: redis.keys.task(queueId, key) }, { fence });
     return (await this.waitForRedis(withdraw)) === 1;
   }
 
@@ -32,9 +33,9 @@ export class ConversationRuns {
   async vacate({ key, fence }: Lease): Promise<void> {
     if (conversationOfRun(key) === undefined) return;
     const { redis, queueId } = this;
-    const args = [String(fence), redis.keys.changedTasks(queueId)];
+    const args = { fence, channel: redis.keys.changedTasks(queueId) };
     // Errors can be ignored: without this update, the conversation's next task still starts after one lease period.
-    await redis.run(vacateRunScript, [redis.keys.task(queueId, key)], args).catch(() => 0);
+    await vacateRunScript.run(redis, { task: redis.keys.task(queueId, key) }, args).catch(() => 0);
   }
 }
 
@@ -42,6 +43,13 @@ const hasFailed = (result: RunResult): boolean =>
   ['fail', 'retry_later'].includes(result.kind) ||
   (result.kind === 'ended' && result.end.kind === 'failed');
 
-const withdrawRunScript = luaScript(__dirname, 'withdrawRun');
+const withdrawRunScript = luaScript(__dirname, 'withdrawRun', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral },
+  reply: lua.reply<0 | 1>(),
+});
 
-const vacateRunScript = luaScript(__dirname, 'vacateRun');
+const vacateRunScript = luaScript(__dirname, 'vacateRun', {
+  keys: { task: lua.key },
+  args: { fence: lua.numeral, channel: lua.text },
+});

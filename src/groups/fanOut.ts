@@ -40,7 +40,7 @@ import { delegate, type Parent, readParentTask, tenantMark } from './parent';
  * - `closed`: the join condition was decided, the deadline passed, or the group was canceled. The counts are frozen,
  *   and either a join task is published or the waiting execution is resumed.
  *
- * `lua/shared/closeGroup.lua` lists the stored fields.
+ * `redis/groupRecord.ts` lists the stored fields.
  */
 
 export interface FanOutWork {

@@ -141,19 +141,21 @@ export class Keys {
    * Hash: assigns each overflow queue to the tenant or idempotency key whose tasks it holds. See `lendSpillLanes.lua`.
    */
   readonly spillLanes = (queueId: string) => `${this.ofQueue(queueId)}:spill-lanes`;
-  /**
-   * The KEYS of every conversation script: the conversation's hash and the `dueConversations` set. See
-   * `shared/conversation.lua`.
-   */
-  conversation(queueId: string, id: string): readonly [hash: string, dueSet: string] {
-    return [`${this.ofQueue(queueId)}:conversation:${id}`, this.dueConversations(queueId)];
+  /** The keys of every conversation script. See `shared/conversation.lua`. */
+  conversation(queueId: string, id: string) {
+    const conversation = `${this.ofQueue(queueId)}:conversation:${id}`;
+    return {
+      conversation,
+      dueSet: this.dueConversations(queueId),
+      mailbox: `${conversation}:mailbox`,
+      heldBack: this.now(queueId).heldBack,
+    };
   }
 
   /** Sorted set: conversations, scored by their next check (Unix time in ms). */
   readonly dueConversations = (queueId: string) => `${this.ofQueue(queueId)}:conversations`;
-  /** Sorted set: a conversation's pending messages, scored by sending time. The Lua scripts derive this name too. */
-  readonly mailbox = (queueId: string, id: string) =>
-    `${this.conversation(queueId, id)[0]}:mailbox`;
+  /** Sorted set: a conversation's pending messages, scored by sending time. */
+  readonly mailbox = (queueId: string, id: string) => this.conversation(queueId, id).mailbox;
   /** Hash: one message of a conversation. The Lua scripts derive this name too. */
   readonly message = (queueId: string, name: string) => `${this.ofQueue(queueId)}:message:${name}`;
   /** String: the name of the latest conversation message with the given idempotency key. */

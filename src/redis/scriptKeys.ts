@@ -24,3 +24,6 @@ export const GROUP_KEYS = {
   completions: key,
   results: key,
 };
+
+/** `Keys.conversation` */
+export const CONVERSATION_KEYS = { conversation: key, dueSet: key, mailbox: key, heldBack: key };

@@ -2,31 +2,25 @@
 -- The script closes the current run if it has finished, and creates the next run if one is due. It then schedules the
 -- next check of the conversation. Any process may call it at any time.
 --
--- KEYS: see shared/conversation.
--- ARGV, as name-value pairs:
---   - random: 64 hex digits, for the key and fingerprint of a new run
---   - published: the key of a run that RabbitMQ has just confirmed
---   - publish_ms: how long the caller has to publish a run
---   - channel: the pub/sub channel on which the end of a run is announced
---   - debounce, max_wait, max_messages, restarts, lease: the trigger's settings
+-- ARG.random: 64 hex digits, for the key and fingerprint of a new run
+-- ARG.published: the key of a run that RabbitMQ has just confirmed
+-- ARG.publishMs: how long the caller has to publish a run
+-- ARG.channel: the pub/sub channel on which the end of a run is announced
+-- The other arguments are the trigger's settings.
 -- Reply: one of these lists.
 --
 -- | reply | meaning |
 -- |---|---|
--- | publish run fingerprint chat client is_expired callbacks body... | publish this run, then call again with `published` |
+-- | publish run fingerprint chat client is_expired callbacks body... | publish this run, then call again with `ARG.published` |
 -- | wait ms | call again after this time |
 -- | idle | the conversation has no messages |
 -- include conversations/conversation
 -- include conversations/legacyRun
 -- include redis/usage
-local given = named_arguments()
-local max_messages = tonumber(given.max_messages)
 local HOUR_MS = 3600000
 local MAX_RUN_BYTES = 1024 * 1024
 -- Stop collecting chat messages 1 s before any of them reaches its deadline, so that their task starts in time.
 local BEFORE_DEADLINE_MS = 1000
--- A task's RabbitMQ message is considered lost once it is five minutes late. acquireLease uses the same limit.
-local GRACE_MS = 300000
 
 local function wait_until(at)
   schedule(at)
@@ -41,8 +35,8 @@ local function publish()
   local callbacks = redis.call('HGET', task_key(conversation.run), 'callbacks') or '{}'
   local reply = {'publish', conversation.run, conversation.fingerprint, conversation.chat, conversation.client, conversation.expired or '', callbacks}
   for name in run_messages() do reply[#reply + 1] = redis.call('HGET', message_key(name), 'body') or nil end
-  update({publish_at = int(now_ms + given.publish_ms)})
-  schedule(now_ms + given.publish_ms)
+  update({publish_at = int(now_ms + ARG.publishMs)})
+  schedule(now_ms + ARG.publishMs)
   return reply
 end
 
@@ -61,17 +55,17 @@ local function follow_run()
   local expected = tonumber(run.state == 'running' and run.lease_until or run.retry_at)
   local overdue_at = math.max(conversation.publish_at, expected and expected + GRACE_MS or 0)
   if now_ms >= overdue_at then return publish() end
-  local is_awaited = redis.call('EXISTS', mailbox) == 1 or conversation.restart_until
+  local is_awaited = redis.call('EXISTS', KEY.mailbox) == 1 or conversation.restart_until
   return wait_until(math.min(overdue_at, is_awaited and next_poll(conversation.sealed_at) or now_ms + HOUR_MS))
 end
 
 local function oldest_messages()
   local messages = {}
-  for _, position in ipairs(redis.call('ZRANGE', mailbox, 0, max_messages - 1)) do
+  for _, position in ipairs(redis.call('ZRANGE', KEY.mailbox, 0, ARG.maxMessages - 1)) do
     local name = string.match(position, '%x+$')
     local message = read_fields(message_key(name), 'position', 'run', 'collected_at', 'deadline', 'header_bytes', 'callbacks', 'legacy')
     message.name = name
-    if message.position == position and not message.run then messages[#messages + 1] = message else redis.call('ZREM', mailbox, position) end
+    if message.position == position and not message.run then messages[#messages + 1] = message else redis.call('ZREM', KEY.mailbox, position) end
   end
   return messages
 end
@@ -95,22 +89,22 @@ local function first_collected(messages)
 end
 
 local function due_time(messages)
-  if #messages >= max_messages then return now_ms end
+  if #messages >= ARG.maxMessages then return now_ms end
   local last, deadline = 0, math.huge
   for _, message in ipairs(messages) do
     last, deadline = math.max(last, message.collected_at), math.min(deadline, message.deadline or math.huge)
   end
-  return math.min(last + given.debounce, first_collected(messages) + given.max_wait, deadline - BEFORE_DEADLINE_MS)
+  return math.min(last + ARG.debounceMs, first_collected(messages) + ARG.maxWaitMs, deadline - BEFORE_DEADLINE_MS)
 end
 
 local function seal(messages, is_expired)
-  local run = run_named(string.sub(given.random, 1, 16))
+  local run = run_named(string.sub(ARG.random, 1, 16))
   local key, names, recipients = task_key(run), {}, {}
   for at, message in ipairs(messages) do
     names[at] = message.name
     for recipient in pairs(cjson.decode(message.callbacks or '{}')) do recipients[recipient] = '' end
   end
-  redis.call('HSET', key, 'conversation', conversation_id, 'fingerprint', given.random, 'call', given.channel)
+  redis.call('HSET', key, 'conversation', conversation_id, 'fingerprint', ARG.random, 'call', ARG.channel)
   if next(recipients) then redis.call('HSET', key, 'callbacks', cjson.encode(recipients)) end
   -- If a new message made the previous task restart (restart mode), this task replaces it and inherits its LLM
   -- usage and cost.
@@ -118,9 +112,9 @@ local function seal(messages, is_expired)
     for field, value in pairs(read_fields(task_key(conversation.previous_run), unpack(USAGE_FIELDS))) do redis.call('HSET', key, field, value) end
   end
   update({
-    run = run, fingerprint = given.random, messages = table.concat(names, ' '), sealed_at = int(now_ms), publish_at = 0, renewed_at = 0,
+    run = run, fingerprint = ARG.random, messages = table.concat(names, ' '), sealed_at = int(now_ms), publish_at = 0, renewed_at = 0,
     expired = is_expired and '1' or nil,
-    restart_until = given.restarts and not is_expired and int(first_collected(messages) + given.max_wait) or nil,
+    restart_until = ARG.restarts and not is_expired and int(first_collected(messages) + ARG.maxWaitMs) or nil,
   })
   for _, message in ipairs(messages) do
     redis.call('HSET', message_key(message.name), 'run', run)
@@ -136,26 +130,26 @@ end
 -- execution to finish. It waits at most one lease period, because that execution may have crashed.
 local function occupied_until()
   local run = conversation.previous_run and read_fields(task_key(conversation.previous_run), 'occupied', 'ended') or {}
-  return run.occupied and run.ended and run.ended + given.lease or 0
+  return run.occupied and run.ended and run.ended + ARG.leaseMs or 0
 end
 
 local function become_idle()
-  redis.call('ZREM', due_set, conversation_id)
-  local last_end = redis.call('HGET', conversation_key, 'last_end')
+  redis.call('ZREM', KEY.dueSet, conversation_id)
+  local last_end = redis.call('HGET', KEY.conversation, 'last_end')
   if conversation.chat then
     keep_conversation(math.max(conversation.retention, last_end and redis.call('PTTL', task_key(last_end)) or 0))
   end
   return {'idle'}
 end
 
-if given.published and given.published == conversation.run then
+if ARG.published and ARG.published == conversation.run then
   -- Back off exponentially before republishing, because the task may simply be waiting in a long queue.
   local count = tonumber(conversation.published) or 0
   update({published = count + 1, publish_at = int(now_ms + math.min(GRACE_MS * 4 ^ count, DAY_MS))})
 end
 close_finished_run()
 if conversation.run then return follow_run() end
-if not conversation.chat or redis.call('EXISTS', mailbox) == 0 then return become_idle() end
+if not conversation.chat or redis.call('EXISTS', KEY.mailbox) == 0 then return become_idle() end
 
 local messages = oldest_messages()
 local is_legacy_unfinished, legacy_end_of = legacy_run(GRACE_MS)

@@ -2,13 +2,10 @@
 -- on purpose. In that case the script cancels ("withdraws") the task, so that a new task can process its messages.
 -- Idempotent.
 --
--- KEYS: the task hash.
--- ARGV: the attempt's fencing token.
 -- Reply: 1 if the task is withdrawn, or 0 if the failure must be handled normally.
 -- include conversations/withdraw
-local key, fence = KEYS[1], ARGV[1]
-local run = read_fields(key, 'state', 'fence', 'withdrawing', 'withdrawn')
+local run = read_fields(KEY.task, 'state', 'fence', 'withdrawing', 'withdrawn')
 if run.withdrawn then return 1 end
-if run.state ~= 'running' or run.fence ~= fence or run.withdrawing ~= fence or not can_start_again(key) then return 0 end
-withdraw(key)
+if run.state ~= 'running' or run.fence ~= ARG.fence or run.withdrawing ~= ARG.fence or not can_start_again(KEY.task) then return 0 end
+withdraw(KEY.task)
 return 1

@@ -1,8 +1,8 @@
 -- Helpers shared by the conversation scripts. A "run" is the task that processes a batch of a conversation's messages.
 -- `mailbox.ts` describes the states, and `redis/keys.ts` the keys.
 --
--- KEYS[1] is the conversation's hash, and KEYS[2] is the queue's sorted set of conversations by due time. The keys of
--- messages and runs are derived from KEYS[1], within the same hash tag. The conversation's hash has these fields:
+-- The script must declare `CONVERSATION_KEYS`. The keys of messages and runs are derived from `KEY.conversation`, within
+-- the same hash tag. The conversation's hash has these fields:
 --
 -- | field | meaning |
 -- |---|---|
@@ -36,9 +36,7 @@
 -- | closed_at, forget_at | when it was finished, and when its record may expire |
 -- | canceled | set if it was cancelled while waiting |
 -- include callbacks/scheduleCallbacks
-local conversation_key, due_set = KEYS[1], KEYS[2]
-local base, conversation_id = string.match(conversation_key, '^(.*}):conversation:(%x+)$')
-local mailbox, held_back = conversation_key .. ':mailbox', base .. ':held-back'
+local base, conversation_id = string.match(KEY.conversation, '^(.*}):conversation:(%x+)$')
 local DAY_MS = 86400000
 -- Base TTL of unfinished conversations and messages; the retention period is added to it. Running triggers renew the
 -- TTL.
@@ -47,7 +45,7 @@ local UNFINISHED_MS = 10 * DAY_MS
 -- frame, with room left for a dead letter's failure details.
 local MAX_HEADER_BYTES = 12 * 1024
 local RUN_FIELDS = {'run', 'fingerprint', 'messages', 'sealed_at', 'published', 'publish_at', 'restart_until', 'expired', 'renewed_at'}
-local conversation = read_fields(conversation_key, 'chat', 'tenant', 'client', 'chat_index', 'chat_task', 'retention', 'dead_retention',
+local conversation = read_fields(KEY.conversation, 'chat', 'tenant', 'client', 'chat_index', 'chat_task', 'retention', 'dead_retention',
   'previous_run', 'canceled_at', unpack(RUN_FIELDS))
 
 local function message_key(name) return base .. ':message:' .. name end
@@ -60,20 +58,20 @@ local function unfinished_ttl() return UNFINISHED_MS + conversation.retention en
 local function update(fields)
   for name, value in pairs(fields) do
     conversation[name] = value
-    redis.call('HSET', conversation_key, name, value)
+    redis.call('HSET', KEY.conversation, name, value)
   end
 end
 
 -- Schedules the conversation's next check for `at` (Unix time in ms).
 local function schedule(at)
-  redis.call('ZADD', due_set, int(at), conversation_id)
-  extend_ttl(due_set, unfinished_ttl())
+  redis.call('ZADD', KEY.dueSet, int(at), conversation_id)
+  extend_ttl(KEY.dueSet, unfinished_ttl())
 end
 
 -- Sets the conversation's TTL, and updates its entry in the chat ID index, a sorted set scored by expiry time.
 local function keep_conversation(ms)
-  redis.call('PEXPIRE', conversation_key, int(ms))
-  redis.call('PEXPIRE', mailbox, int(ms))
+  redis.call('PEXPIRE', KEY.conversation, int(ms))
+  redis.call('PEXPIRE', KEY.mailbox, int(ms))
   local index = conversation.chat_index
   redis.call('ZADD', index, int(now_ms + ms), cjson.encode({conversation_id, conversation.tenant, conversation.client}))
   redis.call('ZREMRANGEBYSCORE', index, '-inf', int(now_ms))
@@ -88,8 +86,8 @@ local function keep_message(name, ms)
 end
 
 local function leave_mailbox(name, position)
-  redis.call('ZREM', mailbox, position)
-  redis.call('ZREM', held_back, name)
+  redis.call('ZREM', KEY.mailbox, position)
+  redis.call('ZREM', KEY.heldBack, name)
 end
 
 -- Marks a message as finished, and keeps its record for `retention` ms to detect duplicates.
@@ -121,7 +119,7 @@ end
 local function return_to_mailbox(name)
   local message = read_fields(message_key(name), 'sent', 'position')
   if not message.position then return end
-  redis.call('ZADD', mailbox, message.sent, message.position)
+  redis.call('ZADD', KEY.mailbox, message.sent, message.position)
   redis.call('HDEL', message_key(name), 'run')
 end
 
@@ -143,7 +141,7 @@ local function close_finished_run()
   end
   if not run.withdrawn then update({last_end = conversation.run}) end
   if not conversation.expired then update({previous_run = conversation.run}) end
-  redis.call('HDEL', conversation_key, unpack(RUN_FIELDS))
+  redis.call('HDEL', KEY.conversation, unpack(RUN_FIELDS))
   for _, name in ipairs(RUN_FIELDS) do conversation[name] = nil end
   keep_conversation(unfinished_ttl())
   schedule(now_ms)
@@ -166,13 +164,6 @@ local function expect_copy(name, message, ms)
   keep_message(name, unfinished_ttl())
   keep_conversation(unfinished_ttl())
   if message.run then return end
-  redis.call('ZADD', held_back, int(now_ms + ms), name)
-  extend_ttl(held_back, ms + DAY_MS)
-end
-
--- Reads ARGV as pairs of a name and a value. Empty values are nil.
-local function named_arguments()
-  local values = {}
-  for at = 1, #ARGV, 2 do values[ARGV[at]] = ARGV[at + 1] ~= '' and ARGV[at + 1] or nil end
-  return values
+  redis.call('ZADD', KEY.heldBack, int(now_ms + ms), name)
+  extend_ttl(KEY.heldBack, ms + DAY_MS)
 end
