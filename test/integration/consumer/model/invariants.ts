@@ -11,6 +11,7 @@ import {
 import { takePendingOutcomeScript } from '../../../../src/tasks/pendingOutcomes';
 import { reportOutcomeScript } from '../../../../src/tasks/reportOutcome';
 import type { RedisClient } from '../../../../src/redis/client';
+import { STORED_GROUP_FIELDS } from '../../../../src/redis/groupRecord';
 import { STORED_TASK_FIELDS } from '../../../../src/redis/taskRecord';
 import type { RealRedis } from './redis';
 
@@ -119,6 +120,11 @@ export class Invariants {
         this.replacedDeadLetters.add(`${key} ${fingerprint.slice(0, 16)}`);
       }
     });
+    const group = keys.find((key) => key.endsWith('}:group'));
+    for (const field of group ? await client.hkeys(group) : []) {
+      if (STORED_GROUP_FIELDS.has(field)) continue;
+      this.violations.push(`${script.name} wrote "${field}", which the group record lacks`);
+    }
     return answer;
   }
 
