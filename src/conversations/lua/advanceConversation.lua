@@ -65,7 +65,8 @@ local function oldest_messages()
     local name = string.match(position, '%x+$')
     local message = read_fields(message_key(name), 'position', 'run', 'collected_at', 'deadline', 'header_bytes', 'callbacks', 'legacy')
     message.name = name
-    if message.position == position and not message.run then messages[#messages + 1] = message else redis.call('ZREM', KEY.mailbox, position) end
+    if message.position == position and not message.run then messages[#messages + 1] = message
+    else redis.call('ZREM', KEY.mailbox, position) end
   end
   return messages
 end

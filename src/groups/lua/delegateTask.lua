@@ -5,8 +5,8 @@
 -- ARG.to: the group whose join task continues the work, or `HANDED_OFF`
 -- ARG.childGroup: the group that the task started
 -- ARG.successor: the key of the successor, whose outcome the callbacks report
--- ARG.passedOn: the callback recipients that were copied into the successor's message. `scheduleCallbacks.lua` moves the
---   task's remaining recipients to the successor.
+-- ARG.passedOn: the callback recipients that were copied into the successor's message. `scheduleCallbacks.lua` moves
+--   the task's remaining recipients to the successor.
 -- Reply: 1, or 0 if this attempt no longer owns the task
 -- include callbacks/scheduleCallbacks
 -- include redis/fields

@@ -13,8 +13,8 @@
 -- include groups/closeGroup
 -- include groups/marks
 local MAX_FAILURES = 20
-local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures', 'writer', 'join_ended',
-  'canceled_at')
+local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures',
+  'writer', 'join_ended', 'canceled_at')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)

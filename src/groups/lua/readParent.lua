@@ -8,7 +8,8 @@
 --     reported.
 -- include redis/fields
 -- include redis/lease
-local task = read_fields(KEY.task, 'state', 'fence', 'first_seen', 'group', 'lease_until', 'outcome', 'delegated_to', 'callbacks', 'successor')
+local task = read_fields(KEY.task, 'state', 'fence', 'first_seen', 'group', 'lease_until', 'outcome', 'delegated_to',
+  'callbacks', 'successor')
 -- A run normally gives up its task when it reports an outcome. Ignore the outcome `ended`, though, because an execution
 -- also reports `ended` when it pauses at a Wait node. The execution may resume before the trigger has processed that
 -- report, and must then still own the task.

@@ -5,6 +5,7 @@
 -- include redis/fields
 local group = read_fields(KEY.group, 'state', 'writer', 'total')
 if group.state == 'open' and group.writer == ARG.writer then return 'open' end
-if group.state ~= 'opening' or group.writer ~= ARG.writer or redis.call('HLEN', KEY.children) ~= tonumber(group.total) then return 'lost' end
+if group.state ~= 'opening' or group.writer ~= ARG.writer then return 'lost' end
+if redis.call('HLEN', KEY.children) ~= tonumber(group.total) then return 'lost' end
 redis.call('HSET', KEY.group, 'state', 'open')
 return 'open'

@@ -26,5 +26,6 @@ end
 local after = '(' .. int(now_ms)
 local suspended = redis.call('ZCARD', KEY.waits)
 running = running + suspended
-return {redis.call('SMEMBERS', KEY.rateLimits), int(running), int(waiting + redis.call('ZCOUNT', KEY.heldBack, after, '+inf')), int(redis.call('ZCOUNT', KEY.retriesById, after, '+inf')),
-  int(suspended), oldest and int(oldest) or '', failing.failures or '0', failing.failing_since or '', failing.error or ''}
+return {redis.call('SMEMBERS', KEY.rateLimits), int(running), int(waiting + redis.call('ZCOUNT', KEY.heldBack, after, '+inf')),
+  int(redis.call('ZCOUNT', KEY.retriesById, after, '+inf')), int(suspended), oldest and int(oldest) or '',
+  failing.failures or '0', failing.failing_since or '', failing.error or ''}

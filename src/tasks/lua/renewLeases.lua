@@ -19,7 +19,8 @@ for i, key in ipairs(KEY.tasks) do
   local result, outcome = 'lost', task.outcome or ''
   if not task.state then
     redis.call('HSET', key, 'state', 'running', 'fence', lease.fence, 'owner', lease.owner, 'lease_until', int(now_ms + ARG.leaseMs),
-      'id', lease.messageId, 'fingerprint', lease.fingerprint, 'attempts', 0, 'crashes', 0, 'first_seen', int(math.floor(lease.fence / 1000)))
+      'id', lease.messageId, 'fingerprint', lease.fingerprint, 'attempts', 0, 'crashes', 0,
+      'first_seen', int(math.floor(lease.fence / 1000)))
     extend_ttl(key, ARG.ttlMs + ARG.leaseMs)
     result = 'restored'
   elseif is_other_content(task, lease.fingerprint) then

@@ -17,8 +17,8 @@
 -- | nothing | the task is settled, and was removed from the set |
 -- include tasks/attemptInfo
 -- include redis/fields
-local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'outcome_data', 'envelope', 'lease_until', 'attempts', 'snoozes', 'first_seen', 'published',
-  'retry_id', 'retry_at', 'dead_id', 'reason', 'failure', 'group', 'snoozed_at')
+local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'outcome_data', 'envelope', 'lease_until', 'attempts',
+  'snoozes', 'first_seen', 'published', 'retry_id', 'retry_at', 'dead_id', 'reason', 'failure', 'group', 'snoozed_at')
 local state, envelope = task.state, task.envelope
 local has_outcome = task.outcome and (state == 'waiting' or state == 'running')
 local is_unpublished = task.published == '0' and (state == 'retrying' or state == 'dead_lettered')

@@ -1,8 +1,8 @@
 -- Helpers shared by the conversation scripts. A "run" is the task that processes a batch of a conversation's messages.
 -- `mailbox.ts` describes the states, and `redis/keys.ts` the keys.
 --
--- The script must declare `CONVERSATION_KEYS`. The keys of messages and runs are derived from `KEY.conversation`, within
--- the same hash tag. The conversation's hash has these fields:
+-- The script must declare `CONVERSATION_KEYS`. The keys of messages and runs are derived from `KEY.conversation`,
+-- within the same hash tag. The conversation's hash has these fields:
 --
 -- | field | meaning |
 -- |---|---|

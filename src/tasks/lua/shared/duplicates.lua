@@ -105,7 +105,9 @@ local function order_of(key, delivery, task)
     if is_later and (state ~= 'dead_lettered' or task.published == '1') then return 'next' end
     return nil
   end
-  if ARG.isStrict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then return 'conflict', state end
+  if ARG.isStrict and task.fingerprint and not same_content and state ~= 'dead_lettered' and state ~= 'canceled' then
+    return 'conflict', state
+  end
 
   local wait
   if state == 'running' then
