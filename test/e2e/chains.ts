@@ -120,14 +120,8 @@ export function testChains(mode: SharedMode): void {
     ]);
     await sendTask('waiter');
     const [resumeUrl = ''] = await witnessed('url:', 1);
-    // Use only the path and query: the test workers do not know the port of the main process.
-    const { pathname, search } = new URL(resumeUrl);
     // Retry the resume URL, because n8n rejects it until the execution has been saved as waiting.
-    await until(
-      'The execution continues',
-      async () => (await fetch(world.n8n.url + pathname + search)).ok,
-      120_000,
-    );
+    await until('The execution continues', async () => (await fetch(resumeUrl)).ok, 120_000);
     expect(await witnessed('resumed:', 1)).toEqual(['agents-queued']);
   });
 }

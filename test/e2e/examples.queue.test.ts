@@ -163,14 +163,10 @@ describe('approval.json', () => {
     return question as { yes: string; no: string };
   }
 
-  /**
-   * Opens a link on the main process and returns the HTTP status. The origin is replaced, because the worker that built
-   * the link does not know the main process's URL.
-   */
+  /** Opens a link and returns the HTTP status. */
   async function open(link: string, agent = BROWSER): Promise<number> {
-    const { pathname, search } = new URL(link);
     const headers = { 'user-agent': agent };
-    return (await fetch(`${world.n8n.url}${pathname}${search}`, { headers })).status;
+    return (await fetch(link, { headers })).status;
   }
 
   test('sends only approved drafts, and lets several drafts await approval at once', async () => {

@@ -152,9 +152,7 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
     await publish(world.n8n, draft('tree', [...nodes, ...effects], links));
     await world.plain.publish('tree', { task_id: 'root', intent: 'plan', tenant: 'acme' });
     const [url = ''] = (await bodiesOf('resume', 1)).flat() as string[];
-    // Use only the path and query: the worker that built the URL does not know the main process's port.
-    const { pathname, search } = new URL(url);
-    const resume = async () => (await fetch(`${world.n8n.url}${pathname}${search}`)).ok;
+    const resume = async () => (await fetch(url)).ok;
     await until('The execution resumes', resume, 60_000);
     expect(await bodiesOf('end', 1)).toEqual([['done']]);
     expect(await bodiesOf('tenant', 3)).toEqual([null, 'x', 'xx'].map((ref) => [ref, 'acme']));

@@ -207,8 +207,7 @@ export function testResults(mode: SharedMode): void {
       await send(queue);
       await taskIn(queue, 'a', 'waiting');
       const { url } = JSON.parse(witness.bodies(queue)[0] ?? '') as { url: string };
-      const { pathname, search } = new URL(url);
-      await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
+      await until('the resume', async () => (await fetch(url)).ok);
       expect(await taskIn(queue)).toMatchObject(expected);
     },
   );

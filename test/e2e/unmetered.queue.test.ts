@@ -129,8 +129,7 @@ const waitFor = (name: string): NodeDraft[] => [
 
 async function resume(name: string): Promise<void> {
   const { url } = JSON.parse(world.witness.bodies(name)[0] ?? '') as { url: string };
-  const { pathname, search } = new URL(url);
-  await until('the resume', async () => (await fetch(world.n8n.url + pathname + search)).ok);
+  await until('the resume', async () => (await fetch(url)).ok);
 }
 
 test.concurrent(

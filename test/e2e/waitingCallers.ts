@@ -103,9 +103,7 @@ export function testWaitingCallers(mode: SharedMode): void {
       await steps.ask(start);
       await steps.execution(id, 'waiting');
       const [resumeUrl] = JSON.parse(world.witness.bodies('resume-url')[0] ?? '') as [string];
-      // Use only the path and query: the worker that built the URL does not know the main process's port.
-      const { pathname, search } = new URL(resumeUrl);
-      expect(await (await fetch(world.n8n.url + pathname + search)).text()).toBe(REPORT);
+      expect(await (await fetch(resumeUrl)).text()).toBe(REPORT);
     },
   );
 

@@ -103,9 +103,10 @@ async function start(options: N8nOptions, resources: Resources): Promise<N8nHost
     await mkdir(own, { recursive: true });
     const env = { ...queue, ...options.env };
     const { packDist, headless } = options;
+    const mainPort = processes.get('main')?.port;
     processes.set(
       name,
-      await prepareN8nProcess({ name, userFolder: own, packDist, env, headless }),
+      await prepareN8nProcess({ name, userFolder: own, packDist, env, headless, mainPort }),
     );
   }
   const named = (name: string) => {

@@ -20,6 +20,8 @@ export interface N8nProcessSpec {
   userFolder: string;
   packDist: string | undefined;
   env: Readonly<Record<string, string>>;
+  /** For a worker, the port of its main process, which the resume URLs of its executions must name. */
+  mainPort?: number | undefined;
   /** Starts n8n without the editor and the task runner. */
   headless?: boolean | undefined;
 }
@@ -111,13 +113,14 @@ export async function prepareN8nProcess(spec: N8nProcessSpec): Promise<N8nProces
   const port = await freePort();
   const ports = {
     N8N_RUNNERS_BROKER_PORT: String(await freePort()),
+    WEBHOOK_URL: `http://127.0.0.1:${spec.mainPort ?? port}/`,
     ...(kind === 'worker'
       ? {
           QUEUE_HEALTH_CHECK_ACTIVE: 'true',
           QUEUE_HEALTH_CHECK_PORT: String(port),
           N8N_WORKER_SERVER_ADDRESS: '127.0.0.1',
         }
-      : { N8N_PORT: String(port), WEBHOOK_URL: `http://127.0.0.1:${port}/` }),
+      : { N8N_PORT: String(port) }),
   };
   const env = { ...base(), ...(spec.headless && headless()), ...ports, ...spec.env };
   let child: Child | undefined;

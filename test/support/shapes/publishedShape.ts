@@ -142,11 +142,8 @@ async function endOfTask(world: SwarmWorld, queue: string, key: string): Promise
     const { state } = await readTask(world, queue, key);
     const sent = world.witness.bodies(resumeKey(queue)).at(-1);
     if (state === 'waiting' && sent && !resumed.has(sent)) {
-      // Keep only the path and query. A worker does not know the main process's URL, so its resume URL has n8n's
-      // default port.
-      const { pathname, search } = new URL((JSON.parse(sent) as { url: string }).url);
       // n8n rejects the resume request until it has saved the execution, so try again on the next poll if it fails.
-      const { ok } = await fetch(`${world.n8n.url}${pathname}${search}`);
+      const { ok } = await fetch((JSON.parse(sent) as { url: string }).url);
       if (ok) resumed.add(sent);
     }
     return state === 'done' || state === 'dead_lettered';
