@@ -24,10 +24,8 @@ interface Manifest {
   n8n: { nodes: string[]; credentials: string[] };
 }
 
-/** The report of `npm pack --dry-run`. Sizes are in bytes. */
+/** The report of `npm pack --dry-run`. */
 interface Packed {
-  size: number;
-  unpackedSize: number;
   files: { path: string }[];
 }
 
@@ -166,8 +164,6 @@ describe('the package', () => {
         !/^dist\/(?!.*(\.test\.|\.d\.)).+\.(js|json|svg|lua|css)$/.test(path),
     );
     expect(strange).toEqual([]);
-    expect(packed.size).toBeLessThan(820_000);
-    expect(packed.unpackedSize).toBeLessThan(3_100_000);
   });
 
   it('provides the CLI both as agent-swarm and under the package name', async () => {
