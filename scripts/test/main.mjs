@@ -4,8 +4,8 @@ import { announce } from '../setup/prepare.mjs';
 import { stagesOf } from './parts.mjs';
 import { sideBySide } from './sideBySide.mjs';
 
-const USAGE = `npm test                             types, lint, unit tests, and the main guarantees with real servers
-npm test -- --all                    all tests, including those in a real n8n
+const USAGE = `npm test                             types, unit tests, and the main guarantees with real servers
+npm test -- --all                    lint, formatting and all tests, including those in a real n8n
 npm run test:unit -- [arguments]     only the unit tests; the arguments are passed to Jest
 npm run test:integration, test:e2e   the same for these tests
 `;

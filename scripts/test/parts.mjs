@@ -50,7 +50,7 @@ const tests = (name, args) => ({ name, run: (write) => runJest(name, args, { wri
  */
 const STAGES = {
   // Start the guarantee tests (`promises`) early, because they mostly wait for servers and use little CPU.
-  quick: () => [[check('types'), tests('promises'), tests('unit'), check('lint'), check('format')]],
+  quick: () => [[check('types'), tests('promises'), tests('unit')]],
   '--all': () => [
     [check('types'), check('build')],
     // The integration tests wait for servers half of the time, so CPU-bound checks run alongside them.
