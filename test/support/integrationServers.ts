@@ -11,6 +11,8 @@ export interface IntegrationServers {
    * server, unless `npm run test:matrix` selects another topology.
    */
   redis: RedisAddress;
+  /** In the latency mode, maps the port of each shared server to that of a proxy that delays its traffic. */
+  delayed: Readonly<Record<number, number>>;
 }
 
 export const VARIABLE = 'AGENT_SWARM_INTEGRATION_SERVERS';
@@ -20,6 +22,10 @@ export function integrationServers(): IntegrationServers {
   if (!text) throw new Error('Integration tests run as a Jest project: npm run test:integration.');
   return JSON.parse(text) as IntegrationServers;
 }
+
+/** Returns the port on which the code under test reaches a server. It differs from `port` in the latency mode. */
+export const withLatency = (port: number): number =>
+  (process.env[VARIABLE] ? integrationServers().delayed[port] : undefined) ?? port;
 
 /** Creates a vhost on the shared RabbitMQ, and returns its URL. */
 export const integrationVhost = (): Promise<string> => newVhost(integrationServers().broker);

@@ -20,7 +20,7 @@ import {
 import type { RunEnd } from '../../src/domain/outcome';
 import { closeIdleRedisClients, withRedis } from '../../src/redis/client';
 import { signerOf, type Signer } from '../../src/redis/signingKeys';
-import { integrationServers } from './integrationServers';
+import { integrationServers, withLatency } from './integrationServers';
 import { connectPlainBroker, type PlainBroker } from './plainRabbitmq';
 import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';
 import type { RabbitMqNode } from './rabbitMqNode';
@@ -138,10 +138,11 @@ export async function newWorld(
   const plain = await connectPlainBroker(vhostUrl, node);
   const url = new URL(vhostUrl);
   const broker = brokerSchema.parse({
-    hosts: [{ host: '127.0.0.1', port: node.port }],
+    hosts: [{ host: '127.0.0.1', port: withLatency(node.port) }],
     vhost: decodeURIComponent(url.pathname.slice(1)),
   });
-  const redis = redisSchema.parse({ ...at, prefix: keys.prefix });
+  const address = at.kind === 'standalone' ? { ...at, port: withLatency(at.port) } : at;
+  const redis = redisSchema.parse({ ...address, prefix: keys.prefix });
   const open: RunningConsumer[] = [];
   let signing: Promise<Signer> | undefined;
   const signer = () => (signing ??= withRedis(redis, (opened) => signerOf(opened).ready()));

@@ -1,0 +1,31 @@
+name: Races
+
+# Looks for the faults that CI's fixed seeds and fast servers hide. A failed model prints the seed and path that
+# reproduce it: turn that case into a named test. This workflow has never been run on GitHub.
+on:
+  workflow_dispatch:
+  schedule:
+    - cron: '41 2 * * *'
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-24.04
+    container: node:24-bookworm
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: Added latency
+            command: AGENT_SWARM_LATENCY_MS=12 npm run test:integration
+          - name: New seeds
+            command: MODEL_RUNS=2000 npm run test:integration -- consumer/model rateLimiter/model
+    steps:
+      - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
+        with:
+          persist-credentials: false
+      - run: ${{ matrix.command }} </dev/null
