@@ -1,3 +1,4 @@
+import { backoffByAge } from '../core/backoff';
 import type { IncomingHttpHeaders } from 'node:http';
 
 import { DAY_MS, HOUR_MS } from '../core/time';
@@ -5,8 +6,7 @@ import { type PostResult, RESPONSE_TIMEOUT_MS } from './post';
 
 /** How long a callback keeps being retried, measured from the end of its task. */
 export const GIVE_UP_MS = 3 * DAY_MS;
-const MIN_BACKOFF_MS = 2000;
-const MAX_BACKOFF_MS = 6 * HOUR_MS;
+const BACKOFF = { share: 0.5, minMs: 2000, maxMs: 6 * HOUR_MS };
 /** Cap on the Retry-After delay, because that delay pauses every callback to the receiver. */
 const MAX_RETRY_AFTER_MS = HOUR_MS;
 
@@ -50,7 +50,7 @@ export interface Verdict {
 export function judge(attempt: Attempt, ageMs: number, random: number): Verdict {
   const noDelay = { problem: '', pauseMs: 0, retryInMs: 0 };
   const failed = (problem: string, health: ReceiverHealth, retryAfterMs = 0): Verdict => {
-    const backoffMs = Math.min(Math.max(ageMs / 2, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
+    const backoffMs = backoffByAge(ageMs, BACKOFF);
     const leftMs = GIVE_UP_MS - ageMs;
     return {
       next: leftMs > 0 ? 'retry' : 'expired',

@@ -1,3 +1,4 @@
+import { backoffByAge } from '../core/backoff';
 import { isAgentSwarmError, messageOf, RejectedError } from '../core/errors';
 import { currentTime } from '../core/time';
 import type { RunHost, WaitingExecution } from '../domain/host';
@@ -5,14 +6,10 @@ import type { RunEnd } from '../domain/outcome';
 import type { ResumeCause } from '../monitoring/resumeHealth';
 import type { Deliver } from './joins';
 
-const MIN_BACKOFF_MS = 250;
-const MAX_BACKOFF_MS = 60_000;
-/** Maximum time for which this process skips a group that seems to belong to another n8n installation, in ms. */
-const MAX_DECLINE_MS = 600_000;
-/**
- * Sets the delay between attempts to resume an execution. For example, if the group closed 10 s ago, the delay is 2 s.
- */
-const BACKOFF_FACTOR = 0.2;
+/** The delay between attempts to resume an execution, by the time since its group closed. */
+const BACKOFF = { share: 0.2, minMs: 250, maxMs: 60_000 };
+/** How long this process skips a group that seems to belong to another n8n installation. */
+const DECLINE = { ...BACKOFF, maxMs: 600_000 };
 /** How long to keep trying to resume an execution that appears to have ended, in ms since its group closed. */
 const GIVE_UP_MS = 600_000;
 /**
@@ -76,9 +73,7 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
     // Nothing to resume: the execution has not called `takeGroup` yet, and will find the group closed when it does.
     if (!waiting) return undefined;
     const waitedMs = Math.max(0, currentTime() - closedAt);
-    const backoff = (maxMs: number) =>
-      Math.round(Math.min(Math.max(waitedMs * BACKOFF_FACTOR, MIN_BACKOFF_MS), maxMs));
-    const declined = { declineMs: backoff(MAX_DECLINE_MS) };
+    const declined = { declineMs: backoffByAge(waitedMs, DECLINE) };
     try {
       const readiness = (await host.readiness?.(waiting)) ?? 'ready';
       if (readiness === 'foreign') return declined;
@@ -90,7 +85,7 @@ export function executionResumer({ host, failed, record }: ResumerOptions): Deli
       if (await hasEnded(waiting)) return declined;
       await report(group, waiting.execution, error);
     }
-    return backoff(MAX_BACKOFF_MS);
+    return backoffByAge(waitedMs, BACKOFF);
   };
 }
 

@@ -1,3 +1,4 @@
+import { backoffByAge } from '../core/backoff';
 import { recordMissedResume, recordSuspension } from '../monitoring/resumeHealth';
 import type { RedisClient } from '../redis/client';
 import { groupRecord } from '../redis/groupRecord';
@@ -33,13 +34,10 @@ const GRACE_MS = 15_000;
 /** Allowance for clock drift between Redis and n8n, in ms. */
 const DRIFT_MS = 1000;
 /**
- * The minimum and maximum interval between timer wake-ups of a suspended execution. A shorter minimum would not help,
- * because n8n polls for due executions only once a minute.
+ * The interval between timer wake-ups of a suspended execution. It grows with the group's age if no trigger is running.
+ * A shorter minimum would not help, because n8n polls for due executions only once a minute.
  */
-const MIN_INTERVAL_MS = 60_000;
-const MAX_INTERVAL_MS = 1_800_000;
-/** If no trigger is running, the wake-up interval is this fraction of the group's age. */
-const BACKOFF_FACTOR = 0.2;
+const INTERVAL = { share: 0.2, minMs: 60_000, maxMs: 1_800_000 };
 
 /** Returns the delay, in ms, after which n8n's fallback timer should wake a suspended execution. */
 export function wakeUpDelay(
@@ -48,10 +46,10 @@ export function wakeUpDelay(
   hasTrigger: boolean,
 ): number {
   if (hasTrigger) {
-    const isLast = !canRepeat || hasTimeout || leftMs <= MAX_INTERVAL_MS;
-    return isLast ? leftMs + GRACE_MS + leadMs : MAX_INTERVAL_MS;
+    const isLast = !canRepeat || hasTimeout || leftMs <= INTERVAL.maxMs;
+    return isLast ? leftMs + GRACE_MS + leadMs : INTERVAL.maxMs;
   }
-  const interval = Math.min(Math.max(ageMs * BACKOFF_FACTOR, MIN_INTERVAL_MS), MAX_INTERVAL_MS);
+  const interval = backoffByAge(ageMs, INTERVAL);
   return Math.round(Math.min(leftMs + DRIFT_MS, canRepeat ? interval : Infinity));
 }
 
@@ -88,7 +86,7 @@ export async function checkWakeUp(
   const lateMs = Date.now() - wakeAt;
   // A timer that is late by more than one polling interval means that n8n was down. Triggers cannot resume an execution
   // while n8n is down, so do not record a missed resume.
-  if (lateMs > MIN_INTERVAL_MS) return;
+  if (lateMs > INTERVAL.minMs) return;
   const unclaimedMs = now - lateMs - leadMs - Math.min(deadline, closedAt);
   if (unclaimedMs > GRACE_MS / 2) await recordMissedResume(redis, installation, group);
 }

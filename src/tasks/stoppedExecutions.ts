@@ -1,3 +1,4 @@
+import { backoffByAge } from '../core/backoff';
 import { currentTime } from '../core/time';
 import { GROUP_TTL_MS } from '../domain/groups';
 import type { RunHost } from '../domain/host';
@@ -12,14 +13,11 @@ import { abandonGroups } from './cancelSwarm';
  * cancelled. n8n emits no event in that case, so the triggers poll n8n's database to find stopped executions.
  */
 
-const MIN_POLL_MS = 2000;
 /**
- * The longest poll interval. It lets a stopped execution be noticed within a minute, while keeping polls rare: each
- * loads a whole execution from n8n's database.
+ * The longest poll interval lets a stopped execution be noticed within a minute, while keeping polls rare: each loads a
+ * whole execution from n8n's database.
  */
-const MAX_POLL_MS = 30_000;
-/** Polling slows down over time: an execution whose fan-out began 20 s ago is polled again after 10 s. */
-const BACKOFF_FACTOR = 0.5;
+const POLL = { share: 0.5, minMs: 2000, maxMs: 30_000 };
 
 /**
  * Registers a suspended execution for polling, so that its fan-out groups are cancelled if a user stops it.
@@ -33,7 +31,7 @@ export async function watchForStoppedExecution(
 ): Promise<void> {
   const set = redis.keys.suspended(installationId(installation));
   const member = JSON.stringify(groups);
-  const check = { member, delayMs: MIN_POLL_MS, keepsDueTime: true, ttlMs: GROUP_TTL_MS };
+  const check = { member, delayMs: POLL.minMs, keepsDueTime: true, ttlMs: GROUP_TTL_MS };
   await scheduleCheckScript.run(redis, { set }, check);
 }
 
@@ -58,8 +56,7 @@ export function stoppedExecutionCheck(
     // closes, because the others must still be cancelled if a user stops the execution.
     const mayHaveWork = state === 'open' || (groups.length > 1 && deadline > now);
     if (!waiting || !mayHaveWork) return undefined;
-    const ageMs = now - openedAt;
-    const pollMs = Math.round(Math.min(Math.max(ageMs * BACKOFF_FACTOR, MIN_POLL_MS), MAX_POLL_MS));
+    const pollMs = backoffByAge(now - openedAt, POLL);
     // If n8n's database is unavailable, assume that the execution was not stopped, and poll again.
     const wasStopped = await host.wasStopped?.(waiting).catch(() => false);
     // Undefined means that the execution belongs to another n8n installation that shares this installation's ID.
