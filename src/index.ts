@@ -6,6 +6,7 @@
  */
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export {
+  beginCall,
   cancelTask,
   discard,
   dispatch,
@@ -345,7 +346,6 @@ export {
   writeReservation,
 } from './rateLimiter/reservation';
 export {
-  beginCall,
   type CallOptions,
   type CallResult,
   type pauseAfter,

@@ -1,3 +1,4 @@
+import type { Job } from '../core/jobs';
 import { mask } from '../core/mask';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
@@ -17,7 +18,8 @@ import { GIVE_UP_MS } from './retryPolicy';
 import { CallbackSender } from './sender';
 import { type CallbackSettings, readRecipient } from './urls';
 
-export interface CallbacksOptions extends CallbackSettings {
+export interface CallbacksOptions {
+  readonly settings: CallbackSettings;
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly queue: string;
@@ -31,9 +33,12 @@ export interface CallbacksOptions extends CallbackSettings {
   /** Loads a task's full result. If the result is a stored payload, its TTL is extended to at least `keepMs`. */
   loadResult(stored: StoredResult, keepMs: number): Promise<ResultReport>;
   readonly emit: EmitEvent;
-  onUnavailable(error: unknown): void;
+  /** Runs `job` now. */
+  requestJob(): void;
 }
 
+/** Maximum interval between two polls for due callbacks. */
+const POLL_MS = 10_000;
 const TOO_MANY_SENDERS = 'dropped, because too many senders of the same task wait for a callback';
 const UNKNOWN_SIGNATURE =
   'the signature of its message is invalid or Redis has lost the signing key, so the callback URL is ignored';
@@ -47,17 +52,33 @@ const MAX_LOGGED = { recipients: 200, characters: 2500 };
 export class Callbacks {
   /** Whether this trigger may send callbacks, which requires an allowlist. */
   readonly mayCall: boolean;
-  private sender: CallbackSender | undefined;
-  private isStopped = false;
+  /**
+   * Whether the job has work to do. A trigger without an allowlist sends no callbacks. But once it has met a task with
+   * a callback, it must remove the pending callbacks that are too old or use too much memory.
+   */
+  private isJobNeeded: boolean;
 
   constructor(private readonly options: CallbacksOptions) {
-    this.mayCall = hasAllowlist(options);
-    if (this.mayCall) this.startSender();
+    this.mayCall = hasAllowlist(options.settings);
+    this.isJobNeeded = this.mayCall;
   }
 
-  stop(): void {
-    this.isStopped = true;
-    this.sender?.stop();
+  /** Sends the pending callbacks. */
+  job(): Job {
+    const { redis, queueId, emit } = this.options;
+    const sender = new CallbackSender({
+      redis,
+      queueId,
+      emit,
+      requestOf: this.mayCall ? (callback) => this.requestOf(callback) : undefined,
+      onGivenUp: (recipient, problem) => this.logFailure(recipient, problem),
+    });
+    return {
+      everyMs: POLL_MS,
+      startsAtOnce: true,
+      subscribe: ({ request }) => redis.listen(redis.keys.callbacksDue(queueId), request),
+      run: async (context) => (this.isJobNeeded ? await sender.sendDue(context) : Infinity),
+    };
   }
 
   /**
@@ -82,7 +103,7 @@ export class Callbacks {
     signal?: AbortSignal,
   ): Promise<boolean> {
     const { redis, waitForRedis, successorOf } = this.options;
-    this.startSender();
+    this.needJob();
     const keys = { task: redis.keys.task(task.queueId, task.key) };
     const run = (successor?: string) =>
       expectCallbacksScript.run(redis, keys, { fingerprint, successor, recipients });
@@ -106,7 +127,7 @@ export class Callbacks {
     const { redis, queueId, waitForRedis } = this.options;
     const ended = String(currentTime());
     for (const to of callbacksIn(headers)) {
-      this.startSender();
+      this.needJob();
       const error = mask(message);
       const callback: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error };
       const args = [JSON.stringify(callback), 0, 0, GIVE_UP_MS, redis.keys.callbacksDue(queueId)];
@@ -148,7 +169,7 @@ export class Callbacks {
     // callback was requested by a duplicate message after the task ended.
     const keepMs = Number(callback.ended) + GIVE_UP_MS - currentTime();
     const result = await options.loadResult(resultOf(callback.result), keepMs);
-    return callbackRequest(callback, options, result);
+    return callbackRequest(callback, { ...options.settings, queue: options.queue }, result);
   }
 
   private logFailure(recipient: string, problem: string): void {
@@ -156,18 +177,10 @@ export class Callbacks {
     this.options.emit('callback_failed', { task, address, error: mask(problem) });
   }
 
-  /**
-   * Starts the callback sender, unless it is already running. A trigger without an allowlist sends no callbacks, but it
-   * still needs the sender to remove pending callbacks that are too old or use too much memory.
-   */
-  private startSender(): void {
-    if (this.sender || this.isStopped) return;
-    const { options, mayCall } = this;
-    this.sender = new CallbackSender({
-      ...options,
-      requestOf: mayCall ? (callback) => this.requestOf(callback) : undefined,
-      onGivenUp: (recipient, problem) => this.logFailure(recipient, problem),
-    });
+  private needJob(): void {
+    if (this.isJobNeeded) return;
+    this.isJobNeeded = true;
+    this.options.requestJob();
   }
 }
 

@@ -1,9 +1,7 @@
-import { setMaxListeners } from 'node:events';
-
+import type { JobContext } from '../core/jobs';
 import { currentTime } from '../core/time';
 import type { EmitEvent } from '../domain/events';
 import type { RedisClient } from '../redis/client';
-import { NotifiedSweeper } from '../redis/notifiedSweeper';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { type Leased, PendingCallbacks } from './pending';
@@ -21,11 +19,8 @@ export interface CallbackSenderOptions {
   readonly requestOf: ((callback: DueCallback) => Promise<CallbackRequest>) | undefined;
   readonly emit: EmitEvent;
   onGivenUp(recipient: string, problem: string): void;
-  onUnavailable(error: unknown): void;
 }
 
-/** Maximum interval between two polls for due callbacks. */
-const SWEEP_MS = 10_000;
 /** Maximum number of callbacks leased per script call. */
 const BATCH = 50;
 
@@ -34,31 +29,24 @@ const BATCH = 50;
  * leases the next callbacks, and the polling loop never waits for their responses. Stopping aborts the requests in
  * flight, which the next trigger retries with the same `webhook-id`.
  */
-export class CallbackSender extends NotifiedSweeper {
+export class CallbackSender {
   private readonly pending: PendingCallbacks;
   /** Number of pending callbacks at the previous poll. Used to report how many were lost if Redis loses its data. */
   private lastCount = 0;
 
   constructor(private readonly options: CallbackSenderOptions) {
-    const { redis, queueId } = options;
-    super(SWEEP_MS, () => this.sendDue(), {
-      ...options,
-      channel: redis.keys.callbacksDue(queueId),
-    });
-    this.pending = new PendingCallbacks(redis, queueId);
-    // Every request in flight adds an abort listener, so disable Node's listener leak warning.
-    setMaxListeners(0, this.stopping.signal);
-    this.request();
+    this.pending = new PendingCallbacks(options.redis, options.queueId);
   }
 
   /** Starts sending the due callbacks, and returns the time in ms until the next callback is due. */
-  private async sendDue(): Promise<number> {
+  async sendDue(job: JobContext): Promise<number> {
     const { requestOf, emit, onGivenUp } = this.options;
-    while (!this.stopping.signal.aborted) {
+    while (!job.signal.aborted) {
       const taken = await this.pending.take(requestOf ? BATCH : 0);
       if (!taken.isIntact && this.lastCount > 0) emit('callbacks_lost', { count: this.lastCount });
       this.lastCount = taken.count;
-      if (requestOf) for (const leased of taken.leased) void this.send(leased, requestOf);
+      if (requestOf)
+        for (const leased of taken.leased) job.detach(this.send(leased, requestOf, job));
       if (taken.count === 0 && taken.nextMs > 0) break;
       const { failed, hasMore } = await this.pending.trim(taken.bytes);
       for (const [recipient, problem] of failed) onGivenUp(recipient, problem);
@@ -67,37 +55,35 @@ export class CallbackSender extends NotifiedSweeper {
     return Infinity;
   }
 
-  /**
-   * Sends one callback. Never throws: if the result cannot be recorded, the callback is resent when its lease expires.
-   */
+  /** Sends one callback. If the result cannot be recorded, the callback is resent when its lease expires. */
   private async send(
     leased: Leased,
     requestOf: (callback: DueCallback) => Promise<CallbackRequest>,
+    job: JobContext,
   ): Promise<void> {
-    try {
-      const callback = JSON.parse(leased[1]) as DueCallback;
-      const request = await requestOf(callback);
-      const attempt = request.kind === 'request' ? await this.attempt(request) : request;
-      const verdict = judge(attempt, currentTime() - Number(callback.ended), Math.random());
-      const { next, problem, pauseMs } = verdict;
-      const isPauseRequested = attempt.kind === 'response' && pauseMs > 0;
-      const [isDecided] = await Promise.all([
-        this.pending.finish(leased, verdict),
-        isPauseRequested && request.kind === 'request' && this.pause(request.url, pauseMs, problem),
-      ]);
-      const isGivenUp = next === 'gone' || next === 'expired';
-      if (isDecided && isGivenUp) this.options.onGivenUp(callback.to, problem);
-      this.request();
-    } catch (error) {
-      this.reportError(error);
-    }
+    const callback = JSON.parse(leased[1]) as DueCallback;
+    const request = await requestOf(callback);
+    const attempt = request.kind === 'request' ? await this.attempt(request, job.signal) : request;
+    const verdict = judge(attempt, currentTime() - Number(callback.ended), Math.random());
+    const { next, problem, pauseMs } = verdict;
+    const isPauseRequested = attempt.kind === 'response' && pauseMs > 0;
+    const [isDecided] = await Promise.all([
+      this.pending.finish(leased, verdict),
+      isPauseRequested && request.kind === 'request' && this.pause(request.url, pauseMs, problem),
+    ]);
+    const isGivenUp = next === 'gone' || next === 'expired';
+    if (isDecided && isGivenUp) this.options.onGivenUp(callback.to, problem);
+    job.request();
   }
 
-  private async attempt(request: Extract<CallbackRequest, { kind: 'request' }>): Promise<Attempt> {
+  private async attempt(
+    request: Extract<CallbackRequest, { kind: 'request' }>,
+    signal: AbortSignal,
+  ): Promise<Attempt> {
     // A Retry-After response pauses the callbacks from all queues to that receiver. Another queue's trigger may have
     // received such a response, so check Redis for a pause before sending.
     const [ms, problem] = await this.pause(request.url, 0, '');
-    return ms > 0 ? { kind: 'paused', ms, problem } : await post(request, this.stopping.signal);
+    return ms > 0 ? { kind: 'paused', ms, problem } : await post(request, signal);
   }
 
   /**

@@ -21,6 +21,12 @@ import {
   type FannedOut,
   type FanOutWork,
 } from '../groups/fanOut';
+import {
+  beginCall as beginReservedCall,
+  type CallOptions,
+  type CallResult,
+  type RateLimiter,
+} from '../rateLimiter/waitForCapacity';
 import type { RedisClient, WithRedis } from '../redis/client';
 import type { Canceled } from '../tasks/cancelSwarm';
 import { queryTask, type TaskReport } from '../tasks/getTask';
@@ -45,6 +51,9 @@ export const fanOutAndContinue = (
   work: FanOutWork,
   continuation: Continuation,
 ): Promise<FannedOut> => fanOutGroup(work, continuation);
+
+export const beginCall = (rateLimiter: RateLimiter, options: CallOptions): Promise<CallResult> =>
+  beginReservedCall(rateLimiter, options);
 
 export const getTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> =>
   queryTask(redis, { queueId, key });

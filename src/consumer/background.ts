@@ -1,123 +1,86 @@
+import { messageOf } from '../core/errors';
+import { Jobs } from '../core/jobs';
 import type { EmitEvent } from '../domain/events';
-import type { RunHost } from '../domain/host';
-import type { ConsumerSettings } from '../domain/settings';
-import { installationId, sharedDispatcher } from '../groups/continuation';
-import { JoinDispatcher, joinPublisher } from '../groups/joins';
-import { executionResumer } from '../groups/resumer';
-import { recordResumeFailure, recordResumeSuccess } from '../monitoring/resumeHealth';
-import type { RedisClient } from '../redis/client';
-import type { TaskLeases } from '../tasks/leases';
-import { PendingOutcomes } from '../tasks/pendingOutcomes';
-import { subscribeToOutcomes } from '../tasks/reportOutcome';
-import { stoppedExecutionCheck } from '../tasks/stoppedExecutions';
-import type { DeliveriesContext } from './deliveries';
-import type { SettlementPart } from './settlement/createSettlement';
-
-/*
- * A consumer's background work: handling task outcomes that other processes report, and starting the follow-up step
- * (the join) when a fan-out group finishes.
- */
-
-interface BackgroundOptions {
-  readonly settings: ConsumerSettings;
-  readonly redis: RedisClient;
-  readonly queue: string;
-  readonly queueId: string;
-  readonly host: RunHost;
-  /** ID of the n8n installation. */
-  readonly instance?: string;
-  readonly emit: EmitEvent;
-  onUnavailable(error: unknown): void;
-}
-
-export interface OutcomesPart {
-  readonly pendingOutcomes: PendingOutcomes;
-  stop(): void;
-}
 
 /**
- * Subscribes to the task outcomes that nodes report, for example with Task: Complete. If this process holds the task's
- * lease, the outcome goes to the code that is running the task. If the task is suspended at a Wait node, the outcome is
- * applied here.
- */
-export function followOutcomes(
-  { settings, redis, queueId, onUnavailable }: BackgroundOptions,
-  taskLeases: TaskLeases,
-  { settlement, groupProgress, waitingTasks }: SettlementPart,
-  settled: DeliveriesContext['settled'],
-): OutcomesPart {
-  const pendingOutcomes = new PendingOutcomes({
-    redis,
-    queueId,
-    leaseMs: settings.leaseMs,
-    groupProgress,
-    onUnavailable,
-    async settle(task, found) {
-      const result = await settlement.settleWithoutRun(task, found, () => undefined);
-      if (!result) return;
-      settled(task.messageId, result);
-      // Stop tracking the task as suspended. Otherwise its entry would remain until the next check, up to an hour
-      // later.
-      if (result.kind !== 'waiting') await waitingTasks.remove(task.key);
-    },
-  });
-  const unsubscribe = subscribeToOutcomes(
-    redis,
-    queueId,
-    taskLeases.owner,
-    (key, fence, outcome) => {
-      if (!taskLeases.deliverOutcome(key, fence, outcome)) pendingOutcomes.request();
-    },
-  );
-  return {
-    pendingOutcomes,
-    stop() {
-      unsubscribe();
-      pendingOutcomes.stop();
-    },
-  };
-}
-
-export type JoinsPart = Pick<JoinDispatcher, 'request' | 'stop'>;
-
-/**
- * Starts the background jobs that continue the work after a fan-out group finishes:
+ * The steps in which a consumer shuts down:
  *
- * - One publishes the group's follow-up (join) task to this queue.
- * - One resumes executions of this n8n installation that are suspended at a Run in Parallel node.
+ * 1. `closing`: it stops taking new work.
+ * 2. `disconnected`: it has closed its channels.
+ * 3. `idle`: its last execution has ended. That can be much later, because executions outlive the connection.
  */
-export function dispatchJoins(
-  options: BackgroundOptions,
-  { publisher }: SettlementPart,
-): JoinsPart {
-  const { settings, redis, queue, queueId, host, instance, emit, onUnavailable } = options;
-  const common = { redis, leaseMs: settings.leaseMs, onUnavailable };
-  const publishJoin = joinPublisher({
-    redis,
-    queue,
-    publish: (message, signal) => publisher.newTask(message, signal),
-    joined: (group, { closed_by: by }) => emit('group_joined', { group, by }),
-  });
-  const dispatchers: JoinsPart[] = [
-    new JoinDispatcher({ ...common, queueId, deliver: publishJoin }),
-  ];
-  if (host.resume && instance !== undefined) {
-    const deliver = executionResumer({
-      host,
-      failed: (execution, error) => emit('not_resumed', { execution, error }),
-      record: (group, cause) =>
-        (cause
-          ? recordResumeFailure(redis, group, cause)
-          : recordResumeSuccess(redis, group)
-        ).catch(() => undefined),
-    });
-    const checkSuspended = stoppedExecutionCheck(redis, host);
-    dispatchers.push(
-      sharedDispatcher({ ...common, queueId: installationId(instance), deliver, checkSuspended }),
-    );
-  }
-  return {
-    request: () => dispatchers.forEach((dispatcher) => dispatcher.request()),
-    stop: () => dispatchers.forEach((dispatcher) => dispatcher.stop()),
-  };
-}
+type Phase = 'closing' | 'disconnected' | 'idle';
+
+/** Every background job of a trigger, and the step of the shutdown at which it stops. */
+const JOBS = {
+  /** Publishes the next task of each conversation that is due. */
+  conversations: 'closing',
+  /** Adjusts the prefetch to rate limits and outages. Each session has its own job. */
+  prefetch: 'closing',
+  /** Renews the loans of overflow queues, and finds those that other triggers use. Each session has its own job. */
+  spillLanes: 'closing',
+
+  /** Redeclares missing queues and exchanges. Deliveries that are still being settled may need them. */
+  topology: 'disconnected',
+  /** Follows Pause, Resume and Retry Now, and lists the trigger as active. */
+  controls: 'disconnected',
+  /** Registers the queue, and reports that it is consumed. */
+  queueHeartbeat: 'disconnected',
+  /** Reports which workflow consumes the queue, and warns of others. */
+  workflowHeartbeat: 'disconnected',
+
+  /** Renews the leases of running tasks. */
+  leases: 'idle',
+  /** Renews the permits of tenant limits. */
+  tenantPermits: 'idle',
+  /** Renews the reservations of the trigger's rate limit. */
+  reservations: 'idle',
+  /** Wakes the deliveries that wait in this process. */
+  waitingRoom: 'idle',
+  /** Records an outage for monitoring, and releases the waiting retries when it ends. */
+  outage: 'idle',
+  /** Passes on the outcomes that nodes report, and settles those reported after a Wait node. */
+  outcomes: 'idle',
+  /** Detects the end of executions that waited at a Wait node. */
+  waitingTasks: 'idle',
+  /** Publishes retries early, after Retry Now or an outage. */
+  releasedRetries: 'idle',
+  /** Publishes the join task of each closed group. */
+  joins: 'idle',
+  /** Resumes executions that wait at Run in Parallel. The triggers of a process share this work. */
+  resumes: 'idle',
+  /** Sends pending callbacks. */
+  callbacks: 'idle',
+  /** Passes late callback URLs on to follow-up tasks. */
+  callbackFollowers: 'idle',
+  /** Writes the queue's statistics. */
+  counters: 'idle',
+  /** Writes the task lists and stored inputs. */
+  lists: 'idle',
+  /** Corrects the task lists, for example after a crash. */
+  listRepair: 'idle',
+} as const satisfies Record<string, Phase>;
+
+export type JobName = keyof typeof JOBS;
+
+export type TriggerJobs = Jobs<JobName>;
+
+/** The jobs that run when a session has opened, to catch up on the time without a connection. */
+export const ON_READY: readonly JobName[] = [
+  'queueHeartbeat',
+  'joins',
+  'resumes',
+  'releasedRetries',
+  'conversations',
+];
+
+export const jobsUntil = (phase: Phase): JobName[] =>
+  (Object.keys(JOBS) as JobName[]).filter((name) => JOBS[name] === phase);
+
+export const redisErrorReporter =
+  (emit: EmitEvent) =>
+  (error: unknown): void =>
+    emit('unavailable', { server: 'redis', error: messageOf(error) });
+
+export const createJobs = (emit: EmitEvent): TriggerJobs =>
+  new Jobs({ onError: redisErrorReporter(emit) });

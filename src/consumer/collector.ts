@@ -1,7 +1,8 @@
-import { type CollectResult, type IncomingMessage, Mailboxes } from '../conversations/mailbox';
+import type { CollectResult, IncomingMessage, Mailboxes } from '../conversations/mailbox';
 import { currentTime } from '../core/time';
+import type { EmitEvent } from '../domain/events';
 import type { Delivery } from '../domain/message';
-import type { ConsumerSettings } from '../domain/settings';
+import type { ConsumerSettings, ConversationSettings } from '../domain/settings';
 import type { SettleResult, Task } from '../domain/task';
 import {
   asCopy,
@@ -18,21 +19,28 @@ import { toStoredMessage } from '../messages/conversationRun';
 import { decode } from '../messages/decode';
 import type { TaskPayloads } from '../payloads/taskPayloads';
 import { delayLevel } from '../rabbitmq/delayQueues';
-import type { WaitForRedis } from '../redis/client';
+import type { RedisClient, WaitForRedis } from '../redis/client';
 import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
 import type { Settlement } from './settlement/settle';
 import { maxDelayLevel } from './setup/registeredSettings';
-import { ConversationScheduler, type SchedulerOptions } from '../conversations/scheduler';
 import type { IdWriter } from '../tasks/ids/idWriter';
 import { cancelQueried } from '../tasks/reportOutcome';
 
-export interface CollectorOptions extends Omit<SchedulerOptions, 'mailboxes'> {
+export interface CollectorOptions {
   readonly settings: ConsumerSettings;
+  readonly conversation: ConversationSettings;
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly emit: EmitEvent;
+  readonly mailboxes: Mailboxes;
   readonly waitForRedis: WaitForRedis;
   readonly payloads: TaskPayloads;
   readonly deliveries: Deliveries;
   readonly settlement: Settlement;
   readonly ids: IdWriter;
+  /** Called when a message has been stored, which may make its conversation due. */
+  onCollected(): void;
+  onUnavailable(error: unknown): void;
 }
 
 /** The classification of a delivery on a queue that has conversations enabled. */
@@ -66,8 +74,6 @@ const MAX_MESSAGE_BYTES = 5 * 1024 * 1024;
  * between two steps, the message is redelivered and deduplicated. `conversations/mailbox.ts` describes the states.
  */
 export class ConversationCollector {
-  readonly scheduler: ConversationScheduler;
-  private readonly mailboxes: Mailboxes;
   private readonly inFlight = new InFlight();
   private lastArrival = 0;
   /** Resolves once every delivery received so far has been decoded and classified. */
@@ -75,10 +81,7 @@ export class ConversationCollector {
   /** For each conversation, a promise that resolves once its latest message has been stored. */
   private readonly storing = new Map<string, Promise<unknown>>();
 
-  constructor(private readonly options: CollectorOptions) {
-    this.mailboxes = new Mailboxes(options);
-    this.scheduler = new ConversationScheduler({ ...options, mailboxes: this.mailboxes });
-  }
+  constructor(private readonly options: CollectorOptions) {}
 
   /**
    * Handles a delivery whose signature has already been checked. Never rejects.
@@ -121,7 +124,7 @@ export class ConversationCollector {
   }
 
   private async read(delivery: Delivery, signal: AbortSignal): Promise<Reading> {
-    const { settings, waitForRedis } = this.options;
+    const { settings, waitForRedis, mailboxes } = this.options;
     const arrival = (this.lastArrival = Math.max(this.lastArrival + 1, currentTime() * 1000));
     const decoded = decode(delivery, settings);
     if (decoded.kind === 'unreadable' || isStandalone(decoded.task)) return TASK;
@@ -129,7 +132,7 @@ export class ConversationCollector {
     const returned = copyIn(task);
     if (!returned) return await this.readMessage(task, { arrival, count: 0 }, signal);
     const copy = { ...returned, count: returned.count + 1 };
-    const check = () => this.mailboxes.checkCopy(task, copy, this.delayOf(copy) + COPY_LATE_MS);
+    const check = () => mailboxes.checkCopy(task, copy, this.delayOf(copy) + COPY_LATE_MS);
     const kind = await waitForRedis(check, signal);
     if (kind !== 'unknown') return { kind, task, copy };
     return await this.readMessage(task, { ...returned, count: 0 }, signal);
@@ -215,7 +218,7 @@ export class ConversationCollector {
         onUnavailable(new Error(REDIS_IS_FULL));
         return await settlement.requeueLater(task, delayMs, channel.ack);
       case 'collected':
-        this.scheduler.request();
+        this.options.onCollected();
         await this.publishCopy(task, copy, channel);
         emit('message_collected', { key: task.key, chat: conversation.chat });
         if (found.run) emit('waiting_for_lease', { key: found.run, askAgainMs: delayMs });
@@ -225,10 +228,10 @@ export class ConversationCollector {
 
   /** Adds a message to the task ID index and to its conversation's mailbox. */
   private async store(message: IncomingMessage, copyMs: number): Promise<CollectResult> {
-    const { redis, queueId, ids } = this.options;
+    const { redis, queueId, ids, mailboxes } = this.options;
     const { task, name } = message;
     const early = await ids.addMessage(task, name);
-    const found = await this.mailboxes.collect(message, copyMs, early !== undefined);
+    const found = await mailboxes.collect(message, copyMs, early !== undefined);
     if (found.kind === 'task' || found.kind === 'full') return found;
     // Check again whether the message was cancelled. A Task: Cancel that ran after the first check, but before the
     // message was stored, would have found nothing to cancel.

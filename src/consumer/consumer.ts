@@ -21,8 +21,9 @@ import { deadQueue } from '../rabbitmq/topology';
 import type { RedisClient } from '../redis/client';
 import { queueIdOf } from '../redis/keys';
 import { rememberCluster } from '../queues/clusters';
-import { QueueSharing } from '../queues/queueWorkflows';
+import { workflowHeartbeatJob } from '../queues/queueWorkflows';
 import { type LaneRange, QueueReporter } from '../queues/queues';
+import { createJobs, jobsUntil, ON_READY, type TriggerJobs } from './background';
 import { type ConsumerContext, type ConsumerStart, createConsumerContext } from './context';
 import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './setup/declareQueues';
 import { tenantRouterFor } from './prefetch/fairQueues';
@@ -51,6 +52,7 @@ const sessionStarts = new Semaphore(4);
  */
 export class Consumer {
   private readonly closing = new AbortController();
+  private readonly jobs: TriggerJobs;
   private ctx: ConsumerContext | undefined;
   private session: ConsumerSession | undefined;
   private reporter: QueueReporter | undefined;
@@ -63,7 +65,6 @@ export class Consumer {
   /** Number of lane queues (`<queue>.lane.<n>`) in use. `TopologyGuard` checks that they exist. */
   private lanes = 0;
   private guard: TopologyGuard | undefined;
-  private sharing: QueueSharing | undefined;
   /** Whether the last session failed to start. If so, the next start first tests whether the queue can be consumed. */
   private lastStartFailed = false;
   private working: Promise<void> | undefined;
@@ -74,6 +75,7 @@ export class Consumer {
     private readonly sharedBroker: Share<BrokerConnection>,
     private readonly sharedRedis: Share<RedisClient>,
   ) {
+    this.jobs = createJobs(options.emit);
     this.connection.on('down', this.onDown);
   }
 
@@ -102,8 +104,7 @@ export class Consumer {
       consumer = new Consumer(options, connection, redis);
       if (connect === 'fail_fast') await consumer.beginWithTimeout();
     } catch (error) {
-      await consumer?.ctx?.stop();
-      if (consumer?.sharing) await closeWithTimeout(consumer.sharing.stop());
+      await consumer?.jobs.stop();
       await consumer?.disconnect();
       await redis.release();
       throw error;
@@ -129,7 +130,7 @@ export class Consumer {
     // Abort unstarted work before any call to RabbitMQ, so that an unresponsive broker cannot delay the abort.
     this.closing.abort();
     ctx?.runs.runBatcher.close();
-    ctx?.conversations?.scheduler.close();
+    void this.jobs.stop(jobsUntil('closing'));
     await session?.cancel();
     await ctx?.deliveries.inFlight.empty(drainMs);
     if (ctx && ctx.deliveries.inFlight.size > 0) {
@@ -138,8 +139,7 @@ export class Consumer {
       );
     }
     await Promise.all([session?.close(), ctx?.handBack.close()]);
-    await closeWithTimeout(Promise.all([this.reporter?.end(), ctx?.controls.stop()]));
-    if (this.sharing) await closeWithTimeout(this.sharing.stop());
+    await this.jobs.stop(jobsUntil('disconnected'));
     // Wait for the session loop to exit, so that a session that was still starting can close its channels.
     if (this.working) await closeWithTimeout(this.working);
     await this.disconnect();
@@ -148,12 +148,11 @@ export class Consumer {
 
   private async stopWhenIdle(): Promise<void> {
     await this.ctx?.deliveries.inFlight.empty();
-    await this.ctx?.stop();
+    await this.jobs.stop(jobsUntil('idle'));
     await this.sharedRedis.release();
   }
 
   private async disconnect(): Promise<void> {
-    this.guard?.stop();
     this.connection.off('down', this.onDown);
     await this.sharedBroker.release();
   }
@@ -166,7 +165,7 @@ export class Consumer {
         delay = 100;
         const error = await session.ended;
         this.session = undefined;
-        this.reporter?.pause();
+        if (this.reporter) this.reporter.isConsuming = false;
         if (error) this.options.emit('unavailable', { server: 'rabbitmq', error });
       } catch (error) {
         if (error instanceof ClosedError) return;
@@ -219,10 +218,7 @@ export class Consumer {
     this.lanes = router.lanes;
     // Create `TopologyGuard` before checking the queues and exchanges. If that check fails in Verify Only mode, the
     // guard can then report which are missing.
-    this.guard ??= new TopologyGuard({
-      ...{ connection, redis: this.redis, settings, queueId, emit },
-      inUse: () => ({ delays: this.delays, lanes: this.lanes }),
-    });
+    this.guard ??= this.createGuard(queueId);
     const { delays, spillLanes, hasTaskLane } = await connection.aside(async (model) => {
       const to = { model, connection, broker, redis: this.redis, settings, cluster, queueId };
       const declared = await declareQueues(to, router.lanes, !!this.options.conversation);
@@ -239,7 +235,7 @@ export class Consumer {
     const onCreated = (lanes: number) => (this.lanes = lanes);
     const ctx = (this.ctx ??= this.createContext(cluster, queueId, lendable));
     // Load the pause state before consuming, so that a paused queue starts no task after a restart.
-    await ctx.controls.start();
+    await ctx.controls.load();
     // Assume failure until `openSession` has succeeded.
     this.lastStartFailed = true;
     this.session = await openSession(
@@ -259,11 +255,9 @@ export class Consumer {
       signal,
     );
     this.lastStartFailed = false;
-    this.reporter?.begin();
+    if (this.reporter) this.reporter.isConsuming = true;
+    for (const job of ON_READY) this.jobs.request(job);
     emit('ready', { epoch: this.session.epoch, broker: version });
-    ctx.joins.request();
-    ctx.retryReleaser.request();
-    ctx.conversations?.scheduler.request();
     return this.session;
   }
 
@@ -308,10 +302,26 @@ export class Consumer {
     for (const queue of left) emit('queue_left', queue);
   }
 
+  private createGuard(queueId: string): TopologyGuard {
+    const { connection, redis, jobs } = this;
+    const { settings, emit } = this.options;
+    const guard = new TopologyGuard({
+      connection,
+      redis,
+      settings,
+      queueId,
+      emit,
+      inUse: () => ({ delays: this.delays, lanes: this.lanes }),
+      requestJob: () => jobs.request('topology'),
+    });
+    jobs.add('topology', guard);
+    return guard;
+  }
+
   private createContext(cluster: string, queueId: string, spillLanes: LaneRange): ConsumerContext {
-    const { settings, broker, workflow, callbacks } = this.options;
+    const { settings, broker, workflow, callbacks, emit } = this.options;
     const { queue } = settings.topology;
-    const { redis } = this;
+    const { redis, jobs } = this;
     const consumer = {
       ...toRegisteredSettings(settings, new Date()),
       delays: this.delays,
@@ -324,15 +334,19 @@ export class Consumer {
     };
     const registered = { queueId, queue, vhost: broker.vhost, cluster, workflowId: workflow.id };
     this.reporter = new QueueReporter(redis, { ...registered, consumer });
-    this.sharing = new QueueSharing(redis, queueId, workflow, (workflows) =>
-      this.options.emit('queue_shared', { workflows }),
-    );
+    jobs.addAll({
+      queueHeartbeat: this.reporter,
+      workflowHeartbeat: workflowHeartbeatJob(redis, queueId, workflow, (workflows) =>
+        emit('queue_shared', { workflows }),
+      ),
+    });
     const deadQueueId = queueIdOf(cluster, broker.vhost, deadQueue(settings.topology));
     return createConsumerContext({
       ...this.options,
       // Use the login that RabbitMQ last accepted: the password in `this.options` may have been rotated since.
       broker: this.connection.settings,
       redis,
+      jobs,
       queueId,
       deadQueueId,
       hasDeadLetter: async (id, orRemoved) => {

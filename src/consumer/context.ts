@@ -1,7 +1,8 @@
 import type { CallbackSettings } from '../callbacks/urls';
+import { Mailboxes } from '../conversations/mailbox';
 import { ConversationRuns } from '../conversations/runs';
-import { messageOf } from '../core/errors';
-import { closeWithTimeout, retryWhileUnavailable } from '../core/retryWhileUnavailable';
+import { ConversationScheduler } from '../conversations/scheduler';
+import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { movedAsTask } from '../deadLetters/movedDeadLetters';
 import type { EmitEvent } from '../domain/events';
 import type { RunHost } from '../domain/host';
@@ -14,27 +15,25 @@ import type {
 import type { WorkflowName } from '../domain/task';
 import { TaskPayloads } from '../payloads/taskPayloads';
 import { QueueCounters } from '../queues/counters';
+import { RateLimits } from '../rateLimiter/rateLimits';
 import type { WaitForRedis } from '../redis/client';
+import { renewalJob } from '../redis/renewer';
 import { signerOf } from '../redis/signingKeys';
+import { IdWriter } from '../tasks/ids/idWriter';
 import { TaskLeases } from '../tasks/leases';
-import type { PendingOutcomes } from '../tasks/pendingOutcomes';
-import type { RetryReleaser } from '../tasks/retryCopies';
-import {
-  type Admission,
-  type AdmissionOptions,
-  createAdmission,
-} from './admission/createAdmission';
-import { dispatchJoins, followOutcomes, type JoinsPart } from './background';
+import { ListWriter } from '../tasks/lists/listWriter';
+import { type AdmissionOptions, createAdmission } from './admission/createAdmission';
+import { OutageGate } from './admission/outageGate';
+import { redisErrorReporter, type TriggerJobs } from './background';
 import { ConversationCollector } from './collector';
 import { ControlWatcher } from './controlWatcher';
 import { Deliveries, type DeliveriesContext } from './deliveries';
+import { joinsJob, outcomesJob, resumesJob } from './followUp';
 import { HandBack } from './handBack';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
-import type { SessionContext } from './sources';
 import { createSettlement, type SettlementPartOptions } from './settlement/createSettlement';
-import { IdWriter } from '../tasks/ids/idWriter';
-import { ListWriter } from '../tasks/lists/listWriter';
+import type { SessionContext } from './sources';
 
 export interface ConsumerStart {
   readonly settings: ConsumerSettings;
@@ -69,85 +68,123 @@ export interface ConsumerStart {
 }
 
 /** The components of a consumer. They last for the consumer's lifetime, across reconnects. */
-export interface ConsumerContext extends DeliveriesContext, SessionContext {
-  readonly joins: JoinsPart;
-  readonly pendingOutcomes: PendingOutcomes;
-  readonly retryReleaser: RetryReleaser;
-  /** Stops every component and flushes the queue's counters to Redis. */
-  stop(): Promise<void>;
-}
+export type ConsumerContext = DeliveriesContext & SessionContext;
 
 export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
   Pick<
     SettlementPartOptions,
     'redis' | 'queueId' | 'deadQueueId' | 'delayRoute' | 'hasDeadLetter' | 'guard'
   > &
-  Pick<AdmissionOptions, 'backlogCapacity' | 'tenantWindowMs'>;
+  Pick<AdmissionOptions, 'backlogCapacity' | 'tenantWindowMs'> & { readonly jobs: TriggerJobs };
 
-/** The options shared by all components of a consumer. */
-interface PartOptions extends ConsumerContextOptions {
-  readonly queue: string;
-  readonly waitForRedis: WaitForRedis;
-  readonly ids: IdWriter;
-  readonly lists: ListWriter;
-  /** Called when Redis is unavailable. */
-  readonly onUnavailable: (error: unknown) => void;
-}
+/** Creates the components of a consumer, each after those that it depends on, and starts their background jobs. */
+export function createConsumerContext(options: ConsumerContextOptions): ConsumerContext {
+  const { settings, conversation, broker, redis, queueId, host, workflow, emit, jobs } = options;
+  const { queue } = settings.topology;
+  const onUnavailable = redisErrorReporter(emit);
+  const waitForRedis: WaitForRedis = (operation, signal) =>
+    retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable });
 
-/** Creates the components of a consumer and wires them together. */
-export function createConsumerContext(given: ConsumerContextOptions): ConsumerContext {
-  const options = partOptions(given);
-  const { settings, redis, queue, queueId, host, emit, waitForRedis, onUnavailable } = options;
-  let running = 0;
-  const queueCounters: QueueCounters = new QueueCounters(redis, queueId, () => ({
-    running,
-    all: deliveries.inFlight.size,
-    oldestSentAt: admission.backlog.oldestSentAt,
-  }));
-  const settled: DeliveriesContext['settled'] = (messageId, result) => {
-    queueCounters.settled(messageId, result);
-    emit('settled', { messageId, result });
-  };
-  const controls = new ControlWatcher({ ...options, onTrial: () => admission.outageGate.hurry() });
-  const taskLeases = new TaskLeases(
+  const ids = new IdWriter(redis, queueId, settings);
+  const lists = new ListWriter({
+    settings,
     redis,
     queueId,
-    settings,
-    host.remote === true,
-    onUnavailable,
-    options,
-    () => controls.lateMs,
-  );
+    workflow,
+    storesInput: options.storesInput,
+    flushIn: (ms) => jobs.request('lists', ms),
+  });
+  const queueCounters = new QueueCounters(redis, queueId, (ms) => jobs.request('counters', ms));
   const payloads = new TaskPayloads(redis, settings, waitForRedis, onUnavailable);
+  const requestJob = () => jobs.request('outage');
+  const outageGate = new OutageGate({ settings, redis, queueId, emit, requestJob });
+  const isOutage = () => outageGate.isOutage;
+  const controls = new ControlWatcher({ redis, queueId, emit, onTrial: () => outageGate.hurry() });
+  const taskLeases = new TaskLeases({
+    settings,
+    redis,
+    queueId,
+    ids,
+    lists,
+    onUnavailable,
+    isQueued: host.remote === true,
+    lateMs: () => controls.lateMs,
+  });
   const runs = createRuns(options, taskLeases);
   controls.onChange((isPaused) => runs.runBatcher.setPaused(isPaused));
-  const isOutage = () => admission.outageGate.isOutage;
-  const settling = createSettlement({ ...options, payloads, queueCounters, isOutage });
-  const admission: Admission = createAdmission({
-    ...options,
+  const settling = createSettlement({
+    settings,
+    broker,
+    redis,
+    queue,
+    queueId,
+    host,
+    workflow,
+    emit,
+    waitForRedis,
+    onUnavailable,
+    ids,
+    lists,
+    payloads,
+    queueCounters,
+    isOutage,
+    reloadCredentials: options.reloadCredentials,
+    deadQueueId: options.deadQueueId,
+    callbacks: options.callbacks,
+    delayRoute: options.delayRoute,
+    hasDeadLetter: options.hasDeadLetter,
+    guard: options.guard,
+    sendCallbacks: () => jobs.request('callbacks'),
+  });
+  const { settlement, publisher, groupProgress, callbacks } = settling;
+  const rateLimits = new RateLimits(redis);
+  const autoPrefetch = new AutoPrefetch({
+    rateLimits,
+    queueId,
+    isOutage,
+    rateLimit: settings.rateLimit?.name,
+    workflowId: workflow.id ?? '',
+    min: settings.batchSize,
+    max: settings.prefetch,
+    changed: (prefetch) => emit('prefetch_changed', { prefetch }),
+  });
+  const admission = createAdmission({
+    settings,
+    redis,
+    queueId,
+    emit,
+    waitForRedis,
+    onUnavailable,
+    ids,
     taskLeases,
     queueCounters,
-    groupProgress: settling.groupProgress,
+    groupProgress,
+    outageGate,
+    rateLimits,
+    backlogCapacity: options.backlogCapacity,
+    tenantWindowMs: options.tenantWindowMs,
     prefetch: () => autoPrefetch.prefetch,
   });
-  const autoPrefetch = createAutoPrefetch(options, admission);
-  const outcomes = followOutcomes(options, taskLeases, settling, settled);
-  const joins = dispatchJoins(options, settling);
+  const { slots, backlog, waitingRoom, leasedGates } = admission;
 
+  let running = 0;
   const path: DeliveriesContext = {
     settings,
     waitForRedis,
     emit,
-    slots: admission.slots,
-    waitingRoom: admission.waitingRoom,
-    leasedGates: admission.leasedGates,
+    slots,
+    waitingRoom,
+    leasedGates,
     payloads,
-    lists: options.lists,
+    lists,
     runs,
-    settlement: settling.settlement,
-    callbacks: settling.callbacks,
+    settlement,
+    callbacks,
     conversationRuns: new ConversationRuns(redis, queueId, waitForRedis),
-    settled,
+    settled(messageId, result) {
+      queueCounters.settled(messageId, result);
+      emit('settled', { messageId, result });
+    },
     begins() {
       running += 1;
       return () => (running -= 1);
@@ -155,10 +192,9 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
     inFlightChanged: () => queueCounters.changed(),
     verified: (delivery, signal) =>
       waitForRedis(async () => {
-        const { vhost } = options.broker;
         const verified = await runs.signer.verified(delivery);
-        settling.callbacks.reportUnverified(delivery, verified);
-        return await movedAsTask(verified, redis, { queue, vhost });
+        callbacks.reportUnverified(delivery, verified);
+        return await movedAsTask(verified, redis, { queue, vhost: broker.vhost });
       }, signal),
     ran(result, startedAt) {
       queueCounters.ran(result, performance.now() - startedAt);
@@ -166,80 +202,72 @@ export function createConsumerContext(given: ConsumerContextOptions): ConsumerCo
       if (end === 'succeeded' || end === 'complete') autoPrefetch.succeeded(startedAt);
     },
   };
-  const deliveries: Deliveries = new Deliveries(path);
-  const { conversation } = options;
-  const conversations =
-    conversation &&
-    new ConversationCollector({
-      ...{ ...options, conversation, payloads, deliveries },
-      settlement: settling.settlement,
-      publish: (message, signal) => settling.publisher.newTask(message, signal),
+  const deliveries = new Deliveries(path);
+  const handBack = new HandBack({
+    settings,
+    redis,
+    queueId,
+    isInFlight: (tag) => deliveries.isInFlight(tag),
+    isUnwinding: () => deliveries.inFlight.size > running,
+  });
+
+  let conversations: ConversationCollector | undefined;
+  if (conversation) {
+    const mailboxes = new Mailboxes({ settings, conversation, redis, queueId });
+    conversations = new ConversationCollector({
+      settings,
+      conversation,
+      redis,
+      queueId,
+      emit,
+      waitForRedis,
+      onUnavailable,
+      mailboxes,
+      ids,
+      payloads,
+      deliveries,
+      settlement,
+      onCollected: () => jobs.request('conversations'),
     });
+    const publish = publisher.newTask.bind(publisher);
+    jobs.add(
+      'conversations',
+      new ConversationScheduler({ conversation, redis, queue, queueId, emit, mailboxes, publish }),
+    );
+  }
+  jobs.addAll({
+    ...admission.jobs,
+    ...settling.jobs,
+    controls: controls.job(),
+    outage: outageGate.job(),
+    leases: renewalJob(taskLeases, settings.leaseMs / 3),
+    outcomes: outcomesJob(options, taskLeases, settling, path.settled),
+    joins: joinsJob(options, publisher),
+    resumes: resumesJob(options),
+    lists: lists.flushJob(),
+    listRepair: lists.repairJob(),
+    counters: queueCounters.job(() => ({
+      running,
+      all: deliveries.inFlight.size,
+      oldestSentAt: backlog.oldestSentAt,
+    })),
+  });
   return {
     ...path,
     redis,
     queueId,
-    backlog: admission.backlog,
+    jobs,
+    backlog,
     deliveries,
     conversations,
     autoPrefetch,
-    joins,
-    pendingOutcomes: outcomes.pendingOutcomes,
-    retryReleaser: settling.retryReleaser,
     controls,
-    handBack: new HandBack({
-      ...options,
-      isInFlight: (tag) => deliveries.isInFlight(tag),
-      isUnwinding: () => deliveries.inFlight.size > running,
-    }),
-    async stop() {
-      conversations?.scheduler.close();
-      for (const part of [joins, outcomes, settling, admission, taskLeases]) part.stop();
-      await Promise.all([
-        closeWithTimeout(controls.stop()),
-        queueCounters.stop(),
-        options.lists.stop(),
-      ]);
-    },
+    handBack,
   };
-}
-
-function partOptions(options: ConsumerContextOptions): PartOptions {
-  const onUnavailable = (error: unknown) =>
-    options.emit('unavailable', { server: 'redis', error: messageOf(error) });
-  return {
-    ...options,
-    queue: options.settings.topology.queue,
-    ids: new IdWriter(options.redis, options.queueId, options.settings),
-    lists: new ListWriter(options),
-    onUnavailable,
-    waitForRedis: (operation, signal) =>
-      retryWhileUnavailable(operation, { signal, refused: 'wait', onUnavailable }),
-  };
-}
-
-function createAutoPrefetch(
-  { settings, queueId, workflow, emit }: PartOptions,
-  { slots, outageGate, rateLimits }: Admission,
-): AutoPrefetch {
-  return new AutoPrefetch({
-    rateLimits,
-    rateLimit: settings.rateLimit?.name,
-    queueId,
-    workflowId: workflow.id ?? '',
-    min: settings.batchSize,
-    max: settings.prefetch,
-    inFlight: () => slots.taken,
-    isOutage: () => outageGate.isOutage,
-    changed(prefetch) {
-      slots.wakeAll();
-      emit('prefetch_changed', { prefetch });
-    },
-  });
 }
 
 function createRuns(
-  { settings, redis, queueId, host, emit }: PartOptions,
+  { settings, redis, queueId, host, emit }: ConsumerContextOptions,
   taskLeases: TaskLeases,
 ): RunContext {
   const runBatcher: RunBatcher = new RunBatcher(

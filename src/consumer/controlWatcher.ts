@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import { Sweeper } from '../core/sweeper';
+import type { Job } from '../core/jobs';
 import type { EmitEvent } from '../domain/events';
 import { type Controls, removeTrigger, sendHeartbeat } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
@@ -15,7 +15,6 @@ export interface ControlWatcherOptions {
   readonly emit: EmitEvent;
   /** Called when an operator has used the Retry Now action on this queue. */
   onTrial(): void;
-  onUnavailable(error: unknown): void;
 }
 
 /** Reacts to a pause or resume. A pause is only confirmed to Redis after the listener has finished. Must not reject. */
@@ -30,7 +29,8 @@ export class ControlWatcher {
   private readonly listeners = new Set<PauseListener>();
   private known: Controls = { pauseId: '', pause: undefined, trial: '', lateMs: 0 };
   private lastSync: Promise<unknown> = Promise.resolve();
-  private stopWatching: (() => void) | undefined;
+  /** Whether a heartbeat has reached Redis, which has then listed this consumer among the queue's active triggers. */
+  private isLoaded = false;
   private isStopped = false;
 
   constructor(private readonly options: ControlWatcherOptions) {}
@@ -51,22 +51,23 @@ export class ControlWatcher {
     signal?.addEventListener('abort', () => this.listeners.delete(listener), { once: true });
   }
 
-  /** Loads the queue's pause state and starts watching it. Once this has succeeded, further calls do nothing. */
-  async start(): Promise<void> {
-    if (this.stopWatching) return;
-    const { redis, queueId, onUnavailable } = this.options;
-    const sweeper = new Sweeper(HEARTBEAT_MS, () => this.sync(), onUnavailable);
-    const unsubscribe = redis.listen(redis.keys.controlsChanged(queueId), () => sweeper.request());
-    const stop = () => {
-      sweeper.stop();
-      unsubscribe();
+  /** Loads the queue's pause state. Once this has succeeded, further calls do nothing. */
+  async load(): Promise<void> {
+    if (!this.isLoaded) await this.sync();
+  }
+
+  /** Sends heartbeats and follows changes. When it stops, it removes this consumer from the queue's active triggers. */
+  job(): Job {
+    const { redis, queueId } = this.options;
+    return {
+      everyMs: HEARTBEAT_MS,
+      subscribe: ({ request }) => redis.listen(redis.keys.controlsChanged(queueId), request),
+      run: () => this.sync(),
+      finish: async () => {
+        this.isStopped = true;
+        if (this.isLoaded) await removeTrigger(redis, queueId, this.id);
+      },
     };
-    try {
-      await this.sync();
-      if (!this.isStopped) this.stopWatching ??= stop;
-    } finally {
-      if (this.stopWatching !== stop) stop();
-    }
   }
 
   /**
@@ -78,21 +79,13 @@ export class ControlWatcher {
     await next;
   }
 
-  /** Stops watching, and removes this consumer from the queue's active triggers in Redis. */
-  async stop(): Promise<void> {
-    if (this.isStopped) return;
-    this.isStopped = true;
-    if (!this.stopWatching) return;
-    this.stopWatching();
-    await removeTrigger(this.options.redis, this.options.queueId, this.id);
-  }
-
   private async exchange(): Promise<void> {
     const { redis, queueId, emit, onTrial } = this.options;
     while (!this.isStopped) {
       const { pauseId, trial } = this.known;
       const wasPaused = this.isPaused;
       this.known = await sendHeartbeat(redis, queueId, { id: this.id, validMs: VALID_MS, pauseId });
+      this.isLoaded = true;
       const { pause } = this.known;
       if (this.known.trial !== trial) onTrial();
       if (this.isPaused !== wasPaused) {

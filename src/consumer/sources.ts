@@ -5,6 +5,7 @@ import { laneOf } from '../domain/names';
 import type { ConsumerSettings } from '../domain/settings';
 import type { Task } from '../domain/task';
 import type { ConsumerChannel } from '../rabbitmq/consumerChannel';
+import type { Slots } from './admission/slots';
 import type { WaitingRoom } from './admission/waitingRoom';
 import type { ConversationCollector } from './collector';
 import type { ControlWatcher } from './controlWatcher';
@@ -40,10 +41,11 @@ const CONVERSATION_HEADROOM = 10;
 /** The consumer components needed by a session (one period of consuming on a RabbitMQ connection). */
 export interface SessionContext extends Pick<
   SpillLanesOptions,
-  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'backlog'
+  'redis' | 'queueId' | 'waitForRedis' | 'emit' | 'backlog' | 'jobs'
 > {
   readonly settings: ConsumerSettings;
   readonly autoPrefetch: AutoPrefetch;
+  readonly slots: Slots;
   readonly waitingRoom: WaitingRoom;
   readonly deliveries: Deliveries;
   readonly controls: ControlWatcher;
@@ -77,8 +79,18 @@ export async function openQueue(
       void conversations.receive(delivery, channel, (task) => deliveries.process(task, channel));
     },
   );
-  const readAhead = new ReadAhead(consumerChannel, prefetch, { ...ctx, headroom }, signal);
-  void autoPrefetch.adjust(readAhead, prefetch, signal);
+  adaptPrefetch(consumerChannel, { prefetch, headroom }, ctx, signal);
+}
+
+/** Lets a channel's prefetch follow the rate limits and the backlog, until the signal aborts. */
+function adaptPrefetch(
+  channel: ConsumerChannel,
+  { prefetch, headroom }: { readonly prefetch: number; readonly headroom: number },
+  { settings, backlog, autoPrefetch, slots, jobs }: SessionContext,
+  signal: AbortSignal,
+): void {
+  const readAhead = new ReadAhead(channel, prefetch, { settings, backlog, headroom }, signal);
+  jobs.add('prefetch', autoPrefetch.job(readAhead, prefetch, slots), signal);
 }
 
 /**
@@ -101,8 +113,7 @@ export async function openTaskLane(
   await emptyQueue(open, ctx, (delivery, channel) =>
     deliveries.route(delivery, channel, () => lane),
   );
-  const readAhead = new ReadAhead(consumerChannel, prefetch, { ...ctx, headroom: 0 }, signal);
-  void autoPrefetch.adjust(readAhead, prefetch, signal);
+  adaptPrefetch(consumerChannel, { prefetch, headroom: 0 }, ctx, signal);
 }
 
 /**
@@ -131,7 +142,7 @@ export async function openLanes(
   router: TenantRouter,
   signal: AbortSignal,
 ): Promise<void> {
-  const { settings, autoPrefetch, backlog, deliveries } = ctx;
+  const { settings, autoPrefetch, backlog, deliveries, slots, jobs } = ctx;
   const { queue } = settings.topology;
   const { consumerChannel: pulled, channel } = await open(queue, 0, () => undefined);
   const poller = new LanePoller({
@@ -154,9 +165,9 @@ export async function openLanes(
     };
     if (await deliveries.route(delivery, sourceChannel, choose)) poller.filled(lane);
   });
-  const slots = { resize: () => Promise.resolve(poller.filled()) };
+  const polled = { resize: () => Promise.resolve(poller.filled()) };
   backlog.onChange(() => poller.filled(), signal);
-  void autoPrefetch.adjust(slots, autoPrefetch.prefetch, signal);
+  jobs.add('prefetch', autoPrefetch.job(polled, autoPrefetch.prefetch, slots), signal);
   // Ignore the error: the poller rejects when its channel closes, which ends the session anyway.
   poller.work(signal).catch(() => undefined);
 }
@@ -164,11 +175,15 @@ export async function openLanes(
 /** Creates `SpillLanes`, the manager of the overflow queues. Their channel is opened on the first read. */
 export function createSpillLanes(
   open: Open,
-  ctx: SessionContext,
-  options: Pick<SpillLanesOptions, 'access' | 'first' | 'count' | 'onLost'>,
+  { settings, redis, queueId, waitForRedis, emit, jobs, backlog, deliveries }: SessionContext,
+  {
+    access,
+    first,
+    count,
+    onLost,
+  }: Pick<SpillLanesOptions, 'access' | 'first' | 'count' | 'onLost'>,
   signal: AbortSignal,
 ): SpillLanes {
-  const { settings, deliveries } = ctx;
   const { queue } = settings.topology;
   let opening: ReturnType<Open> | undefined;
   const opened = () => (opening ??= open(queue, 0, () => undefined));
@@ -181,8 +196,16 @@ export function createSpillLanes(
     if (known) await use(known, channel);
   };
   const lanes: SpillLanesOptions = {
-    ...ctx,
-    ...options,
+    redis,
+    queueId,
+    waitForRedis,
+    emit,
+    jobs,
+    backlog,
+    access,
+    first,
+    count,
+    onLost,
     queue,
     mayRun: fitsBrokerTimeout(settings),
     pull: async (lane) => await (await opened()).consumerChannel.pull(lane),

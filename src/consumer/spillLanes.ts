@@ -1,11 +1,11 @@
 import { sleep } from '../core/retryWhileUnavailable';
-import { Sweeper } from '../core/sweeper';
 import type { EmitEvent, LaneShortage } from '../domain/events';
 import { laneOf } from '../domain/names';
 import { rememberLanes } from '../queues/queues';
 import { type LaneRequest, lendSpillLanes, type Loan } from '../queues/spillLanes';
 import type { RedisClient, WaitForRedis } from '../redis/client';
 import type { Lanes, OpenLane } from './admission/backlog';
+import type { TriggerJobs } from './background';
 import type { LaneAccess } from './setup/laneAccess';
 import { SpillLane, type SpillLaneOptions } from './spillLane';
 
@@ -29,6 +29,7 @@ export interface SpillLanesOptions extends SpillLaneOptions {
   readonly queue: string;
   readonly waitForRedis: WaitForRedis;
   readonly emit: EmitEvent;
+  readonly jobs: TriggerJobs;
   readonly access: LaneAccess;
   /**
    * Index of the first lane queue (`<queue>.lane.<n>`) that serves as an overflow queue. Lower indexes serve fair
@@ -52,7 +53,7 @@ export class SpillLanes implements Lanes {
   /** For each overflow queue that was found missing, when to check for it again (`performance.now()`). */
   private readonly missing = new Map<number, number>();
   private readonly released: Loan[] = [];
-  private renewer: Sweeper | undefined;
+  private isStarted = false;
   private nextRequestAt = 0;
 
   /** @param signal aborts when the consumer stops consuming or loses a RabbitMQ channel */
@@ -74,13 +75,15 @@ export class SpillLanes implements Lanes {
   start(): void {
     const { signal } = this;
     if (signal.aborted) return;
-    // Ignore errors from renewing the overflow queue assignments. No task starts while Redis is unavailable, so the
-    // renewal can wait.
-    const ignore = () => undefined;
-    const renewer = (this.renewer = new Sweeper(RENEW_EVERY_MS, () => this.renew(), ignore));
-    signal.addEventListener('abort', () => renewer.stop(), { once: true });
-    if (this.lanes.size === 0) return;
-    renewer.request();
+    this.isStarted = true;
+    const job = {
+      everyMs: RENEW_EVERY_MS,
+      startsAtOnce: this.lanes.size > 0,
+      // No task starts while Redis is unavailable, so a failed renewal can wait.
+      isQuiet: true,
+      run: () => this.renew(),
+    };
+    this.options.jobs.add('spillLanes', job, signal);
     for (const lane of this.lanes.values()) this.read(lane, HEAD_START_MS);
   }
 
@@ -180,7 +183,7 @@ export class SpillLanes implements Lanes {
     const known = this.lanes.get(number);
     if (known) return known;
     const lane = this.create(number);
-    if (this.renewer) this.read(lane, 0);
+    if (this.isStarted) this.read(lane, 0);
     return lane;
   }
 
@@ -194,7 +197,7 @@ export class SpillLanes implements Lanes {
   private create(number: number): SpillLane {
     const lane = new SpillLane(laneOf(this.options.queue, number), this.options, (group) => {
       if (lane.group === undefined) this.released.push({ lane: number, group, ms: RELEASE_MS });
-      this.renewer?.request();
+      this.options.jobs.request('spillLanes');
     });
     this.lanes.set(number, lane);
     return lane;

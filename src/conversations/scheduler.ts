@@ -1,6 +1,5 @@
 import { type Mailboxes, PUBLISH_MS, type SealedRun } from './mailbox';
-import { ClosedError } from '../core/retryWhileUnavailable';
-import { Sweeper } from '../core/sweeper';
+import type { Job, JobContext } from '../core/jobs';
 import type { EmitEvent } from '../domain/events';
 import type { Outgoing } from '../domain/message';
 import { HEADER } from '../domain/names';
@@ -19,7 +18,6 @@ export interface SchedulerOptions {
   readonly emit: EmitEvent;
   /** @throws ClosedError when the signal aborts before RabbitMQ has confirmed the message */
   publish(message: Outgoing, signal: AbortSignal): Promise<void>;
-  onUnavailable(error: unknown): void;
 }
 
 /**
@@ -37,45 +35,32 @@ const BATCH = 100;
  * Unlike `DueSet`, this class leaves it to the Lua scripts to set due times. A new message can bring the due time
  * forward at any moment, and a separate write from this class could undo that change.
  */
-export class ConversationScheduler extends Sweeper {
-  private readonly closing = new AbortController();
-  private readonly stopListening: () => void;
+export class ConversationScheduler implements Job {
+  readonly everyMs = POLL_MS;
 
-  constructor(private readonly options: SchedulerOptions) {
-    super(
-      POLL_MS,
-      () => this.advanceDue(),
-      (error) => this.report(error),
-    );
-    const { redis, queueId } = options;
+  constructor(private readonly options: SchedulerOptions) {}
+
+  subscribe({ detach, request, report }: JobContext): () => void {
+    const { redis, queueId } = this.options;
     const prefix = redis.keys.task(queueId, '');
-    this.stopListening = redis.listen(redis.keys.changedTasks(queueId), (hash) => {
+    return redis.listen(redis.keys.changedTasks(queueId), (hash) => {
       const conversation = conversationOfRun(hash.slice(prefix.length));
       if (conversation === undefined) return;
-      void this.advance(conversation).then((ms) => ms < POLL_MS && this.request());
+      detach(this.advance(conversation, report).then((ms) => ms < POLL_MS && request()));
     });
   }
 
-  override request(): void {
-    if (!this.closing.signal.aborted) super.request();
-  }
-
-  /** Stops scheduling. The queue's other triggers take over any pending conversations. */
-  close(): void {
-    this.closing.abort();
-    this.stopListening();
-    this.stop();
-  }
-
   /** Advances all due conversations, and returns the time in ms until the next conversation is due. */
-  private async advanceDue(): Promise<number> {
+  async run({ signal, report }: JobContext): Promise<number> {
     const { redis, queueId } = this.options;
     const set = redis.keys.dueConversations(queueId);
     const args = { max: BATCH, leaseMs: PUBLISH_MS, skipped: [] };
     let nextMs = Infinity;
-    while (!this.closing.signal.aborted) {
+    while (!signal.aborted) {
       const [next, due] = await takeDueScript.run(redis, { set }, args);
-      const waits = await Promise.all(due.map((conversation) => this.advance(conversation)));
+      const waits = await Promise.all(
+        due.map((conversation) => this.advance(conversation, report)),
+      );
       nextMs = Math.min(nextMs, next === '' ? Infinity : Number(next), ...waits);
       if (due.length < BATCH) break;
     }
@@ -83,7 +68,7 @@ export class ConversationScheduler extends Sweeper {
   }
 
   /** Advances a conversation and returns the ms until it is due again. Never rejects: a later poll retries on error. */
-  private async advance(conversation: string): Promise<number> {
+  private async advance(conversation: string, report: JobContext['report']): Promise<number> {
     const { mailboxes } = this.options;
     try {
       let next = await mailboxes.advance(conversation);
@@ -93,7 +78,7 @@ export class ConversationScheduler extends Sweeper {
       }
       return next.ms;
     } catch (error) {
-      this.report(error);
+      report(error);
       return Infinity;
     }
   }
@@ -116,9 +101,5 @@ export class ConversationScheduler extends Sweeper {
       { ...message, headers, exchange: '', routingKey: queue },
       AbortSignal.timeout(PUBLISH_MS),
     );
-  }
-
-  private report(error: unknown): void {
-    if (!(error instanceof ClosedError)) this.options.onUnavailable(error);
   }
 }

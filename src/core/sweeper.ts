@@ -3,13 +3,16 @@
  * sweep follows it.
  */
 export class Sweeper {
-  private timer: NodeJS.Timeout;
+  private timer: NodeJS.Timeout | undefined;
+  /** When the next sweep starts (`performance.now()`). */
+  private dueAt = Infinity;
   private sweeping = false;
   private requested = false;
   private stopped = false;
+  private finished: Promise<void> = Promise.resolve();
 
   /**
-   * @param everyMs the maximum interval between sweeps
+   * @param everyMs the maximum interval between sweeps; with `Infinity`, a sweep runs only on request
    * @param sweep the job; it may return a shorter delay until the next sweep, in ms
    * @param onError called when a sweep fails; the next sweep is still scheduled
    */
@@ -18,26 +21,42 @@ export class Sweeper {
     private readonly sweep: () => Promise<number> | Promise<void>,
     private readonly onError: (error: unknown) => void,
   ) {
-    this.timer = this.startIn(everyMs);
+    this.requestIn(everyMs);
+  }
+
+  get isSweeping(): boolean {
+    return this.sweeping;
   }
 
   request(): void {
-    if (this.sweeping) {
-      this.requested = true;
-      return;
-    }
-    clearTimeout(this.timer);
-    void this.run();
+    if (this.sweeping) this.requested = true;
+    else this.finished = this.run();
   }
 
-  /** Stops the periodic sweeps. `request` still triggers a sweep. */
+  /** Like `request`, but resolves when the sweep has ended. Never rejects. */
+  async runOnce(): Promise<void> {
+    this.request();
+    await this.finished;
+  }
+
+  /** Requests a sweep that starts in `ms` at the latest, or as soon afterwards as the current sweep has ended. */
+  requestIn(ms: number): void {
+    const at = performance.now() + ms;
+    if (at >= this.dueAt) return;
+    clearTimeout(this.timer);
+    this.dueAt = at;
+    this.timer = setTimeout(() => this.request(), ms).unref();
+  }
+
+  /** Stops the periodic sweeps. A later request still triggers a sweep. */
   stop(): void {
     this.stopped = true;
-    clearTimeout(this.timer);
+    this.clearTimer();
   }
 
-  private startIn(ms: number): NodeJS.Timeout {
-    return setTimeout(() => void this.run(), ms).unref();
+  private clearTimer(): void {
+    clearTimeout(this.timer);
+    this.dueAt = Infinity;
   }
 
   private async run(): Promise<void> {
@@ -45,6 +64,7 @@ export class Sweeper {
     let nextMs = this.everyMs;
     do {
       this.requested = false;
+      this.clearTimer();
       try {
         nextMs = Math.min((await this.sweep()) ?? this.everyMs, this.everyMs);
       } catch (error) {
@@ -52,6 +72,6 @@ export class Sweeper {
       }
     } while (this.requested);
     this.sweeping = false;
-    if (!this.stopped) this.timer = this.startIn(nextMs);
+    if (!this.stopped) this.requestIn(nextMs);
   }
 }

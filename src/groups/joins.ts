@@ -1,3 +1,4 @@
+import type { Job } from '../core/jobs';
 import { GROUP_TTL_MS } from '../domain/groups';
 import type { WaitingExecution } from '../domain/host';
 import type { UsageReport } from '../domain/usage';
@@ -44,10 +45,7 @@ export type Deliver = (
   signal: AbortSignal,
 ) => Promise<number | Declined | undefined>;
 
-export interface JoinDispatcherOptions extends Pick<
-  DueSetOptions,
-  'redis' | 'leaseMs' | 'onUnavailable'
-> {
+export interface ClosedGroupsOptions extends Pick<DueSetOptions, 'redis' | 'leaseMs'> {
   /**
    * The ID of the queue that receives the join tasks. To resume waiting executions instead, pass the ID of their n8n
    * installation.
@@ -75,36 +73,34 @@ export function joinPublisher(options: {
 }
 
 /**
- * Calls `deliver` for each closed group of one queue, whichever process closed the group. Also closes groups whose
- * deadline has passed.
+ * Returns a job that calls `deliver` for each closed group of one queue, whichever process closed the group. It also
+ * closes groups whose deadline has passed.
  */
-export class JoinDispatcher extends DueSet {
-  constructor({ queueId, deliver, ...options }: JoinDispatcherOptions) {
-    const { redis } = options;
-    super({
-      ...options,
-      set: redis.keys.joins(queueId),
-      channel: redis.keys.joinsDue(queueId),
-      ttlMs: GROUP_TTL_MS,
-      async handle(group, signal) {
-        const keys = redis.keys.groupKeys(group);
-        const fields = groupRecord.namesOf(CLOSED_FIELDS);
-        const [kind, detail] = await closeGroupScript.run(redis, keys, { fields });
-        if (kind === 'wait') return detail;
-        await unlistClosedGroup(redis, group);
-        if (kind !== 'closed') return undefined;
-        const {
-          joinSpec: spec,
-          joinCondition: condition,
-          closedAt,
-          ...rest
-        } = groupRecord.decodeValues(detail, CLOSED_FIELDS);
-        if (!spec || !condition || !closedAt)
-          throw new Error(`The record of group "${group}" is incomplete`);
-        return await deliver({ group, spec, condition, closedAt, ...rest }, signal);
-      },
-    });
-  }
+export function closedGroupsJob({ redis, queueId, leaseMs, deliver }: ClosedGroupsOptions): Job {
+  return new DueSet({
+    redis,
+    leaseMs,
+    set: redis.keys.joins(queueId),
+    channel: redis.keys.joinsDue(queueId),
+    ttlMs: GROUP_TTL_MS,
+    async handle(group, signal) {
+      const keys = redis.keys.groupKeys(group);
+      const fields = groupRecord.namesOf(CLOSED_FIELDS);
+      const [kind, detail] = await closeGroupScript.run(redis, keys, { fields });
+      if (kind === 'wait') return detail;
+      await unlistClosedGroup(redis, group);
+      if (kind !== 'closed') return undefined;
+      const {
+        joinSpec: spec,
+        joinCondition: condition,
+        closedAt,
+        ...rest
+      } = groupRecord.decodeValues(detail, CLOSED_FIELDS);
+      if (!spec || !condition || !closedAt)
+        throw new Error(`The record of group "${group}" is incomplete`);
+      return await deliver({ group, spec, condition, closedAt, ...rest }, signal);
+    },
+  });
 }
 
 export const closeGroupScript = luaScript(__dirname, 'closeGroup', {

@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
 
+import type { Job } from '../core/jobs';
 import { mask } from '../core/mask';
 import { HEADER } from '../domain/names';
-import { ClosedError, closeWithTimeout } from '../core/retryWhileUnavailable';
+import { ClosedError } from '../core/retryWhileUnavailable';
 import { currentTime } from '../core/time';
 import { truncate } from '../core/text';
 import {
@@ -72,17 +73,25 @@ export class QueueCounters {
    * Reset to undefined by each flush.
    */
   private lastSent: number | 'unknown' | undefined;
-  private timer: NodeJS.Timeout | undefined;
-  private readonly reports: NodeJS.Timeout;
+  private isChanged = false;
 
+  /** @param flushIn runs `job` within the given time in ms */
   constructor(
     private readonly redis: RedisClient,
     private readonly queueId: string,
-    private readonly inFlight: () => InFlightCounts,
-  ) {
-    this.reports = setInterval(() => {
-      if (inFlight().all > 0) this.changed();
-    }, REPORT_EVERY_MS).unref();
+    private readonly flushIn: (ms: number) => void,
+  ) {}
+
+  /** Flushes the counts after a change, and sends heartbeats while tasks are in flight. */
+  job(inFlight: () => InFlightCounts): Job {
+    return {
+      everyMs: REPORT_EVERY_MS,
+      hasUnwritten: () => this.isChanged,
+      run: async () => {
+        const counts = inFlight();
+        if (this.isChanged || counts.all > 0) await this.write(counts);
+      },
+    };
   }
 
   acquired({ replays, sentAt, delivery }: Task, result: AcquireLeaseResult): void {
@@ -137,15 +146,9 @@ export class QueueCounters {
 
   /** Schedules a flush to Redis. Call whenever a counter or the number of tasks in flight changes. */
   changed(): void {
-    this.timer ??= setTimeout(() => void this.write(), WRITE_EVERY_MS).unref();
-  }
-
-  /** Flushes the remaining counts, with a timeout in case Redis is unavailable. */
-  async stop(): Promise<void> {
-    clearInterval(this.reports);
-    if (!this.timer) return;
-    clearTimeout(this.timer);
-    await closeWithTimeout(this.write());
+    if (this.isChanged) return;
+    this.isChanged = true;
+    this.flushIn(WRITE_EVERY_MS);
   }
 
   private returns(id: string, ms: number): void {
@@ -166,11 +169,10 @@ export class QueueCounters {
   }
 
   /** Flushes the counts to Redis. Never rejects: on failure, the counts are carried over to the next flush. */
-  private async write(): Promise<void> {
+  private async write({ running, all, oldestSentAt }: InFlightCounts): Promise<void> {
     const { redis, queueId, counts, lastSent, ends, returning } = this;
-    const { running, all, oldestSentAt } = this.inFlight();
     const now = performance.now();
-    this.timer = undefined;
+    this.isChanged = false;
     this.counts = new Map();
     this.ends = NO_ENDS;
     this.returning = [];

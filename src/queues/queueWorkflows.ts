@@ -1,5 +1,5 @@
+import type { Job } from '../core/jobs';
 import { withTimeout } from '../core/retryWhileUnavailable';
-import { Sweeper } from '../core/sweeper';
 import type { WorkflowName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -22,52 +22,33 @@ export function describeSharing(queue: string, others: readonly WorkflowName[]):
 /**
  * Detects other workflows that consume the same queue, through heartbeats in Redis. This typically happens when a user
  * duplicates a workflow and forgets to change the copy's queue.
+ *
+ * @param shared called when the set of other workflows on the queue changes and is not empty
+ * @returns undefined for an unsaved workflow, which has no ID and cannot be published
  */
-export class QueueSharing {
-  private readonly sweeper: Sweeper;
-  private known = '';
-
-  /** @param shared called when the set of other workflows on the queue changes and is not empty */
-  constructor(
-    private readonly redis: RedisClient,
-    private readonly queueId: string,
-    private readonly workflow: WorkflowName,
-    private readonly shared: (others: readonly WorkflowName[]) => void,
-  ) {
-    // Ignore errors: these heartbeats only feed a warning, and the next heartbeat replaces a failed attempt.
-    this.sweeper = new Sweeper(
-      REPORT_EVERY_MS,
-      () => this.report(),
-      () => undefined,
-    );
-    this.sweeper.request();
-  }
-
-  /** Stops the heartbeats and unregisters this workflow from the queue. Never rejects. */
-  async stop(): Promise<void> {
-    this.sweeper.stop();
-    await this.run(undefined).catch(() => undefined);
-  }
-
-  private async report(): Promise<void> {
-    const { id = '', name } = this.workflow;
-    const others = await this.run(name || id);
-    const known = others.map((one) => one.id).join();
-    if (known !== '' && known !== this.known) this.shared(others);
-    this.known = known;
-  }
-
-  private async run(name: string | undefined): Promise<WorkflowName[]> {
-    const { redis, queueId, workflow } = this;
-    // An unsaved workflow has no ID. It cannot be published, so there is nothing to report.
-    if (workflow.id === undefined) return [];
-    const others = await reportWorkflowScript.run(
-      redis,
-      { workflows: redis.keys.workflows(queueId) },
-      { id: workflow.id, name, timeoutMs: HEARTBEAT_TIMEOUT_MS },
-    );
-    return others.map(([id, known]) => ({ id, name: known }));
-  }
+export function workflowHeartbeatJob(
+  redis: RedisClient,
+  queueId: string,
+  { id, name }: WorkflowName,
+  shared: (others: readonly WorkflowName[]) => void,
+): Job | undefined {
+  if (id === undefined) return undefined;
+  const keys = { workflows: redis.keys.workflows(queueId) };
+  const args = { id, timeoutMs: HEARTBEAT_TIMEOUT_MS };
+  let known = '';
+  return {
+    everyMs: REPORT_EVERY_MS,
+    startsAtOnce: true,
+    isQuiet: true,
+    async run() {
+      const others = await reportWorkflowScript.run(redis, keys, { ...args, name: name || id });
+      const ids = others.map(([otherId]) => otherId).join();
+      if (ids !== '' && ids !== known) shared(others.map((one) => ({ id: one[0], name: one[1] })));
+      known = ids;
+    },
+    // A report without a name unregisters the workflow.
+    finish: () => reportWorkflowScript.run(redis, keys, args),
+  };
 }
 
 /** Returns the workflows that currently consume a queue, except any on version 1.0.0, which sends no heartbeats. */

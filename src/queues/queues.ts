@@ -1,3 +1,4 @@
+import type { Job } from '../core/jobs';
 import { ValidationError } from '../core/errors';
 import { shellCommand } from '../core/commands';
 import { deadQueueOf, type Delays, laneOf } from '../domain/names';
@@ -362,43 +363,34 @@ const HEARTBEAT_TIMEOUT_MS = 35_000;
  * Registers a consumer's queue in Redis, so that its tasks can be looked up by queue name and key, and sends heartbeats
  * while the queue is consumed. Both happen in the background: if Redis is unavailable, the next heartbeat retries.
  */
-export class QueueReporter {
-  private timer: NodeJS.Timeout | undefined;
+export class QueueReporter implements Job {
+  readonly everyMs = REPORT_EVERY_MS;
+  /** Heartbeats are sent only while this is set, and so not while the RabbitMQ connection is down. */
+  isConsuming = false;
   private isRegistered = false;
   /**
    * Resolves to the time at which Redis received the latest heartbeat. Resolves to undefined if that heartbeat failed,
    * or before the first heartbeat. Never rejects.
    */
-  reported: Promise<string | undefined> = Promise.resolve(undefined);
+  private reported: Promise<string | undefined> = Promise.resolve(undefined);
 
   constructor(
     private readonly redis: RedisClient,
     private readonly queue: Omit<RegisteredQueue, 'lanes' | 'report'>,
   ) {}
 
-  /** Starts sending heartbeats. */
-  begin(): void {
-    this.pause();
-    this.timer = setInterval(() => this.report(), REPORT_EVERY_MS).unref();
-    this.report();
-  }
-
-  /** Suspends the heartbeats, for example while the RabbitMQ connection is down. */
-  pause(): void {
-    clearInterval(this.timer);
-  }
-
-  /** Stops the heartbeats and records that this consumer has shut down. */
-  async end(): Promise<void> {
-    this.pause();
-    const last = await this.reported;
-    if (last !== undefined) await this.run(last).catch(() => undefined);
-  }
-
-  private report(): void {
+  async run(): Promise<void> {
+    if (!this.isConsuming) return;
     this.reported = this.register()
-      .then(() => this.run())
+      .then(() => this.report())
       .catch(() => undefined);
+    await this.reported;
+  }
+
+  /** Records that this consumer has shut down. */
+  async finish(): Promise<void> {
+    const last = await this.reported;
+    if (last !== undefined) await this.report(last);
   }
 
   private async register(): Promise<void> {
@@ -413,7 +405,7 @@ export class QueueReporter {
     this.isRegistered = true;
   }
 
-  private async run(last?: string): Promise<string> {
+  private async report(last?: string): Promise<string> {
     const { redis, queue } = this;
     const keys = { reports: redis.keys.queueReports() };
     return await reportQueueScript.run(redis, keys, { queueId: queue.queueId, last });

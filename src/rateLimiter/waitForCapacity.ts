@@ -13,7 +13,7 @@ import { readSettings } from '../core/validation';
 import type { RedisSettings } from '../domain/settings';
 import { poolNameOf, withRedis } from '../redis/client';
 import { Keys } from '../redis/keys';
-import { Renewer } from '../redis/renewer';
+import { Renewals, Renewer } from '../redis/renewer';
 import {
   type BlockReason,
   type RateLimitRedis,
@@ -31,9 +31,14 @@ import { type Reservation, reservationOf } from './reservation';
  * expires and the reserved amount is charged.
  */
 
-/** A client for the rate limits in one Redis, and the renewer of this process's reservations. */
-export interface RateLimiter {
+/** A client for the rate limits in one Redis, and the reservations that must be renewed. */
+export interface Reserver {
   readonly rateLimits: RateLimits;
+  readonly reservations: Renewals<Reservation>;
+}
+
+/** A `Reserver` that renews its reservations on its own timer. */
+export interface RateLimiter extends Reserver {
   readonly reservations: Renewer<Reservation>;
 }
 
@@ -324,10 +329,7 @@ export type CallResult =
  * @throws UnavailableError if Redis is still unavailable when the maximum wait has elapsed
  * @throws ValidationError for out-of-range values
  */
-export async function beginCall(
-  rateLimiter: RateLimiter,
-  options: CallOptions,
-): Promise<CallResult> {
+export async function beginCall(rateLimiter: Reserver, options: CallOptions): Promise<CallResult> {
   const { rateLimit, id = randomUUID(), ask, queueId, ...waiting } = options;
   const { rateLimits } = rateLimiter;
   const asked = { ...ask, id, leaseMs: LEASE_MS };
@@ -352,7 +354,7 @@ export async function beginCall(
 }
 
 function startCall(
-  rateLimiter: RateLimiter,
+  rateLimiter: Reserver,
   reservation: Reservation,
   waitedMs: number,
 ): RateLimitedCall {
@@ -380,19 +382,31 @@ function startCall(
   };
 }
 
+export const RENEW_RESERVATIONS_MS = LEASE_MS / 3;
+
+/** Creates the set of a trigger's reservations, which a job must renew every `RENEW_RESERVATIONS_MS`. */
+export const reservationRenewals = (
+  rateLimits: Pick<RateLimits, 'extend'>,
+  onUnavailable: (error: Error) => void,
+): Renewals<Reservation> => new Renewals((some) => extendAll(rateLimits, some), onUnavailable);
+
 /** Creates a `Renewer` that periodically extends the reservations of this process's in-flight requests. */
 export function reservationRenewer(
   rateLimits: Pick<RateLimits, 'extend'>,
   onUnavailable: (error: Error) => void,
-  everyMs = LEASE_MS / 3,
+  everyMs = RENEW_RESERVATIONS_MS,
 ): Renewer<Reservation> {
-  const renew = async (some: readonly Reservation[]) => {
-    for (const rateLimit of new Set(some.map((one) => one.rateLimit))) {
-      await rateLimits.extend(
-        rateLimit,
-        some.filter((one) => one.rateLimit === rateLimit),
-      );
-    }
-  };
-  return new Renewer(everyMs, renew, onUnavailable);
+  return new Renewer(everyMs, (some) => extendAll(rateLimits, some), onUnavailable);
+}
+
+async function extendAll(
+  rateLimits: Pick<RateLimits, 'extend'>,
+  reservations: readonly Reservation[],
+): Promise<void> {
+  for (const rateLimit of new Set(reservations.map((one) => one.rateLimit))) {
+    await rateLimits.extend(
+      rateLimit,
+      reservations.filter((one) => one.rateLimit === rateLimit),
+    );
+  }
 }

@@ -1,62 +1,68 @@
+import type { Job, JobContext } from '../core/jobs';
 import type { RedisClient } from './client';
-import { NotifiedSweeper } from './notifiedSweeper';
 import { luaScript } from './script';
 import { lua } from './scriptTypes';
 
-/** Returned by a handler to leave a job to other processes. This process then skips the job for `declineMs`. */
+/** Returned by a handler to leave a member to other processes. This process then skips it for `declineMs`. */
 export interface Declined {
   readonly declineMs: number;
 }
 
-export interface DueSetOptions {
+export interface DueSetOptions extends Pick<Job, 'startsAtOnce' | 'isQuiet'> {
   readonly redis: RedisClient;
-  /** Key of the sorted set of jobs, scored by due time (Unix time in ms). */
+  /** Key of the sorted set, scored by due time (Unix time in ms). */
   readonly set: string;
-  /** Pub/Sub channel that announces jobs that are due immediately. */
+  /** Pub/Sub channel that announces members that are due immediately. */
   readonly channel: string;
   /** Minimum TTL of the set after a member is rescheduled, in ms. */
   readonly ttlMs: number;
-  /** How long a due job is reserved for the process that takes it, in ms. The poll interval is a third of this. */
+  /** How long a due member is reserved for the process that takes it, in ms. The poll interval is a third of this. */
   readonly leaseMs: number;
   /**
-   * Handles a due job, which is a member of the sorted set. `signal` aborts when the job's lease expires and the job
-   * can be taken again. The handler must then return, so that it does not block other jobs.
+   * Handles a due member. `signal` aborts when the member's lease expires and it can be taken again. The handler must
+   * then return, so that it does not block other members.
    *
-   * @returns the time in ms until the job is due again, `Declined` to leave the job to other processes, or undefined to
+   * @returns the time in ms until the member is due again, `Declined` to leave it to other processes, or undefined to
    *   remove it
    */
   handle(member: string, signal: AbortSignal): Promise<number | Declined | undefined>;
-  onUnavailable(error: unknown): void;
 }
 
 type Due = [nextMs: string, members: string[], gone: string[]];
 
-/** Maximum number of due jobs leased per Lua script call. */
+/** Maximum number of due members leased per Lua script call. */
 const MAX = 100;
 
 /**
- * A job scheduler on a sorted set that several processes share. Taking a due member moves its score `leaseMs` into the
- * future, so another process picks it up if this one crashes. Each member is therefore handled at least once.
+ * A job that handles the due members of a sorted set, which several processes share. Taking a member moves its score
+ * `leaseMs` into the future, so another process picks it up if this one crashes. Each is handled at least once.
  */
-export class DueSet extends NotifiedSweeper {
-  /**
-   * The jobs that this process has declined. Each job is skipped until the stored time, a `performance.now()` value.
-   */
+export class DueSet implements Job {
+  readonly everyMs: number;
+  readonly startsAtOnce: boolean;
+  readonly isQuiet: boolean;
+  /** The members that this process has declined, each skipped until the stored time (`performance.now()`). */
   private readonly declined = new Map<string, number>();
 
   constructor(private readonly options: DueSetOptions) {
-    super(options.leaseMs / 3, () => this.handleDue(), options);
+    this.everyMs = options.leaseMs / 3;
+    this.startsAtOnce = options.startsAtOnce ?? false;
+    this.isQuiet = options.isQuiet ?? false;
+  }
+
+  subscribe({ request }: JobContext): () => void {
+    return this.options.redis.listen(this.options.channel, request);
   }
 
   /** @returns ms until the next member is due */
-  private async handleDue(): Promise<number> {
+  async run({ signal, report }: JobContext): Promise<number> {
     let nextMs = Infinity;
     for (;;) {
       const [next, found] = await this.takeDue();
       const waits = await Promise.all(
         found.map((member) =>
-          this.handleOne(member).catch((error: unknown) => {
-            this.reportError(error);
+          this.handleOne(member, signal).catch((error: unknown) => {
+            report(error);
             return Infinity;
           }),
         ),
@@ -82,9 +88,9 @@ export class DueSet extends NotifiedSweeper {
   }
 
   /** @returns the time until the member is due again, in ms */
-  private async handleOne(member: string): Promise<number> {
+  private async handleOne(member: string, stopping: AbortSignal): Promise<number> {
     const { redis, set, channel, leaseMs, ttlMs, handle } = this.options;
-    const limit = AbortSignal.any([this.stopping.signal, AbortSignal.timeout(leaseMs)]);
+    const limit = AbortSignal.any([stopping, AbortSignal.timeout(leaseMs)]);
     const waitMs = await handle(member, limit);
     if (waitMs === undefined) {
       await redis.ask((client) => client.zrem(set, member));

@@ -1,22 +1,19 @@
+import type { Job } from '../core/jobs';
 import { batchWithFallback } from './batcher';
 
 /** Maximum number of entries per script call. A script blocks Redis while it runs, so it must be short. */
 const MAX_AT_ONCE = 100;
 
-/** Periodically renews the entries that this process holds in Redis, such as leases, until they are released. */
-export class Renewer<Held> {
+/** The entries that this process holds in Redis, such as leases, and must renew until they are released. */
+export class Renewals<Held> {
   private readonly held = new Map<string, Held>();
-  private readonly timer: NodeJS.Timeout;
   private renewing: Promise<void> | undefined;
 
-  /** @param onUnavailable called when a renewal fails; the next renewal still runs on schedule */
+  /** @param onUnavailable called when a renewal fails */
   constructor(
-    everyMs: number,
     private readonly renewSome: (some: readonly Held[]) => Promise<void>,
     private readonly onUnavailable: (error: Error) => void,
-  ) {
-    this.timer = setInterval(() => void this.renew(), everyMs).unref();
-  }
+  ) {}
 
   /** Keeps renewing an entry until the returned function is called. */
   hold(name: string, one: Held): () => void {
@@ -46,6 +43,21 @@ export class Renewer<Held> {
     for (let start = 0; start < all.length; start += MAX_AT_ONCE) {
       await batchWithFallback(all.slice(start, start + MAX_AT_ONCE), act);
     }
+  }
+}
+
+/** Returns a job that renews at a fixed rate. A slow renewal must not delay the next, or the entries would expire. */
+export function renewalJob(renewals: Pick<Renewals<never>, 'renew'>, everyMs: number): Job {
+  return { everyMs, run: async ({ detach }) => detach(renewals.renew()) };
+}
+
+/** `Renewals` with their own timer, for a process that has no trigger to run them as a job. */
+export class Renewer<Held> extends Renewals<Held> {
+  private readonly timer: NodeJS.Timeout;
+
+  constructor(everyMs: number, ...renewals: ConstructorParameters<typeof Renewals<Held>>) {
+    super(...renewals);
+    this.timer = setInterval(() => void this.renew(), everyMs).unref();
   }
 
   stop(): void {

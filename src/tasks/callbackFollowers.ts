@@ -1,6 +1,8 @@
 import type { Callbacks } from '../callbacks/callbacks';
 import { GIVE_UP_MS } from '../callbacks/retryPolicy';
 import { findMessage } from '../conversations/lookup';
+import { backoffByAge } from '../core/backoff';
+import type { Job } from '../core/jobs';
 import { currentTime } from '../core/time';
 import { readJoinKey } from '../domain/groups';
 import type { TaskName } from '../domain/task';
@@ -10,13 +12,6 @@ import { tasksNamed } from '../queues/queues';
 import type { RedisClient } from '../redis/client';
 import { DueSet } from '../redis/dueSet';
 import { readTask } from '../redis/taskRecord';
-
-export interface CallbackFollowersOptions {
-  readonly redis: RedisClient;
-  readonly queueId: string;
-  readonly callbacks: Callbacks;
-  onUnavailable(error: unknown): void;
-}
 
 /** A callback recipient whose task passed its work to a follow-up task. Written by `scheduleCallbacks.lua`. */
 interface Follower {
@@ -29,43 +24,42 @@ interface Follower {
 }
 
 const LEASE_MS = 30_000;
-/** Bounds of the poll interval, in ms. The interval is a tenth of the time that the recipient has waited. */
-const MIN_POLL_MS = 250;
-const MAX_POLL_MS = 30_000;
+const POLL = { share: 0.1, minMs: 250, maxMs: 30_000 };
 const NO_SUCCESSOR = 'Redis had no record of the join or the handed-off task for three days';
 
 /**
  * Forwards late callback URLs to follow-up tasks.
  *
  * Fan Out and Hand Off pass a task's work to a follow-up task. A client may later resubmit the original task with a new
- * callback URL. The follow-up task does not have that URL, and may be in an unknown queue. This class therefore polls
+ * callback URL. The follow-up task does not have that URL, and may be in an unknown queue. This job therefore polls
  * until the follow-up task has ended, and then registers the URL with it.
  */
-export class CallbackFollowers extends DueSet {
-  constructor({ redis, queueId, callbacks, onUnavailable }: CallbackFollowersOptions) {
-    super({
-      redis,
-      onUnavailable,
-      set: redis.keys.callbackFollowers(queueId),
-      channel: redis.keys.callbackFollowersDue(queueId),
-      ttlMs: GIVE_UP_MS,
-      leaseMs: LEASE_MS,
-      async handle(entry, signal) {
-        const { to, successor, since } = JSON.parse(entry) as Follower;
-        const task = await findSuccessor(redis, successor);
-        if (task?.hasEnded && (await callbacks.register(task, task.fingerprint, [to], signal))) {
-          return undefined;
-        }
-        const ageMs = currentTime() - Number(since);
-        if (ageMs < GIVE_UP_MS || task || (await hasGroup(redis, successor))) {
-          return Math.round(Math.min(Math.max(ageMs / 10, MIN_POLL_MS), MAX_POLL_MS));
-        }
-        await callbacks.giveUp(to, 'expired', NO_SUCCESSOR, signal);
+export function callbackFollowersJob(
+  redis: RedisClient,
+  queueId: string,
+  callbacks: Callbacks,
+): Job {
+  return new DueSet({
+    redis,
+    startsAtOnce: true,
+    set: redis.keys.callbackFollowers(queueId),
+    channel: redis.keys.callbackFollowersDue(queueId),
+    ttlMs: GIVE_UP_MS,
+    leaseMs: LEASE_MS,
+    async handle(entry, signal) {
+      const { to, successor, since } = JSON.parse(entry) as Follower;
+      const task = await findSuccessor(redis, successor);
+      if (task?.hasEnded && (await callbacks.register(task, task.fingerprint, [to], signal))) {
         return undefined;
-      },
-    });
-    this.request();
-  }
+      }
+      const ageMs = currentTime() - Number(since);
+      if (ageMs < GIVE_UP_MS || task || (await hasGroup(redis, successor))) {
+        return backoffByAge(ageMs, POLL);
+      }
+      await callbacks.giveUp(to, 'expired', NO_SUCCESSOR, signal);
+      return undefined;
+    },
+  });
 }
 
 /** Computes the key of the follow-up task that Fan Out or Hand Off created. Version 1.1 did not store that key. */

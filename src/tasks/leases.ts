@@ -16,12 +16,31 @@ import type {
 } from '../domain/task';
 import { Batcher } from '../redis/batcher';
 import type { RedisClient } from '../redis/client';
-import { Renewer } from '../redis/renewer';
+import { Renewals } from '../redis/renewer';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { GRACE_MS } from '../redis/taskRecord';
 import type { IdWriter } from './ids/idWriter';
 import type { ListWriter } from './lists/listWriter';
+
+export interface TaskLeasesOptions {
+  readonly settings: ConsumerSettings;
+  readonly redis: RedisClient;
+  readonly queueId: string;
+  readonly ids: IdWriter;
+  readonly lists: ListWriter;
+  /**
+   * Whether executions may wait in n8n's own queue before they begin. A lease that expires during that wait is not
+   * counted as a crash.
+   */
+  readonly isQueued: boolean;
+  /**
+   * Returns how late messages may be because the queue was recently paused. An overdue retry gets this much extra time
+   * before it counts as lost. This stops a later task with the same key from overtaking the retry.
+   */
+  lateMs(): number;
+  onUnavailable(error: Error): void;
+}
 
 interface LeaseRequest {
   readonly key: string;
@@ -54,29 +73,15 @@ interface KeptLease {
  * A lease is renewed after a third of its duration. A renewal also fetches the task's outcome, if a node has reported
  * one. Outcomes normally arrive through Pub/Sub, but those messages can be lost.
  */
-export class TaskLeases extends Renewer<KeptLease> {
+export class TaskLeases extends Renewals<KeptLease> {
   /** Identifies this consumer as a lease owner. */
   readonly owner = randomUUID();
   private readonly batcher = new Batcher<LeaseRequest, AcquireLeaseResult>((all) =>
     this.acquire(all),
   );
 
-  /**
-   * @param isQueued whether executions may wait in n8n's own queue before they begin. A lease that expires during that
-   *   wait is not counted as a crash
-   * @param lateMs returns how late messages may be because the queue was recently paused. An overdue retry gets this
-   *   much extra time before it counts as lost. This stops a later task with the same key from overtaking the retry
-   */
-  constructor(
-    private readonly redis: RedisClient,
-    private readonly queueId: string,
-    private readonly settings: ConsumerSettings,
-    private readonly isQueued: boolean,
-    onUnavailable: (error: Error) => void,
-    private readonly index: { readonly ids: IdWriter; readonly lists: ListWriter },
-    private readonly lateMs: () => number = () => 0,
-  ) {
-    super(settings.leaseMs / 3, (some) => this.renewLeases(some), onUnavailable);
+  constructor(private readonly options: TaskLeasesOptions) {
+    super((some) => this.renewLeases(some), options.onUnavailable);
   }
 
   /**
@@ -95,8 +100,8 @@ export class TaskLeases extends Renewer<KeptLease> {
    * @param delayMs the time until the requeued message is delivered again
    */
   async release({ key, fence }: Lease, delayMs: number): Promise<void> {
-    const task = this.redis.keys.task(this.queueId, key);
-    await releaseLeaseScript.run(this.redis, { task }, { fence, delayMs });
+    const task = this.options.redis.keys.task(this.options.queueId, key);
+    await releaseLeaseScript.run(this.options.redis, { task }, { fence, delayMs });
   }
 
   /** Keeps renewing a lease until the returned function is called. */
@@ -128,14 +133,14 @@ export class TaskLeases extends Renewer<KeptLease> {
     await this.forEachPart(async (some) => {
       const leases = some.map(({ lease }) => lease);
       const args = { endsInMs, fences: leases.map(({ fence }) => fence) };
-      const replies = await handBackLeasesScript.run(this.redis, this.keysOf(leases), args);
+      const replies = await handBackLeasesScript.run(this.options.redis, this.keysOf(leases), args);
       some.forEach((kept, index) => replies[index] === 1 && this.letGo(kept.lease.key, kept));
     });
   }
 
   /** Requests a batch of leases, and writes the task ID index in the same round trip. */
   private async acquire(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
-    const { ids, lists } = this.index;
+    const { ids, lists } = this.options;
     const tasks = all.map(({ task }) => task);
     const [results, cancels] = await Promise.all([this.requestLeases(all), ids.add(tasks)]);
     const followUp = async (task: Task, at: number, found: AcquireLeaseResult) => {
@@ -154,10 +159,10 @@ export class TaskLeases extends Renewer<KeptLease> {
   }
 
   private async requestLeases(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
-    const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.settings;
+    const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.options.settings;
     const deliveries: string[] = [];
     for (const { task, isBehind } of all) {
-      const fields = this.index.lists.fieldsOf(task);
+      const fields = this.options.lists.fieldsOf(task);
       const texts = [
         task.replays ?? '',
         task.child ? serializeMembership(task.child) : '',
@@ -174,15 +179,15 @@ export class TaskLeases extends Renewer<KeptLease> {
         ...fields,
       );
     }
-    const replies = await acquireLeaseScript.run(this.redis, this.keysOf(all), {
+    const replies = await acquireLeaseScript.run(this.options.redis, this.keysOf(all), {
       leaseMs,
       windowMs: deduplicationMs,
       maxCrashes,
-      lateMs: this.lateMs(),
+      lateMs: this.options.lateMs(),
       ownerPrefix: `${this.owner}:`,
-      isQueued: this.isQueued,
+      isQueued: this.options.isQueued,
       isStrict: ifKeyReused === 'dead_letter',
-      channel: this.redis.keys.changedTasks(this.queueId),
+      channel: this.options.redis.keys.changedTasks(this.options.queueId),
       deliveries,
     });
     return all.map(({ key }, index) => {
@@ -194,14 +199,16 @@ export class TaskLeases extends Renewer<KeptLease> {
   }
 
   private keysOf(some: readonly { readonly key: string }[]): { tasks: string[] } {
-    return { tasks: some.map(({ key }) => this.redis.keys.task(this.queueId, key)) };
+    return {
+      tasks: some.map(({ key }) => this.options.redis.keys.task(this.options.queueId, key)),
+    };
   }
 
   private async renewLeases(some: readonly KeptLease[]): Promise<void> {
     const keys = this.keysOf(some.map(({ lease }) => lease));
-    const replies = await renewLeasesScript.run(this.redis, keys, {
-      leaseMs: this.settings.leaseMs,
-      ttlMs: 2 * this.settings.deduplicationMs,
+    const replies = await renewLeasesScript.run(this.options.redis, keys, {
+      leaseMs: this.options.settings.leaseMs,
+      ttlMs: 2 * this.options.settings.deduplicationMs,
       leases: some.map(({ lease, task }) => ({
         fence: lease.fence,
         owner: `${this.owner}:${arrivalOf(task)}`,
@@ -219,8 +226,8 @@ export class TaskLeases extends Renewer<KeptLease> {
       const [result, outcome, outcomeData = ''] = replies[index] ?? [];
       kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
       if (result === 'restored') {
-        this.index.lists.leased([kept.task]);
-        this.index.ids.addByContent(kept.task).catch(() => undefined);
+        this.options.lists.leased([kept.task]);
+        this.options.ids.addByContent(kept.task).catch(() => undefined);
       }
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData));
       else if (result === 'idle') kept.idle('the execution failed');

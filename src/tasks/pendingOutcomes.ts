@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { parseAcquireResult } from './leases';
 import { parseMembership } from '../domain/groups';
 import { isObject } from '../core/json';
-import { Sweeper } from '../core/sweeper';
 import type { Task, WithoutRun } from '../domain/task';
 import type { GroupProgress } from '../groups/progress';
 import type { Delivery } from '../domain/message';
@@ -18,25 +17,21 @@ interface PendingOutcomesOptions {
   readonly groupProgress: GroupProgress;
   /** Applies the outcome of a task that paused at a Wait node. Nothing is acked: its message is in the delay queues. */
   settle(task: Task, found: WithoutRun): Promise<void>;
-  onUnavailable(error: unknown): void;
 }
 
-/** Maximum number of tasks settled per sweep. */
+/** Maximum number of tasks settled per call. */
 const MAX = 100;
 
 /**
  * Completes, retries or dead-letters tasks that report an outcome after a Wait node. Such tasks stay in a Redis set
- * until they are processed, so a lost notification or a crash loses no outcome. The set is read on each notification,
- * and polled at the lease renewal interval.
+ * until they are processed, so a lost notification or a crash loses no outcome.
  */
-export class PendingOutcomes extends Sweeper {
+export class PendingOutcomes {
   private readonly owner = randomUUID();
 
-  constructor(private readonly options: PendingOutcomesOptions) {
-    super(options.leaseMs / 3, () => this.settleAll(), options.onUnavailable);
-  }
+  constructor(private readonly options: PendingOutcomesOptions) {}
 
-  private async settleAll(): Promise<void> {
+  async settleAll(): Promise<void> {
     const { redis, queueId } = this.options;
     const set = redis.keys.pendingOutcomes(queueId);
     const found = await redis.ask((client) => client.srandmember(set, MAX));

@@ -1,3 +1,4 @@
+import type { Job } from '../core/jobs';
 import { DAY_MS } from '../core/time';
 import { HEADER, MAX_REFERENCE_BYTES } from '../domain/names';
 import type { RetryMessage, Task } from '../domain/task';
@@ -16,7 +17,7 @@ import { parseWaitingTask, serializeWaitingTask } from './pendingOutcomes';
  *
  * 1. Stored: `scheduleRetry.lua` keeps it in Redis until the retry is due.
  * 2. Released: `retryNow.lua` adds it to a `DueSet`. This needs only Redis, so any process can do it.
- * 3. Published: the `RetryReleaser` of any trigger sends it. If that trigger crashes, another takes over.
+ * 3. Published: the `releasedRetriesJob` of any trigger sends it. If that trigger crashes, another takes over.
  * 4. Settled: `markOriginalRedundant` sets a tombstone, so that the original is dropped even after the task record has
  *    expired.
  */
@@ -51,32 +52,30 @@ export async function retryCopyOf(redis: RedisClient, task: Task): Promise<Retry
   return kind === 'full' ? { status: 'no_memory' } : { status: 'stored', json };
 }
 
-export interface RetryReleaserOptions {
+export interface ReleasedRetriesOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly leaseMs: number;
   /** Resolves when RabbitMQ has confirmed the message. */
   publish(task: Task, retry: RetryMessage): Promise<void>;
-  onUnavailable(error: unknown): void;
 }
 
 /** Publishes a queue's retries early, from their stored copies, after Retry Now or the end of an outage. */
-export class RetryReleaser extends DueSet {
-  constructor(options: RetryReleaserOptions) {
-    const { redis, queueId } = options;
-    super({
-      ...options,
-      set: redis.keys.releasedRetries(queueId),
-      channel: redis.keys.retriesReleased(queueId),
-      ttlMs: DAY_MS,
-      handle: (member) => publishCopy(member, options),
-    });
-  }
+export function releasedRetriesJob(options: ReleasedRetriesOptions): Job {
+  const { redis, queueId, leaseMs } = options;
+  return new DueSet({
+    redis,
+    leaseMs,
+    set: redis.keys.releasedRetries(queueId),
+    channel: redis.keys.retriesReleased(queueId),
+    ttlMs: DAY_MS,
+    handle: (member) => publishCopy(member, options),
+  });
 }
 
 async function publishCopy(
   member: string,
-  { redis, queueId, publish }: RetryReleaserOptions,
+  { redis, queueId, publish }: ReleasedRetriesOptions,
 ): Promise<undefined> {
   const [id = '', cause, ...words] = member.split(' ');
   const key = words.join(' ');

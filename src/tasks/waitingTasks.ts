@@ -1,6 +1,7 @@
 import { MAX_DELAY_MS } from '../domain/settings';
 import { recordUnmetered } from '../costs/unmetered';
-import { Sweeper } from '../core/sweeper';
+import { backoffByAge } from '../core/backoff';
+import type { Job } from '../core/jobs';
 import type { RunHost, SavedEnd } from '../domain/host';
 import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
@@ -13,7 +14,7 @@ interface WaitingTasksOptions {
   readonly redis: RedisClient;
   readonly queueId: string;
   readonly host: RunHost;
-  /** Interval between sweeps, in ms. */
+  /** Interval between polls, in ms. */
   readonly everyMs: number;
   /** Maximum time that a task may stay at a Wait node, in ms. */
   readonly waitLimitMs: number;
@@ -21,19 +22,15 @@ interface WaitingTasksOptions {
   endUnknown(key: string, execution: string | undefined): void;
   /** Called when reading an execution from n8n's database fails. */
   unreadable(execution: string, error: unknown): void;
-  onUnavailable(error: unknown): void;
 }
 
-/** Maximum number of tasks per sweep. Each check makes n8n load a whole execution from its database. */
+/** Maximum number of tasks per poll. Each check makes n8n load a whole execution from its database. */
 const MAX = 100;
 /** An execution often finishes soon after it resumes, so it is checked this many ms after it is due to resume. */
 const RESUMED_MS = 3000;
 /** TTL of the set of waiting tasks, in ms. No task waits longer than `MAX_DELAY_MS`. */
 const TTL_MS = 2 * MAX_DELAY_MS;
-const MIN_BACKOFF_MS = 5000;
-const MAX_BACKOFF_MS = 3_600_000;
-/** The poll interval is this fraction of the time that the task has already waited. */
-const BACKOFF_FACTOR = 0.2;
+const BACKOFF = { share: 0.2, minMs: 5000, maxMs: 3_600_000 };
 
 const WAIT_FIELDS = [
   'state',
@@ -62,12 +59,13 @@ const VANISHED: SavedEnd = {
  *
  * Some executions stay in memory while they wait. They report their own end, so only their heartbeat is checked.
  */
-export class WaitingTasks extends Sweeper {
+export class WaitingTasks implements Job {
+  readonly everyMs: number;
   /** The expiry of each heartbeat that was already overdue at the previous check, by task key. */
   private readonly overdue = new Map<string, number>();
 
   constructor(private readonly options: WaitingTasksOptions) {
-    super(options.everyMs, () => this.checkDue(), options.onUnavailable);
+    this.everyMs = options.everyMs;
   }
 
   /**
@@ -86,7 +84,8 @@ export class WaitingTasks extends Sweeper {
     await redis.ask((client) => client.zrem(redis.keys.waits(queueId), key));
   }
 
-  private async checkDue(): Promise<void> {
+  /** Checks the tasks that are due. Unlike a `DueSet`, it takes one batch per poll, to limit the load on n8n. */
+  async run(): Promise<void> {
     const { redis, queueId, everyMs } = this.options;
     const set = redis.keys.waits(queueId);
     const args = { max: MAX, leaseMs: 6 * everyMs, skipped: [] };
@@ -108,7 +107,7 @@ export class WaitingTasks extends Sweeper {
     } = await readTask(redis, { queueId, key }, ...WAIT_FIELDS);
     // Polling starts just before a task changes from `running` to `waiting`, so the task may still be `running` here.
     // Keep polling it, or the end of its execution would be missed.
-    if (state === 'running') return await this.checkIn(key, MIN_BACKOFF_MS);
+    if (state === 'running') return await this.checkIn(key, BACKOFF.minMs);
     if (state === 'waiting' && fence !== undefined && fingerprint) {
       const heartbeat = inPlace?.fence === fence ? inPlace.until : undefined;
       const aliveMs = heartbeat === undefined ? 0 : this.aliveFor(key, heartbeat);
@@ -183,7 +182,7 @@ export class WaitingTasks extends Sweeper {
 
 /** Returns the delay until a task's next check, in ms. @param waitedMs how long the task has waited so far */
 function nextCheck(waitedMs: number, untilMs: number | undefined): number {
-  const soon = Math.min(Math.max(waitedMs * BACKOFF_FACTOR, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
+  const soon = backoffByAge(waitedMs, BACKOFF);
   const resumes = untilMs === undefined ? Infinity : untilMs + RESUMED_MS - Date.now();
   // Keep polling before the scheduled resume time, because a user may resume the execution earlier.
   return Math.round(resumes > 0 ? Math.min(soon, resumes) : soon);

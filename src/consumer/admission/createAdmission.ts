@@ -1,12 +1,16 @@
+import type { Job } from '../../core/jobs';
+import { declaredDelayMs } from '../../domain/settings';
 import type { Lease } from '../../domain/task';
 import type { GroupProgress } from '../../groups/progress';
 import { conversationHeaderOf } from '../../messages/conversation';
-import { RateLimits } from '../../rateLimiter/rateLimits';
-import { reservationRenewer } from '../../rateLimiter/waitForCapacity';
+import type { RateLimits } from '../../rateLimiter/rateLimits';
+import { RENEW_RESERVATIONS_MS, reservationRenewals } from '../../rateLimiter/waitForCapacity';
+import { renewalJob } from '../../redis/renewer';
+import type { IdWriter } from '../../tasks/ids/idWriter';
 import { Backlog, backlogCapacityFor } from './backlog';
 import { Deferrals } from './deferrals';
 import { type Gate, PASS, type Reject, type Requeue, type Spill } from './gate';
-import { OutageGate } from './outageGate';
+import type { OutageGate } from './outageGate';
 import { RateLimitGate } from './rateLimitGate';
 import { slotGate, Slots } from './slots';
 import { TenantGate } from './tenantGate';
@@ -14,8 +18,6 @@ import { TenantPermits } from './tenantPermits';
 import { WaitingRoom, type WaitingRoomOptions } from './waitingRoom';
 import { WaitQueues } from './waitQueues';
 import { wantedGate } from './wantedGate';
-import { declaredDelayMs } from '../../domain/settings';
-import type { IdWriter } from '../../tasks/ids/idWriter';
 
 export interface AdmissionOptions extends Omit<
   WaitingRoomOptions,
@@ -23,6 +25,8 @@ export interface AdmissionOptions extends Omit<
 > {
   readonly groupProgress: Pick<GroupProgress, 'admit'>;
   readonly ids: IdWriter;
+  readonly outageGate: OutageGate;
+  readonly rateLimits: RateLimits;
   /**
    * How many deliveries may wait in this process for a tenant limit, or for an earlier task with the same idempotency
    * key. The default is derived from the prefetch.
@@ -43,9 +47,8 @@ export interface Admission {
   readonly waitingRoom: WaitingRoom;
   /** The gates (admission checks) that run after the task's lease has been acquired. */
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
-  readonly outageGate: OutageGate;
-  readonly rateLimits: RateLimits;
-  stop(): void;
+  /** The background jobs of the gates. A limit that is not set has no job. */
+  readonly jobs: Partial<Record<'waitingRoom' | 'tenantPermits' | 'reservations', Job>>;
 }
 
 /**
@@ -53,24 +56,30 @@ export interface Admission {
  * limit. To add a limit, add a gate to `gates` (before the lease) or `leasedGates` (after it).
  */
 export function createAdmission(options: AdmissionOptions): Admission {
-  const { settings, redis, queueId, emit, onUnavailable } = options;
+  const { settings, redis, queueId, emit, waitForRedis, onUnavailable } = options;
+  const { taskLeases, queueCounters, outageGate, rateLimits } = options;
   const { rateLimit, tenantAtOnce, tenantPerMinute } = settings;
   const slots = new Slots(options.prefetch, settings);
   const capacity = options.backlogCapacity ?? backlogCapacityFor(settings.prefetch);
   const backlog = new Backlog(capacity, new Deferrals(declaredDelayMs(settings)));
   const waitQueues = new WaitQueues();
-  const outageGate = new OutageGate(options);
-  const rateLimits = new RateLimits(redis);
-  const reservations = reservationRenewer(rateLimits, onUnavailable);
-  const parts: { stop(): void }[] = [outageGate, reservations];
+  const jobs: Admission['jobs'] = {};
 
   const gates: Gate<Requeue | Spill>[] = [];
   if (tenantAtOnce || tenantPerMinute) {
-    const { owner } = options.taskLeases;
-    const permits = new TenantPermits({ ...options, owner, windowMs: options.tenantWindowMs });
+    const permits = new TenantPermits({
+      settings,
+      redis,
+      queueId,
+      waitForRedis,
+      onUnavailable,
+      ids: options.ids,
+      owner: taskLeases.owner,
+      windowMs: options.tenantWindowMs,
+    });
     const tenantGate = new TenantGate({ settings, permits, waitQueues, backlog });
     gates.push((ticket) => tenantGate.enter(ticket));
-    parts.push(permits);
+    jobs.tenantPermits = permits.job();
   }
   gates.push(conversationGate);
 
@@ -81,6 +90,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     isWanted,
   ];
   if (rateLimit) {
+    const reservations = reservationRenewals(rateLimits, onUnavailable);
     const rateLimitGate = new RateLimitGate({
       settings,
       rateLimit,
@@ -89,11 +99,24 @@ export function createAdmission(options: AdmissionOptions): Admission {
       waits: (key, why) => emit('waiting_for_rate_limit', { key, rateLimit: rateLimit.name, why }),
     });
     leasedGates.push((ticket, lease) => rateLimitGate.enter(ticket, lease), isWanted);
+    jobs.reservations = renewalJob(reservations, RENEW_RESERVATIONS_MS);
   }
 
-  const waitingRoom = new WaitingRoom({ ...options, slots, backlog, waitQueues, gates });
-  const stop = () => [waitingRoom, ...parts].forEach((part) => part.stop());
-  return { slots, backlog, waitingRoom, leasedGates, outageGate, rateLimits, stop };
+  const waitingRoom = new WaitingRoom({
+    settings,
+    redis,
+    queueId,
+    emit,
+    waitForRedis,
+    taskLeases,
+    queueCounters,
+    slots,
+    backlog,
+    waitQueues,
+    gates,
+  });
+  jobs.waitingRoom = waitingRoom.job();
+  return { slots, backlog, waitingRoom, leasedGates, jobs };
 }
 
 /**

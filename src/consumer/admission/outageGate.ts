@@ -1,7 +1,7 @@
+import type { Job } from '../../core/jobs';
 import { mask } from '../../core/mask';
 import { ClosedError, sleep } from '../../core/retryWhileUnavailable';
 import { type ConsumerSettings, maxBackoff } from '../../domain/settings';
-import { Sweeper } from '../../core/sweeper';
 import { truncate } from '../../core/text';
 import type { EmitEvent } from '../../domain/events';
 import type { RunResult } from '../../domain/outcome';
@@ -28,12 +28,13 @@ export interface OutageGateOptions {
   /** The retry backoff in these settings also caps the backoff between trial executions. */
   readonly settings: ConsumerSettings;
   readonly emit: EmitEvent;
+  /** Runs `job` now. */
+  requestJob(): void;
 }
 
 /** Applies the circuit breaker to deliveries: during an outage, only one trial task at a time is admitted. */
 export class OutageGate {
   private readonly breaker: CircuitBreaker;
-  private readonly sweeper: Sweeper;
   private outage: KnownOutage | undefined;
   /**
    * When an outage ends, the retries that it caused are run early. `ended` counts the outages that have ended, and
@@ -49,9 +50,6 @@ export class OutageGate {
         BACKOFF.baseMs,
       ),
     );
-    // Ignore Redis errors: the next periodic sweep writes the outage record again.
-    const ignore = () => undefined;
-    this.sweeper = new Sweeper(SAVE_EVERY_MS, () => this.sweep(), ignore);
   }
 
   get isOutage(): boolean {
@@ -63,8 +61,9 @@ export class OutageGate {
     this.breaker.hurry(performance.now());
   }
 
-  stop(): void {
-    this.sweeper.stop();
+  /** Keeps the outage record in Redis up to date, and releases the waiting retries when an outage has ended. */
+  job(): Job {
+    return { everyMs: SAVE_EVERY_MS, isQuiet: true, run: () => this.sweep() };
   }
 
   async enter({ task, signal }: Ticket): Promise<Verdict<Requeue>> {
@@ -107,7 +106,7 @@ export class OutageGate {
       this.outage = { since: new Date().toISOString(), error };
       emit('outage_began', this.outage);
     }
-    this.sweeper.request();
+    this.options.requestJob();
   }
 
   private async sweep(): Promise<void> {

@@ -5,7 +5,7 @@ import type { Lease, Task } from '../../domain/task';
 import {
   beginCall,
   type RateLimitedCall,
-  type RateLimiter,
+  type Reserver,
   type Waits,
 } from '../../rateLimiter/waitForCapacity';
 import { reservationIdOf } from '../../rateLimiter/reservation';
@@ -19,7 +19,7 @@ const STATE_AGE_MS = 200;
 export interface RateLimitGateOptions {
   readonly settings: HoldSettings;
   readonly rateLimit: TaskRateLimit;
-  readonly rateLimiter: RateLimiter;
+  readonly rateLimiter: Reserver;
   readonly queueId: string;
   /**
    * Called when a task must wait.

@@ -1,9 +1,10 @@
+import type { Job } from '../../core/jobs';
 import { DAY_MS } from '../../core/time';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { Task } from '../../domain/task';
 import { Batcher } from '../../redis/batcher';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
-import { Renewer } from '../../redis/renewer';
+import { renewalJob, Renewals } from '../../redis/renewer';
 import { luaScript } from '../../redis/script';
 import { lua } from '../../redis/scriptTypes';
 import type { Permit } from './ticket';
@@ -64,7 +65,7 @@ const WAIT_RECORD_TTL_MS = DAY_MS;
  * waiting task asks for it.
  */
 export class TenantPermits {
-  private readonly renewer: Renewer<Holding>;
+  private readonly renewals: Renewals<Holding>;
   private readonly batcher = new Batcher<Operation, number>((all) => this.apply(all));
   private holders = 0;
 
@@ -72,11 +73,11 @@ export class TenantPermits {
     const renew = async (some: readonly Holding[]) => {
       await Promise.all(some.map((holding) => this.renew(holding)));
     };
-    this.renewer = new Renewer(options.settings.leaseMs / 3, renew, options.onUnavailable);
+    this.renewals = new Renewals(renew, options.onUnavailable);
   }
 
-  stop(): void {
-    this.renewer.stop();
+  job(): Job {
+    return renewalJob(this.renewals, this.options.settings.leaseMs / 3);
   }
 
   /**
@@ -122,7 +123,7 @@ export class TenantPermits {
   }
 
   private hold(holding: Holding, on: { released(): void; counted(): void }): Permit {
-    const stopRenewing = this.renewer.hold(holding.holder, holding);
+    const stopRenewing = this.renewals.hold(holding.holder, holding);
     let execution: Promise<void> | undefined;
     const release = () => {
       stopRenewing();

@@ -1,3 +1,4 @@
+import type { Job } from '../../core/jobs';
 import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { EmitEvent } from '../../domain/events';
 import type { ConsumerSettings } from '../../domain/settings';
@@ -58,32 +59,29 @@ const STALLED_MS = 1000;
  * `holdTimes.ts`.
  */
 export class WaitingRoom {
-  private readonly stopListening: () => void;
-  private readonly pollTimer: NodeJS.Timeout;
+  constructor(private readonly options: WaitingRoomOptions) {}
 
-  constructor(private readonly options: WaitingRoomOptions) {
-    const { redis, queueId, taskLeases, slots, backlog, waitQueues } = options;
-    this.stopListening = redis.listen(redis.keys.changedTasks(queueId), (key) =>
-      waitQueues.wake(key),
-    );
-    this.pollTimer = setInterval(() => {
-      // Do not wake a delivery if this process already holds the lease of its task. After a data loss in Redis, the
-      // delivery would obtain a second lease for the same task.
-      waitQueues.wakeDue((key) => taskLeases.find(key) !== undefined);
-      slots.wakeAll();
-      backlog.poll();
-    }, POLL_INTERVAL_MS).unref();
+  /** Wakes the deliveries that a notification names, and periodically those that are due to ask Redis again. */
+  job(): Job {
+    const { redis, queueId, taskLeases, slots, backlog, waitQueues } = this.options;
+    return {
+      everyMs: POLL_INTERVAL_MS,
+      subscribe: () =>
+        redis.listen(redis.keys.changedTasks(queueId), (key) => waitQueues.wake(key)),
+      async run() {
+        // Do not wake a delivery if this process already holds the lease of its task. After a data loss in Redis, the
+        // delivery would obtain a second lease for the same task.
+        waitQueues.wakeDue((key) => taskLeases.find(key) !== undefined);
+        slots.wakeAll();
+        backlog.poll();
+      },
+    };
   }
 
   /** Wakes all waiting deliveries, so that they notice if their channel has closed. */
   wakeAll(): void {
     this.options.slots.wakeAll();
     this.options.waitQueues.wakeAll();
-  }
-
-  stop(): void {
-    this.stopListening();
-    clearInterval(this.pollTimer);
   }
 
   /**

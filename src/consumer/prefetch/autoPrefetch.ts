@@ -1,5 +1,5 @@
+import type { Job } from '../../core/jobs';
 import type { RateLimitState } from '../../domain/rateLimits';
-import { sleep } from '../../core/retryWhileUnavailable';
 import type { ConsumerChannel } from '../../rabbitmq/consumerChannel';
 import type { RateLimits } from '../../rateLimiter/rateLimits';
 
@@ -57,11 +57,16 @@ export interface AutoPrefetchOptions {
   readonly workflowId: string;
   readonly min: number;
   readonly max: number;
-  inFlight(): number;
   /** Whether the circuit breaker is open. The prefetch is then 1, so that the other tasks stay in RabbitMQ. */
   isOutage(): boolean;
   /** Called when the target prefetch changes. */
   changed(prefetch: number): void;
+}
+
+/** The concurrency slots, whose number is the prefetch. */
+interface Slots {
+  readonly taken: number;
+  wakeAll(): void;
 }
 
 /** Adjusts the prefetch of a consumer to its rate limits, and to outages. The value is kept across reconnects. */
@@ -104,49 +109,46 @@ export class AutoPrefetch {
   }
 
   /**
-   * Periodically adjusts the channel's prefetch until the signal aborts.
+   * Returns the job that adjusts the prefetch of one session's channel.
    *
    * @param prefetch the channel's current prefetch
    */
-  async adjust(
-    consumerChannel: Pick<ConsumerChannel, 'resize'>,
-    prefetch: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    for (let current = prefetch; ;) {
-      await sleep(EVERY_MS, signal);
-      if (signal.aborted) return;
-      const target = await this.nextTarget();
-      // After the prefetch has been lowered, more tasks may still be running than it allows. Count these extra tasks
-      // toward the target when raising the prefetch again.
-      const others = Math.max(0, this.options.inFlight() - current);
-      const next = this.options.isOutage()
-        ? 1
-        : Math.max(target - others, Math.min(current, target));
-      if (next === current || signal.aborted) continue;
-      // Update the concurrency limit before the prefetch, so that any extra deliveries can start at once.
-      const isNew = target !== this.target;
-      this.target = target;
-      if (isNew) this.options.changed(target);
-      try {
+  job(channel: Pick<ConsumerChannel, 'resize'>, prefetch: number, slots: Slots): Job {
+    let current = prefetch;
+    return {
+      everyMs: EVERY_MS,
+      // A resize fails only if the channel has closed. The next session opens its channel with the new prefetch.
+      isQuiet: true,
+      run: async ({ signal }) => {
+        const target = await this.nextTarget(slots);
+        // After the prefetch has been lowered, more tasks may still be running than it allows. Count these extra tasks
+        // toward the target when raising the prefetch again.
+        const others = Math.max(0, slots.taken - current);
+        const next = this.options.isOutage()
+          ? 1
+          : Math.max(target - others, Math.min(current, target));
+        if (next === current || signal.aborted) return;
+        // Update the concurrency limit before the prefetch, so that any extra deliveries can start at once.
+        if (target !== this.target) {
+          this.target = target;
+          slots.wakeAll();
+          this.options.changed(target);
+        }
         // `resize` raises the prefetch by adding a RabbitMQ consumer. On a queue with `x-single-active-consumer`, a
         // second consumer receives nothing. So when raising the prefetch from 1, as after an outage, cancel the
         // existing consumer first.
-        if (current === 1) await consumerChannel.resize(0);
-        await consumerChannel.resize(next);
-      } catch {
-        // The channel has closed. The next session opens its channel with the new prefetch.
-        continue;
-      }
-      current = next;
-    }
+        if (current === 1) await channel.resize(0);
+        await channel.resize(next);
+        current = next;
+      },
+    };
   }
 
   /**
    * Returns the next target prefetch. It is unchanged while Redis is unavailable or a rate limit admits no requests.
    */
-  private async nextTarget(): Promise<number> {
-    const { min, max, inFlight } = this.options;
+  private async nextTarget(slots: Slots): Promise<number> {
+    const { min, max } = this.options;
     const minuteAgo = performance.now() - MINUTE_MS;
     this.successes = this.successes.filter((startedAt) => startedAt > minuteAgo);
     if (this.options.isOutage()) return this.target;
@@ -161,7 +163,7 @@ export class AutoPrefetch {
         prefetch: this.target,
         min,
         max,
-        inFlight: inFlight(),
+        inFlight: slots.taken,
         calls,
         waiting,
       });

@@ -1,6 +1,7 @@
 import { Callbacks } from '../../callbacks/callbacks';
 import { type CallbackSettings, NO_CALLBACKS } from '../../callbacks/urls';
 import { type AgentSwarmError, messageOf } from '../../core/errors';
+import type { Job } from '../../core/jobs';
 import { retryWhileUnavailable } from '../../core/retryWhileUnavailable';
 import { currentTime } from '../../core/time';
 import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
@@ -19,8 +20,8 @@ import { type ConfirmingPublisher, withPublisher } from '../../rabbitmq/publishe
 import { deadQueue } from '../../rabbitmq/topology';
 import type { RedisClient, WaitForRedis } from '../../redis/client';
 import { signerOf } from '../../redis/signingKeys';
-import { CallbackFollowers, successorOf } from '../../tasks/callbackFollowers';
-import { RetryReleaser } from '../../tasks/retryCopies';
+import { callbackFollowersJob, successorOf } from '../../tasks/callbackFollowers';
+import { releasedRetriesJob } from '../../tasks/retryCopies';
 import { TaskStateStore } from '../../tasks/taskState';
 import { WaitingTasks } from '../../tasks/waitingTasks';
 import { decideNextState } from './retryPolicy';
@@ -56,6 +57,8 @@ export interface SettlementPartOptions {
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
+  /** Runs the job `callbacks` now. */
+  sendCallbacks(): void;
 }
 
 /** The components that act on a task's result: state changes, retries, dead letters, fan-out groups and callbacks. */
@@ -65,12 +68,14 @@ export interface SettlementPart {
   readonly groupProgress: GroupProgress;
   readonly callbacks: Callbacks;
   readonly waitingTasks: WaitingTasks;
-  readonly retryReleaser: RetryReleaser;
-  stop(): void;
+  readonly jobs: Partial<
+    Record<'callbacks' | 'callbackFollowers' | 'waitingTasks' | 'releasedRetries', Job>
+  >;
 }
 
 export function createSettlement(options: SettlementPartOptions): SettlementPart {
-  const { settings, redis, emit, waitForRedis, onUnavailable } = options;
+  const { settings, redis, queue, queueId, host, workflow, emit } = options;
+  const { waitForRedis, onUnavailable, ids, lists } = options;
   const onBrokerUnavailable = (error: AgentSwarmError) => {
     emit('unavailable', { server: 'rabbitmq', error: error.message });
     if (isMissing(error)) options.guard?.request();
@@ -82,25 +87,33 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     settings.deadLetterPayloadMs,
   );
   const callbacks = new Callbacks({
-    ...options,
-    ...(options.callbacks ?? NO_CALLBACKS),
+    settings: options.callbacks ?? NO_CALLBACKS,
+    redis,
+    queue,
+    queueId,
+    emit,
+    waitForRedis,
+    requestJob: options.sendCallbacks,
     successorOf: (...task) => successorOf(redis, ...task),
     async loadResult(stored, keepMs) {
       await extendResult(redis, stored, keepMs);
       return await loadResult(redis, stored);
     },
   });
-  const followers = callbacks.mayCall
-    ? new CallbackFollowers({ ...options, callbacks })
-    : undefined;
   const waitLimitMs = roundDelay(settings.waitLimitMs);
   const waitingTasks = createWaitingTasks(options, waitLimitMs);
   const settlement = new Settlement({
-    ...options,
+    queue,
+    queueId,
+    workflow,
     taskState: new TaskStateStore({
-      ...options,
+      redis,
+      queueId,
+      waitForRedis,
+      ids,
+      lists,
       deduplicationMs: 2 * settings.deduplicationMs,
-      expectsOutputs: options.host.reportsOutputs,
+      expectsOutputs: host.reportsOutputs,
     }),
     publisher,
     groupProgress,
@@ -124,25 +137,20 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
       }),
     suspendUntilResumed: (key, untilMs) => waitForRedis(() => waitingTasks.add(key, untilMs)),
   });
-  const retryReleaser = new RetryReleaser({
-    ...options,
-    leaseMs: settings.leaseMs,
-    publish: (task, retry) => publisher.retry(task, retry),
-  });
-  return {
-    settlement,
-    publisher,
-    groupProgress,
-    callbacks,
+  const jobs = {
+    callbacks: callbacks.job(),
+    callbackFollowers: callbacks.mayCall
+      ? callbackFollowersJob(redis, queueId, callbacks)
+      : undefined,
     waitingTasks,
-    retryReleaser,
-    stop() {
-      retryReleaser.stop();
-      waitingTasks.stop();
-      callbacks.stop();
-      followers?.stop();
-    },
+    releasedRetries: releasedRetriesJob({
+      redis,
+      queueId,
+      leaseMs: settings.leaseMs,
+      publish: (task, retry) => publisher.retry(task, retry),
+    }),
   };
+  return { settlement, publisher, groupProgress, callbacks, waitingTasks, jobs };
 }
 
 function createPublisher(
@@ -182,9 +190,11 @@ function createPublisher(
 }
 
 function createWaitingTasks(options: SettlementPartOptions, waitLimitMs: number): WaitingTasks {
-  const { settings, queueCounters, emit } = options;
+  const { settings, redis, queueId, host, queueCounters, emit } = options;
   return new WaitingTasks({
-    ...options,
+    redis,
+    queueId,
+    host,
     waitLimitMs,
     everyMs: settings.leaseMs / 3,
     endUnknown(key, execution) {

@@ -1,7 +1,7 @@
 import { formatError, RejectedError } from '../../core/errors';
+import type { Job, JobContext } from '../../core/jobs';
 import { sleep } from '../../core/retryWhileUnavailable';
 import { Semaphore } from '../../core/semaphore';
-import { Sweeper } from '../../core/sweeper';
 import { HOUR_MS } from '../../core/time';
 import type { EmitEvent } from '../../domain/events';
 import {
@@ -33,6 +33,8 @@ export interface TopologyGuardOptions {
   inUse(): { readonly delays: Delays; readonly lanes: number };
   /** Interval between topology checks. */
   readonly everyMs?: number;
+  /** Runs the guard's job now. */
+  requestJob(): void;
 }
 
 const CHECK_EVERY_MS = 10_000;
@@ -58,14 +60,15 @@ const guards = new Set<TopologyGuard>();
  * messages that became undeliverable in the meantime. Anything that it is not allowed to declare raises the
  * `topology_missing` alert.
  */
-export class TopologyGuard {
+export class TopologyGuard implements Job {
+  readonly everyMs: number;
+  /** The consumer already reports an unavailable server. */
+  readonly isQuiet = true;
   /**
    * Pending while missing queues are being redeclared. Publishers await it, because a redeclared queue receives nothing
    * until it is bound. Never rejects.
    */
   restoring: Promise<unknown> | undefined;
-  private readonly sweeper: Sweeper;
-  private readonly stopped = new AbortController();
   /**
    * For each kind of delay queue, the index (level) of the longest delay in use. A delayed message may also pass
    * through any of the lower levels.
@@ -81,11 +84,13 @@ export class TopologyGuard {
   private reported: MissingTopology | undefined;
 
   constructor(private readonly options: TopologyGuardOptions) {
-    const { everyMs = CHECK_EVERY_MS } = options;
-    // Ignore failed checks: the consumer already reports an unavailable server, and the next check retries.
-    const ignore = () => undefined;
-    this.sweeper = new Sweeper(everyMs, () => this.check(), ignore);
+    this.everyMs = options.everyMs ?? CHECK_EVERY_MS;
+  }
+
+  /** Listens for the repairs of this process's other guards. */
+  subscribe(): () => void {
     guards.add(this);
+    return () => guards.delete(this);
   }
 
   /**
@@ -102,19 +107,12 @@ export class TopologyGuard {
   /** Requests an immediate check, after a queue, exchange or binding was found to be missing. */
   request(): void {
     this.isRequested = true;
-    this.sweeper.request();
+    this.options.requestJob();
   }
 
-  stop(): void {
-    guards.delete(this);
-    this.stopped.abort();
-    this.sweeper.stop();
-  }
-
-  private async check(): Promise<void> {
-    const { connection, everyMs = CHECK_EVERY_MS } = this.options;
-    const { isRequested, stopped } = this;
-    if (stopped.signal.aborted || !connection.live) return;
+  async run({ signal }: JobContext): Promise<void> {
+    const { isRequested, everyMs } = this;
+    if (!this.options.connection.live) return;
     this.isRequested = false;
     this.checks += 1;
     try {
@@ -124,12 +122,12 @@ export class TopologyGuard {
       const missing = await this.findMissing(isRequested ? 0 : everyMs / 2);
       const rebinds = this.checks % CHECKS_PER_REBIND === 0;
       const needsRepair = missing.length > 0 || isRequested || rebinds;
-      const left = needsRepair ? await this.repair(missing) : undefined;
+      const left = needsRepair ? await this.repair(missing, signal) : undefined;
       if (needsRepair) this.undeliverable = undefined;
       await this.report(left).catch(() => undefined);
-      if (!left) await this.reclaim();
+      if (!left) await this.reclaim(signal);
     } finally {
-      if (isRequested) await sleep(REQUEST_PAUSE_MS, stopped.signal);
+      if (isRequested) await sleep(REQUEST_PAUSE_MS, signal);
     }
   }
 
@@ -171,13 +169,16 @@ export class TopologyGuard {
   }
 
   /** Redeclares the topology, and returns the queues and exchanges that are still missing, if any. */
-  private async repair(missing: readonly Resource[]): Promise<MissingTopology | undefined> {
+  private async repair(
+    missing: readonly Resource[],
+    signal: AbortSignal,
+  ): Promise<MissingTopology | undefined> {
     const { connection, settings, emit } = this.options;
     const withReason = (left: readonly Resource[], reason: string) =>
       left.length > 0 ? { names: left.map(labelOf), reason } : undefined;
     if (settings.topology.mode === 'verify')
       return withReason(missing, 'Topology is set to Verify Only.');
-    const declaring = repairs.run(() => this.aside((model) => this.declare(model)));
+    const declaring = repairs.run(() => this.aside((model) => this.declare(model), signal));
     const restored = () => (this.restoring = undefined);
     if (missing.length > 0) this.restoring = declaring.then(restored, restored);
     try {
@@ -213,7 +214,7 @@ export class TopologyGuard {
     await reportMissingTopology(redis, queueId, missing);
   }
 
-  private async reclaim(): Promise<void> {
+  private async reclaim(signal: AbortSignal): Promise<void> {
     const { connection, settings, emit } = this.options;
     const { queues } = await readQueues(connection, [UNDELIVERABLE]);
     const depth = queues.get(UNDELIVERABLE)?.ready ?? 0;
@@ -224,13 +225,13 @@ export class TopologyGuard {
     if (depth === 0 || depth === before) return;
     const search = (model: Model) =>
       reclaimUndeliverable(model, settings.topology, () => this.declare(model));
-    const messages = await searches.run(() => this.aside(search));
+    const messages = await searches.run(() => this.aside(search, signal));
     this.undeliverable = depth - messages;
     if (messages > 0) emit('messages_reclaimed', { messages });
   }
 
-  private async aside<T>(use: (model: Model) => Promise<T>): Promise<T> {
-    const signal = AbortSignal.any([this.stopped.signal, AbortSignal.timeout(REPAIR_LIMIT_MS)]);
+  private async aside<T>(use: (model: Model) => Promise<T>, stopped: AbortSignal): Promise<T> {
+    const signal = AbortSignal.any([stopped, AbortSignal.timeout(REPAIR_LIMIT_MS)]);
     return await this.options.connection.aside(use, signal);
   }
 }

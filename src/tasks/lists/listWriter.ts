@@ -1,6 +1,6 @@
 import { chunksOf } from '../../core/chunks';
-import { ClosedError, closeWithTimeout } from '../../core/retryWhileUnavailable';
-import { Sweeper } from '../../core/sweeper';
+import type { Job } from '../../core/jobs';
+import { ClosedError } from '../../core/retryWhileUnavailable';
 import type { ConsumerSettings } from '../../domain/settings';
 import type { Loaded, Task, WorkflowName } from '../../domain/task';
 import { titleOf } from '../../domain/taskTitle';
@@ -17,6 +17,8 @@ export interface ListWriterOptions {
   readonly workflow: WorkflowName;
   /** Whether to store a masked excerpt of each task's input, and a title taken from it. By default neither is stored. */
   readonly storesInput?: boolean | undefined;
+  /** Runs `flushJob` within the given time in ms. */
+  flushIn(ms: number): void;
 }
 
 /** Buffered changes are flushed after `FLUSH_MS`, or as soon as there are `FLUSH_SIZE` of them. */
@@ -37,15 +39,29 @@ export class ListWriter {
   /** Tenants that the next flush will add to the tenant list. */
   private readonly tenants = new Set<string>();
   private inputs: InputEntry[] = [];
-  private timer: NodeJS.Timeout | undefined;
-  private flushing: Promise<void> | undefined;
-  /** Set after a failed flush, so that the next try waits for the timer even if the buffer is full. */
+  private isFlushing = false;
+  /** Set after a failed flush, so that the next try waits for `FLUSH_MS` even if the buffer is full. */
   private hasFailed = false;
-  private readonly sweeper: Sweeper;
 
-  constructor(private readonly options: ListWriterOptions) {
-    const sweep = () => reconcile(options.redis, options.queueId);
-    this.sweeper = new Sweeper(RECONCILE_EVERY_MS, sweep, () => undefined);
+  constructor(private readonly options: ListWriterOptions) {}
+
+  /** Writes the buffered changes. A job never runs concurrently with itself, so inputs are stored in order. */
+  flushJob(): Job {
+    return {
+      hasUnwritten: () => this.hasUnwritten,
+      run: async () => {
+        this.isFlushing = true;
+        this.hasFailed = !(await this.write());
+        this.isFlushing = false;
+        if (this.hasUnwritten) this.schedule();
+      },
+    };
+  }
+
+  /** Corrects the lists from the task records. */
+  repairJob(): Job {
+    const { redis, queueId } = this.options;
+    return { everyMs: RECONCILE_EVERY_MS, isQuiet: true, run: () => reconcile(redis, queueId) };
   }
 
   /** Returns the descriptive fields for a task's record, as a flat list of names and values. */
@@ -111,13 +127,6 @@ export class ListWriter {
     this.schedule();
   }
 
-  /** Flushes the remaining changes, with a timeout in case Redis is unavailable. */
-  async stop(): Promise<void> {
-    this.sweeper.stop();
-    if (!this.timer && !this.flushing) return;
-    await closeWithTimeout(this.flush().then(() => this.flush()));
-  }
-
   private addInput(task: Task, loaded: Pick<Loaded, 'reference' | 'payload'>): void {
     const hasRoom = this.options.storesInput && this.inputs.length < MAX_PENDING_INPUTS;
     const entry = hasRoom && inputEntryOf(task, loaded);
@@ -130,6 +139,10 @@ export class ListWriter {
     return this.changedKeys.size + this.unlistedKeys.size + this.doneKeys.length;
   }
 
+  private get hasUnwritten(): boolean {
+    return this.pending > 0 || this.inputs.length > 0;
+  }
+
   private async add(state: 'running' | 'done', keys: readonly string[]): Promise<void> {
     const { redis, queueId, settings } = this.options;
     const ttlMs = 2 * settings.deduplicationMs + settings.taskTimeoutMs;
@@ -140,21 +153,11 @@ export class ListWriter {
   }
 
   private schedule(): void {
-    if (this.pending >= FLUSH_SIZE && !this.hasFailed && !this.flushing) return void this.flush();
-    this.timer ??= setTimeout(() => void this.flush(), FLUSH_MS).unref();
+    const isDue = this.pending >= FLUSH_SIZE && !this.hasFailed && !this.isFlushing;
+    this.options.flushIn(isDue ? 0 : FLUSH_MS);
   }
 
-  /** Writes the buffered changes. Only one flush runs at a time, so that inputs are stored in order. Never rejects. */
-  private flush(): Promise<void> {
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    return (this.flushing ??= this.write().then((isWritten) => {
-      this.flushing = undefined;
-      this.hasFailed = !isWritten;
-      if (this.pending > 0 || this.inputs.length > 0) this.schedule();
-    }));
-  }
-
+  /** @returns whether the changes were written. Never rejects. */
   private async write(): Promise<boolean> {
     const { redis, queueId } = this.options;
     const { doneKeys, inputs } = this;

@@ -168,14 +168,9 @@ test('the callback for a rejected message masks the password in its error messag
   await world.consume({}, undefined, senders.allowing(receiver));
   await withRedis(world.redis, async (redis) => {
     const callbacks = new Callbacks({
-      ...NO_CALLBACKS,
+      settings: NO_CALLBACKS,
       ...{ redis, queue: 'work', queueId: await senders.queueId() },
-      ...{
-        emit: jest.fn(),
-        onUnavailable: jest.fn(),
-        successorOf: jest.fn(),
-        loadResult: jest.fn(),
-      },
+      ...{ emit: jest.fn(), requestJob: jest.fn(), successorOf: jest.fn(), loadResult: jest.fn() },
       waitForRedis: (operation) => operation(),
     });
     const cause = {
@@ -183,7 +178,6 @@ test('the callback for a rejected message masks the password in its error messag
       message: 'amqp://ann:hunter2@broker failed',
     } as const;
     await callbacks.refused({ 'x-swarm-callbacks': [`${receiver.url}/ a`] }, 'dead-1', cause);
-    callbacks.stop();
   });
   await receiver.until(() => receiver.requests.length === 1);
   expect(receiver.requests[0]?.json.message).toMatch(/^amqp:.*\*\*\*@broker failed$/);

@@ -9,16 +9,11 @@ import { getTask } from '../../../src';
 import { integrationServers } from '../../support/integrationServers';
 
 let redis: RedisClient;
-let reporters: QueueReporter[];
 beforeEach(async () => {
   const settings = redisSchema.parse({ ...integrationServers().redis, prefix: randomUUID() });
   redis = await RedisClient.open(settings, 'fail_fast');
-  reporters = [];
 });
-afterEach(async () => {
-  await Promise.all(reporters.map((one) => one.end()));
-  redis.close();
-});
+afterEach(() => redis.close());
 
 const registered = (cluster: string, vhost = '/') => ({
   queueId: queueIdOf(cluster, vhost, 'documents'),
@@ -27,15 +22,11 @@ const registered = (cluster: string, vhost = '/') => ({
   cluster,
 });
 
-/**
- * Simulates a trigger of the current release, which sends heartbeats for its queue until `end` is called on the
- * returned reporter.
- */
+/** Simulates a trigger of the current release, which has sent a heartbeat for its queue. */
 async function consume(cluster: string, vhost?: string): Promise<QueueReporter> {
   const reporter = new QueueReporter(redis, registered(cluster, vhost));
-  reporters.push(reporter);
-  reporter.begin();
-  await reporter.reported;
+  reporter.isConsuming = true;
+  await reporter.run();
   return reporter;
 }
 
@@ -48,19 +39,18 @@ async function consumedBefore(cluster: string): Promise<void> {
 const found = async (vhost?: string) =>
   (await queueIdOfQueue(redis, 'documents', vhost)).split('|')[0];
 
-/** Simulates a trigger whose process was killed a minute ago, by stopping and backdating its reports. */
-async function killed(cluster: string, reporter: QueueReporter): Promise<void> {
-  reporter.pause();
+/** Simulates a trigger whose process was killed a minute ago, by backdating its reports. */
+async function killed(cluster: string): Promise<void> {
   const { queueId } = registered(cluster);
   await redis.ask((client) => client.hincrby(redis.keys.queueReports(), queueId, -60_000));
 }
 
 it('a queue name resolves to the RabbitMQ cluster where the queue was most recently consumed', async () => {
   const blue = await consume('blue');
-  await blue.end();
+  await blue.finish();
   const green = await consume('green');
   expect(await found()).toBe('green');
-  await green.end();
+  await green.finish();
   expect(await found('/')).toBe('green');
   // Start consuming on the cluster "blue" again. The queue name must then resolve to that cluster.
   await consume('blue');
@@ -69,10 +59,10 @@ it('a queue name resolves to the RabbitMQ cluster where the queue was most recen
 });
 
 it('a queue whose trigger was killed a minute ago does not make the queue name ambiguous', async () => {
-  const blue = await consume('blue');
+  await consume('blue');
   await consume('green', 'renamed');
   await expect(found()).rejects.toThrow(/several/);
-  await killed('blue', blue);
+  await killed('blue');
   expect(await found()).toBe('green');
 });
 
@@ -81,14 +71,14 @@ it('a queue name that two environments consume is ambiguous, and the error sugge
   // Start two consumers together, to cover heartbeats that arrive in the same millisecond.
   const [staging, second] = await Promise.all([consume('staging'), consume('staging')]);
   // Stop one of the two staging consumers. The other is still active, so the queue name must stay ambiguous.
-  await staging.end();
+  await staging.finish();
   await expect(found()).rejects.toMatchObject({
     message: expect.stringMatching(/"\/" of (staging|production), "\/" of/) as string,
     hint: expect.stringContaining('Key Prefix') as string,
   });
   const known = new KnownTasks((act) => act(redis), '/');
   expect(await known.isDone('documents', 'a', 'content')).toBe(false);
-  await second.end();
+  await second.finish();
   expect(await found()).toBe('production');
   await consume('production', 'team');
   await expect(found()).rejects.toThrow(/several virtual hosts/);
@@ -99,20 +89,19 @@ it('queues registered by version 1.0 triggers are found, although those triggers
   expect(await found()).toBe('old');
   await consumedBefore('older');
   await expect(found()).rejects.toThrow(/old, .* of older/);
-  await (await consume('new')).end();
+  await (await consume('new')).finish();
   expect(await found()).toBe('new');
 });
 
 it('a queue is registered again when Redis has lost its data', async () => {
   const reporter = await consume('blue');
   await redis.ask((client) => client.del(redis.keys.queues(), redis.keys.queueReports()));
-  reporter.begin();
-  await reporter.reported;
+  await reporter.run();
   expect(await found()).toBe('blue');
 });
 
 it('tasks that ended before the queue moved to another RabbitMQ cluster are still found', async () => {
-  await (await consume('blue')).end();
+  await (await consume('blue')).finish();
   await consume('green');
   const [blue, green] = [registered('blue'), registered('green')];
   const write = (queueId: string, key: string, state: string) =>

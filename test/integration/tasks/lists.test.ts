@@ -242,13 +242,7 @@ describe('the input of a task', () => {
     const { publish, running, list, input } = await indexedQueue(world, {}, new TestHost(), {});
     await publish('a', { data: { title: 'Private' } });
     await running.settled(1);
-    const stop = jest.spyOn(ListWriter.prototype, 'stop');
-    await running.close();
-    await until('The last changes are written', async () => {
-      const [call] = stop.mock.results;
-      await call?.value;
-      return call;
-    });
+    await until('The changes are written', async () => (await list('done')).rows.length > 0);
     expect((await list('done')).rows).toMatchObject([{ name: 'a', isNameFromInput: false }]);
     expect(await input('a')).toBeUndefined();
   });

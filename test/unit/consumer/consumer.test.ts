@@ -23,9 +23,8 @@ jest.mock('../../../src/consumer/setup/oldBindings', () => ({
 jest.mock('../../../src/consumer/context', () => ({
   createConsumerContext: () => ({
     deliveries: { inFlight: { size: 0, empty: () => Promise.resolve() } },
-    controls: { start: () => Promise.resolve(), stop: () => Promise.resolve() },
+    controls: { load: () => Promise.resolve() },
     handBack: { close: () => Promise.resolve() },
-    stop: () => Promise.resolve(),
   }),
 }));
 jest.mock('../../../src/consumer/session', () => ({

@@ -1,5 +1,6 @@
 import { QueueCounters } from '../../../src/queues/counters';
 import { UnavailableError } from '../../../src/core/errors';
+import { Jobs } from '../../../src/core/jobs';
 import { ClosedError } from '../../../src/core/retryWhileUnavailable';
 import type { RedisClient } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
@@ -11,17 +12,16 @@ test('queue counter updates are retried while Redis is unavailable, until the cl
   const away = new UnavailableError('unreachable', 'away', 'Wait.');
   const run = jest.fn().mockRejectedValue(new ClosedError('closed'));
   run.mockRejectedValueOnce(away).mockRejectedValueOnce(away);
-  const counters = new QueueCounters(
-    { keys: new Keys('any'), run } as unknown as RedisClient,
-    'q',
-    () => ({
-      running: 0,
-      all: 0,
-    }),
+  const redis = { keys: new Keys('any'), run } as unknown as RedisClient;
+  const jobs = new Jobs({ onError: () => undefined });
+  const counters = new QueueCounters(redis, 'q', (ms) => jobs.request('counters', ms));
+  jobs.add(
+    'counters',
+    counters.job(() => ({ running: 0, all: 0 })),
   );
   counters.endUnknown();
   await jest.advanceTimersByTimeAsync(1000);
-  await counters.stop();
+  await jobs.stop();
   await jest.advanceTimersByTimeAsync(60_000);
   expect(run).toHaveBeenCalledTimes(3);
 });

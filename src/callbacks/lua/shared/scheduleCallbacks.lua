@@ -2,7 +2,7 @@
 -- a snapshot of the task, because the task may run again or expire before the callback is delivered.
 --
 -- A task that has fanned out or handed off has no result of its own. Its recipients are passed on to the follow-up task
--- (see `CallbackFollowers`).
+-- (see `callbackFollowers.ts`).
 --
 -- The task's `callbacks` field is a JSON object keyed by recipient (`<URL> <task_id>`). Each value is one of:
 --   - '': the task has not ended yet

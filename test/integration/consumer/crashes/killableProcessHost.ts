@@ -20,7 +20,7 @@ export type Report =
 
 // The test kills this process after a fixed number of Redis and RabbitMQ calls. Disable the periodic check of waiting
 // tasks, whose `scheduleCheck` calls would upset that count. Replacement consumers still run the check.
-WaitingTasks.prototype['checkDue'] = () => Promise.resolve();
+WaitingTasks.prototype.run = () => Promise.resolve();
 
 const report = (one: Report) => process.send?.(one);
 

@@ -32,7 +32,7 @@ export async function complete(simulation: Simulation, ends: readonly RunEnd[]):
       // Advance in stages: first let short in-process waits finish, then let a consumer poll for pending outcomes, and
       // only then let message delays and leases expire.
       await jest.advanceTimersByTimeAsync(PAUSE_MS);
-      simulation.process(round).ctx.pendingOutcomes.request();
+      simulation.process(round).ctx.jobs.request('outcomes');
       await makeAllCalls(simulation);
       if (await isComplete(simulation)) return;
       await simulation.pass(Math.max(broker.nextDue() ?? LEASE_MS + 1000, MIN_PASS_MS));

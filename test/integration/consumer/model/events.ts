@@ -266,7 +266,7 @@ const renew = ofProcess(
   (simulation, process) => void simulation.process(process).ctx.runs.taskLeases.renew(),
 );
 const lookForOutcomes = ofProcess('look for outcomes', (simulation, process) =>
-  simulation.process(process).ctx.pendingOutcomes.request(),
+  simulation.process(process).ctx.jobs.request('outcomes'),
 );
 const crash = ofProcess('crash', (simulation, process) => simulation.crash(process));
 const loseChannel = ofProcess('lose the channel', (simulation, process) =>

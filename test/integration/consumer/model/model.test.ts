@@ -120,12 +120,12 @@ describe('a task ends exactly once when', () => {
         await simulation.report(simulation.run(), { ...LATER, afterMs: 600_000 });
         await simulation.end(SUCCEEDED, 9);
         await CONTROLS['retry now'](simulation.redis, simulation.queueId);
-        simulation.process(1).ctx.retryReleaser.request();
+        simulation.process(1).ctx.jobs.request('releasedRetries');
         await settled();
         await simulation.process(1).steps(steps);
         simulation.crash(1);
         await simulation.pass(LEASE_MS + 1000);
-        simulation.process(2).ctx.retryReleaser.request();
+        simulation.process(2).ctx.jobs.request('releasedRetries');
         await makeAllCalls(simulation);
         await simulation.take(2, 9);
         await simulation.end(SUCCEEDED, 9);

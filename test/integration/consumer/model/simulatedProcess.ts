@@ -1,10 +1,11 @@
 import type { CallbackSettings } from '../../../../src/callbacks/urls';
+import type { JobName } from '../../../../src/consumer/background';
 import { createConsumerContext, type ConsumerContext } from '../../../../src/consumer/context';
 import type { SessionChannel } from '../../../../src/consumer/deliveries';
 import { processDelivery } from '../../../../src/consumer/processDelivery';
 import { UnavailableError } from '../../../../src/core/errors';
+import { Jobs } from '../../../../src/core/jobs';
 import { ClosedError } from '../../../../src/core/retryWhileUnavailable';
-import { Sweeper } from '../../../../src/core/sweeper';
 import {
   brokerSchema,
   type ConsumerSettings,
@@ -41,8 +42,8 @@ export interface ProcessOptions {
   readonly queueId: string;
   readonly settings: ConsumerSettings;
   readonly conversation?: ConversationSettings;
-  /** Whether timers renew leases and poll for pending outcomes. If not, the test triggers both explicitly. */
-  readonly hasTimers?: boolean;
+  /** The jobs that run only when the test asks. By default, these renew leases and poll for pending outcomes. */
+  readonly manualJobs?: readonly JobName[];
   readonly backlogCapacity?: number;
   readonly callbacks?: CallbackSettings;
   /** The key for signing and verifying messages, with its secret in Base64. By default the process has no key. */
@@ -69,13 +70,17 @@ export class SimulatedProcess {
   private hasConfirmedPause = false;
 
   constructor(protected readonly options: ProcessOptions) {
-    const { name, broker, queueId, settings, host } = options;
+    const { name, broker, queueId, settings, host, manualJobs = ['leases', 'outcomes'] } = options;
     publishers.set(name, {
       publish: (message) => this.publish(message),
       checkExchange: () => Promise.resolve(),
     });
     this.channel = new SimulatedChannel(broker, ++epochs);
+    // Do not poll for retries that should start early, or for a queue pause. Polling would make each test case several
+    // times slower. Both jobs still run on a notification or when the test asks.
+    const manual: JobName[] = ['releasedRetries', 'controls', ...manualJobs];
     this.ctx = createConsumerContext({
+      jobs: new Jobs({ manual, onError: () => undefined }),
       settings,
       conversation: options.conversation,
       backlogCapacity: options.backlogCapacity,
@@ -102,14 +107,7 @@ export class SimulatedProcess {
       delayRoute: (delayMs, priority) => delayRoute(delayMs, settings.topology.queue, priority),
       hasDeadLetter: async (id) => broker.deadLetters.some(({ messageId }) => messageId === id),
     });
-    // Do not poll for retries that should start early, or for a queue pause. Polling would make each test case several
-    // times slower. Both checks still run on a notification or when the test asks.
-    Sweeper.prototype.stop.call(this.ctx.retryReleaser);
-    this.listeners.set(options.redis.keys.controlsChanged(queueId), [() => this.heartbeat()]);
     this.ctx.controls.onChange(() => this.nextSession());
-    if (options.hasTimers) return;
-    this.ctx.runs.taskLeases.stop();
-    this.ctx.pendingOutcomes.stop();
   }
 
   get name(): string {

@@ -93,7 +93,7 @@ const events = fc.oneof(
     2,
     event('join', { process: index, steps }, async (swarm, given) => {
       const process = swarm.process(given.process);
-      process.ctx.joins.request();
+      process.ctx.jobs.request('joins');
       await jest.advanceTimersByTimeAsync(0);
       await process.steps(given.steps);
     }),

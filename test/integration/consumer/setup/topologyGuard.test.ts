@@ -1,4 +1,8 @@
-import { TopologyGuard } from '../../../../src/consumer/setup/topologyGuard';
+import {
+  TopologyGuard,
+  type TopologyGuardOptions,
+} from '../../../../src/consumer/setup/topologyGuard';
+import { Jobs } from '../../../../src/core/jobs';
 import type { ConsumerOptions } from '../../../../src/domain/settings';
 import { checkAlertsNow } from '../../../../src/monitoring/monitor';
 import { monitorSchema } from '../../../../src/monitoring/settings';
@@ -119,28 +123,33 @@ test('Dispatch redeclares an intermediate delay queue that was deleted after an 
 describe('the periodic topology check', () => {
   let connection: BrokerConnection;
   let redis: RedisClient;
-  let guards: TopologyGuard[];
+  let owners: Jobs<'topology'>[];
   let happened: Happened[];
   beforeEach(async () => {
     connection = await BrokerConnection.open(world.broker, 'consume', 'fail_fast');
     redis = await RedisClient.open(world.redis, 'fail_fast');
-    [guards, happened] = [[], []];
+    [owners, happened] = [[], []];
   });
   afterEach(async () => {
-    for (const guard of guards) guard.stop();
+    await Promise.all(owners.map((jobs) => jobs.stop()));
     await connection.close();
     redis.close();
   });
 
+  function start(options: Omit<TopologyGuardOptions, 'requestJob'>): void {
+    const jobs = new Jobs<'topology'>({ onError: () => undefined });
+    owners.push(jobs);
+    const requestJob = () => jobs.request('topology');
+    jobs.add('topology', new TopologyGuard({ ...options, requestJob }));
+  }
+
   function guard(options: Partial<ConsumerOptions> = {}, on = connection): void {
     const settings = settingsOf({ topology: { queue: 'work' }, ...options });
-    guards.push(
-      new TopologyGuard({
-        ...{ connection: on, redis, settings, queueId: 'id', everyMs: 300 },
-        inUse: () => ({ delays: 'ordinary', lanes: settings.lanes }),
-        emit: (name, event) => happened.push({ name, event } as Happened),
-      }),
-    );
+    start({
+      ...{ connection: on, redis, settings, queueId: 'id', everyMs: 300 },
+      inUse: () => ({ delays: 'ordinary', lanes: settings.lanes }),
+      emit: (name, event) => happened.push({ name, event } as Happened),
+    });
   }
   const event = (name: string) =>
     until(name, async () => happened.find((one) => one.name === name)?.event);
@@ -189,7 +198,7 @@ describe('the periodic topology check', () => {
     const settings = settingsOf(bound('second'));
     const inUse = () => ({ delays: 'ordinary', lanes: 0 }) as const;
     const idle = { connection, redis, settings, queueId: 'other', everyMs: 600_000, inUse };
-    guards.push(new TopologyGuard({ ...idle, emit: () => undefined }));
+    start({ ...idle, emit: () => undefined });
     await event('topology_restored');
     await until('The second binding', async () => {
       await world.plain.publishTo('events', 'any', 'event');

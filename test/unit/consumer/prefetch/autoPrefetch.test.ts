@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 
 import { AutoPrefetch, nextPrefetch } from '../../../../src/consumer/prefetch/autoPrefetch';
+import { Jobs } from '../../../../src/core/jobs';
 import type { RateLimitLimits, RateLimitState } from '../../../../src/domain/rateLimits';
 
 test('the total prefetch of two consumers settles at 90 % to 200 % of what their shared rate limit allows', () => {
@@ -83,22 +84,26 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
       workflowId: 'workflow',
       min: 1,
       max: 100,
-      inFlight: () => size,
       isOutage: () => false,
       changed: () => undefined,
     });
-    const stopped = new AbortController();
     await autoPrefetch.prepare();
     size = autoPrefetch.prefetch;
     const resize = (to: number) => Promise.resolve(void (size = to));
-    const steering = autoPrefetch.adjust({ resize }, size, stopped.signal);
+    const slots = {
+      get taken() {
+        return size;
+      },
+      wakeAll: () => undefined,
+    };
+    const jobs = new Jobs({ onError: () => undefined });
+    jobs.add('prefetch', autoPrefetch.job({ resize }, size, slots));
     for (let at = 0; at < 40; at += 4) {
       const [began, running] = [performance.now(), size];
       await jest.advanceTimersByTimeAsync(4000);
       for (let run = 0; run < Math.min(running, ending); run += 1) autoPrefetch.succeeded(began);
     }
-    stopped.abort();
-    await steering;
+    await jobs.stop();
     expect(size).toBe(taken);
   });
 });

@@ -264,7 +264,7 @@ export class ChatSimulation {
   crash(process: SimulatedProcess): void {
     if (!process.isAlive) return;
     process.crash();
-    void process.ctx.stop();
+    void process.ctx.jobs.stop();
     for (const execution of this.executionsThat('running')) {
       if (execution.process === process) execution.state = 'over';
     }
@@ -339,7 +339,7 @@ export class ChatSimulation {
         ifRunning,
         maxMessages,
       }),
-      hasTimers: true,
+      manualJobs: ['joins'],
       host: {
         start: ([item]) => this.startExecution(process, item as DeliveryItem),
         endOf: async (id) => this.executions[Number(id)]?.endAfterWait ?? { kind: 'waiting' },
@@ -349,7 +349,6 @@ export class ChatSimulation {
           this.guarantees.violate(`an unexpected error: ${String(result.stack)}`);
       },
     });
-    process.ctx.joins.stop();
     this.processes[index] = process;
   }
 

@@ -111,7 +111,7 @@ export class SwarmSimulation extends Simulation {
     const canceled = new Set(await this.notAdmittedOfCanceled());
     do {
       await complete(this, [{ kind: 'succeeded' }]);
-      this.process(0).ctx.joins.request();
+      this.process(0).ctx.jobs.request('joins');
       await makeAllCalls(this);
     } while (this.broker.ready.length > 0);
     const ran = this.runs.find(({ token }) => canceled.has(token.key));

@@ -23,8 +23,7 @@ export class Trigger extends SimulatedProcess {
   private readonly stopping = new AbortController();
 
   constructor(private readonly triggerOptions: TriggerOptions) {
-    super({ ...triggerOptions, hasTimers: true });
-    this.ctx.joins.stop();
+    super({ ...triggerOptions, manualJobs: ['joins'] });
     this.ctx.controls.onChange(() => {
       for (const channel of this.channels) {
         if (!this.pausedAt.has(channel)) this.pausedAt.set(channel, Date.now());
@@ -46,7 +45,7 @@ export class Trigger extends SimulatedProcess {
     super.crash();
     this.stopping.abort();
     this.loseChannel();
-    void this.ctx.stop();
+    void this.ctx.jobs.stop();
   }
 
   /** Simulates a lost RabbitMQ connection. Running executions continue while the trigger reconnects. */
