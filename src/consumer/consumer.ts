@@ -27,6 +27,7 @@ import { createJobs, jobsUntil, ON_READY, type TriggerJobs } from './background'
 import { type ConsumerContext, type ConsumerStart, createConsumerContext } from './context';
 import { declareQueues, hasMark, type QueueToConsume, tryToConsume } from './setup/declareQueues';
 import { tenantRouterFor } from './prefetch/fairQueues';
+import { INSPECT, type TriggerState } from './inspect';
 import { laneAccess } from './setup/laneAccess';
 import { removeOldBindings } from './setup/oldBindings';
 import { consumerTimeout, toRegisteredSettings } from './setup/registeredSettings';
@@ -121,6 +122,14 @@ export class Consumer {
   async close(): Promise<void> {
     this.closed ??= this.shutDown();
     await this.closed;
+  }
+
+  [INSPECT](): TriggerState {
+    return {
+      deliveries: this.ctx?.deliveries.inspect() ?? [],
+      unconfirmed: this.ctx?.publisher.unconfirmed ?? 0,
+      busyJobs: this.jobs.busy,
+    };
   }
 
   private async shutDown(): Promise<void> {

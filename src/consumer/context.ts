@@ -33,6 +33,7 @@ import { HandBack } from './handBack';
 import { AutoPrefetch } from './prefetch/autoPrefetch';
 import { RunBatcher, type RunContext, startRuns } from './runs';
 import { createSettlement, type SettlementPartOptions } from './settlement/createSettlement';
+import type { SettlementPublisher } from './settlement/settlementPublisher';
 import type { SessionContext } from './sources';
 
 export interface ConsumerStart {
@@ -68,7 +69,9 @@ export interface ConsumerStart {
 }
 
 /** The components of a consumer. They last for the consumer's lifetime, across reconnects. */
-export type ConsumerContext = DeliveriesContext & SessionContext;
+export interface ConsumerContext extends DeliveriesContext, SessionContext {
+  readonly publisher: SettlementPublisher;
+}
 
 export type ConsumerContextOptions = Omit<ConsumerStart, 'redis' | 'connect'> &
   Pick<
@@ -263,6 +266,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     autoPrefetch,
     controls,
     handBack,
+    publisher,
   };
 }
 

@@ -6,6 +6,8 @@ import { decode } from '../messages/decode';
 import type { Delivery, DeliveryTag } from '../domain/message';
 import { withoutOwnHeaders } from '../messages/signature';
 import { inConsumerSpan } from '../telemetry/consumerSpan';
+import type { Ticket } from './admission/ticket';
+import { type DeliveryState, deliveryState } from './inspect';
 import { type DeliveryChannel, type DeliveryContext, processDelivery } from './processDelivery';
 
 export interface DeliveriesContext extends DeliveryContext {
@@ -33,6 +35,12 @@ export interface SessionChannel extends DeliveryChannel {
  */
 const RETURN_AFTER_MS = 30_000;
 
+/** A delivery in flight. It has a ticket once it is processed as a task. */
+interface Tracked {
+  readonly delivery: Delivery;
+  ticket?: Ticket;
+}
+
 /**
  * Processes and tracks a consumer's deliveries.
  *
@@ -41,14 +49,23 @@ const RETURN_AFTER_MS = 30_000;
  */
 export class Deliveries {
   readonly inFlight: InFlight;
-  private readonly tags = new Set<DeliveryTag>();
+  private readonly tracked = new Map<DeliveryTag, Tracked>();
+  private readonly verifying = new Set<Delivery>();
 
   constructor(private readonly ctx: DeliveriesContext) {
     this.inFlight = new InFlight(ctx.inFlightChanged);
   }
 
   isInFlight(tag: DeliveryTag): boolean {
-    return this.tags.has(tag);
+    return this.tracked.has(tag);
+  }
+
+  inspect(): DeliveryState[] {
+    const tracked = [...this.tracked.values()];
+    return [
+      ...tracked.map(({ delivery, ticket }) => deliveryState(delivery, ticket ?? 'routing')),
+      ...[...this.verifying].map((delivery) => deliveryState(delivery, 'verifying')),
+    ];
   }
 
   /**
@@ -57,11 +74,15 @@ export class Deliveries {
    * @returns undefined if the check threw, in which case the delivery has been dead-lettered or requeued
    */
   async verify(delivery: Delivery, channel: SessionChannel): Promise<Delivery | undefined> {
+    this.verifying.add(delivery);
     try {
-      return await this.ctx.verified(delivery, channel.signal);
+      const verified = await this.ctx.verified(delivery, channel.signal);
+      this.verifying.delete(delivery);
+      return verified;
     } catch (error) {
+      this.verifying.delete(delivery);
       // The signature could not be checked, so strip all of this package's headers: any of them could be forged.
-      await this.track(delivery, this.fail(error, withoutOwnHeaders(delivery), channel));
+      await this.track({ delivery }, this.fail(error, withoutOwnHeaders(delivery), channel));
       return undefined;
     }
   }
@@ -73,7 +94,7 @@ export class Deliveries {
     settle: () => Promise<SettleResult | undefined>,
   ): Promise<void> {
     const result = settle().catch((error: unknown) => this.fail(error, delivery, channel));
-    await this.track(delivery, result);
+    await this.track({ delivery }, result);
   }
 
   /**
@@ -82,12 +103,14 @@ export class Deliveries {
    */
   async process(delivery: Delivery, channel: SessionChannel): Promise<SettleResult | undefined> {
     const { ctx } = this;
+    const tracked: Tracked = { delivery };
+    const onTicket = (ticket: Ticket) => (tracked.ticket = ticket);
     const result = inConsumerSpan(delivery, ctx.settings.topology.queue, (traced, span) =>
-      processDelivery(traced, { ...channel, span }, ctx).catch((error: unknown) =>
+      processDelivery(traced, { ...channel, span, onTicket }, ctx).catch((error: unknown) =>
         this.fail(error, traced, channel),
       ),
     );
-    await this.track(delivery, result);
+    await this.track(tracked, result);
     return await result;
   }
 
@@ -118,11 +141,12 @@ export class Deliveries {
   }
 
   /** Counts a delivery as in flight until `end` resolves, and then reports the result, if there is any. */
-  private async track(delivery: Delivery, end: Promise<SettleResult | undefined>): Promise<void> {
+  private async track(tracked: Tracked, end: Promise<SettleResult | undefined>): Promise<void> {
+    const { delivery } = tracked;
     this.inFlight.begin();
-    this.tags.add(delivery.tag);
+    this.tracked.set(delivery.tag, tracked);
     const result = await end;
-    this.tags.delete(delivery.tag);
+    this.tracked.delete(delivery.tag);
     if (result) this.ctx.settled(delivery.properties.messageId, result);
     this.inFlight.end();
   }

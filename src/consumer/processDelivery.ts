@@ -24,6 +24,8 @@ export interface DeliveryChannel {
   readonly span?: ConsumerSpan;
   /** Reports progress to the reader of the overflow queue that the delivery came from, if any. */
   readonly turn?: LaneTurn;
+  /** Receives the delivery's ticket, which shows its progress. */
+  readonly onTicket?: (ticket: Ticket) => void;
   /** Called when processing is interrupted before the delivery has been settled. */
   readonly interrupted?: (tag: DeliveryTag, hadLease: boolean) => void;
 }
@@ -66,10 +68,12 @@ export async function processDelivery(
   }
   const { task } = decoded;
   const ticket = new Ticket(task, slots.slotOf(task, signal), signal, turn);
+  channel.onTicket?.(ticket);
   let hadLease = false;
   try {
     for (let isNew = true; ; isNew = false) {
       const entered = await waitingRoom.enter(ticket, span, isNew);
+      ticket.reach(entered.kind === 'acquired' ? 'leased' : 'settling');
       if (entered.kind === 'spill') {
         await settlement.moveTo(withGroup(task, ticket.group), entered.lane, ack);
         return undefined;
@@ -85,6 +89,7 @@ export async function processDelivery(
       // If `result` is undefined, the lease was lost. The loop then reads the task's state again to decide what to do.
       if (result) return result;
       ticket.endPermits();
+      ticket.reach('admission');
     }
   } catch (error) {
     channel.interrupted?.(delivery.tag, hadLease);
@@ -113,6 +118,7 @@ async function processLeased(
     // can pass them on to another task with the Fan Out or Hand Off operation.
     await ctx.callbacks.expect(task, signal);
     const refusal = await passGates(ctx.leasedGates, ticket, lease);
+    if (refusal) ticket.reach('settling');
     if (refusal?.kind === 'requeue') {
       await ctx.waitForRedis(() => leasedRun.release(refusal.delayMs), signal);
       const requeued = withGroup({ ...task, seenBefore: true }, ticket.group);
@@ -123,16 +129,19 @@ async function processLeased(
 
     const loaded = await ctx.payloads.load(task, signal);
     if (loaded.kind === 'not_loaded') {
+      ticket.reach('settling');
       return await settlement.settle(leased, { kind: 'dead_lettered', cause: loaded }, ack);
     }
     ctx.lists.loaded(task, loaded);
 
+    ticket.reach('running');
     const startedAt = performance.now();
     const run = leasedRun.start(loaded);
     over = run.over;
     for (const permit of ticket.permits) permit.started?.(run);
     ticket.permits.push({ end: ctx.begins() });
     const result = await run.result;
+    ticket.reach('settling');
     if (await ctx.conversationRuns.withdraw(lease, result)) {
       leasedRun.stopRenewing();
       await run.over;

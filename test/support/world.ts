@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { closeIdlePublishers, withPublisher } from '../../src/rabbitmq/publisher';
 import { Consumer } from '../../src/consumer/consumer';
 import type { ConsumerStart } from '../../src/consumer/context';
+import { type DeliveryState, INSPECT, isIdle, type TriggerState } from '../../src/consumer/inspect';
 import type { ConsumerEvents, EventName } from '../../src/domain/events';
 import type { Headers } from '../../src/domain/message';
 import type { DeliveryItem, RunHost } from '../../src/domain/host';
@@ -26,6 +27,7 @@ import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';
 import type { RabbitMqNode } from './rabbitMqNode';
 import type { RedisAddress } from './redisAddress';
 import type { Engine } from './release';
+import { until } from './until';
 import { borrowVhost, type BorrowedVhost } from './vhostPool';
 
 export type Happened = { [N in EventName]: { name: N; event: ConsumerEvents[N] } }[EventName];
@@ -91,8 +93,25 @@ export interface RunningConsumer {
   ): Promise<ConsumerEvents[N]>;
   /** Waits until this many deliveries are settled. */
   settled(count: number): Promise<ConsumerEvents['settled'][]>;
+  /** Returns where each delivery is, and what else the trigger is doing. A released engine does not support this. */
+  inspect(): TriggerState;
+  /** Waits until the trigger's state fits, and returns that state. A timeout error shows the last state. */
+  until(fits: (state: TriggerState) => boolean, timeoutMs?: number): Promise<TriggerState>;
+  /** Waits until the trigger holds exactly `count` deliveries that have the given properties. */
+  holds(count: number, like?: Partial<DeliveryState>): Promise<void>;
+  /**
+   * Waits until the trigger has nothing left to settle, publish or write. It cannot know of messages that have yet to
+   * reach it, so first wait for what was sent, for example with `settled`.
+   */
+  idle(): Promise<void>;
   close(): Promise<void>;
 }
+
+/** Returns a trigger's deliveries that have the given properties. */
+export const deliveriesLike = ({ deliveries }: TriggerState, like: Partial<DeliveryState>) =>
+  deliveries.filter((one) =>
+    Object.entries(like).every(([name, value]) => one[name as keyof DeliveryState] === value),
+  );
 
 /**
  * An integration test fixture: an isolated vhost and Redis key prefix, with independent clients (`plain` and `keys`) to
@@ -227,10 +246,25 @@ export async function startConsumer(
     },
     ...more,
   });
+  const inspect = () => consumer[INSPECT]();
+  const untilState: RunningConsumer['until'] = async (fits, timeoutMs = 20_000) => {
+    const check = async () => [inspect()].find(fits);
+    return await until('The state of the trigger', check, timeoutMs).catch((cause: unknown) => {
+      throw new Error(`The trigger stayed in this state: ${JSON.stringify(inspect())}`, { cause });
+    });
+  };
   return {
     consumer,
     host,
     happened,
+    inspect,
+    until: untilState,
+    async holds(count, like = {}) {
+      await untilState((state) => deliveriesLike(state, like).length === count);
+    },
+    async idle() {
+      await untilState(isIdle);
+    },
     async event(name, fits = () => true) {
       for (;;) {
         const found = happened.find(

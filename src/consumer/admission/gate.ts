@@ -56,6 +56,7 @@ export async function passGates<R extends Refusal, Context>(
 ): Promise<R | undefined> {
   for (const gate of gates) {
     const verdict = await gate(ticket, context);
+    ticket.waitsFor = undefined;
     if (verdict.kind !== 'pass') return verdict;
     if (verdict.permit) ticket.permits.push(verdict.permit);
   }

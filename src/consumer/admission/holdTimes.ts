@@ -1,6 +1,7 @@
 import { type ConsumerSettings, TIMEOUT_MARGIN_MS } from '../../domain/settings';
 import type { Task } from '../../domain/task';
 import type { Requeue } from './gate';
+import type { Wait } from './ticket';
 
 /*
  * Limits how long a waiting delivery stays unacknowledged (its hold time) before it is requeued. If one delivery
@@ -26,8 +27,6 @@ import type { Requeue } from './gate';
  * The consumer timeout is at least T + 5 minutes (see `consumerTimeout`). That leaves a minute to record the outcome
  * and acknowledge the delivery.
  */
-
-export type Wait = 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
 
 export type HoldSettings = Pick<ConsumerSettings, 'holdMs' | 'taskTimeoutMs'>;
 

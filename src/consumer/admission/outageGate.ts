@@ -66,12 +66,14 @@ export class OutageGate {
     return { everyMs: SAVE_EVERY_MS, isQuiet: true, run: () => this.sweep() };
   }
 
-  async enter({ task, signal }: Ticket): Promise<Verdict<Requeue>> {
+  async enter(ticket: Ticket): Promise<Verdict<Requeue>> {
+    const { task, signal } = ticket;
     for (;;) {
       const now = performance.now();
       const waitMs = this.breaker.waitMs(now);
       if (waitMs === 0) return { kind: 'pass', permit: this.begin(task.key) };
       if (now > holdUntil('outage', task, this.options.settings)) return RENEWAL;
+      ticket.waitsFor = 'outage';
       await sleep(Math.min(waitMs, CHECK_EVERY_MS), signal);
       if (signal.aborted) throw new ClosedError('closed');
     }

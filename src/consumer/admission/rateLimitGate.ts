@@ -1,7 +1,7 @@
 import { RejectedError, UnavailableError } from '../../core/errors';
 import type { TaskRateLimit } from '../../domain/rateLimits';
 import { ClosedError, retryWhileUnavailable, sleep } from '../../core/retryWhileUnavailable';
-import type { Lease, Task } from '../../domain/task';
+import type { Lease } from '../../domain/task';
 import {
   beginCall,
   type RateLimitedCall,
@@ -45,14 +45,15 @@ export class RateLimitGate {
 
   constructor(private readonly options: RateLimitGateOptions) {}
 
-  async enter({ task, signal }: Ticket, lease: Lease): Promise<RateLimitVerdict> {
+  async enter(ticket: Ticket, lease: Lease): Promise<RateLimitVerdict> {
+    const { task, signal } = ticket;
     const { use } = this.options.rateLimit;
     const until = holdUntil('rate_limit', task, this.options.settings);
     const left = () => Math.max(0, until - performance.now());
     for (;;) {
       const result = await (use === 'reserve'
-        ? this.reserve(task, lease, left(), signal).catch(laterWithoutRedis)
-        : this.whileBlocked(task, signal));
+        ? this.reserve(ticket, lease, left()).catch(laterWithoutRedis)
+        : this.whileBlocked(ticket));
       if (result.kind !== 'requeue' || left() === 0) return result;
       // Hold the delivery and try again. Requeuing it immediately would make RabbitMQ deliver the next message, which
       // the rate limit would also block, until the whole queue was cycling through the delay queues.
@@ -60,12 +61,18 @@ export class RateLimitGate {
     }
   }
 
-  private async whileBlocked(task: Task, signal: AbortSignal): Promise<RateLimitVerdict> {
+  private async whileBlocked(ticket: Ticket): Promise<RateLimitVerdict> {
+    const { signal } = ticket;
     const { ms, why } = await this.readClosed(signal);
     if (signal.aborted) throw new ClosedError('closed');
     if (ms === 0) return PASS;
-    this.options.waits(task.key, why);
+    this.waits(ticket, why);
     return { kind: 'requeue', delayMs: Math.min(ms, MAX_RATE_LIMIT_DELAY_MS) };
+  }
+
+  private waits(ticket: Ticket, why: string): void {
+    ticket.waitsFor = 'rate_limit';
+    this.options.waits(ticket.task.key, why);
   }
 
   private async readClosed(signal: AbortSignal): Promise<Closed> {
@@ -95,13 +102,9 @@ export class RateLimitGate {
       : { ms: nextTryMs, why: 'blocked' };
   }
 
-  private async reserve(
-    task: Task,
-    lease: Lease,
-    maxMs: number,
-    signal: AbortSignal,
-  ): Promise<RateLimitVerdict> {
-    const { rateLimiter, rateLimit, queueId, waits } = this.options;
+  private async reserve(ticket: Ticket, lease: Lease, maxMs: number): Promise<RateLimitVerdict> {
+    const { rateLimiter, rateLimit, queueId } = this.options;
+    const { task, signal } = ticket;
     const { estimate, tenant } = task.reference;
     const { requests, input, output } = rateLimit.estimate;
     const requested = {
@@ -118,7 +121,7 @@ export class RateLimitGate {
       maxMs,
       signal,
       initialLimits: rateLimit.initialLimits,
-      onWait: (why) => waits(task.key, why.kind === 'wait' ? why.constraint : why.kind),
+      onWait: (why) => this.waits(ticket, why.kind === 'wait' ? why.constraint : why.kind),
     });
     switch (result.kind) {
       case 'begun':
@@ -126,7 +129,7 @@ export class RateLimitGate {
       case 'timed_out':
         return { kind: 'requeue', delayMs: unavailableFor(result.last) };
       case 'unknown':
-        waits(task.key, 'unknown');
+        this.waits(ticket, 'unknown');
         return REQUEUE;
       case 'oversized': {
         const { constraint, limit, asked } = result;

@@ -25,14 +25,17 @@ export class Slots {
 
   slotOf(task: Task, signal: AbortSignal): Slot {
     let isTaken = false;
-    return {
+    const slot: Slot = {
+      isWaiting: false,
       take: async () => {
         if (isTaken) return true;
         if (this.queues.isEmpty && this.count < this.limit()) {
           this.count += 1;
           isTaken = true;
         } else {
+          slot.isWaiting = true;
           isTaken = await this.wait(task, signal);
+          slot.isWaiting = false;
         }
         return isTaken;
       },
@@ -43,6 +46,7 @@ export class Slots {
         this.queues.wake('');
       },
     };
+    return slot;
   }
 
   /**

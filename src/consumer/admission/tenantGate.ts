@@ -85,6 +85,7 @@ export class TenantGate {
           if (place && group === keyGroupOf(task)) place.waitsFor = 'lease';
         }
         ticket.slot.free();
+        ticket.waitsFor = 'tenant';
         await waiter.woken(notBefore);
         if (signal.aborted) throw new ClosedError('closed');
         if (place?.eviction) return place.eviction;

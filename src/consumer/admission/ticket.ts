@@ -2,8 +2,13 @@ import type { RunResult } from '../../domain/outcome';
 import type { Task } from '../../domain/task';
 import { groupIn } from '../../messages/backlogGroup';
 
+/** What a delivery can wait for. `holdTimes.ts` limits each wait. */
+export type Wait = 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
+
 /** A delivery's handle to a concurrency slot, which it must hold to run its task. */
 export interface Slot {
+  /** Whether `take` is waiting for a free slot. */
+  isWaiting: boolean;
   /**
    * Waits for a free concurrency slot. Does nothing if the delivery already holds a slot.
    *
@@ -51,8 +56,21 @@ export interface LaneTurn {
   runs(): void;
 }
 
+/**
+ * How far a task's delivery has come:
+ *
+ * - `admission`: it has no lease yet
+ * - `leased`: it passes the remaining admission checks and loads its payload
+ * - `running`: it is in an execution, or waits for its batch to fill
+ * - `settling`: its state is recorded, any retry, dead letter or copy is published, and it is acked
+ */
+export type TicketStage = 'admission' | 'leased' | 'running' | 'settling';
+
 /** The admission state of one delivery. */
 export class Ticket {
+  /** `stage` and `waitsFor` are only reported, by `inspect.ts`. Nothing is decided by them. */
+  stage: TicketStage = 'admission';
+  waitsFor: Wait | undefined;
   readonly permits: Permit[] = [];
   /**
    * The tenant or idempotency key that is holding up the task. It is written to a header when the message is requeued
@@ -80,6 +98,11 @@ export class Ticket {
    */
   get waitedIn(): string | undefined {
     return this.turn?.group ?? groupIn(this.task.delivery);
+  }
+
+  reach(stage: TicketStage): void {
+    this.stage = stage;
+    this.waitsFor = undefined;
   }
 
   endPermits(): void {

@@ -10,9 +10,9 @@ import type { TaskLeases } from '../../tasks/leases';
 import type { ConsumerSpan } from '../../telemetry/consumerSpan';
 import type { Backlog, Place } from './backlog';
 import { type Gate, passGates, type Requeue, type Spill } from './gate';
-import { holdUntil, REQUEUE, type Wait } from './holdTimes';
+import { holdUntil, REQUEUE } from './holdTimes';
 import type { Slots } from './slots';
-import type { Ticket } from './ticket';
+import type { Ticket, Wait } from './ticket';
 import { positionOf, Waiter, type WaitQueues } from './waitQueues';
 
 export interface WaitingRoomOptions {
@@ -140,6 +140,7 @@ export class WaitingRoom {
         stallsAt = isIdle ? Math.min(stallsAt, performance.now() + STALLED_MS) : Infinity;
         const key = performance.now() >= stallsAt ? 'stalled_key' : 'key';
         if (place) place.waitsFor = needsKey ? key : 'lease';
+        ticket.waitsFor = waitFor(found);
         await waiter.woken();
         if (signal.aborted) throw new ClosedError('closed');
         if (place?.eviction) return place.eviction;

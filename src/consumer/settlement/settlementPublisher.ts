@@ -46,6 +46,9 @@ const MISSING_LANE_DELAY_MS = 1600;
  * RabbitMQ is unavailable or a queue is missing or full, because acking without a replacement would lose the task.
  */
 export class SettlementPublisher {
+  /** The number of messages that are being published, and that RabbitMQ has not confirmed yet. */
+  unconfirmed = 0;
+
   constructor(private readonly options: SettlementPublisherOptions) {}
 
   async retry(task: Task, retry: RetryMessage): Promise<void> {
@@ -125,6 +128,7 @@ export class SettlementPublisher {
       await prepare?.(failed);
       await this.options.publisher.publish(message);
     };
+    this.unconfirmed += 1;
     await retryWhileUnavailable(send, {
       refused: 'wait',
       signal,
@@ -139,7 +143,7 @@ export class SettlementPublisher {
         isShort = true;
         message = make('own headers');
       },
-    });
+    }).finally(() => (this.unconfirmed -= 1));
     return message;
   }
 }

@@ -31,16 +31,14 @@ async function age(ms: number): Promise<void> {
 }
 
 test('updates with the same key run one after the other, in the order in which they were sent', async () => {
-  const { host, event } = await world.consume({}, endless());
+  const { host, holds } = await world.consume({}, endless());
   await publish('free', 'm1', Date.now() - 3000);
   await host.started(1);
   // The newest update (`team`) arrives before the second update (`pro`).
   await publish('team', 'm3', Date.now() - 1000);
-  await event('waiting_for_lease');
-  const sentAt = Date.now() - 2000;
-  await publish('pro', 'm2', sentAt);
-  const [key = ''] = await world.keys.tasks();
-  await until('it is next', async () => Number((await world.keys.hash(key)).ahead_sent) === sentAt);
+  await holds(1, { waitsFor: 'key' });
+  await publish('pro', 'm2', Date.now() - 2000);
+  await holds(2, { waitsFor: 'key' });
   for (const count of [1, 2, 3]) {
     await host.started(count);
     expect(plansOf(host)).toEqual(['free', 'pro', 'team'].slice(0, count));

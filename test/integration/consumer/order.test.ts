@@ -57,9 +57,9 @@ async function filled(
   host = new OrderedHost(),
 ) {
   const settings = { prefetch: 1, lanes: LANES, ...options };
-  const { settled, event } = await world.consume(settings, host);
+  const { settled, event, holds } = await world.consume(settings, host);
   await send('first');
-  await world.plain.waitForDepth('work', 0);
+  await holds(1, { stage: 'running' });
   await fill();
   const { broker } = await event('ready');
   // Wait until the tasks have moved from the main queue to the fair queues, which separate tenants and, before RabbitMQ

@@ -49,7 +49,7 @@ class Provider {
 
 /** Each execution calls the provider for each of its tasks, and fails if a call fails. */
 class CallingHost extends TestHost {
-  readonly executions: { readonly at: number; readonly tasks: string[]; hasEnded: boolean }[] = [];
+  readonly executions: { readonly at: number; readonly tasks: string[] }[] = [];
 
   constructor(private readonly provider: Provider) {
     super(() => undefined);
@@ -57,10 +57,8 @@ class CallingHost extends TestHost {
 
   override async start(items: readonly DeliveryItem[]): Promise<RunEnd> {
     const tasks = items.map(({ task_id: id }) => id);
-    const execution = { at: performance.now(), tasks, hasEnded: false };
-    this.executions.push(execution);
+    this.executions.push({ at: performance.now(), tasks });
     const ends = await Promise.all(tasks.map((task) => this.provider.call(task)));
-    execution.hasEnded = true;
     return ends.find(({ kind }) => kind !== 'succeeded') ?? { kind: 'succeeded' };
   }
 }
@@ -108,9 +106,7 @@ test.each<[string, Partial<ConsumerOptions>]>([
     const { error } = await consumer.event('outage_began');
     expect(error).toMatch(/ECONNREFUSED.*\(node "Model"\)/);
     const { executions } = consumer.host;
-    await until('the end of running executions', () =>
-      Promise.resolve(executions.every(({ hasEnded }) => hasEnded)),
-    );
+    await consumer.holds(0, { stage: 'running' });
     const [before, began] = [executions.length, performance.now()];
     await pass(3);
     const tried = executions.slice(before).map(({ tasks }) => tasks);
@@ -161,13 +157,14 @@ test('full concurrency is restored after an outage, even on a single-active-cons
   provider.status = 529;
   await send(100);
   await consumer.event('outage_began');
-  await until('a prefetch of 1', async () => (await world.plain.unacked('work')) <= 1);
+  // The deliveries that arrived before the outage leave one by one, each after a trial.
+  await consumer.until(({ deliveries }) => deliveries.length <= 1, 60_000);
   provider.status = 200;
   await consumer.event('outage_ended');
   let answer = () => {};
   provider.answers = new Promise<void>((resolve) => (answer = resolve));
   await send(50, world, 'more');
-  await until('20 run', async () => (await world.plain.unacked('work')) >= 20);
+  await consumer.holds(20, { stage: 'running' });
   await pass(1);
   // Allow one message above the prefetch: the AMQP consumer that fetched probe tasks during the outage may still hold a
   // message.

@@ -32,12 +32,12 @@ const stateIn = async (queue: string) => {
 };
 
 test('no task starts or is acked while Redis is down, and each task runs once after Redis recovers', async () => {
-  const { host, event, settled } = await world.consume({ queue: 'down', prefetch: 3 });
+  const { host, event, settled, holds } = await world.consume({ queue: 'down', prefetch: 3 });
   await redisServer.kill();
   const ids = ['a', 'b', 'c', 'd', 'e'];
   await publish('down', ...ids);
   await event('unavailable', ({ server }) => server === 'redis');
-  await world.plain.waitForUnacked('down', 3);
+  await holds(3);
   await world.plain.waitForDepth('down', 2);
   expect(host.runs).toHaveLength(0);
   await redisServer.start();

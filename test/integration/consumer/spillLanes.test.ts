@@ -35,16 +35,8 @@ const shortage = async () =>
   (await withRedis(world.redis, (redis) => readSpillLanes(redis, 'q'))).shortage;
 const drained = () => until('all queues are empty', async () => (await messages()) === 0);
 
-/**
- * Waits until the trigger has recorded that these tasks are held up by their tenant's limit. RabbitMQ's count of
- * unacked messages cannot show this, because it includes deliveries that are in transit or being moved to another
- * queue.
- */
-const atTenantGate = (names: string[]) =>
-  until('the tasks wait for their tenant', async () => {
-    const waiting = new Set((await world.keys.keys()).map((key) => key.split(':tenant-wait:')[1]));
-    return names.every((name) => waiting.has(name));
-  });
+const FOR_TENANT = { waitsFor: 'tenant' } as const;
+const FOR_KEY = { waitsFor: 'key' } as const;
 
 describe("a tenant's backlog", () => {
   test.each([
@@ -60,7 +52,7 @@ describe("a tenant's backlog", () => {
       // Two of the 300 tasks are not in the overflow queue: the running task, and the next task, which the trigger
       // holds.
       await inLane(lane, 298);
-      await until('the moves are acknowledged', async () => (await unacked()) === 2);
+      await trigger.holds(2);
       host.release((name) => name.startsWith('small'));
       expect(await tasks('small', 5)).toEqual(await host.ran('small', 5));
       host.release();
@@ -75,9 +67,9 @@ describe("a tenant's backlog", () => {
   );
 
   test("needs no overflow queue if it fits in the trigger's memory", async () => {
-    const { host } = await start();
+    const { host, holds } = await start();
     const sent = await tasks('t', CAPACITY + 1);
-    await world.plain.waitForUnacked('work', sent.length);
+    await holds(CAPACITY, FOR_TENANT);
     expect(await host.release().ran('t', sent.length)).toEqual(sent);
     expect(await lanes()).toBe(0);
   });
@@ -151,25 +143,26 @@ describe("a tenant's backlog", () => {
   });
 
   test('does not starve the main queue when backlogs could fill every slot', async () => {
-    const { host } = await start({ tenantAtOnce: 2 });
+    const { host, holds } = await start({ tenantAtOnce: 2 });
     await tasks('a', 100);
     await inLane(0, 97);
     await tasks('b', 100);
     await inLane(1, 97);
     await tasks('busy', 1);
     await tasks('small', 1);
-    await until('it waits for a slot', async () => (await unacked()) === PREFETCH + 3);
+    await holds(1, { taskId: 'small/0', waitsFor: 'slot' });
     await host.release((name) => !name.startsWith('busy')).ran('small', 1);
     expect(host.order.indexOf('small/0')).toBeLessThan(10);
   });
 
   test("is overtaken by the tenant's urgent tasks, at two urgent tasks per normal task", async () => {
-    const { host, event } = await start({ priorities: true });
-    await atTenantGate((await tasks('t', 100)).slice(1));
+    const { host, event, holds } = await start({ priorities: true });
+    await tasks('t', 100);
     const { lane } = await event('backlog_spilled');
-    await world.plain.waitForUnacked(lane, 1);
+    await world.plain.waitForDepth(lane, 98);
+    await holds(1, { ...FOR_TENANT, fromLane: lane });
     const urgent = await tasks('t', 6, { from: 1000, priority: 9 });
-    await atTenantGate(urgent);
+    await holds(urgent.length, { ...FOR_TENANT, fromLane: undefined });
     const ran = await host.release().ran('t', 106);
     expect(ran.slice(0, 4)).toEqual(['t/0', 't/1000', 't/1001', 't/1']);
     expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
@@ -177,12 +170,14 @@ describe("a tenant's backlog", () => {
   });
 
   test('uses separate overflow queues for urgent and normal tasks', async () => {
-    const { host, event } = await start();
+    const { host, holds, event } = await start();
     const normal = await tasks('t', 100);
     await event('backlog_spilled', ({ group }) => group === 'tenant:t');
     const urgent = await tasks('t', 60, { from: 1000, priority: 9 });
     await event('backlog_spilled', ({ group }) => group === 'urgent:t');
-    await world.plain.waitForDepth('work', 0);
+    await inLane(0, 98);
+    await inLane(1, 59);
+    await holds(3);
     const ran = await host.release().ran('t', 160);
     expect(ran.filter((name) => urgent.includes(name))).toEqual(urgent);
     expect(ran.filter((name) => normal.includes(name))).toEqual(normal);
@@ -190,7 +185,7 @@ describe("a tenant's backlog", () => {
   });
 
   test('is overtaken by the retry of an earlier task', async () => {
-    const { host } = await start({ retry: SOON, tenantAtOnce: 2 });
+    const { host, holds } = await start({ retry: SOON, tenantAtOnce: 2 });
     // Send the first task, which will fail, and let the clock advance before sending the rest. A retry only overtakes
     // tasks that were sent at least 1 ms after the original task.
     await tasks('t', 1);
@@ -201,9 +196,8 @@ describe("a tenant's backlog", () => {
     await inLane(0, 97);
     host.runs[0]?.end(failure());
     await host.ran('t', 3);
-    // Expect four unacked deliveries: two running tasks, the retry, and the next task from the overflow queue.
-    await atTenantGate(['t/0']);
-    await until('the failed delivery is acknowledged', async () => (await unacked()) === 4);
+    await holds(1, { ...FOR_TENANT, isRetry: true });
+    await holds(1, { ...FOR_TENANT, taskId: 't/3' });
     const ran = await host.release().ran('t', 101);
     expect(ran.slice(0, 5)).toEqual(['t/0', 't/1', 't/2', 't/0', 't/3']);
   });
@@ -333,7 +327,7 @@ describe('when no overflow queue is available', () => {
     const trigger = await world.consume(options, host, { broker });
     expect(await trigger.event('lanes_exhausted')).toEqual({ reason: 'consumer_timeout' });
     await inLane(0, 0);
-    await world.plain.waitForUnacked('work.lane.0', 0);
+    await trigger.holds(0, { stage: 'routing' });
     expect((await host.release().ran('t', 59)).sort()).toEqual(named('t', 59, 1).sort());
     await trigger.close();
     newer.stop();
@@ -369,7 +363,7 @@ describe('when no overflow queue is available', () => {
     const trigger = await start({ spillLanes: 0, tenantAtOnce: 0 });
     const sent = await updates('k', 100);
     await trigger.event('lanes_exhausted');
-    await world.plain.waitForUnacked('work', PREFETCH + CAPACITY);
+    await trigger.holds(PREFETCH + CAPACITY - 1, FOR_KEY);
     expect(await trigger.host.release().ran('k', 100)).toEqual(sent);
     expect(requeuesOf(trigger)).toBe(0);
   });
@@ -430,9 +424,9 @@ describe('a backlog of updates with the same key', () => {
   test('keeps its order on a queue that the trigger did not declare', async () => {
     await world.plain.declare('work', { 'x-queue-type': 'quorum' });
     const topology = { queue: 'work', mode: 'use_existing' } as const;
-    const { host } = await start({ tenantAtOnce: 0, topology });
+    const { host, holds } = await start({ tenantAtOnce: 0, topology });
     const sent = await updates('k', 30);
-    await world.plain.waitForUnacked('work', sent.length);
+    await holds(sent.length - 1, FOR_KEY);
     expect(await host.release().ran('k', 30)).toEqual(sent);
   });
 

@@ -51,7 +51,7 @@ test('messages that arrive while the trigger is busy are answered together in th
   await host.started(1);
   await chats.publish('a', 'two', 'three');
   await collected(3, trigger);
-  await world.plain.waitForUnacked('work', 0);
+  await trigger.holds(0, { stage: 'routing' });
   const heldBack = () =>
     chats.withRedis(async (redis) => {
       return (await readQueueState(redis, await queueIdOfQueue(redis, 'work'))).heldBack;

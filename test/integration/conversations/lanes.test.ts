@@ -14,7 +14,7 @@ const chats = chatsIn(world);
  */
 async function orderAfterBacklog(options: object, backlog: [chat: string, more: object][]) {
   const host: TestHost = new TestHost(() => (host.runs.length === 0 ? undefined : SUCCEEDED));
-  await world.consume({ conversation: inRunsOf(2), prefetch: 1, ...options }, host);
+  const trigger = await world.consume({ conversation: inRunsOf(2), prefetch: 1, ...options }, host);
   await chats.dispatch('', 'busy');
   await host.started(1);
   const ready = async () => {
@@ -29,9 +29,8 @@ async function orderAfterBacklog(options: object, backlog: [chat: string, more: 
     await chats.dispatch(chat, `${chat} 2`, { ...more, priority: undefined });
   }
   await until('the backlog', async () => (await ready()) === backlog.length, 30_000);
-  // Wait until every chat message is acked. By then, RabbitMQ has confirmed that each chat's task is in a lane queue
-  // (`<queue>.lane.<n>`). The trigger therefore knows which lane queues have work.
-  await world.plain.waitForUnacked('work', 0);
+  // A lane queue shows a message before the trigger has its publisher confirm, and so knows that the queue has work.
+  await trigger.holds(0, { stage: 'routing' });
   host.runs[0]?.end(SUCCEEDED);
   await host.started(backlog.length + 1);
   return textsOf(host).slice(1);

@@ -242,7 +242,7 @@ describe('the input of a task', () => {
     const { publish, running, list, input } = await indexedQueue(world, {}, new TestHost(), {});
     await publish('a', { data: { title: 'Private' } });
     await running.settled(1);
-    await until('The changes are written', async () => (await list('done')).rows.length > 0);
+    await running.idle();
     expect((await list('done')).rows).toMatchObject([{ name: 'a', isNameFromInput: false }]);
     expect(await input('a')).toBeUndefined();
   });

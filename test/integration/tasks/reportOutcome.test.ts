@@ -260,8 +260,8 @@ describe('a task at a Wait node', () => {
   }
 
   test('is marked as done by Task: Complete, and its scheduled timeout message is dropped on arrival', async () => {
-    const { host, settled } = await waiting({ waitLimitMs: 4000 });
-    await world.plain.waitForUnacked('work', 0);
+    const { host, settled, holds } = await waiting({ waitLimitMs: 4000 });
+    await holds(0);
     expect(await report(host, { kind: 'complete' })).toEqual({ recorded: true });
     expect(await hash()).toMatchObject({ state: 'done' });
     expect((await settled(2))[1]?.result).toEqual({ kind: 'dropped', state: 'done' });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 
-import { holdUntil, runTimeLeft, type Wait } from '../../../../src/consumer/admission/holdTimes';
+import { holdUntil, runTimeLeft } from '../../../../src/consumer/admission/holdTimes';
+import type { Wait } from '../../../../src/consumer/admission/ticket';
 import { DAY_MS } from '../../../../src/core/time';
 import { TIMEOUT_MARGIN_MS } from '../../../../src/domain/settings';
 import type { Task } from '../../../../src/domain/task';
