@@ -15,14 +15,13 @@ import { type RedisClient, withRedis } from '../redis/client';
 import { type KnownClusters, knownClusters } from '../queues/clusters';
 import { type QueuePause, readPause } from '../queues/controls';
 import { type MissingTopology, readMissingTopology } from '../queues/missingTopology';
+import { type KnownOutage, readOutage } from '../queues/outage';
 import {
   currentQueues,
-  type KnownOutage,
   queuesOf,
   queuesOfCluster,
   registeredQueues,
   type RegisteredQueue,
-  readOutage,
   spillLanesOf,
 } from '../queues/queues';
 import { type QueueState, readQueueState } from '../queues/queueState';

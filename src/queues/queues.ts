@@ -90,21 +90,6 @@ interface QueueReport {
   readonly isNow: boolean;
 }
 
-/** An ongoing outage: a queue's executions keep failing because a server that they need is unavailable. */
-export interface KnownOutage {
-  /** When the outage began, as an ISO 8601 timestamp. */
-  readonly since: string;
-  readonly error: string;
-}
-
-export async function readOutage(
-  redis: RedisClient,
-  queueId: string,
-): Promise<KnownOutage | undefined> {
-  const text = await redis.ask((client) => client.get(redis.keys.outage(queueId)));
-  return text === null ? undefined : (JSON.parse(text) as KnownOutage);
-}
-
 /**
  * Records how many lane queues (`<queue>.lane.<n>`) a task queue has. Returns the highest count ever recorded, because
  * lane queues from an earlier configuration may still hold tasks.

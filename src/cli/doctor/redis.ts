@@ -9,12 +9,8 @@ import { MAX_SHARE } from '../../payloads/payloads';
 import { readServerInfoOfEach, type ServerInfo } from '../../redis/check';
 import type { RedisClient } from '../../redis/client';
 import { sampleKeys } from '../../redis/sampleKeys';
-import {
-  queuesOf,
-  type RegisteredQueue,
-  readOutage,
-  listDeadLettersCommand,
-} from '../../queues/queues';
+import { readOutage } from '../../queues/outage';
+import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../queues/queues';
 import { type Finding, Findings } from './findings';
 
 /**

@@ -6,7 +6,7 @@ import { truncate } from '../../core/text';
 import type { EmitEvent } from '../../domain/events';
 import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
-import type { KnownOutage } from '../../queues/queues';
+import type { KnownOutage } from '../../queues/outage';
 import { releaseAfterOutage } from '../../tasks/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue, Verdict } from './gate';

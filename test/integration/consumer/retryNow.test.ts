@@ -2,7 +2,7 @@ import { cancelTask, discard as discardDeadLetters } from '../../../src';
 import { HEADER } from '../../../src/domain/names';
 import type { RunError } from '../../../src/domain/outcome';
 import type { Outgoing } from '../../../src/domain/message';
-import { readOutage } from '../../../src/queues/queues';
+import { readOutage } from '../../../src/queues/outage';
 import { ConfirmingPublisher, withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedisOf } from '../../../src/redis/client';
 import { releaseAfterOutage, retryObstacle } from '../../../src/tasks/retryNow';
