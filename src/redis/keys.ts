@@ -88,7 +88,7 @@ export class Keys {
   /** Hashes: a queue's pause state, and the heartbeats of its triggers. See `controlQueue.lua`. */
   readonly paused = (queueId: string) => `${this.ofQueue(queueId)}:paused`;
   readonly controls = (queueId: string) => `${this.ofQueue(queueId)}:controls`;
-  /** Channel: announces that a user has applied Pause, Resume or Retry Now to the queue. */
+  /** Channel: announces Pause, Resume or Retry Now for the queue, and the deletion of its outage record. */
   readonly controlsChanged = (queueId: string) => `${this.controls(queueId)}-changed`;
   /** Hash: the deliveries that were returned to RabbitMQ because the queue was paused. See `handBack.ts`. */
   readonly handedBack = (queueId: string) => `${this.ofQueue(queueId)}:handed-back`;

@@ -6,7 +6,12 @@ import { truncate } from '../../core/text';
 import type { EmitEvent } from '../../domain/events';
 import type { RunResult } from '../../domain/outcome';
 import type { RedisClient } from '../../redis/client';
-import type { KnownOutage } from '../../queues/outage';
+import {
+  deleteOutage,
+  type KnownOutage,
+  WRITE_OUTAGE_EVERY_MS,
+  writeOutage,
+} from '../../queues/outage';
 import { releaseAfterOutage } from '../../tasks/retryNow';
 import { CircuitBreaker } from './circuitBreaker';
 import type { Requeue, Verdict } from './gate';
@@ -18,8 +23,6 @@ import { errorOf, healthSignalOf } from '../../domain/failures';
 const BACKOFF = { baseMs: 1000, factor: 4, capMs: 60_000 };
 /** How often a waiting delivery polls the circuit breaker. */
 const CHECK_EVERY_MS = 500;
-/** How often the outage record in Redis is refreshed. */
-const SAVE_EVERY_MS = 60_000;
 const MAX_ERROR = 300;
 
 export interface OutageGateOptions {
@@ -36,6 +39,8 @@ export interface OutageGateOptions {
 export class OutageGate {
   private readonly breaker: CircuitBreaker;
   private outage: KnownOutage | undefined;
+  /** The outage that this trigger has written to Redis, and has yet to delete. */
+  private written: KnownOutage | undefined;
   /**
    * When an outage ends, the retries that it caused are run early. `ended` counts the outages that have ended, and
    * `released` counts the outages whose retries have been sent.
@@ -63,7 +68,14 @@ export class OutageGate {
 
   /** Keeps the outage record in Redis up to date, and releases the waiting retries when an outage has ended. */
   job(): Job {
-    return { everyMs: SAVE_EVERY_MS, isQuiet: true, run: () => this.sweep() };
+    const { redis, queueId } = this.options;
+    return {
+      everyMs: WRITE_OUTAGE_EVERY_MS,
+      isQuiet: true,
+      subscribe: ({ request }) => redis.listen(redis.keys.controlsChanged(queueId), request),
+      run: () => this.sweep(),
+      finish: () => this.save(undefined),
+    };
   }
 
   async enter(ticket: Ticket): Promise<Verdict<Requeue>> {
@@ -112,21 +124,22 @@ export class OutageGate {
   }
 
   private async sweep(): Promise<void> {
-    await this.save();
+    await this.save(this.outage);
     const { ended } = this;
     if (this.outage || this.released === ended) return;
     await releaseAfterOutage(this.options.redis, this.options.queueId);
     this.released = ended;
   }
 
-  /** Writes or deletes the outage record that monitors read. It has a TTL, in case this process dies mid-outage. */
-  private async save(): Promise<void> {
+  private async save(outage: KnownOutage | undefined): Promise<void> {
     const { redis, queueId } = this.options;
-    const { outage } = this;
-    const key = redis.keys.outage(queueId);
-    await redis.ask(async (client) => {
-      if (outage) await client.set(key, JSON.stringify(outage), 'PX', 3 * SAVE_EVERY_MS);
-      else await client.del(key);
-    });
+    if (outage) {
+      // Note the write first, because it may take effect even if its reply is lost.
+      this.written = outage;
+      await writeOutage(redis, queueId, outage);
+    } else if (this.written) {
+      await deleteOutage(redis, queueId, this.written);
+      this.written = undefined;
+    }
   }
 }

@@ -1,0 +1,96 @@
+import { OutageGate } from '../../../src/consumer/admission/outageGate';
+import type { Ticket } from '../../../src/consumer/admission/ticket';
+import { Jobs } from '../../../src/core/jobs';
+import type { RunEnd } from '../../../src/domain/outcome';
+import { readOutage } from '../../../src/queues/outage';
+import { RedisClient } from '../../../src/redis/client';
+import { failure } from '../../support/failingRuns';
+import { until } from '../../support/until';
+import { settingsOf, TestHost, worldForEachTest } from '../../support/world';
+
+/* A queue has one outage record in Redis, which alerts and the dashboard read, but each trigger has its own outages. */
+
+const world = worldForEachTest();
+let redis: RedisClient;
+let owners: Jobs<'outage'>[];
+beforeEach(async () => {
+  redis = await RedisClient.open(world.redis, 'fail_fast');
+  owners = [];
+});
+afterEach(async () => {
+  await Promise.all(owners.map((jobs) => jobs.stop()));
+  redis.close();
+});
+
+const recorded = async () => (await readOutage(redis, 'q'))?.error;
+const unavailable = (message: string) => failure({ httpStatus: 503, message });
+
+/** Starts the part of a trigger that records outages, so that a test need not wait for its periodic job. */
+function startGate() {
+  const jobs = new Jobs<'outage'>({ onError: () => undefined });
+  owners.push(jobs);
+  const settings = settingsOf({ topology: { queue: 'work' } });
+  const requestJob = () => jobs.request('outage');
+  const gate = new OutageGate({ redis, queueId: 'q', settings, emit: jest.fn(), requestJob });
+  jobs.add('outage', gate.job());
+  const written = () => until('the job', async () => jobs.busy.length === 0);
+  const run = async (key: string, end: RunEnd) => {
+    gate.hurry();
+    const { signal } = new AbortController();
+    const task = { key, arrivedAt: performance.now() };
+    const verdict = await gate.enter({ task, signal } as Ticket);
+    if (verdict.kind === 'pass') verdict.permit?.ran?.({ kind: 'ended', end });
+    await written();
+  };
+  return {
+    close: () => jobs.stop(),
+    recover: () => run('trial', { kind: 'succeeded' }),
+    async fail(message: string) {
+      for (let task = 0; !gate.isOutage; task += 1) await run(`${task}`, unavailable(message));
+    },
+    async runJob() {
+      requestJob();
+      await written();
+    },
+  };
+}
+
+test("a healthy trigger leaves another trigger's outage record alone, while it runs and when it closes", async () => {
+  const [failing, healthy] = [startGate(), startGate()];
+  await failing.fail('down');
+  await healthy.runJob();
+  expect(await recorded()).toBe('down');
+  await healthy.close();
+  expect(await recorded()).toBe('down');
+  await failing.recover();
+  expect(await recorded()).toBeUndefined();
+});
+
+test('a trigger that recovers leaves the record that another trigger has written since', async () => {
+  const [first, second] = [startGate(), startGate()];
+  await first.fail('first');
+  await second.fail('second');
+  await first.recover();
+  expect(await recorded()).toBe('second');
+});
+
+test.each(['recover', 'close'] as const)(
+  'when the trigger that wrote the record leaves its outage (%s), another trigger records its own at once',
+  async (leave) => {
+    const [first, second] = [startGate(), startGate()];
+    await first.fail('first');
+    await second.fail('second');
+    await second[leave]();
+    await until('the first outage', async () => (await recorded()) === 'first', 5000);
+  },
+);
+
+test('a trigger that closes during an outage deletes its record, which no other trigger would', async () => {
+  const trigger = await world.consume({ queueId: 'q' }, new TestHost(() => unavailable('down')));
+  for (let id = 0; id < 10; id += 1) {
+    await world.plain.publish('work', { task_id: `${id}`, intent: 'x' });
+  }
+  await until('the outage', async () => (await recorded()) === 'down');
+  await trigger.close();
+  await until('its end', async () => (await recorded()) === undefined, 5000);
+});
