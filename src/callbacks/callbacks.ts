@@ -125,15 +125,14 @@ export class Callbacks {
     { reason, message }: DeadLetterCause,
   ): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
+    const [set, channel] = [redis.keys.callbacks(queueId), redis.keys.callbacksDue(queueId)];
     const ended = String(currentTime());
     for (const to of callbacksIn(headers)) {
       this.needJob();
       const error = mask(message);
       const callback: DueCallback = { to, ended, dead, state: 'dead_lettered', reason, error };
-      const args = [JSON.stringify(callback), 0, 0, GIVE_UP_MS, redis.keys.callbacksDue(queueId)];
-      await waitForRedis(() =>
-        redis.run(scheduleCheckScript, [redis.keys.callbacks(queueId)], args),
-      );
+      const args = { member: JSON.stringify(callback), delayMs: 0, ttlMs: GIVE_UP_MS, channel };
+      await waitForRedis(() => scheduleCheckScript.run(redis, { set }, args));
     }
   }
 
