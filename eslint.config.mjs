@@ -147,6 +147,20 @@ export default defineConfig(
     },
   },
   {
+    files: ['src/**/*.{ts,tsx}'],
+    ignores: ['src/redis/script.ts'],
+    rules: {
+      'no-restricted-properties': [
+        'error',
+        {
+          object: 'redis',
+          property: 'run',
+          message: "Call the script's own run, with named inputs.",
+        },
+      ],
+    },
+  },
+  {
     // The CLI writes to the terminal.
     files: ['src/cli/**/*.ts'],
     rules: { 'no-console': 'off' },

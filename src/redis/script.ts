@@ -30,7 +30,7 @@ export interface Signature<Keys extends Shape, Args extends Shape, Reply> extend
   'each'
 > {
   /** The script reads each key as `KEY.<name>`. */
-  readonly keys?: Keys;
+  readonly keys: Keys;
   /** The script reads each argument as `ARG.<name>`. */
   readonly args?: Args;
   /** Values that TypeScript and the script share. Each becomes a Lua local with the same name. */
@@ -58,9 +58,9 @@ export function luaScript<
 >(
   folder: string,
   name: string,
-  { keys, args, constants = {}, reply, each }: Signature<Keys, Args, Reply> = {},
+  { keys, args, constants = {}, reply, each }: Signature<Keys, Args, Reply>,
 ): TypedScript<Keys, Args, Reply> {
-  const keyInputs = new ScriptInputs('KEYS', keys ?? {});
+  const keyInputs = new ScriptInputs('KEYS', keys);
   const argInputs = new ScriptInputs('ARGV', args ?? {});
   // The prelude has no line break, so that it does not shift the line numbers in Lua's error messages.
   const prelude = [

@@ -100,8 +100,12 @@ export class TaskLeases extends Renewals<KeptLease> {
    * @param delayMs the time until the requeued message is delivered again
    */
   async release({ key, fence }: Lease, delayMs: number): Promise<void> {
-    const task = this.options.redis.keys.task(this.options.queueId, key);
-    await releaseLeaseScript.run(this.options.redis, { task }, { fence, delayMs });
+    const { redis, queueId } = this.options;
+    await releaseLeaseScript.run(
+      redis,
+      { task: redis.keys.task(queueId, key) },
+      { fence, delayMs },
+    );
   }
 
   /** Keeps renewing a lease until the returned function is called. */
@@ -159,10 +163,11 @@ export class TaskLeases extends Renewals<KeptLease> {
   }
 
   private async requestLeases(all: readonly LeaseRequest[]): Promise<AcquireLeaseResult[]> {
-    const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = this.options.settings;
+    const { settings, redis, queueId, lists, isQueued, lateMs } = this.options;
+    const { leaseMs, deduplicationMs, maxCrashes, ifKeyReused } = settings;
     const deliveries: string[] = [];
     for (const { task, isBehind } of all) {
-      const fields = this.options.lists.fieldsOf(task);
+      const fields = lists.fieldsOf(task);
       const texts = [
         task.replays ?? '',
         task.child ? serializeMembership(task.child) : '',
@@ -179,15 +184,15 @@ export class TaskLeases extends Renewals<KeptLease> {
         ...fields,
       );
     }
-    const replies = await acquireLeaseScript.run(this.options.redis, this.keysOf(all), {
+    const replies = await acquireLeaseScript.run(redis, this.keysOf(all), {
       leaseMs,
       windowMs: deduplicationMs,
       maxCrashes,
-      lateMs: this.options.lateMs(),
+      lateMs: lateMs(),
       ownerPrefix: `${this.owner}:`,
-      isQueued: this.options.isQueued,
+      isQueued,
       isStrict: ifKeyReused === 'dead_letter',
-      channel: this.options.redis.keys.changedTasks(this.options.queueId),
+      channel: redis.keys.changedTasks(queueId),
       deliveries,
     });
     return all.map(({ key }, index) => {
@@ -199,16 +204,16 @@ export class TaskLeases extends Renewals<KeptLease> {
   }
 
   private keysOf(some: readonly { readonly key: string }[]): { tasks: string[] } {
-    return {
-      tasks: some.map(({ key }) => this.options.redis.keys.task(this.options.queueId, key)),
-    };
+    const { redis, queueId } = this.options;
+    return { tasks: some.map(({ key }) => redis.keys.task(queueId, key)) };
   }
 
   private async renewLeases(some: readonly KeptLease[]): Promise<void> {
+    const { settings, redis, ids, lists } = this.options;
     const keys = this.keysOf(some.map(({ lease }) => lease));
-    const replies = await renewLeasesScript.run(this.options.redis, keys, {
-      leaseMs: this.options.settings.leaseMs,
-      ttlMs: 2 * this.options.settings.deduplicationMs,
+    const replies = await renewLeasesScript.run(redis, keys, {
+      leaseMs: settings.leaseMs,
+      ttlMs: 2 * settings.deduplicationMs,
       leases: some.map(({ lease, task }) => ({
         fence: lease.fence,
         owner: `${this.owner}:${arrivalOf(task)}`,
@@ -226,8 +231,8 @@ export class TaskLeases extends Renewals<KeptLease> {
       const [result, outcome, outcomeData = ''] = replies[index] ?? [];
       kept.missedHeartbeats = result === 'silent' ? (kept.missedHeartbeats ?? 0) + 1 : 0;
       if (result === 'restored') {
-        this.options.lists.leased([kept.task]);
-        this.options.ids.addByContent(kept.task).catch(() => undefined);
+        lists.leased([kept.task]);
+        ids.addByContent(kept.task).catch(() => undefined);
       }
       if (outcome) kept.onOutcome(parseOutcome(outcome, outcomeData));
       else if (result === 'idle') kept.idle('the execution failed');

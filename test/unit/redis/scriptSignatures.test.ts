@@ -12,7 +12,11 @@ import { textOf } from '../../support/pages';
 
 const SOURCE = join(__dirname, '../../../src');
 
-const mockScripts: { name: string; code: string; signature: loader.Signature<Shape, Shape, unknown> }[] = []; // prettier-ignore
+const mockScripts: {
+  name: string;
+  code: string;
+  signature: loader.Signature<Shape, Shape, unknown>;
+}[] = [];
 
 jest.mock('../../../src/redis/script', () => {
   const actual = jest.requireActual<typeof loader>('../../../src/redis/script');
@@ -20,7 +24,7 @@ jest.mock('../../../src/redis/script', () => {
     const script = actual.luaScript(folder, name, signature);
     // The first line holds the generated prelude, followed by a comment.
     const code = script.lua.slice(script.lua.indexOf('\n')).replace(/^\s*--.*$/gm, '');
-    mockScripts.push({ name, code, signature: signature ?? {} });
+    mockScripts.push({ name, code, signature });
     return script;
   };
   return { ...actual, luaScript };
@@ -32,28 +36,31 @@ for (const file of files) {
     jest.requireActual(join(SOURCE, file));
   }
 }
-const scripts = mockScripts.filter(({ signature }) => signature.keys);
 
 const matches = (code: string, pattern: RegExp) => [...new Set(code.match(pattern))];
 
 /** Returns the problems of all scripts, each with the script's name. */
-const problems = (find: (script: (typeof scripts)[number]) => string[]) =>
-  scripts.flatMap((script) => find(script).map((problem) => `${script.name}: ${problem}`));
+const problems = (find: (script: (typeof mockScripts)[number]) => string[]) =>
+  mockScripts.flatMap((script) => find(script).map((problem) => `${script.name}: ${problem}`));
 
 test('every Lua file that is not an include is loaded as a script, once', () => {
-  const names = files.filter((file) => /lua.\w+\.lua$/.test(file)).map((file) => basename(file, '.lua')); // prettier-ignore
+  const names = files
+    .filter((file) => /lua.\w+\.lua$/.test(file))
+    .map((file) => basename(file, '.lua'));
   expect(mockScripts.map(({ name }) => name).sort()).toEqual(names.sort());
 });
 
 test('a script reads only the keys, arguments and constants that it declares', () => {
-  const undeclared = problems(({ code, signature: { keys = {}, args = {}, constants = {} } }) => {
+  const undeclared = problems(({ code, signature: { keys, args = {}, constants = {} } }) => {
     const locals = matches(code, /(?<=\blocal )\w+(,\s*\w+)*/g).flatMap((all) => all.split(/,\s*/));
     const known = ['KEY', 'ARG', 'KEYS', 'ARGV', ...locals, ...Object.keys(constants)];
     const withoutText = code.replace(/'[^'\n]*'|--.*/g, '');
     return [
       ...matches(code, /(?<=\bKEY\.)\w+/g).filter((name) => !(name in keys)),
       ...matches(code, /(?<=\bARG\.)\w+/g).filter((name) => !(name in args)),
-      ...matches(withoutText, /(?<![\w.])[A-Z][A-Z_\d]+\b/g).filter((name) => !known.includes(name)), // prettier-ignore
+      ...matches(withoutText, /(?<![\w.])[A-Z][A-Z_\d]+\b/g).filter(
+        (name) => !known.includes(name),
+      ),
     ];
   });
   expect(undeclared).toEqual([]);
