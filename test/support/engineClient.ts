@@ -70,6 +70,11 @@ export function clientOf(
       const name = await nameOf(queue, key);
       return await withRedis((open) => engine.getTask(open, name));
     },
+    /** Performs the Retry Now operation for one task. */
+    async retryNow(queue: string, key: string) {
+      const { queueId } = await nameOf(queue, key);
+      return await withRedis((open) => engine.retryNow(open, queueId, [key]));
+    },
     /** Performs the Dead Letter: Replay operation. */
     replay: (queue: string, options: Parameters<Engine['replay']>[3]) =>
       engine.withPublisher(broker, (publisher) =>

@@ -166,16 +166,53 @@ export function timeShift(ageMs: number): (text: string) => string {
       .replace(/^\d{8}(?=:)/g, add(hours * 60));
 }
 
+/** Like `timeShift`, for the callback index. Its due times are in microseconds, and its tickets are negated times. */
+function microsecondShift(ageMs: number): (text: string) => string {
+  return (text) =>
+    text.replace(/(?<=^#?-?)1[78]\d{14}$/, (us) => String(Number(us) + ageMs * 1000));
+}
+
+const PERIOD = /\b20\d\d-\d\d(?:-\d\d)?(?![\w-])/g;
+
 /**
- * Returns a function that shifts the UTC date in a cost key's name, so that the day of the recording becomes the day of
- * `now`.
+ * Returns a function that shifts the UTC days and months in cost data from the time `at` to the time `now`. The day of
+ * the recording becomes today, and the day before becomes yesterday. Months and earlier days move by whole months, so
+ * that a day stays in the month into which it was rolled up.
  */
-function dayShift(at: number, now: number): (name: string) => string {
-  const shiftMs = (Math.floor(now / DAY_MS) - Math.floor(at / DAY_MS)) * DAY_MS;
-  return (name) =>
-    name.replace(/(?<=:costs:)\d{4}-\d\d-\d\d/, (day) =>
-      new Date(Date.parse(day) + shiftMs).toISOString().slice(0, 10),
-    );
+function calendarShift(at: number, now: number): (text: string) => string {
+  const dayOf = (time: number) => Math.floor(time / DAY_MS);
+  const monthOf = (time: number) =>
+    new Date(time).getUTCFullYear() * 12 + new Date(time).getUTCMonth();
+  return (text) =>
+    text.replace(PERIOD, (period) => {
+      const date = new Date(period);
+      if (isDay(period) && dayOf(at) - dayOf(date.getTime()) <= 1) {
+        date.setUTCDate(date.getUTCDate() + dayOf(now) - dayOf(at));
+      } else date.setUTCMonth(date.getUTCMonth() + monthOf(now) - monthOf(at));
+      return date.toISOString().slice(0, period.length);
+    });
+}
+
+const isDay = (period: string): boolean => period.length === 'YYYY-MM-DD'.length;
+
+/** Returns when a UTC day or month ends, as Unix time in ms. */
+function endOf(period: string): number {
+  const start = new Date(period);
+  return isDay(period) ? start.getTime() + DAY_MS : start.setUTCMonth(start.getUTCMonth() + 1);
+}
+
+/** Returns a function that moves all times and dates in the name and the contents of the key `name`. */
+function clockShift(name: string, at: number, ageMs: number, now: number) {
+  const times = timeShift(ageMs);
+  if (/:callback(?:s$|-index:)/.test(name)) {
+    return (text: string) => microsecondShift(ageMs)(times(text));
+  }
+  if (!name.includes(':{costs}:')) return times;
+  const calendar = calendarShift(at, now);
+  // A budget ends with its day or month, however much of it was left at the time of the recording.
+  const [, period] = /:costs:([\d-]+):ends$/.exec(name) ?? [];
+  const moved = period ? timeShift(endOf(calendar(period)) - endOf(period)) : times;
+  return (text: string) => calendar(moved(text));
 }
 
 /**
@@ -217,13 +254,13 @@ export async function writeKeys(
   const { downtimeMs = 0 } = restoring;
   const now = Number((await client.time())[0]) * 1000;
   const ageMs = now - downtimeMs - stored.at;
-  const [times, days] = [timeShift(ageMs), dayShift(stored.at, now)];
   const addresses = addressShift(stored, restoring);
-  const moved = (text: string) =>
-    addresses(times(text)).replaceAll(`${RECORDED_PREFIX}:1:{`, `${prefix}:1:{`);
   for (const [name, { type, ttl, value, binary = {} }] of Object.entries(stored.keys)) {
     if (ttl !== undefined && ttl <= downtimeMs) continue;
-    const key = prefix + days(moved(name));
+    const times = clockShift(name, stored.at, ageMs, now);
+    const moved = (text: string) =>
+      addresses(times(text)).replaceAll(`${RECORDED_PREFIX}:1:{`, `${prefix}:1:{`);
+    const key = prefix + moved(name);
     const all = (typeof value === 'string' ? [value] : Object.entries(value).flat()).map(moved);
     if (type === 'string') await client.set(key, all[0] ?? '');
     if (type === 'hash') await client.hset(key, [...all, ...unshiftedFields(value)]);
@@ -244,12 +281,16 @@ export async function writeKeys(
 }
 
 /**
- * Returns the hash fields to restore without a time shift. This applies only to `first_seen` of a task with child
- * tasks, because the IDs of its fan-out groups are hashed from that timestamp.
+ * Returns the hash fields to restore without a time shift. This applies only to `first_seen`, in two kinds of task:
+ *
+ * - A task with child tasks, because the IDs of its fan-out groups are hashed from that timestamp.
+ * - A task to which a recorded attempt may still add usage. Usage is rejected if the attempt's fencing token, which is
+ *   not shifted, is older than that timestamp.
  */
 function unshiftedFields(hash: StoredKey['value']): string[] {
-  const { child_groups: groups, first_seen: firstSeen } = hash as Record<string, string>;
-  return groups && firstSeen ? ['first_seen', firstSeen] : [];
+  const { first_seen: firstSeen, ...fields } = hash as Record<string, string>;
+  const needsOriginal = ['child_groups', 'used_calls', 'after_wait'].some((name) => name in fields);
+  return needsOriginal && firstSeen ? ['first_seen', firstSeen] : [];
 }
 
 async function addSorted(client: Redis | Cluster, key: string, all: readonly string[]) {

@@ -1,12 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { FIXTURES, loadRelease, type Release, RELEASES } from '../../support/release';
+import type { SceneName } from '../../fixtures/scenes';
+import {
+  FIXTURES,
+  loadRelease,
+  type Release,
+  RELEASES,
+  releasesSince,
+} from '../../support/release';
 import type { StoredData } from '../../support/storedData';
 
 /*
- * The upgrade tests cover only the data that is in the fixtures. If a release stores a new Redis key or message header,
- * these tests fail until a scenario in `test/fixtures` records it, or it is exempted below with a reason.
+ * The upgrade tests cover only the data that is in the fixtures. If a release stores a new Redis key, task field or message
+ * header, these tests fail until a scenario in `test/fixtures` records it, or it is exempted below with a reason.
  */
 
 const CHANNEL = 'a Pub/Sub channel, which stores nothing';
@@ -19,9 +26,16 @@ const KEYS_LEFT_OUT: Readonly<Record<string, string>> = {
   '{*}:changed-tasks': CHANNEL,
   '{*}:joins-due': CHANNEL,
   '{*}:callbacks-due': CHANNEL,
+  '{*}:callback-followers-due': CHANNEL,
+  '{*}:released-retries-due': CHANNEL,
+  '{*}:controls-changed': CHANNEL,
   '{*}:outage':
     'a status that expires after three minutes; a new trigger detects the outage itself',
   'start-failures': 'a status that expires a minute after its process has stopped',
+  '{*}:missing-topology': 'a status that expires 45 seconds after its trigger has stopped',
+  'missing-internals': 'a status of running processes, which each of them renews',
+  '{workers|*}:full-workers':
+    'the heartbeats of running workers, which do not outlive their process',
   '{*}:dead-letters:reader': 'a lock that exists only while a dead-letter queue is read',
   '{group|*}:group:unpublished': 'exists only while a fan-out publishes its children',
   '{rate-limit|*}:rate-limit:waiters': 'waiting requests, which do not outlive their process',
@@ -33,6 +47,17 @@ const HEADERS_LEFT_OUT: Readonly<Record<string, string>> = {
   'x-swarm-requeued': 'only on requeued messages without an ID; unchanged since 1.0.0',
   'x-swarm-deadline': 'an absolute time under the signature, which would be past when a test runs',
   'x-swarm-left-out': 'an informational note about properties that AMQP would reject',
+};
+
+/** The fields of a task's record that fixtures need not contain, each with the reason. */
+const FIELDS_LEFT_OUT: Readonly<Record<string, string>> = {
+  past_lines: 'written only by 1.1.0',
+  previous_id:
+    'exists only while a task runs from another message than expected; unchanged since 1.1.0',
+  timed_out:
+    'exists only until the trigger that set it has dead-lettered the task; unchanged since 1.1.0',
+  failure:
+    'exists only until RabbitMQ confirms a dead letter, whose header `x-swarm-failure` has the same JSON',
 };
 
 /** Keys and headers that are exempt for one release only. The fixtures of later releases must contain them. */
@@ -48,12 +73,27 @@ const LEFT_OUT_OF: Readonly<Record<string, Readonly<Record<string, string>>>> = 
 
 function recordingsOf(version: string): StoredData[] {
   const text = readFileSync(join(FIXTURES, version, 'stored.json'), 'utf8');
-  const stored = JSON.parse(text) as StoredData & { readonly features?: StoredData };
-  return stored.features ? [stored, stored.features] : [stored];
+  const stored = JSON.parse(text) as StoredData & Partial<Record<SceneName, StoredData>>;
+  return [stored, stored.features, stored.operations].filter((one) => one !== undefined);
 }
 
 /** Members of `Keys` to skip, because they do not return a complete Redis key. */
 const NO_KEYS = ['constructor', 'anyTask', 'ofQueue', 'ofRateLimit'];
+
+/** The keys that other code derives from the name of a key, so that `Keys` does not list them. */
+const DERIVED: Readonly<Record<string, string>> = {
+  '{*}:callback-index': '{*}:callback-index:*',
+  '{swarm|*}:swarm': '{swarm|*}:swarm:cost-estimate:*',
+};
+
+/** The argument lists for the members of `Keys` that build several kinds of key, or do not take strings only. */
+const ARGUMENTS: Readonly<Record<string, readonly (readonly unknown[])[]>> = {
+  idIndex: [
+    ['*', 'task_id', '*'],
+    ['*', 'ref', '*'],
+  ],
+  costEstimate: [['*'], ['*', { queueId: '*', key: '*' }]],
+};
 
 /**
  * Returns the patterns of all Redis keys of a release, by calling each method of its `Keys` class with `*` as the
@@ -68,13 +108,17 @@ function keyFamiliesOf(release: Release): string[] {
   const names = members.flatMap((member) => {
     const build = keys[member];
     if (typeof build !== 'function' || NO_KEYS.includes(member)) return [];
-    const built = build.call(keys, '*', '*') as string | Record<string, string>;
-    return typeof built === 'string' ? [built] : Object.values(built);
+    return (ARGUMENTS[member] ?? [['*', '*']]).flatMap((args) => {
+      const built = build.call(keys, ...args) as string | Record<string, string>;
+      return typeof built === 'string' ? [built] : Object.values(built);
+    });
   });
-  // The keys of per-minute statistics end with a computed hour, so replace that suffix with `*` as well.
-  return [
-    ...new Set(names.map((name) => name.replace(/^:1:/, '').replace(/(?<=:minutes:).+/, '*'))),
-  ];
+  // Some names end with a computed hour or hash, so replace that suffix with `*` as well.
+  const families = names.map((name) =>
+    name.replace(/^:1:/, '').replace(/(?<=:(?:minutes|by-id|by-ref):).+/, '*'),
+  );
+  const derived = families.flatMap((family) => DERIVED[family] ?? []);
+  return [...new Set([...families, ...derived])];
 }
 
 /**
@@ -116,3 +160,19 @@ describe.each(RELEASES)('the upgrade fixtures of release %s', (version) => {
     expect(missing).toEqual(listed(headers, HEADERS_LEFT_OUT));
   });
 });
+
+// Earlier releases have no list of their fields.
+test.each(releasesSince('1.2.0'))(
+  'the upgrade fixtures of release %s contain every field of a task, apart from the listed exemptions',
+  async (version) => {
+    const { STORED_TASK_FIELDS } = (await loadRelease(version)).internal('redis/taskRecord') as {
+      STORED_TASK_FIELDS: ReadonlySet<string>;
+    };
+    const recorded = recordingsOf(version)
+      .flatMap(({ keys }) => Object.entries(keys))
+      .flatMap(([key, { value }]) => (key.includes('}:task:') ? Object.keys(value) : []));
+    const fields = [...STORED_TASK_FIELDS];
+    const missing = fields.filter((field) => !recorded.includes(field));
+    expect(missing).toEqual(fields.filter((field) => field in FIELDS_LEFT_OUT));
+  },
+);

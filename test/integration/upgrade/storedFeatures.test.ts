@@ -17,12 +17,12 @@ import { MONITOR } from '../../fixtures/scene';
 import { clientOf, INSTALLATION, itemsOf, runOf } from '../../support/engineClient';
 import { requestLlm } from '../../support/llmRequest';
 import { signatureOf, startReceiver } from '../../support/receiver';
-import { releasesSince } from '../../support/release';
+import { isSince, releasesSince } from '../../support/release';
 import { awayFromMidnight } from '../../support/storedData';
 import { until } from '../../support/until';
 import { TestHost } from '../../support/world';
 import { printedByBothClis } from './printedByCli';
-import { featuresForEachTest } from './restoredFeatures';
+import { sceneForEachTest } from './restoredScene';
 
 /*
  * The current engine must finish the work that a release left behind, as recorded by `test/fixtures/featureScene.ts`.
@@ -36,20 +36,11 @@ const manualHost = () => new TestHost(() => undefined);
 const idsOf = (host: TestHost) => itemsOf(host).map(({ task_id }) => task_id);
 
 describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (version) => {
-  const features = featuresForEachTest(version);
-  const { stored, restore } = features;
+  const features = sceneForEachTest(version, 'features');
+  const { stored, restore, reaches, drained } = features;
   const client = () => clientOf(engine, features.world);
   const consume = (trigger: keyof typeof TRIGGERS, host?: TestHost, more = {}) =>
     features.world.consume(TRIGGERS[trigger], host, { instance: INSTALLATION, ...more });
-  const reaches = (state: string, queue: string, ...tasks: string[]) =>
-    until(`${tasks.join(', ')}: ${state}`, async () => {
-      const found = await Promise.all(tasks.map((task) => client().task(queue, task)));
-      return found.every((task) => task.state === state);
-    });
-  const drained = async (queue: string) => {
-    await features.world.plain.waitForDepth(queue, 0);
-    await features.world.plain.waitForUnacked(queue, 0);
-  };
 
   test('the CLI prints the same tasks, dead letters, queues and metrics as the old CLI', async () => {
     const queues = Object.values(TRIGGERS).map(({ queue }) => queue);
@@ -252,7 +243,16 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
     test('a budget reservation left by a dead process expires', async () => {
       await restore([], { downtimeMs: 31_000 });
       const { host } = await consume('agents', manualHost());
-      expect(await ask(await newTask(host, 'next', 'east'), 'Plan')).toBe('New: Plan');
+      // Since 1.2.0, the request that was in flight is charged at its estimate, and is no longer reserved.
+      const spent = isSince('1.2.0', version) ? 0.2 : 0.1;
+      const budget = { maxCostPerTenant: spent + 0.15 };
+      const item = await newTask(host, 'next', 'east');
+      expect(await ask(item, 'Plan', budget)).toBe('New: Plan');
+      await until('the cost', async () => {
+        const { tenants } = await costsOf(engine, engine.dayOf());
+        const east = tenants.find(({ tenant }) => tenant === 'east');
+        return east?.cost_usd?.toFixed(2) === (spent + 0.1).toFixed(2);
+      });
     });
   });
 

@@ -2,7 +2,10 @@ import { createSecretKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+import * as engine from '../../../src';
 import type { FeatureNotes } from '../../fixtures/featureScene';
+import type { OperationsNotes } from '../../fixtures/operationsScene';
+import { clientOf } from '../../support/engineClient';
 import { integrationServers } from '../../support/integrationServers';
 import { connectPlainBroker } from '../../support/plainRabbitmq';
 import { deleteVhost, newVhost } from '../../support/rabbitMqNode';
@@ -17,17 +20,22 @@ import {
   type StoredMessage,
   writeKeys,
 } from '../../support/storedData';
+import { until } from '../../support/until';
 import { newWorld, type World } from '../../support/world';
 
-type StoredFeatures = StoredData & { readonly notes: FeatureNotes };
+/** The recordings that `stored.json` holds beside that of `scene.ts`. */
+interface Recordings {
+  readonly features: StoredData & { readonly notes: FeatureNotes };
+  readonly operations: StoredData & { readonly notes: OperationsNotes };
+}
 
-export interface RestoredFeatures {
-  readonly stored: StoredFeatures;
+export interface RestoredScene<Name extends keyof Recordings> {
+  readonly stored: Recordings[Name];
   readonly release: Release;
   readonly world: World;
   /**
-   * Restores all recorded Redis keys, and the recorded messages of the given queues, including their dead letters and
-   * delayed messages.
+   * Restores all recorded Redis keys, and the recorded messages of the given queues, including their lanes, dead
+   * letters and delayed messages.
    *
    * @returns the offset added to the recorded timestamps, in ms
    */
@@ -35,17 +43,24 @@ export interface RestoredFeatures {
     queues: readonly string[],
     options?: Omit<Restoring, 'port'> & { readonly withoutDelayed?: boolean },
   ): Promise<number>;
+  /** Waits until all of the given tasks are in `state`. */
+  reaches(state: string, queue: string, ...tasks: string[]): Promise<void>;
+  /** Waits until the queue has no message left, ready or unacked. */
+  drained(queue: string): Promise<void>;
 }
 
 /**
- * Registers Jest hooks that prepare each test to restore the data recorded by `featureScene.ts`. The tests share one
- * vhost, because declaring its queues takes seconds. Each test has its own key prefix and starts with empty queues.
+ * Registers Jest hooks that prepare each test to restore the data recorded by a scene. The tests share one vhost,
+ * because declaring its queues takes seconds. Each test has its own key prefix and starts with empty queues.
  *
  * @returns an object whose `world` is replaced before each test
  */
-export function featuresForEachTest(version: string): RestoredFeatures {
+export function sceneForEachTest<Name extends keyof Recordings>(
+  version: string,
+  name: Name,
+): RestoredScene<Name> {
   const text = readFileSync(join(FIXTURES, version, 'stored.json'), 'utf8');
-  const { features: stored } = JSON.parse(text) as { features: StoredFeatures };
+  const stored = (JSON.parse(text) as Recordings)[name];
   let url: string;
   let release: Release;
   let world: World;
@@ -60,7 +75,7 @@ export function featuresForEachTest(version: string): RestoredFeatures {
   afterAll(() => deleteVhost(integrationServers().broker, url));
   beforeEach(async () => {
     world = await newWorld(undefined, { url, giveBack: () => Promise.resolve() });
-    const queues = stored.definitions.queues.map(({ name }) => name);
+    const queues = stored.definitions.queues.map((queue) => queue.name);
     for (const queue of queues) await world.plain.channel.purgeQueue(queue);
   });
   afterEach(async () => {
@@ -81,12 +96,23 @@ export function featuresForEachTest(version: string): RestoredFeatures {
       const isWanted = (message: StoredMessage) =>
         message.queue.startsWith('swarm.')
           ? !withoutDelayed && queues.includes(String(headersOf(message)['x-swarm-queue']))
-          : queues.includes(message.queue.replace(/\.dead$/, ''));
+          : queues.includes(message.queue.replace(/\.(?:dead|lane\.\d+)$/, ''));
       const messages = stored.messages
         .filter(isWanted)
         .map((message) => withCallbacksMoved(message, release, stored, restoring));
       await publishStored(world.plain, { ...stored, messages });
       return shiftMs;
+    },
+    async reaches(state, queue, ...tasks) {
+      const { task } = clientOf(engine, world);
+      await until(`${tasks.join(', ')}: ${state}`, async () => {
+        const found = await Promise.all(tasks.map((key) => task(queue, key)));
+        return found.every((report) => report.state === state);
+      });
+    },
+    async drained(queue) {
+      await world.plain.waitForDepth(queue, 0);
+      await world.plain.waitForUnacked(queue, 0);
     },
   };
 }
