@@ -43,66 +43,74 @@ const startWithRelease = (version: string) =>
 let world: Awaited<ReturnType<typeof startWithRelease>>;
 afterEach(() => world?.stop());
 
-/** Builds a node of version 2.1, the newest node version in release 1.1.0. */
-const swarmNode = (name: string, type: string, parameters: NodeDraft['parameters']): NodeDraft => ({
-  name,
-  type,
-  typeVersion: 2.1,
-  parameters,
-  credentials: world.credentials,
-});
 const queue = (value: string) => ({ __rl: true, mode: 'name', value });
-const complete = (result: string) =>
-  swarmNode('Complete', ACTION, { resource: 'task', operation: 'complete', result });
 
-test('an execution that waits at Run in Parallel under release 1.1.0 continues with all results after the upgrade', async () => {
-  world = await startWithRelease('1.1.0');
-  const { n8n, plain, witness } = world;
-  // Each child task pauses at a Wait node, so that the test can finish it before or after the upgrade.
-  const agents = chain('agents', [
-    swarmNode('Trigger', TRIGGER, { queue: queue('pages') }),
-    effectNode(witness, '{{ $json.ref }}', '={{ JSON.stringify({ url: $execution.resumeUrl }) }}'),
-    nodesOf(world.credentials, witness.url).wait(),
-    complete("={{ { read: $('Trigger').item.json.ref } }}"),
-  ]);
-  const planner = chain('planner', [
-    swarmNode('Trigger', TRIGGER, { queue: queue('plans') }),
-    swarmNode('Run in Parallel', 'n8n-nodes-agent-swarm.runInParallel', {
-      childrenFrom: 'list',
-      children: `={{ ${JSON.stringify(PAGES)} }}`,
-      queue: queue('pages'),
-    }),
-    effectNode(witness, 'result-{{ $json.ref }}'),
-  ]);
-  const { id: agentsId } = await publish(n8n, agents);
-  const { id: workflowId } = await publish(n8n, planner);
-  const finish = async (page: string) => {
-    const { url } = JSON.parse(witness.bodies(page)[0] ?? '') as { url: string };
-    expect((await fetch(url)).status).toBe(200);
-  };
+/** Each release that has Run in Parallel, with its newest node version. */
+const RELEASED = [
+  { release: '1.1.0', typeVersion: 2.1 },
+  { release: '1.2.0', typeVersion: 3 },
+];
 
-  await plain.publish('plans', { task_id: 'plan', intent: 'research' });
-  const [waiting] = await n8n.api.recorded(1, { workflowId, status: 'waiting' });
-  await n8n.api.recorded(PAGES.length, { workflowId: agentsId, status: 'waiting' });
-  await finish('a');
-  await n8n.api.recorded(1, { workflowId: agentsId, status: 'success' });
+test.each(RELEASED)(
+  'an execution that waits at Run in Parallel under release $release continues with all results after the upgrade',
+  async ({ release, typeVersion }) => {
+    world = await startWithRelease(release);
+    const swarmNode = (name: string, type: string, parameters: NodeDraft['parameters']) => ({
+      ...{ name, type, typeVersion, parameters, credentials: world.credentials },
+    });
+    const complete = (result: string) =>
+      swarmNode('Complete', ACTION, { resource: 'task', operation: 'complete', result });
+    const { n8n, plain, witness } = world;
+    // Each child task pauses at a Wait node, so that the test can finish it before or after the upgrade.
+    const agents = chain('agents', [
+      swarmNode('Trigger', TRIGGER, { queue: queue('pages') }),
+      effectNode(
+        witness,
+        '{{ $json.ref }}',
+        '={{ JSON.stringify({ url: $execution.resumeUrl }) }}',
+      ),
+      nodesOf(world.credentials, witness.url).wait(),
+      complete("={{ { read: $('Trigger').item.json.ref } }}"),
+    ]);
+    const planner = chain('planner', [
+      swarmNode('Trigger', TRIGGER, { queue: queue('plans') }),
+      swarmNode('Run in Parallel', 'n8n-nodes-agent-swarm.runInParallel', {
+        childrenFrom: 'list',
+        children: `={{ ${JSON.stringify(PAGES)} }}`,
+        queue: queue('pages'),
+      }),
+      effectNode(witness, 'result-{{ $json.ref }}'),
+    ]);
+    const { id: agentsId } = await publish(n8n, agents);
+    const { id: workflowId } = await publish(n8n, planner);
+    const finish = async (page: string) => {
+      const { url } = JSON.parse(witness.bodies(page)[0] ?? '') as { url: string };
+      expect((await fetch(url)).status).toBe(200);
+    };
 
-  await world.upgrade();
-  await plain.waitForConsumers('pages', 1, 60_000);
-  await finish('b');
-  await finish('c');
+    await plain.publish('plans', { task_id: 'plan', intent: 'research' });
+    const [waiting] = await n8n.api.recorded(1, { workflowId, status: 'waiting' });
+    await n8n.api.recorded(PAGES.length, { workflowId: agentsId, status: 'waiting' });
+    await finish('a');
+    await n8n.api.recorded(1, { workflowId: agentsId, status: 'success' });
 
-  await n8n.api.recorded(1, { workflowId, status: 'success' });
-  const results = PAGES.flatMap((page) => witness.bodies(`result-${page}`));
-  expect(results.map((body) => JSON.parse(body) as unknown)).toMatchObject(
-    PAGES.map((page, index) => ({ index, state: 'done', result: { read: page } })),
-  );
-  expect(PAGES.map((page) => witness.counts().get(page))).toEqual([1, 1, 1]);
-  expect(await n8n.api.executions({ workflowId })).toMatchObject([{ id: waiting?.id }]);
-  await until('The task of the execution is done', () =>
-    withRedis(world.redis, async (redis) => {
-      const queueId = await queueIdOfQueue(redis, 'plans');
-      return (await getTask(redis, { queueId, key: 'plan' })).state === 'done';
-    }),
-  );
-});
+    await world.upgrade();
+    await plain.waitForConsumers('pages', 1, 60_000);
+    await finish('b');
+    await finish('c');
+
+    await n8n.api.recorded(1, { workflowId, status: 'success' });
+    const results = PAGES.flatMap((page) => witness.bodies(`result-${page}`));
+    expect(results.map((body) => JSON.parse(body) as unknown)).toMatchObject(
+      PAGES.map((page, index) => ({ index, state: 'done', result: { read: page } })),
+    );
+    expect(PAGES.map((page) => witness.counts().get(page))).toEqual([1, 1, 1]);
+    expect(await n8n.api.executions({ workflowId })).toMatchObject([{ id: waiting?.id }]);
+    await until('The task of the execution is done', () =>
+      withRedis(world.redis, async (redis) => {
+        const queueId = await queueIdOfQueue(redis, 'plans');
+        return (await getTask(redis, { queueId, key: 'plan' })).state === 'done';
+      }),
+    );
+  },
+);

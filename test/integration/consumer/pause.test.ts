@@ -1,7 +1,6 @@
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
 import { describePause, pauseQueue, readPause } from '../../../src/queues/controls';
 import { failingRuns, failure } from '../../support/failingRuns';
-import { loadRelease } from '../../support/release';
 import { until } from '../../support/until';
 import { TestHost, type TriggerOptions, worldForEachTest } from '../../support/world';
 import { backlogsOf, GatedHost } from './backlogs';
@@ -169,16 +168,11 @@ test('the messages of a conversation from before and during a pause are answered
   expect(answered()).toEqual(['1', '2', '3', '4']);
 });
 
-test('a version 1.1.0 trigger ignores a pause, and the pause status warns about older versions', async () => {
-  const release = await loadRelease('1.1.0');
-  const older = await world.consume({}, undefined, { engine: release.engine });
+test('the status of a paused queue warns if another consumer still takes its tasks', async () => {
   await world.consume({});
+  await world.plain.channel.consume('work', () => undefined);
   const paused = await pause();
-  await send('a');
-  await untilSettled(older, 'done');
   const [seen] = (await collectSnapshot(world.redis, world.broker)).queues;
   expect(seen?.paused).toEqual(paused);
-  expect(describePause(paused, seen?.consumers)).toMatch(/1 of 1 trigger, but .* older versions/);
-  await older.close();
-  await release.closeIdle();
+  expect(describePause(paused, seen?.consumers)).toMatch(/1 of 1 trigger, but another consumer/);
 });

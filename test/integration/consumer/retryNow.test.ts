@@ -196,26 +196,20 @@ test('if Retry Now is used while no trigger is active, the retry runs when a tri
   await untilSettled(await world.consume(LATE), 'done');
 });
 
-test('Retry Now can hand a retry to a version 1.1.0 trigger, but cannot start a retry that 1.1.0 scheduled', async () => {
+test('Retry Now cannot start a retry that release 1.1.0 scheduled before the upgrade', async () => {
   const release = await loadRelease('1.1.0');
-  const today = await world.consume(LATE, failingRuns(1));
-  await send('a');
-  await today.settled(1);
-  // The paused trigger still publishes the retries that Retry Now releases. Only the 1.1.0 trigger consumes them,
-  // because it ignores the pause.
-  await controlsOf(world).pause();
   const older = await world.consume(LATE, failingRuns(1), { engine: release.engine });
-  await send('b');
-  await until('both retries count', async () => (await state()).retrying === 2);
-  expect((await retry('b')).counts).toEqual({ older_version: 1 });
-  expect((await retryAll()).counts).toEqual({ queue_paused: 1, older_version: 1 });
-  await older.settled(2);
-  await deliverOriginal();
-  await older.settled(3);
-  expect(resultsOf(older)).toEqual(['retried', 'done', 'dropped']);
-  expect(attemptsOf(older.host)).toEqual([1, 2]);
+  await send('old');
+  await older.settled(1);
   await older.close();
   await release.closeIdle();
+  const trigger = await world.consume(LATE, failingRuns(1));
+  await send('new');
+  await until('both retries count', async () => (await state()).retrying === 2);
+  expect((await retry('old')).counts).toEqual({ older_version: 1 });
+  expect((await retryAll()).counts).toEqual({ released: 1, older_version: 1 });
+  await untilSettled(trigger, 'done');
+  expect(attemptsOf(trigger.host)).toEqual([1, 2]);
 });
 
 describe('during a downstream outage', () => {

@@ -3,7 +3,7 @@ import { installationId, takeGroup } from '../../../src/groups/continuation';
 import { fanOut } from '../../../src/groups/fanOut';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { withRedis } from '../../../src/redis/client';
-import { loadRelease, RELEASES } from '../../support/release';
+import { loadRelease } from '../../support/release';
 import {
   CHILDREN,
   child,
@@ -152,24 +152,21 @@ test("a child task that itself uses Run in Parallel reports its own result to it
   expect(await childrenOf(world, await parents.group)).toMatchObject([{ result: { pages: 3 } }]);
 });
 
-test.each(RELEASES)(
-  'the current build resumes a parent execution whose child tasks ran on release %s',
-  async (version) => {
-    const release = await loadRelease(version);
-    const { engine } = release;
-    const before = await world.consume({ queue: PARENTS }, new TestHost(), { engine });
-    const children = await world.consume({ queue: CHILDREN }, new TestHost(), { engine });
-    const group = await send();
+test('the current build resumes a parent execution whose child tasks ran on the previous release', async () => {
+  const release = await loadRelease();
+  const { engine } = release;
+  const before = await world.consume({ queue: PARENTS }, new TestHost(), { engine });
+  const children = await world.consume({ queue: CHILDREN }, new TestHost(), { engine });
+  const group = await send();
+  await take(group);
+  await children.settled(3);
+  const { host, calls } = resumingHost(async () => {
     await take(group);
-    await children.settled(3);
-    const { host, calls } = resumingHost(async () => {
-      await take(group);
-    });
-    await world.consume({ queue: 'a' }, host, { instance: HERE });
-    await settled();
-    expect(calls).toEqual([WAITING]);
-    expect(before.host.runs).toEqual([]);
-    await Promise.all([before.close(), children.close()]);
-    await release.closeIdle();
-  },
-);
+  });
+  await world.consume({ queue: 'a' }, host, { instance: HERE });
+  await settled();
+  expect(calls).toEqual([WAITING]);
+  expect(before.host.runs).toEqual([]);
+  await Promise.all([before.close(), children.close()]);
+  await release.closeIdle();
+});

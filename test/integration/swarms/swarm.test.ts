@@ -13,7 +13,7 @@ import { replayed } from '../../support/deadLetterWorld';
 import { childrenOf, FAILED, groupOf, handOffFrom, liveToken } from '../../support/groupWorld';
 import { runLargeSwarm } from '../../support/largeSwarm';
 import { startRedisCluster } from '../../support/redisCluster';
-import { loadRelease, RELEASES } from '../../support/release';
+import { LAST_RELEASE, loadRelease, RELEASES } from '../../support/release';
 import { newWorld, worldForEachTest } from '../../support/world';
 import { inScope, RETRIED_LATER, startScene } from './scene';
 
@@ -327,7 +327,8 @@ test('swarm indexes are limited in size, and a swarm with more groups than its i
 });
 
 describe.each(RELEASES)('with a trigger from release %s', (version) => {
-  test.each(['that version', 'this version'])(
+  // Only the previous release may run beside this version.
+  test.each(['that version', ...(version === LAST_RELEASE ? ['this version'] : [])])(
     'groups fanned out by %s can be viewed as a tree and cancelled',
     async (sender) => {
       const { engine, closeIdle } = await loadRelease(version);

@@ -289,24 +289,19 @@ describe('Cancel by ID', () => {
 test('a task from version 1.1.0 can be found by ID after the current version has retried it', async () => {
   const release = await loadRelease('1.1.0');
   const options = { retry: { baseMs: 200, factor: 1 } };
-  /** Fails the attempt while its consumer closes, so that the next consumer gets the retry. */
-  const attempt = async ({ host, running }: Awaited<ReturnType<typeof indexedQueue>>) => {
-    const run = await runOf(host, 'doc-42');
-    const closing = running.close();
-    await world.plain.waitForConsumers('work', 0);
-    run.end(failed('no'));
-    await closing;
-  };
   const old = await indexedQueue(world, options, undefined, release);
   const { key } = await old.send({ taskId: 'doc-42', ref: 'r' });
-  await attempt(old);
+  // Fail the attempt while its consumer closes, so that the next consumer gets the retry.
+  const run = await runOf(old.host, 'doc-42');
+  const closing = old.running.close();
+  await world.plain.waitForConsumers('work', 0);
+  run.end(failed('no'));
+  await closing;
   expect([await old.find(key), await old.find('doc-42')]).toMatchObject([{ key }, undefined]);
   const today = await indexedQueue(world, options);
   await until('It is listed', async () => (await today.list('running')).rows[0]?.name === 'doc-42');
-  await attempt(today);
-  await (
-    await indexedQueue(world, options, new TestHost(), release)
-  ).running.event('settled', ({ result }) => result.kind === 'done');
+  (await runOf(today.host, 'doc-42')).end();
+  await today.running.settled(1);
   expect(await today.get('doc-42')).toMatchObject({ key, state: 'done' });
   expect(await today.listed()).toEqual({ done: ['doc-42'] });
   await release.closeIdle();

@@ -23,7 +23,7 @@ import {
   untilJoinEnded,
 } from '../../support/groupWorld';
 import { type RedisServer, startRedis } from '../../support/redis';
-import { loadRelease, RELEASES } from '../../support/release';
+import { loadRelease } from '../../support/release';
 import { newWorld, type World } from '../../support/world';
 import { sendersIn } from '../callbacks/senders';
 import { type JsonOutput, outputOf } from './outputs';
@@ -218,23 +218,19 @@ describe("a result taken automatically from the workflow's output", () => {
   });
 });
 
-test.each(RELEASES)(
-  'release %s reads a large result as a stub that holds the payload reference',
-  async (version) => {
-    const { group, item } = await runGroup((child) => succeed(child, LARGE));
-    const release = await loadRelease(version);
-    const { engine } = release;
-    const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
-      Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
-    );
-    await release.closeIdle();
-    const result = { agent_swarm_result: { claim: expect.stringMatching(/^claim:/) } };
-    expect([task, child]).toMatchObject([
-      { state: 'done', result },
-      { state: 'done', result },
-    ]);
-  },
-);
+test('the previous release reads a large result', async () => {
+  const { group, item } = await runGroup((child) => succeed(child, LARGE));
+  const release = await loadRelease();
+  const { engine } = release;
+  const [task, [child]] = await engine.withRedis(world.redis, (redis) =>
+    Promise.all([engine.getTask(redis, liveToken(item)), engine.getChildren(redis, group, 0, 1)]),
+  );
+  await release.closeIdle();
+  expect([task, child]).toMatchObject([
+    { state: 'done', result: LARGE },
+    { state: 'done', result: LARGE },
+  ]);
+});
 
 describe('in a Redis that is nearly full', () => {
   const MAX_MEMORY = 32 * 1024 * 1024;

@@ -1,6 +1,6 @@
 import * as today from '../../../src';
 import type { DeliveryItem, LiveToken, NodeOutcome, RunEnd } from '../../../src';
-import { loadRelease, RELEASES, type Engine, type Release } from '../../support/release';
+import { LAST_RELEASE, loadRelease, type Engine, type Release } from '../../support/release';
 import { until } from '../../support/until';
 import { TestHost, worldForEachTest } from '../../support/world';
 
@@ -111,10 +111,10 @@ async function dispatchTo(engine: Engine, ...intents: string[]): Promise<void> {
 
 const INTENTS = ['complete', 'end', 'fail', 'break', 'wait', 'dead letter', 'hand off', 'fan out'];
 
-describe.each(RELEASES)('the current build running alongside release %s', (version) => {
+describe(`the current build running alongside release ${LAST_RELEASE}`, () => {
   let release: Release;
   beforeAll(async () => {
-    release = await loadRelease(version);
+    release = await loadRelease();
   });
   afterEach(() => release.closeIdle());
 

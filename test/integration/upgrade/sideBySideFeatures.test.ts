@@ -1,12 +1,12 @@
 import { supplyModel } from '../../../nodes/RateLimitedChatModel/supplyModel';
 import * as engine from '../../../src';
 import type { DeliveryItem, RunEnd } from '../../../src';
-import { CALLBACK_SECRET, FEATURES_SINCE } from '../../fixtures/featureScene';
+import { CALLBACK_SECRET } from '../../fixtures/featureScene';
 import { apiForEachTest } from '../../support/apiClients';
 import { clientOf, INSTALLATION, itemsOf, runOf } from '../../support/engineClient';
 import { createRateLimit, type LlmRequest, requestLlm } from '../../support/llmRequest';
 import { signatureOf, startReceiver } from '../../support/receiver';
-import { type Build, loadRelease, type Release, releasesSince } from '../../support/release';
+import { type Build, LAST_RELEASE, loadRelease, type Release } from '../../support/release';
 import { awayFromMidnight } from '../../support/storedData';
 import { until } from '../../support/until';
 import {
@@ -18,9 +18,8 @@ import {
 import { backlogsOf, GatedHost } from '../consumer/backlogs';
 
 /*
- * During a rolling upgrade or a rollback, a released version and the current build work on the same data. These tests
- * cover the features added in 1.1.0. Each runs in both directions: the build `first` starts the work, and the build
- * `second` joins in or takes over.
+ * During a rolling upgrade or a rollback, the previous release and the current build work on the same data. Each test
+ * runs in both directions: the build `first` starts the work, and the build `second` joins in or takes over.
  */
 
 jest.setTimeout(60_000);
@@ -49,18 +48,18 @@ const say = (chat: string, text: string) =>
 const textsOf = (host: TestHost) =>
   itemsOf(host).map(({ data }) => (data as { text: string }).text);
 
-const DIRECTIONS = releasesSince(FEATURES_SINCE).flatMap((version) => [
-  { version, from: version, to: 'today' },
-  { version, from: 'today', to: version },
-]);
+const DIRECTIONS = [
+  { from: LAST_RELEASE, to: 'today' },
+  { from: 'today', to: LAST_RELEASE },
+];
 
-describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, from }) => {
+describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ from }) => {
   let release: Release;
   let first: Build;
   let second: Build;
   beforeAll(async () => {
-    release = await loadRelease(version);
-    [first, second] = from === version ? [release, today] : [today, release];
+    release = await loadRelease();
+    [first, second] = from === LAST_RELEASE ? [release, today] : [today, release];
   });
   afterEach(() => release.closeIdle());
 
@@ -198,7 +197,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
       expect(itemsOf(host)).toMatchObject([{ tenant: 'acme' }]);
       expect(itemsOf(host)[0]?.swarm.message).not.toHaveProperty('headers');
       expect(receiver.calls).toMatchObject([{ path: '/a?b=c', json: { task_id: 'a' } }]);
-      expect(receiver.calls[0]?.json.client).toBe(second === today ? 'shop' : undefined);
+      expect(receiver.calls[0]?.json.client).toBe('shop');
     } finally {
       await receiver.stop();
     }
@@ -273,10 +272,7 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
       attempt.end(unavailable);
       await host.started(2);
       const retry = itemsOf(host)[1] as DeliveryItem;
-      // The released version cannot read the compact format in which the current build caches long responses. So expect
-      // the cached response after an upgrade, but a new LLM request after a rollback.
-      const written = `${first === release ? 'Stored' : 'New'} ${long}`;
-      expect(await ask(second, retry, 'Write', saying(`New ${long}`))).toBe(written);
+      expect(await ask(second, retry, 'Write', saying(`New ${long}`))).toBe(`Stored ${long}`);
       expect(await ask(second, retry, 'Review')).toBe('Review, by the second');
       expect(await ask(second, retry, `Order ${Date.now() + 1}`)).toMatch(/by the second$/);
     });
@@ -300,108 +296,12 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ version, 
         return 'Planned';
       };
       await ask(first, one, 'Plan', { budget, respond });
-      // The two versions word their errors differently.
-      expect(whileInFlight).toMatch(/may use up the budget|have reserved the remaining budget/);
+      expect(whileInFlight).toMatch(/have reserved the remaining budget/);
       await counted(2);
-      await expect(ask(second, two, 'Write', { budget })).rejects.toThrow(
-        /\$0\.20 (are|has been) spent/,
-      );
+      await expect(ask(second, two, 'Write', { budget })).rejects.toThrow(/\$0\.20 has been spent/);
       const released = await costsOf(release);
       expect(released.tenants).toEqual([{ tenant: 'north', cost_usd: 0.2 }]);
       expect(await costsOf(today)).toMatchObject(released);
     });
-  });
-});
-
-/**
- * An upgrade from 1.1.0 keeps all conversation guarantees. A rollback guarantees only that no message is lost, because
- * 1.1.0 cannot read the messages that the current build collects in Redis.
- */
-describe('a conversation handled by release 1.1.0', () => {
-  let release: Release;
-  beforeAll(async () => {
-    release = await loadRelease('1.1.0');
-  });
-  afterEach(() => release.closeIdle());
-
-  test('has one run at a time during the upgrade, and no message is processed twice', async () => {
-    const host = manualHost();
-    const leaving = await consume(release, { drainMs: 50_000, ...CHATS }, host);
-    await Promise.all([say('a', 'one'), say('a', 'two')]);
-    await host.started(1);
-    const closed = leaving.close();
-    await consume(today, CHATS, host);
-    await say('a', 'three');
-    await say('b', 'other');
-    (await runOf(host, 'b')).end();
-    expect(textsOf(host)).toEqual(['one\ntwo', 'other']);
-    host.runs[0]?.end(unavailable);
-    await closed;
-    for (const count of [3, 4]) {
-      await host.started(count);
-      host.runs[count - 1]?.end({ kind: 'succeeded' });
-    }
-    // Resend a message that was already processed. It must be dropped as a duplicate.
-    await say('a', 'one');
-    await say('a', 'four');
-    await host.started(5);
-    expect(textsOf(host).slice(2)).toEqual(['one\ntwo', 'three', 'four']);
-  });
-
-  test('does not process new messages while the retry of a failed run is waiting to be published', async () => {
-    const { host, event } = await consume(today, {
-      conversation: { from: 'data.chat', quietMs: 0 },
-    });
-    const key = await engine.withRedis(world.redis, async (redis) =>
-      redis.keys.task(await engine.queueIdOfQueue(redis, 'work'), 'a'),
-    );
-    const retry = { state: 'retrying', published: 0, retry_at: Date.now() + 60_000 };
-    await world.keys.client.hset(key, { ...retry, lines: 'one' });
-    await say('a', 'two');
-    await event('message_collected', ({ key }) => key === 'two');
-    await say('b', 'other');
-    await runOf(host, 'b');
-    expect(textsOf(host)).toEqual(['other']);
-    await world.keys.client.hset(key, { state: 'done' });
-    await runOf(host, 'a');
-  });
-
-  test('can be cancelled by chat ID after the upgrade, along with its pending messages', async () => {
-    const host = manualHost();
-    const leaving = await consume(release, { drainMs: 0, ...CHATS }, host);
-    await say('a', 'one');
-    await host.started(1);
-    await leaving.close();
-    const { event } = await consume(today, CHATS, host);
-    await say('a', 'two');
-    await event('message_collected', ({ key }) => key === 'two');
-    const { nameOf, withRedis } = clientFor(today);
-    const chat = await nameOf('work', 'a');
-    await withRedis((redis) => engine.cancelTask(redis, chat));
-    expect(await clientFor(release).task('work', 'a')).toMatchObject({ state: 'canceled' });
-    expect(await clientFor(today).task('work', 'two')).toMatchObject({ state: 'canceled' });
-  });
-
-  test('is not split between triggers while the old trigger runs alongside a new trigger', async () => {
-    const [old, joined] = [await consume(release, CHATS), await consume(today, CHATS)];
-    for (const text of ['one', 'two', 'three', 'four']) await say('a', text);
-    await old.host.started(1);
-    expect([textsOf(old.host), textsOf(joined.host)]).toEqual([['one\ntwo\nthree\nfour'], []]);
-  });
-
-  test('loses no pending messages after a rollback from the current build', async () => {
-    const options = { conversation: { from: 'data.chat', quietMs: 0 }, prefetch: 1, drainMs: 0 };
-    const leaving = await consume(today, options, manualHost());
-    await say('a', 'running');
-    await leaving.host.started(1);
-    await say('a', 'in the mailbox');
-    await say('b', 'in the lane');
-    await world.plain.waitForDepth('work.lane.0', 1);
-    await leaving.close();
-    leaving.host.runs[0]?.end({ kind: 'succeeded' });
-    const { host } = await consume(release, options);
-    const answered = () => textsOf(host).flatMap((text) => text.split('\n'));
-    const isAnswered = (text: string) => answered().includes(text);
-    await until('both', async () => ['in the mailbox', 'in the lane'].every(isAnswered), 30_000);
   });
 });

@@ -78,24 +78,21 @@ test.each(RELEASES)(
   },
 );
 
-test.each(RELEASES)(
-  'Dry Run and Task ID on a version 2.1 node keep their values after a rollback to release %s',
-  async (version) => {
-    const release = await unpackRelease(version);
-    const released = readJson(release, 'dist/types/nodes.json') as readonly INodeTypeDescription[];
-    const before = released.find(({ name }) => name === 'agentSwarm');
-    for (const [shown, name, value] of [
-      [{ resource: 'deadLetter', operation: 'discard' }, 'dryRun', true],
-      [{ resource: 'deadLetter', operation: 'replay' }, 'dryRun', true],
-      [{ resource: 'task', operation: 'dispatch' }, 'taskId', 'order-7'],
-    ] as const) {
-      const parameters: INodeParameters = shown;
-      const added = { type: 'agentSwarm', typeVersion: 2.1, parameters } as INode;
-      const { options } = parametersOf(added, descriptionOf(added.type)) ?? {};
-      expect(options).toHaveProperty(name);
-      const set = { ...shown, options: { ...(options as INodeParameters), [name]: value } };
-      const saved = { ...added, parameters: set };
-      expect(parametersOf(saved, before as INodeTypeDescription)).toMatchObject(set);
-    }
-  },
-);
+test('Dry Run and Task ID on a version 2.1 node keep their values after a rollback to the previous release', async () => {
+  const release = await unpackRelease();
+  const released = readJson(release, 'dist/types/nodes.json') as readonly INodeTypeDescription[];
+  const before = released.find(({ name }) => name === 'agentSwarm');
+  for (const [shown, name, value] of [
+    [{ resource: 'deadLetter', operation: 'discard' }, 'dryRun', true],
+    [{ resource: 'deadLetter', operation: 'replay' }, 'dryRun', true],
+    [{ resource: 'task', operation: 'dispatch' }, 'taskId', 'order-7'],
+  ] as const) {
+    const parameters: INodeParameters = shown;
+    const added = { type: 'agentSwarm', typeVersion: 2.1, parameters } as INode;
+    const { options } = parametersOf(added, descriptionOf(added.type)) ?? {};
+    expect(options).toHaveProperty(name);
+    const set = { ...shown, options: { ...(options as INodeParameters), [name]: value } };
+    const saved = { ...added, parameters: set };
+    expect(parametersOf(saved, before as INodeTypeDescription)).toMatchObject(set);
+  }
+});
