@@ -9,6 +9,7 @@ import {
 import type { LiveToken, TaskName } from '../domain/task';
 import { mayJoin } from '../messages/grants';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { readTask } from '../redis/taskRecord';
@@ -88,9 +89,8 @@ export async function readLineage(
   name: GroupName | undefined,
 ): Promise<Lineage | undefined> {
   if (!name) return undefined;
-  const [base = ''] = redis.keys.group(name.group);
-  const [writer, lineage] = await redis.ask((client) => client.hmget(base, 'writer', 'lineage'));
-  return lineage && writer?.startsWith(name.nonce) ? (JSON.parse(lineage) as Lineage) : undefined;
+  const { nonce, lineage } = await readGroupRecord(redis, name.group, 'nonce', 'lineage');
+  return lineage && nonce === name.nonce ? (JSON.parse(lineage) as Lineage) : undefined;
 }
 
 async function locate(redis: RedisClient, task: SwarmTask) {
