@@ -219,7 +219,8 @@ test('while Redis is nearly full, messages wait in RabbitMQ and a warning says w
   try {
     const { client } = own.keys;
     const { host, event } = await own.consume({ conversation });
-    await client.set('ballast', Buffer.alloc(20_000_000));
+    // Do not send a large value: its input buffer would count as used memory, until Redis frees it seconds later.
+    await client.setrange('ballast', 20_000_000, 'x');
     const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
     await client.config('SET', 'maxmemory', Math.round(used / 0.9));
     await own.plain.publish('work', {
