@@ -46,10 +46,10 @@ export function remedyFor(
 ): string {
   if (!plan) {
     if (!trigger)
-      return `Connect chat models through Rate-Limited Chat Model, start the workflow with Agent Swarm Trigger version 3 and Meter LLM Requests, or ${REPORT}.`;
+      return `Connect chat models through Rate-Limited Chat Model, start the workflow with Agent Swarm Trigger version 3 or later and Meter LLM Requests, or ${REPORT}.`;
     const step = behaviourOf(trigger).metersRequests
       ? `Switch on Meter LLM Requests in "${trigger.name}"`
-      : `Update "${trigger.name}" to version 3`;
+      : `Update "${trigger.name}" to version 3 or later`;
     return `${step}, or ${REPORT}.`;
   }
   if (place === 'observed') return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;

@@ -161,7 +161,7 @@ function decoded(entry: unknown, decodesRecords: boolean, notify: Notify): unkno
   if (!isObject(json) || Object.keys(json).length === 0) return entry;
   if (decodesRecords || !hasOwnFields(json)) return json;
   notify(
-    'The plan has JSON objects as strings, and each is sent as a ref. To send their fields as data, parse them first, or use node version 3.',
+    'The plan has JSON objects as strings, and each is sent as a ref. To send their fields as data, parse them first, or use node version 3 or later.',
   );
   return entry;
 }
