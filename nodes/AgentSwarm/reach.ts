@@ -52,7 +52,11 @@ interface RunGrants {
    * keep access. If the execution has several tasks or none, the owner is the execution.
    */
   readonly creator: string;
-  /** The `creator` name in the format of release 1.0, for a task or execution that started under that release. */
+  /**
+   * The `creator` name in the format of release 1.0, for a task or execution that started under that release.
+   *
+   * @compat 1.0.0 data
+   */
   readonly former?: string | undefined;
   /** The task's key, if `creator` is a task. */
   readonly own?: string;
@@ -175,6 +179,7 @@ export class Reach {
     ]);
     // Tasks sent by release 1.0 carry no list of permissions, so they may read every stored payload that they
     // reference.
+    // @compat 1.0.0 data
     const named = isOld ? claimsWithin(this.finder.begunWith()) : [];
     const given = [...named, ...tokens.flatMap(({ rights = [] }) => rights)];
     return (thing) =>

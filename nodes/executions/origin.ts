@@ -129,6 +129,7 @@ export function nameOfExecution(context: OriginContext): Exclude<Origin, 'event'
   const name = uniqueName(executionIdentity(context), formerName);
   // Release 1.0 named executions differently. Include the old name only if the execution started before this process
   // did, because only such an execution can have sent tasks before an upgrade.
+  // @compat 1.0.0 data
   const startedAt = context.getExecutionContext?.()?.establishedAt ?? Infinity;
   return { name, ...(name !== formerName && startedAt < performance.timeOrigin && { formerName }) };
 }

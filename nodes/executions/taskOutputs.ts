@@ -42,6 +42,7 @@ function readOutputs(
     const access = {
       // Tasks sent by release 1.0 carry no list of permissions, so they may read every stored payload that they
       // reference.
+      // @compat 1.0.0 data
       given: token.rights ?? claimsWithin(start.json),
       creator: shared ?? creatorOf(token),
       hasStatusUrl: token.client !== undefined,

@@ -61,6 +61,8 @@ export function waitingExecution(
  */
 export function isRecordOf(record: IRunExecutionData, waiting: WaitingExecution): boolean {
   if (record.resumeToken !== waiting.secret) return false;
+  // `startedAt` is absent if there is a secret. Release 1.1.0 did not store it without a secret either.
+  // @compat 1.1.0 data
   return waiting.startedAt === undefined || waiting.startedAt === startOf(record);
 }
 

@@ -28,6 +28,8 @@ export interface CallbacksOptions {
   /**
    * Returns the key of the task that continues `task` after a Fan Out or Hand Off operation. Only needed for records
    * written by version 1.1, which did not store that key.
+   *
+   * @compat 1.1.0 data
    */
   successorOf(task: TaskName, delegatedTo: string, firstSeen: string): Promise<string>;
   /** Loads a task's full result. If the result is a stored payload, its TTL is extended to at least `keepMs`. */

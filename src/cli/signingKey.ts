@@ -80,6 +80,7 @@ export function addSigningKeyCommand(program: Command, terminal: Terminal): void
         }
         // Require confirmation with `--yes` only on an interactive terminal. Scripts written for version 1.0 do not
         // pass that flag, and must keep working.
+        // @compat 1.0.0 setup
         if (work.length > 0 && !yes && terminal.draw) {
           throw new ValidationError(
             '--accept',

@@ -87,6 +87,7 @@ async function registeredTriggers(flags: Flags, { env }: Terminal): Promise<Decl
     if (!consumer || vhost !== flags.vhost) return [];
     // Triggers from older releases do not record how many overflow queues they have. Assume `DEFAULT_SPILL_LANES`,
     // because they will need that many after an upgrade.
+    // @compat 1.1.0 data
     const { first = lanes, count = DEFAULT_SPILL_LANES } = consumer.spillLanes ?? {};
     const wanted = first + (flags.spillLanes ?? count);
     return [{ topology: consumer.topology, lanes: Math.max(lanes, wanted) }];

@@ -145,6 +145,8 @@ export async function cancelWaiting(
 /**
  * Returns the key of an unfinished task that version 1.1 started for this chat. That task could belong to any tenant,
  * so it is only returned for a query without a tenant or API client.
+ *
+ * @compat 1.1.0 data
  */
 export async function legacyRunOf(
   redis: RedisClient,
@@ -179,6 +181,7 @@ export async function findChats(
     .filter((chat) => isWithin(chat, scope));
   // Prefer an exact match of the tenant name. An earlier release may have stored the same chat under several spellings
   // of that name.
+  // @compat 1.1.0 data
   const exact = chats.filter(({ tenant }) => tenant === scope.tenant);
   return exact.length > 0 ? exact : chats;
 }
@@ -197,6 +200,7 @@ export async function isKeyOfOther(
   // Two kinds of task record do not count as a clash with the chat ID:
   // - a cancellation that was stored before any task arrived (it has no `fence`)
   // - this conversation's own task from version 1.1, which used the chat ID as its key
+  // @compat 1.1.0 data
   const record = await readTask(redis, task, 'fence', 'conversationMessages');
   return record.fence !== undefined && record.conversationMessages === undefined;
 }

@@ -52,6 +52,8 @@ export async function readHistory(redis: RedisClient): Promise<History> {
 /**
  * Merges the costs of old days into monthly totals, and extends the TTL of daily cost keys written by earlier releases.
  * Safe to run in several processes at once.
+ *
+ * @compat 1.1.0 data
  */
 export async function updateHistory(redis: RedisClient): Promise<void> {
   const { keys } = redis;

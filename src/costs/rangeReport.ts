@@ -15,6 +15,8 @@ export interface RangeReport extends Breakdown, DateRange {
   /**
    * The last date whose costs may be missing from the report, because an earlier release let daily costs expire.
    * Undefined if no date is affected.
+   *
+   * @compat 1.1.0 data
    */
   readonly lostUntil?: string | undefined;
 }

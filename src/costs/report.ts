@@ -192,6 +192,7 @@ function tenantRows(
   { unpriced_calls: allUnpriced = 0, price_list_date }: Partial<UsageReport> = {},
 ): Breakdown['tenants'] {
   // Release 1.1.0 counts unpriced requests without attributing them to a tenant.
+  // @compat 1.1.0 data
   const hasUnattributed = allUnpriced > [...unpriced.values()].reduce((sum, n) => sum + n, 0);
   return [...costs]
     .sort(([name, cost], [otherName, other]) => other - cost || (name < otherName ? 1 : -1))
@@ -227,6 +228,8 @@ export async function readBudgets(
 export interface PeriodBudget extends BudgetUse {
   /**
    * When the budget resets, as Unix time in ms. Undefined if it was written by release 1.1.0, which always uses UTC.
+   *
+   * @compat 1.1.0 data
    */
   readonly endsAt: number | undefined;
 }

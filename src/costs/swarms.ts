@@ -83,6 +83,8 @@ export const groupJoinedBy = ({ key, rights }: SwarmTask): GroupName | undefined
 
 /**
  * Reads a group's swarm and ancestors. Returns undefined if the group has expired or was created by an earlier release.
+ *
+ * @compat 1.1.0 data
  */
 export async function readLineage(
   redis: RedisClient,

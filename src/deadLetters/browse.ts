@@ -284,7 +284,11 @@ export async function getDeadLetter(
   return (await browseWhole(queue, options)).deadLetters[0];
 }
 
-/** The full signature of the `ofTask` filter. Its public type, from version 1.0, omits the third argument. */
+/**
+ * The full signature of the `ofTask` filter. Its public type, from version 1.0, omits the third argument.
+ *
+ * @compat 1.0.0 setup
+ */
 type OfTask = (...of: [key: string, queue: string | null, id: string]) => boolean;
 
 export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummary) => boolean {

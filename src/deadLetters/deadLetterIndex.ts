@@ -123,6 +123,7 @@ export class DeadLetterIndex {
       Promise.all(all.map(({ id }) => client.hget(contents, id))),
     );
     // Mask on read as well, because version 1.1 stored callback URLs with their query strings.
+    // @compat 1.1.0 data
     return texts.map((text) =>
       text === null ? undefined : withoutCallbackQueries(JSON.parse(text) as DeadLetter),
     );

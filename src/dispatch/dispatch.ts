@@ -131,7 +131,11 @@ export async function dispatch(work: DispatchWork): Promise<DispatchResult[]> {
 
 interface PreparedTask extends Prepared {
   readonly key: string;
-  /** The task's idempotency key as version 1.0 computed it, to detect duplicates of tasks sent before an upgrade. */
+  /**
+   * The task's idempotency key as version 1.0 computed it, to detect duplicates of tasks sent before an upgrade.
+   *
+   * @compat 1.0.0 data
+   */
   readonly formerKey?: string | undefined;
   readonly round: number;
   readonly callbacks: readonly string[];

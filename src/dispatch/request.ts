@@ -314,6 +314,8 @@ export type Origin =
       /**
        * The requester's name as version 1.0 computed it. Set if the requester may have dispatched tasks before an
        * upgrade.
+       *
+       * @compat 1.0.0 data
        */
       readonly formerName?: string;
     };

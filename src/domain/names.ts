@@ -155,7 +155,11 @@ export const CLAIM_PREFIX = 'claim:';
 export const DEAD_EXCHANGE = 'swarm.dead';
 /** The exchange that routes a delayed message back to its queue. */
 export const RETURN_EXCHANGE = 'swarm.return';
-/** Version 1.0 used this exchange to return delayed messages. It routes by the `x-swarm-queue` header. */
+/**
+ * Version 1.0 used this exchange to return delayed messages. It routes by the `x-swarm-queue` header.
+ *
+ * @compat 1.0.0 setup
+ */
 export const DELIVERY_EXCHANGE = 'swarm.delivery';
 export const UNDELIVERABLE = 'swarm.undeliverable';
 
@@ -171,6 +175,8 @@ export const markOf = (cluster: string): string => `swarm.cluster.${cluster}`;
  * High-priority (`urgent`) messages need their own delay queues. RabbitMQ 4.0 to 4.2 moves such messages to the head of
  * a queue, and expires messages only at the head. In a shared queue, an urgent message would therefore hold up ordinary
  * messages whose delay has ended.
+ *
+ * @compat 1.0.0 setup
  */
 const DELAYS = {
   ordinary: 'swarm.wait.',

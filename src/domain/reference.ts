@@ -135,6 +135,8 @@ export function withCounts(estimate: unknown): unknown {
  *
  * Compute the task's content hash (`fingerprint`) before trimming. Releases up to 1.1 hashed the untrimmed values, and
  * duplicates are detected only if the hashes match.
+ *
+ * @compat 1.1.0 data
  */
 export function withCleanNames(reference: Reference): Reference {
   const intent = cleanText(reference.intent) || reference.intent;

@@ -112,6 +112,7 @@ export function stubOf({ result, claims }: StoredResult): ResultStub | undefined
   const stub = hasStubKey(result) ? stubSchema.safeParse(result[STUB_KEY]).data : undefined;
   // A stub could be forged, because earlier releases store a workflow's output unescaped. A forged stub could point to
   // someone else's payload, so accept only the payloads listed in `claims`.
+  // @compat 1.1.0 data
   return stub?.claim === undefined || claims?.includes(stub.claim) ? stub : undefined;
 }
 

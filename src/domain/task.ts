@@ -340,7 +340,11 @@ export interface LiveToken {
    * task of a fan-out, therefore inherit this value.
    */
   readonly client?: string | undefined;
-  /** The task's tenant. Absent from tokens issued by version 1.1 and earlier. */
+  /**
+   * The task's tenant. Absent from tokens issued by version 1.1 and earlier.
+   *
+   * @compat 1.1.0 data
+   */
   readonly tenant?: TaskTenant | undefined;
 }
 

@@ -52,7 +52,11 @@ export interface FanOutWork {
   readonly passOn?: PassOn | undefined;
   /** The task that fans out. The join task is sent to its queue. */
   readonly parent?: Parent | undefined;
-  /** The tenant for the children if `parent` has none, as in a manual test or with a token from an older release. */
+  /**
+   * The tenant for the children if `parent` has none, as in a manual test or with a token from an older release.
+   *
+   * @compat 1.1.0 data
+   */
   readonly tenant?: string | undefined;
   /** The call site (node and item), which distinguishes this fan-out from others in the same execution. */
   readonly place: string;
@@ -231,6 +235,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
 
 function inheritedTenant({ parent, tenant }: FanOutWork): TaskTenant | undefined {
   // Trim the tenant name, because a delivery token from an earlier release may contain stray spaces.
+  // @compat 1.1.0 data
   const name = textIn(parent?.tenant?.name ?? tenant);
   return name === undefined ? undefined : { name, isFixed: parent?.tenant?.isFixed ?? false };
 }

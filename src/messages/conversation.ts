@@ -71,6 +71,8 @@ export function conversationOf(
  * The HTTP server of version 1.1 sets no client header, so the fallback is the `<client>/` prefix of the idempotency
  * key. Any sender can forge that prefix. It is therefore returned with its slash, so that it differs from the
  * authenticated client name and gives no access to that client's conversations.
+ *
+ * @compat 1.1.0 data
  */
 export function clientOf({ delivery, key, reference }: Task): string {
   const header = delivery.headers[HEADER.client];
@@ -118,6 +120,8 @@ export function messageNameOf(task: Task, conversation: ConversationName): strin
 /**
  * Returns the deduplication name that version 1.1 may have stored for a chat message in a task record. The name starts
  * with a dash if the message has no ID.
+ *
+ * @compat 1.1.0 data
  */
 export function legacyNameOf({ messageId, fingerprint, seenBefore }: Task): string | undefined {
   const name = sha256(`${messageId}\n${fingerprint}`).slice(0, 16);

@@ -141,6 +141,8 @@ export interface JoinSpec
   /**
    * The stored payloads that the join task may access. Version 1.0 did not write this field; without it, the task may
    * access every payload that `data` references.
+   *
+   * @compat 1.0.0 data
    */
   readonly claims?: readonly string[] | undefined;
   readonly tenant?: string | undefined;

@@ -22,6 +22,8 @@ export function claimsWithin(value: unknown): string[] {
 /**
  * Returns the stored payloads that a reader of a task's result may load. The result must mention the payload, and the
  * task must have had access to it. Version 1.0 did not record access, so for its results a mention is enough.
+ *
+ * @compat 1.0.0 data
  */
 export function claimsOfResult(ended: {
   readonly result?: unknown;
@@ -56,6 +58,8 @@ export function grantsHeader(claims: readonly string[], joins = false): Headers 
 /**
  * Returns the header that lists the payloads a task may access, with `claims` added. Returns `{}` for a task from
  * version 1.0, which has no such list and may access every payload that it mentions.
+ *
+ * @compat 1.0.0 data
  */
 export function withGrants(headers: Headers, claims: readonly string[]): Headers {
   const before = readHeader(headers);
@@ -65,7 +69,11 @@ export function withGrants(headers: Headers, claims: readonly string[]): Headers
 const readHeader = ({ [HEADER.rights]: header }: Headers): string[] | undefined =>
   typeof header === 'string' ? (JSON.parse(header) as string[]) : undefined;
 
-/** Returns a task's access rights, mainly the stored payloads it may load. Undefined for a task from version 1.0. */
+/**
+ * Returns a task's access rights, mainly the stored payloads it may load. Undefined for a task from version 1.0.
+ *
+ * @compat 1.0.0 data
+ */
 export function grantsOf(headers: Headers): readonly string[] | undefined {
   const grants = readHeader(headers);
   return grants && [...grants, ...claimsIn(headers)];
@@ -74,6 +82,8 @@ export function grantsOf(headers: Headers): readonly string[] | undefined {
 /**
  * Returns whether a task may act as the join (follow-up) task of a fan-out group. This checks the signed `rights`
  * rather than the task's key, which any sender could forge. Tasks from version 1.0 have no `rights` and are allowed.
+ *
+ * @compat 1.0.0 data
  */
 export function mayJoin(rights: readonly string[] | undefined): boolean {
   return !rights || rights.includes(JOINS);

@@ -48,6 +48,8 @@ export function signerIn({ headers }: Delivery): string | undefined {
  * The message is then also given an empty list of the stored payloads that it may load. Omitting the list would be
  * unsafe: retries are signed, and a signed message without a list counts as a version 1.0 task, which may load any
  * payload that it references.
+ *
+ * @compat 1.0.0 data
  */
 export function withoutForgedHeaders(delivery: Delivery, keys: SigningKeys): Delivery {
   const { body } = delivery;

@@ -37,6 +37,8 @@ export interface TaskRequestOptions {
   /**
    * Extracts a response's finish reason and the other properties that decide whether it is reusable. Responses from the
    * cache must be checked too, because release 1.1.0 cached some unusable responses.
+   *
+   * @compat 1.1.0 data
    */
   factsOf(response: PlainResponse): ResponseFacts;
   /** Called if the task is stopped during the request. If omitted, stopping the task does not affect the request. */

@@ -274,6 +274,8 @@ function outageOf({ queue, outage }: QueueSnapshot, { snapshot }: RuleContext): 
  * - `fewerSince`: when the depth fell below `highest`, or 0 if it has not.
  * - `lastArrival`: when a failed task was last dead-lettered.
  * - `stopped`: how many of the `counted` tasks a user stopped. Absent in data from 1.0.
+ *
+ * @compat 1.0.0 data
  */
 type Arrivals = [
   counted: number,

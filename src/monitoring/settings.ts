@@ -52,6 +52,8 @@ export type AlertType = (typeof ALERT_TYPES)[number];
 /**
  * The alerts that are watched by default: the types that 1.0 had. Newer types are opt-in, so that an upgrade does not
  * change existing monitors.
+ *
+ * @compat 1.0.0 setup
  */
 const WATCHED = ALERT_TYPES.slice(0, ALERT_TYPES.indexOf('budget_almost_used'));
 

@@ -146,6 +146,7 @@ export async function loadPayload(
   const contentType = type?.toString() ?? 'application/octet-stream';
   // A payload is a file if it has a `name` field, even an empty one. Version 1.0 stored no names, so any non-JSON
   // content type also indicates a file.
+  // @compat 1.0.0 data
   const isFile = name !== null || contentType !== JSON_TYPE;
   const file = isFile ? { bytes: content, fileName: name?.toString() || undefined } : undefined;
   const json = contentType === JSON_TYPE ? parse(content, claim, isFile) : undefined;

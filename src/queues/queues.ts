@@ -29,11 +29,17 @@ type SharedSettings =
  * A consumer's settings as stored in Redis. Dead-letter replays use them, and the CLI (`doctor`, `top`, `topology`)
  * compares them with the actual state of the servers. The `topology` field always includes the dead-letter queue's
  * name.
+ *
+ * @compat 1.1.0 data
  */
 export interface RegisteredConsumerSettings extends Pick<ConsumerSettings, SharedSettings> {
   /** The level of the longest delay queue that the consumer declares at startup. Level n delays by 2^n x 100 ms. */
   readonly maxDelayLevel: number;
-  /** Which set of delay queues the consumer uses. Absent if version 1.0 wrote the record. */
+  /**
+   * Which set of delay queues the consumer uses. Absent if version 1.0 wrote the record.
+   *
+   * @compat 1.0.0 data
+   */
   readonly delays?: Delays;
   /** Name of the trigger's own rate limit. Limits set in Rate-Limited Chat Model nodes are not included. */
   readonly rateLimit?: string | undefined;
@@ -78,7 +84,11 @@ export interface RegisteredQueue {
   readonly replacedBy?: string | undefined;
   /** Number of lane queues (`<queue>.lane.<n>`) that may hold the queue's tasks. */
   readonly lanes: number;
-  /** The latest heartbeat from the queue's consumers. Absent for version 1.0.0, which sends no heartbeats. */
+  /**
+   * The latest heartbeat from the queue's consumers. Absent for version 1.0.0, which sends no heartbeats.
+   *
+   * @compat 1.0.0 data
+   */
   readonly report?: QueueReport | undefined;
 }
 

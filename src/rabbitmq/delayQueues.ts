@@ -83,7 +83,11 @@ export function delayRoute(delayMs: number, queue: string, priority = 0): Route 
   return { exchange, routingKey: `${routingKey}.${wordOf(queue)}` };
 }
 
-/** Like `delayRoute`, but for the delay queues of version 1.0, which route by the `x-swarm-queue` header. */
+/**
+ * Like `delayRoute`, but for the delay queues of version 1.0, which route by the `x-swarm-queue` header.
+ *
+ * @compat 1.0.0 setup
+ */
 export const formerDelayRoute = (delayMs: number): Route =>
   routeDown(delayMs, 'former', DELIVERY_EXCHANGE);
 
@@ -183,6 +187,8 @@ export function returnTopology(queue: string): Declaration[] {
 /**
  * Returns the declarations that route messages from version 1.0's delay queues back to `queue`. The binding uses
  * `all-with-x`, because `all` ignores headers whose names start with `x-`.
+ *
+ * @compat 1.0.0 data
  */
 export const deliveryTopology = (queue: string): Declaration[] => [
   deliveryExchange,

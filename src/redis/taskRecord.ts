@@ -68,6 +68,8 @@ const FIELDS = {
   /**
    * The value of the task's conversation header. In records from version 1.1, this field lists the task's chat messages
    * instead, and the next field lists the chat messages of earlier tasks.
+   *
+   * @compat 1.1.0 data
    */
   conversationMessages: text('lines'),
   pastConversationMessages: text('past_lines'),

@@ -96,6 +96,7 @@ export function readTask(given: Json, options: TaskOptions): PreparedTask {
   } else if (callback !== null) {
     // Warn instead of rejecting the task, because clients written for 1.0 may send `callback_url` as ordinary data for
     // the workflow.
+    // @compat 1.0.0 setup
     warnings.push(
       `"${CALLBACK}" will not be called: this queue's trigger has no callback allowlist`,
     );
@@ -136,6 +137,7 @@ function readExtras(given: JsonObject, { queue, settings, tenant }: TaskOptions)
     const meant = meantBy(name);
     // Do not reject misspellings of `callback_url`, such as `callbackUrl`. Clients written for 1.0 may send such fields
     // as ordinary data for the workflow.
+    // @compat 1.0.0 setup
     if (isStrict && meant !== undefined && meant !== CALLBACK) {
       throw new ValidationError(
         meant,

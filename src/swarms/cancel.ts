@@ -25,6 +25,7 @@ export async function cancelWholeSwarm(
   );
   // Versions up to 1.1 do not record in a group which children have started, so canceling the group can miss them.
   // Cancel those children individually.
+  // @compat 1.1.0 data
   const started = tree.knownChildren.flatMap(({ current }) =>
     current?.record.state && !isFinished(current.record.state) ? current : [],
   );

@@ -88,6 +88,7 @@ export async function readChildren(
   const registered = entries.map((entry) => parseStored(entry) as RegisteredChild | undefined);
   // A group normally records which queue each started child ran in. That entry is missing if the child ended before
   // `admitChild.lua` ran, or was started by an earlier version. Search all queues for such children.
+  // @compat 1.1.0 data
   const unrecorded = indexes.flatMap((index, at) =>
     started[at] || group.states[index] === 'queued' ? [] : (registered[at]?.key ?? []),
   );

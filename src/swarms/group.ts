@@ -22,7 +22,11 @@ export interface Position extends GroupName {
 /** A group without its children. Timestamps are Unix time in ms. */
 export interface GroupHead extends GroupName {
   readonly about: GroupDescription;
-  /** The group's swarm and ancestor tasks. Undefined if version 1.1 or earlier registered the group. */
+  /**
+   * The group's swarm and ancestor tasks. Undefined if version 1.1 or earlier registered the group.
+   *
+   * @compat 1.1.0 data
+   */
   readonly lineage: Lineage | undefined;
   /** The position of the child task that fanned this group out. Undefined for a top-level group. */
   readonly outer: Position | undefined;
@@ -164,6 +168,7 @@ export async function readGroup(redis: RedisClient, id: string): Promise<SwarmGr
   const unstarted = head.closedBy && record.stopsChildren ? 'canceled' : 'queued';
   // A child with no stored status normally has not started. Versions up to 1.1 store no status for running children, so
   // in their groups such a child is only known to be unfinished.
+  // @compat 1.1.0 data
   const unmarked = isComplete && head.lineage ? unstarted : 'unfinished';
   const states = Array.from(marks, (mark) => MARKED[mark] ?? unmarked);
   const neverSent = record.joinCondition?.unpublished ?? 0;

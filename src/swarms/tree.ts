@@ -41,6 +41,8 @@ export const groupsIn = (childGroups = ''): string[] => childGroups.split(',').f
  *
  * The swarm's `Ledger` normally lists its groups. But the ledger can expire, and it omits groups from version 1.1 or
  * earlier. Unlisted groups are found by following the links between groups and tasks.
+ *
+ * @compat 1.1.0 data
  */
 export class SwarmTree {
   /** True if a read limit was reached, so groups may be missing. */

@@ -30,6 +30,8 @@ export function sumUsage(usages: Usages): UsageReport | undefined {
  *
  * Request counts can be fractional, because tasks can share a request. A difference below 0.5 is treated as a rounding
  * error, and the earlier argument wins.
+ *
+ * @compat 1.1.0 data
  */
 export const mostComplete = (...usages: Usages): UsageReport | undefined =>
   usages.reduce((best, usage) =>

@@ -62,7 +62,11 @@ export function callbackFollowersJob(
   });
 }
 
-/** Computes the key of the follow-up task that Fan Out or Hand Off created. Version 1.1 did not store that key. */
+/**
+ * Computes the key of the follow-up task that Fan Out or Hand Off created. Version 1.1 did not store that key.
+ *
+ * @compat 1.1.0 data
+ */
 export async function successorOf(
   redis: RedisClient,
   task: TaskName,

@@ -93,6 +93,7 @@ export async function createdBy(
   const isChosen = await chosenTasks(redis, locations);
   const isOwnTask = (item: CreatedItem) =>
     // Version 1.0 did not record the queue, so its entries match any queue.
+    // @compat 1.0.0 data
     !placed.has(item.name) ||
     names.has(locationOf(item.name, item.queue)) ||
     names.has(locationOf(item.name)) ||

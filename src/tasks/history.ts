@@ -9,7 +9,11 @@ export interface HistoryEvent {
   readonly at?: string | undefined;
   readonly event:
     | 'dispatched'
-    /** An attempt started. Versions up to 1.1 recorded only the first and the last start. */
+    /**
+     * An attempt started. Versions up to 1.1 recorded only the first and the last start.
+     *
+     * @compat 1.1.0 data
+     */
     | 'delivered'
     /** A run failed and used up an attempt. */
     | 'failed'

@@ -13,7 +13,11 @@ export type RunMark = readonly [
   unpriced: number,
 ];
 
-/** An entry of a task's history. Versions up to 1.1 stored only the fields of `Attempt`. */
+/**
+ * An entry of a task's history. Versions up to 1.1 stored only the fields of `Attempt`.
+ *
+ * @compat 1.1.0 data
+ */
 export interface HistoryEntry extends Attempt {
   readonly node?: string | undefined;
   /** The HTTP status of the error. */

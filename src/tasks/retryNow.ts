@@ -66,7 +66,11 @@ export async function retryQueueNow(redis: RedisClient, queueId: string): Promis
   return { counts: { ...waiting, ...(older > 0 && { older_version: older }) }, startsTrial };
 }
 
-/** Counts the pending retries that an older version scheduled. They can be neither listed nor run early. */
+/**
+ * Counts the pending retries that an older version scheduled. They can be neither listed nor run early.
+ *
+ * @compat 1.1.0 data
+ */
 export async function countOlderRetries(redis: RedisClient, queueId: string): Promise<number> {
   return await countOlderScript.run(redis, redis.keys.retrySets(queueId), {});
 }

@@ -2,6 +2,7 @@
 -- (the task that continues it after a fan-out or hand-off).
 --
 -- ARG.successor: the successor's key, for a task from version 1.1, which did not store it.
+--   @compat 1.1.0 data
 -- ARG.recipients: each as `<URL> <task_id>`. Several senders may have sent the same task.
 -- Reply:
 --   - `other`: the key does not belong to a task with this fingerprint

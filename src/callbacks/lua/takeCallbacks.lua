@@ -90,6 +90,7 @@ local count, is_intact = redis.call('ZCARD', KEY.pending), redis.call('EXISTS', 
 if count > 0 then
   -- Keep the pending set's TTL between one hour and `keepMs` (version 1.1 set 90 days). If the set expired while a
   -- trigger is running, its callbacks would vanish without being reported as abandoned.
+  -- @compat 1.1.0 data
   local ttl = redis.call('PTTL', KEY.pending)
   redis.call('PEXPIRE', KEY.pending, int(ttl < 0 and ARG.keepMs or math.min(math.max(ttl, 3600000), ARG.keepMs)))
   redis.call('SET', KEY.index, 1, 'PX', int(ARG.keepMs))

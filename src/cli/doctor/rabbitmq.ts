@@ -304,6 +304,8 @@ function checkTopology(
     const lanes = queuesOf(one).work.findLastIndex((name) => existing.has(name));
     const { consumer } = one;
     if (!consumer) return [];
+    // A record without `delays` was written by release 1.0.0, which had other delay queues.
+    // @compat 1.0.0 data
     return [{ delays: 'former', ...consumer, lanes: Math.max(lanes, consumer.lanes) } as const];
   });
   const wanted = toDefinitions(triggers, vhost);

@@ -20,6 +20,8 @@ export async function sharedQueueFindings(
       found.add('warning', 'shared_queue', text, { hint: SHARED_HINT });
       continue;
     }
+    // Triggers of release 1.0.0 do not report their workflow.
+    // @compat 1.0.0 peer
     const others = (await earlierWorkflowsOf(redis, queueId)).filter((id) => id !== now[0]?.id);
     if (now.length + others.length < 2) continue;
     const consumers = (await readQueueSnapshots(broker, [queue])).queues.get(queue)?.consumers ?? 0;

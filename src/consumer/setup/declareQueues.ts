@@ -82,6 +82,8 @@ async function existingLanes(
 /**
  * Declares the lane queue (`<queue>.lane.0`) in which tasks wait when conversations are enabled. Returns false if that
  * queue is missing or access is denied. It is optional, because setups made for version 1.1 do not have it.
+ *
+ * @compat 1.1.0 setup
  */
 async function declareTaskLane({ model, broker, settings }: QueueToConsume): Promise<boolean> {
   try {
@@ -107,6 +109,8 @@ const DECLARED_MS = 10_000;
  * If an administrator manages the queues, the newer kinds may be missing, for example in a setup made for version 1.0.
  * The trigger then uses the delay queues that do exist. The drawback is that its retries can be held up by urgent
  * messages, or by another queue that is full.
+ *
+ * @compat 1.0.0 setup
  */
 async function declareWithDelays(to: QueueToConsume): Promise<Delays> {
   const { model, connection, broker, settings } = to;

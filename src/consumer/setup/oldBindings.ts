@@ -37,6 +37,7 @@ export async function removeOldBindings(trigger: BoundTrigger): Promise<LeftQueu
   const key = redis.keys.topologies(queueId);
   const known = await topologiesOf(redis, queueId);
   // Fall back to the bare trigger ID, because version 1.0.0 stored it without the installation ID.
+  // @compat 1.0.0 data
   const last = known[name] === undefined ? trigger.trigger : name;
   const { [last]: before, ...others } = known;
   const old = before ? unbindPlan(read(before), topology, Object.values(others).map(read)) : [];

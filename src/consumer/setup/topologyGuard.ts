@@ -157,6 +157,7 @@ export class TopologyGuard implements Job {
     if (performance.now() - this.levelsFoundAt < HOUR_MS) return;
     // Do not look for other processes' delay queues if this trigger is in Verify Only mode or uses the version 1.0
     // delay queues. It could not repair them, and would raise alerts for queues that it never uses.
+    // @compat 1.0.0 setup
     if (settings.topology.mode === 'verify' || inUse().delays === 'former') return;
     for (const kind of ['ordinary', 'urgent'] as const) {
       for (let level = (this.levels.get(kind) ?? -1) + 1; level < LEVELS; level += 1) {

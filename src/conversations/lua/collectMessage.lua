@@ -98,6 +98,7 @@ end
 
 -- If version 1.1 had already assigned this message to a task, move it to the front of the mailbox. Use its position in
 -- that task's message list, because RabbitMQ may redeliver the messages in any order.
+-- @compat 1.1.0 data
 local legacy_rank = ARG.legacy and string.find(redis.call('HGET', KEY.chatTask, 'lines') or '', ARG.legacy, 1, true)
 if legacy_rank then ARG.sent, ARG.position = '0', string.format('%016d:%s', legacy_rank, ARG.name) end
 

@@ -37,6 +37,7 @@ end
 
 -- Returns a budget's spend in a period. A month is summed from its days, because earlier releases record only daily
 -- spend.
+-- @compat 1.1.0 data
 local function spent_in(period, name)
   if period == periods.day then return tonumber(redis.call('ZSCORE', period.budgets, name) or 0) end
   local spent = 0
@@ -74,6 +75,7 @@ for k, budget in ipairs(ARG.budgets) do
   end
   -- The month's total can be too low, because earlier releases add their reservations only to the day's total. Every
   -- budget that is not daily therefore uses the larger of the two totals.
+  -- @compat 1.1.0 peer
   local reserved = reserved_in(periods.day, budget.reservedName)
   if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, budget.reservedName)) end
   if reserved > 0 and spent + reserved + ARG.cost > limit then must_wait = true end

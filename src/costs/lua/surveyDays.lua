@@ -2,6 +2,7 @@
 --
 -- Releases up to 1.1.0 stored daily costs with a short TTL. The scan extends that TTL, or marks the day as lost if its
 -- costs have already expired.
+-- @compat 1.1.0 data
 --
 -- ARG.ttlMs: the history's TTL.
 -- ARG.dueMs: how long after its last write a day is rolled up.
@@ -54,6 +55,7 @@ for _, field in ipairs(redis.call('HKEYS', KEY.history)) do
 end
 -- Set `open_since` to yesterday, so that the next scan marks no earlier day as lost. Yesterday's costs are still at
 -- risk: release 1.1.0 or earlier may write to them again, which would bring back the short TTL.
+-- @compat 1.1.0 data
 redis.call('HSET', KEY.history, 'open_since', ARG.days[#ARG.days - 2], 'missing', int(missing))
 redis.call('PEXPIRE', KEY.history, int(ARG.ttlMs))
 return due

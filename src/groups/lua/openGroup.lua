@@ -5,6 +5,7 @@
 -- ARG.deadlineMs: the time until the deadline
 -- ARG.origin: the name of the requester ('' if the group ID alone identifies the fan-out)
 -- ARG.mayBeFormer: version 1.0, which stored no origin, may have registered the group
+--   @compat 1.0.0 data
 -- ARG.place: the call site (node and item)
 -- The other arguments are stored in the group hash, whose fields src/redis/groupRecord.ts describes.
 -- Reply: `opening`, `open`, `closed`, or `taken` if another fan-out is using the ID

@@ -10,6 +10,7 @@
 --
 -- Two n8n installations that share a Redis may have monitors with the same ID. The first installation claims
 -- `KEY.shared`, which is also the key that version 1.0 uses. Every other installation uses its `KEY.own`.
+-- @compat 1.0.0 data
 --
 -- ARG.confirmMs: the confirmation timeout.
 -- ARG.notes: the state that rules keep between checks.

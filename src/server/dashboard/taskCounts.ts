@@ -24,6 +24,7 @@ export interface TaskCounts {
  * would miss tasks beyond their size limit and tasks run by older versions.
  *
  * @returns the counts, keyed by queue ID
+ * @compat 1.1.0 data
  */
 export async function readTaskCounts(
   redis: RedisClient,

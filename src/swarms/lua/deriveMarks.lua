@@ -1,5 +1,6 @@
 -- Fills in missing status marks (see `marks.lua`) for a group's child tasks. Version 1.1 and earlier write no mark when
 -- a child finishes, so the mark is derived from the child's completion record.
+-- @compat 1.1.0 data
 --
 -- ARG.from, ARG.marks: the index of the first child, and the stored marks from that index on
 -- Reply: the corrected marks

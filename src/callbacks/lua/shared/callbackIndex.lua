@@ -34,6 +34,7 @@
 --
 -- Release 1.1 sends callbacks without updating the index, which leaves stale tickets. A stale ticket is removed when it
 -- becomes due.
+-- @compat 1.1.0 data
 -- include redis/clock
 -- include redis/fields
 local in_flight = KEY.index .. ':in-flight'

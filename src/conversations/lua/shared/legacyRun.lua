@@ -1,5 +1,6 @@
 -- Compatibility with version 1.1, which ran a conversation as one task keyed by the chat ID. That task lists its
 -- messages in the `lines` and `past_lines` fields. Requires shared/conversation.
+-- @compat 1.1.0 data
 --
 -- `legacy_run(grace)` returns two values:
 --   1. whether the conversation has an unfinished task from version 1.1

@@ -5,6 +5,7 @@
 --
 -- `set_fingerprint(key, task, fingerprint)` stores the fingerprint if the record has none. That happens only if the
 -- task was canceled before its first delivery, or if version 1.1 wrote `done` after Redis had lost the task.
+-- @compat 1.1.0 data
 --
 -- `is_early_cancel(task)` returns whether the task was canceled before it had a record.
 --

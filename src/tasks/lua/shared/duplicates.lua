@@ -84,6 +84,7 @@ local function order_of(key, delivery, task)
   -- Version 1.1 could record `done` without a content hash. Such a record does not say which task with this key
   -- succeeded. A retry or timeout message proves that its task has run, so assume that the record belongs to that task.
   -- Do not assume this for other messages, because their tasks may not have started.
+  -- @compat 1.1.0 data
   if state == 'done' and not task.fingerprint and delivery.is_delayed then
     set_fingerprint(key, task, delivery.fingerprint)
     return nil

@@ -7,6 +7,7 @@
 --   does not release it
 --
 -- Both values are nil if an earlier release scheduled the retry. `task` must include `retry_id` and `retry_copy`.
+-- @compat 1.1.0 data
 -- include redis/clock
 local function copy_of(task)
   local id, status, after = string.match(task.retry_copy or '', '^(%S+) (%S+) ?(%d*)$')
