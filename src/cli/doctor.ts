@@ -112,8 +112,8 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
     await run('spill_lanes', 'RabbitMQ', () =>
       withRedis(settings, (redis) => lackingQueueFindings(broker, redis, currentQueues(own))),
     );
-    await run('shared_queue', 'RabbitMQ', () =>
-      withRedis(settings, (redis) => sharedQueueFindings(broker, redis, own)),
+    await run('shared_queue', 'Redis', () =>
+      withRedis(settings, (redis) => sharedQueueFindings(redis, own)),
     );
     await run('claim_ttl', 'RabbitMQ', () =>
       withRedis(settings, (redis) => claimFindings(broker, redis, currentQueues(own))),

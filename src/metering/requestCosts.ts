@@ -210,10 +210,8 @@ export class RequestCosts {
   ): Promise<void> {
     if (budgets.length === 0) return;
     const { withRedis, timeZone } = this.options;
-    // Check the budgets by making a minimal reservation and releasing it. Its cost is 1 rather than 0, because release
-    // 1.1.0 fails to clean up an expired reservation of 0, which a crash of this process could leave behind.
-    // @compat 1.1.0 peer
-    const asked = { budgets, cost: 1, required, timeZone };
+    // Check the budgets by making an empty reservation and releasing it.
+    const asked = { budgets, cost: 0, required, timeZone };
     const ask = () => waitForBudgets(withRedis, asked, { maxMs: 0, signal });
     const result = await retryWhileUnavailable(ask, { limitMs: maxMs, signal });
     if (result.kind === 'reserved') {

@@ -51,7 +51,7 @@ export function workflowHeartbeatJob(
   };
 }
 
-/** Returns the workflows that currently consume a queue, except any on version 1.0.0, which sends no heartbeats. */
+/** Returns the workflows that currently consume a queue. */
 export async function workflowsOf(redis: RedisClient, queueId: string): Promise<WorkflowName[]> {
   const all = await redis.ask((client) => client.hgetall(redis.keys.workflows(queueId)));
   return Object.entries(all).map(([id, text]) => ({ id, name: text.replace(/^\d+ /, '') }));
@@ -77,12 +77,6 @@ export async function otherWorkflows(
     readings.set(queueId, reading);
   }
   return (await reading.all).filter(({ id }) => id !== workflowId);
-}
-
-/** Returns the IDs of all workflows that have ever consumed a queue. */
-export async function earlierWorkflowsOf(redis: RedisClient, queueId: string): Promise<string[]> {
-  const triggers = await redis.ask((client) => client.hkeys(redis.keys.topologies(queueId)));
-  return [...new Set(triggers.map((trigger) => trigger.split('/')[0] ?? ''))].filter(Boolean);
 }
 
 const reportWorkflowScript = luaScript(__dirname, 'reportWorkflow', {

@@ -73,11 +73,7 @@ for k, budget in ipairs(ARG.budgets) do
     end
     return {'used_up', int(k - 1), int(spent)}
   end
-  -- The month's total can be too low, because earlier releases add their reservations only to the day's total. Every
-  -- budget that is not daily therefore uses the larger of the two totals.
-  -- @compat 1.1.0 peer
-  local reserved = reserved_in(periods.day, budget.reservedName)
-  if period ~= periods.day then reserved = math.max(reserved, reserved_in(periods.month, budget.reservedName)) end
+  local reserved = reserved_in(period or periods.month, budget.reservedName)
   if reserved > 0 and spent + reserved + ARG.cost > limit then must_wait = true end
 end
 return must_wait and {'wait'} or reserve()

@@ -88,9 +88,7 @@ export async function readProblems(
   const check = async (name: string) => {
     const registered = queues.find(({ queue }) => queue === name);
     const isPaused = Boolean(registered && (await readPause(redis, registered.queueId)));
-    // If a registered queue has no heartbeat at all, assume that it has a consumer. Version 1.0 sends no heartbeats.
-    // @compat 1.0.0 peer
-    const isConsumed = registered && registered.report?.isNow !== false;
+    const isConsumed = registered?.report?.isNow;
     return isConsumed && !isPaused ? [] : { name, isPaused, workflowId: registered?.workflowId };
   };
   return { examples, queues, stalled: (await Promise.all([...awaited].map(check))).flat() };
