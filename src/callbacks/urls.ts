@@ -127,7 +127,6 @@ export function readCallbackUrl(
  * `URL#<client> task_id` (with literal angle brackets) if an API client supplied the URL.
  *
  * - The client's name is embedded so that it is kept when the callback moves to another task.
- * - Version 1.1 sees the name as a URL fragment, which is harmless because HTTP does not send fragments.
  * - A sender cannot forge the name, because a normalised URL has no angle brackets.
  *
  * @param url a URL returned by `readCallbackUrl`

@@ -120,8 +120,8 @@ export async function openTaskLane(
  * Continuously drains the task queue: conversation messages are stored in Redis, and tasks are passed to `move`.
  *
  * With conversations, each trigger picks a random consumer priority. RabbitMQ prefers the consumer with the highest
- * priority, so a single trigger receives the messages, in order. The priority is negative so that a version 1.1
- * trigger, which keeps conversations in its own memory, outranks the newer triggers.
+ * priority, so a single trigger receives the messages, in order. The range is the same as in release 1.2.0, so that
+ * neither release outranks the other.
  */
 async function emptyQueue(
   open: Open,

@@ -122,7 +122,7 @@ export class SpillLanes implements Lanes {
       return await this.borrow(group);
     }
     // The new overflow queue may raise the number of lane queues (`<queue>.lane.<n>`). Record that number in Redis, so
-    // that monitoring includes the new queue, and triggers that run an older package version can find and drain it.
+    // that monitoring includes the new queue, and triggers with other settings can find and drain it.
     await waitForRedis(() => rememberLanes(redis, queueId, number + 1), this.signal);
     const lane = this.laneNumbered(number);
     lane.group = group;

@@ -11,7 +11,7 @@ import { lua } from '../redis/scriptTypes';
  *
  * | field | value |
  * |---|---|
- * | an `exact` key (see `CallNames`) | `<fence> <failed attempts> <response>`. A compact response omits the second space, so that release 1.1.0 ignores it |
+ * | an `exact` key (see `CallNames`) | `<fence> <failed attempts> <response>`. A compact response omits the second space |
  * | a `similar` key | the `exact` key under which the response is stored |
  * | `turn:<key>` | JSON records of the requests that produced a chat memory turn, each followed by a comma |
  * | `bytes` | the number of bytes written to the hash |
@@ -28,10 +28,7 @@ const MAX_RESPONSE_BYTES = 1024 * 1024;
  */
 const MAX_TASK_BYTES = 8 * 1024 * 1024;
 
-/**
- * Prefix of a cached response in the compact format. `storeResponse.lua` checks for this prefix, to hide such
- * responses from release 1.1.0, which would misread them.
- */
+/** Prefix of a cached response in the compact format. In the stored format, it takes the place of the second space. */
 export const COMPACT_PREFIX = '#';
 
 /** The two cache keys of an LLM request, scoped to its task. */

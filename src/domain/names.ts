@@ -87,7 +87,7 @@ export const HEADER = {
   conversation: 'x-swarm-conversation',
   /**
    * Marks a backup copy of a chat message (see `Copy`). RabbitMQ holds the copy in case Redis loses the original. The
-   * value is an array because older releases hide array headers from workflows, but expose unknown scalar headers.
+   * value is an array.
    */
   message: 'x-swarm-message',
   /**
@@ -106,18 +106,13 @@ export const HEADER = {
    *
    * - `[1]`: the HTTP API client's configuration
    * - `[0]`: the parent task
-   *
-   * The value is an array because older releases hide array headers from workflows, but expose unknown scalar headers.
    */
   fixedTenant: 'x-swarm-fixed-tenant',
   /**
    * The task's depth in a dispatch chain (task A dispatches B, B dispatches C, and so on). Used to stop endless loops.
    */
   round: 'x-swarm-round',
-  /**
-   * The callbacks to send when the task ends. The value is an array because older releases hide array headers from
-   * workflows, but expose unknown scalar headers.
-   */
+  /** An array of the callbacks to send when the task ends. */
   callbacks: 'x-swarm-callbacks',
   traceparent: 'traceparent',
 } as const;

@@ -175,7 +175,7 @@ function parse(outcomeData: string): object {
   }
 }
 
-/** The prefix of a result in version 1.0's storage format, which wraps the value in an object. */
+/** The prefix of a stored result whose value is wrapped in an object. */
 const WRAPPED = '{"result":';
 
 /**
@@ -194,8 +194,8 @@ export function resultOf(
 /**
  * Strips the `{"result": …}` wrapper from a serialised result, if the result is an object.
  *
- * Use this only for a result that arrives after its task has ended. Version 1.0 needs the wrapper to read a result, but
- * it does not support late results anyway.
+ * Use this only for a result that arrives after its task has ended. In the released format, all other results keep the
+ * wrapper.
  */
 export function plainResult(wrapped: string): string {
   const json = wrapped.slice(WRAPPED.length, -1);

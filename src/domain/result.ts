@@ -5,8 +5,7 @@
  * Tasks, groups and callbacks store small results inline. Any other result is replaced by a stub, which references a
  * stored payload or says why the result was omitted.
  *
- * Stubs and inline results use the same field. Earlier releases therefore treat a stub as an ordinary result: they copy
- * it to groups and display it, instead of dropping it.
+ * Stubs and inline results use the same field, so code that only copies a result need not tell them apart.
  */
 
 import { z } from 'zod/v4';

@@ -117,8 +117,7 @@ export function taskMessage(request: NewTask, details: TaskDetails): Outgoing {
       ...(hops && { [HEADER.hops]: JSON.stringify(hops) }),
       ...(child && { [HEADER.child]: serializeMembership(child) }),
       ...(parent !== undefined && { [HEADER.parent]: parent }),
-      // Wrap the number in an array to hide it from workflows on release 1.0. That release passes unknown headers to
-      // the workflow only if they are scalars.
+      // The released format wraps the number in an array.
       ...(round > 0 && { [HEADER.round]: [round] }),
       ...(callbacks.length > 0 && { [HEADER.callbacks]: callbacks }),
       ...((client || details.key.includes('/')) && { [HEADER.client]: client ? [client] : [] }),

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
  * its own message dead-lettered.
  *
  * Marking the message with a signed header instead would be unreliable. Signed headers are stripped if Redis loses the
- * signing key, and earlier versions copy them into retries and replays.
+ * signing key.
  */
 
 const PREFIX = 'swarm-wait-limit-';

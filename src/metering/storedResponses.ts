@@ -39,8 +39,7 @@ const REFERENCE = '\0';
 
 /**
  * Serialises a response for the cache. Responses often repeat their text in several fields, so the compact format
- * stores each long string once. A response without repetition is stored as plain JSON, which release 1.1.0 can read
- * too.
+ * stores each long string once. A response without repetition is stored as plain JSON.
  */
 export function serializeResponse(response: PlainResponse): string {
   const { text, message } = response;

@@ -11,7 +11,7 @@ export interface QueuePause {
   readonly by: string | null;
   /** When the queue was paused, as an ISO 8601 timestamp. */
   readonly at: string;
-  /** Number of running triggers on the queue, excluding older package versions, which ignore a pause. */
+  /** Number of running triggers on the queue. Other consumers, which ignore a pause, are not counted. */
   readonly triggers: number;
   /** Number of triggers that have confirmed the pause and stopped starting tasks. */
   readonly confirmed: number;

@@ -189,10 +189,7 @@ export class RateLimits {
     return (await this.redis.ask((client) => client.smembers(keys.rateLimits()))).sort();
   }
 
-  /**
-   * Returns the rate limits that a queue's tasks have used in the last month. Version 1.0 does not record this, so the
-   * list is empty if only that version ran the tasks.
-   */
+  /** Returns the rate limits that a queue's tasks have used in the last month. */
   async ofQueue(queueId: string): Promise<string[]> {
     const key = this.redis.keys.queueRateLimits(queueId);
     return await this.redis.ask((client) => client.smembers(key));
@@ -233,10 +230,7 @@ export class RateLimits {
     await this.addTo(this.redis.keys.queueRateLimits(queueId), name);
   }
 
-  /**
-   * Records that a workflow uses a rate limit. Needed for triggers of version 1.0, which look up rate limits by
-   * workflow instead of by queue.
-   */
+  /** Records that a workflow uses a rate limit. A trigger falls back on this if no limit is recorded for its queue. */
   async addToWorkflow(workflowId: string, name: string): Promise<void> {
     await this.addTo(this.redis.keys.workflowRateLimits(workflowId), name);
   }
@@ -270,7 +264,7 @@ export class RateLimits {
     const result = await batcher.call(entry);
     if (result.kind !== 'unknown' && !this.seen.has(name)) {
       this.seen.add(name);
-      // Rate limits created by an older version have no metrics hash, so create it in the background.
+      // The metrics hash may be missing, and scripts must not create it, so create it in the background.
       openCounts(this.redis, this.redis.keys.rateLimitCounts(name)).catch(() => undefined);
     }
     return result;

@@ -120,12 +120,12 @@ export class Keys {
   /** The keys for a tenant's limits. See `tenantPermits.lua`. */
   tenant(queueId: string, tenant: string) {
     // A tenant named `a:starts` would collide with the `starts` key of tenant `a`. Escape only names that can collide,
-    // so that all other tenants keep their Redis keys from version 1.1.
+    // so that all other tenants keep their released Redis keys.
     const escaped = short(tenant).replace(/:(?=(starts|waiting)$)/, '%3A');
     const name = tenant === escaped && HASHED.test(tenant) ? `%${tenant}` : escaped;
     const base = `${this.ofQueue(queueId)}:tenant:${name}`;
     return {
-      /** Sorted set: holder IDs, scored by expiry (Unix time in ms). Version 1.1 stored task keys. */
+      /** Sorted set: holder IDs, scored by expiry (Unix time in ms). */
       permits: base,
       /** Sorted set: holder IDs, scored by when their tasks started (Unix time in ms). */
       starts: `${base}:starts`,
@@ -292,8 +292,8 @@ export class Keys {
   readonly rateLimitWait = (queueId: string, name: string) =>
     `${this.ofQueue(queueId)}:rate-limit-wait:${short(name)}`;
   /**
-   * Set: names of the rate limits that a workflow has used. This key dates from version 1.0. Unlike `queueRateLimits`,
-   * it is ambiguous if two n8n installations share a Redis, because they may use the same workflow ID.
+   * Set: names of the rate limits that a workflow has used. Unlike `queueRateLimits`, it is ambiguous if two n8n
+   * installations share a Redis, because they may use the same workflow ID.
    */
   readonly workflowRateLimits = (workflowId: string) =>
     `${this.base}:{workflow|${short(workflowId)}}:rate-limits`;

@@ -36,7 +36,7 @@ const toText = ({ kind, name }: CreatedItem): string => `${kind} ${name}`;
 /**
  * An agent's Redis set has two entries for each task that the agent created:
  *
- * 1. The task's key alone. Version 1.0 reads this format.
+ * 1. The task's key alone.
  * 2. This prefix, followed by `[key, queue, message ID]`. An empty queue name matches every queue. The message ID is
  *    set only if the task has a custom key.
  */

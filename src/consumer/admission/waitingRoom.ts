@@ -38,7 +38,7 @@ type Waiting = Extract<AcquireLeaseResult, { kind: 'lease_held' | 'waiting_for_k
 export type Entered =
   Extract<AcquireLeaseResult, { kind: 'acquired' }> | WithoutRun | Requeue | Spill;
 
-/** How often waiting tasks poll Redis. Pub/sub notifications may be lost, and earlier package versions send none. */
+/** How often waiting tasks poll Redis, because Pub/Sub notifications may be lost. */
 const POLL_INTERVAL_MS = 2000;
 /**
  * Tasks with the same idempotency key run one at a time. The key counts as stalled once the next task in line has

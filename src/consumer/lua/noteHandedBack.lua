@@ -4,7 +4,7 @@
 -- ARG.notes: `name` is the message's hash. An entry without `progress` deletes the note.
 -- Reply: 1.
 local MAX_NOTES = 50000
--- Bound the hash's size. Entries leak when their messages are purged or are consumed by an earlier package version.
+-- Bound the hash's size. Entries leak when their messages are purged or are taken by another consumer.
 if redis.call('HLEN', KEY.notes) > MAX_NOTES then redis.call('UNLINK', KEY.notes) end
 for _, note in ipairs(ARG.notes) do
   if note.progress then redis.call('HSET', KEY.notes, note.name, note.progress) else redis.call('HDEL', KEY.notes, note.name) end

@@ -176,8 +176,9 @@ export class AutoPrefetch {
    * Returns the states of the rate limits that this consumer's executions actually wait for. Other known limits are
    * ignored: the workflow may have switched API keys, or may be using a fallback model.
    *
-   * Workers on version 1.0 do not report which limits they wait for, so a heuristic applies. A limit counts as in use
-   * if, in the last minute, it served at least one request per successful execution.
+   * A model node that cannot find its task, as after a batch was merged into one item, records its limit under the
+   * workflow only, and reports no waits. Such a limit counts as in use if, in the last minute, it served at least one
+   * request per successful execution.
    */
   private async waitedFor(): Promise<State[]> {
     const { rateLimits, queueId } = this.options;

@@ -3,7 +3,7 @@
 -- ARG.min: the minimum used fraction of the limit, such as 0.8 (applied only if the lists have no maximum length).
 -- ARG.most: the maximum length of each list, or 0 for no maximum.
 -- Reply: {names of the most used budgets, names of the budgets that rejected a request}.
--- Release 1.0 does not maintain `shares` (the used fraction of each budget), so rebuild it if entries are missing.
+-- `shares` (the used fraction of each budget) is derived from the other keys, so rebuild it if entries are missing.
 if redis.call('ZCARD', KEY.shares) < redis.call('HLEN', KEY.limits) then
   local all = redis.call('HGETALL', KEY.limits)
   for i = 1, #all, 2 do

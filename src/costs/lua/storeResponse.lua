@@ -12,8 +12,7 @@ local MAX_TURN_BYTES = 32768
 local task = read_fields(KEY.task, 'state', 'fence', 'attempts', 'answers')
 if (task.state ~= 'running' and task.state ~= 'waiting') or task.fence ~= ARG.fence then return 0 end
 if not task.answers then
-  -- An earlier task with the same key may have left its cache behind, if it never finished or was finished by release
-  -- 1.0.
+  -- An earlier task with the same key may have left its cache behind, if it never finished.
   redis.call('DEL', KEY.cache)
   redis.call('HSET', KEY.task, 'answers', KEY.cache)
 end

@@ -54,7 +54,7 @@ for _, field in ipairs(redis.call('HKEYS', KEY.history)) do
   if string.match(field, '^%d') and field < ARG.days[1] then redis.call('HDEL', KEY.history, field) end
 end
 -- Set `open_since` to yesterday, so that the next scan marks no earlier day as lost. Yesterday's costs are still at
--- risk: release 1.1.0 or earlier may write to them again, which would bring back the short TTL.
+-- risk: after a rollback, release 1.1.0 may write to them again, and leave them behind with the short TTL.
 -- @compat 1.1.0 data
 redis.call('HSET', KEY.history, 'open_since', ARG.days[#ARG.days - 2], 'missing', int(missing))
 redis.call('PEXPIRE', KEY.history, int(ARG.ttlMs))

@@ -191,7 +191,7 @@ test('under a budget, a request with no known price is not sent, and its task is
   expect((await world.keys.hash(key)).error).toContain("Enter the model's rates in Prices");
 });
 
-test('budgets honour the reservations and limits written by version 1.0, and notice when such a reservation is released', async () => {
+test('the reserved sums and the used fractions of budgets are rebuilt when they do not match the reservations and limits', async () => {
   const { running, sums, limits, shares, budgets } = new Keys(world.redis.prefix).costs(dayOf());
   const { client } = world.keys;
   const dear = budget('w', 1);

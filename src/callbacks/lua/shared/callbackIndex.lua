@@ -3,8 +3,7 @@
 -- A script that includes this file must have the signature `INDEX` of pending.ts. `KEY.index` is the prefix of all
 -- keys of the index.
 --
--- A callback stays in the sorted set `KEY.pending` until it is delivered or abandoned, so that a trigger from release
--- 1.1 can also deliver it. The callback's score shows its state:
+-- A callback stays in the sorted set `KEY.pending` until it is delivered or abandoned. Its score shows its state:
 --
 -- | score | meaning |
 -- |---|---|
@@ -32,8 +31,8 @@
 --
 -- A `path` is a list of node IDs, starting at the root.
 --
--- Release 1.1 sends callbacks without updating the index, which leaves stale tickets. A stale ticket is removed when it
--- becomes due.
+-- Release 1.1 sent callbacks without updating the index, and may have left stale tickets. A stale ticket is removed
+-- when it becomes due.
 -- @compat 1.1.0 data
 -- include redis/clock
 -- include redis/fields

@@ -7,7 +7,7 @@
 -- - `add_running(sums, reservation, sign)` adds (1) or subtracts (-1) a reservation.
 -- - `end_running(running, sums, reservation)` subtracts a reservation and removes it from the set.
 -- - `refresh_running(running, sums)` removes expired reservations. It rebuilds `sums` every ten seconds, or sooner if
---   `count` is wrong because another release of this package has changed the set.
+--   `count` differs from the size of the set.
 -- include redis/clock
 local RECOUNT_MS, KEEP_MS = 10000, 60000
 local function budgets_of(reservation)

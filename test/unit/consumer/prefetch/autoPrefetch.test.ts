@@ -38,8 +38,8 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
     readonly used?: readonly (keyof typeof STATES)[];
     readonly waitedFor?: readonly (keyof typeof STATES)[];
     /**
-     * The rate limits that are recorded under the workflow ID. Workers on release 1.0 record their limits only in this
-     * way. Another n8n installation may have a workflow with the same ID.
+     * The rate limits that are recorded under the workflow ID. A model node that cannot find its task records its limit
+     * only in this way. Another n8n installation may have a workflow with the same ID.
      */
     readonly ofWorkflow?: readonly (keyof typeof STATES)[];
     /** The maximum number of executions that finish in each 4 s step. */
@@ -56,10 +56,10 @@ describe('a trigger with Prefetch 100 and a full queue', () => {
       'a workflow with its ID is busy in another installation',
       { used: ['free'], ofWorkflow: ['busy', 'free'], ending: 1 },
     ],
-    [100, 'a 1.0 worker used a blocked rate limit before', { ofWorkflow: ['blocked', 'free'] }],
-    [100, 'a 1.0 worker elsewhere uses a slow rate limit', { ofWorkflow: ['slow', 'free'] }],
-    [10, 'the rate limit of its 1.0 worker is blocked', { ofWorkflow: ['blocked'], ending: 0 }],
-    [1, 'the rate limit of its 1.0 worker is busy', { ofWorkflow: ['busy'], ending: 4 }],
+    [100, 'its workflow used a blocked rate limit before', { ofWorkflow: ['blocked', 'free'] }],
+    [100, 'a workflow with its ID uses a slow rate limit', { ofWorkflow: ['slow', 'free'] }],
+    [10, 'the rate limit of its workflow is blocked', { ofWorkflow: ['blocked'], ending: 0 }],
+    [1, 'the rate limit of its workflow is busy', { ofWorkflow: ['busy'], ending: 4 }],
   ])('has a prefetch of %i after 40 s when %s', async (taken, _when, given) => {
     const { used = [], waitedFor = [], ofWorkflow = [], ending = 100 } = given;
     let size = 0;
