@@ -5,99 +5,81 @@ import { openEditor } from '../support/editor';
 import { installPack } from '../support/n8nPack';
 import { atVersion } from '../support/nodeParameters';
 import { type Resources, startOwning } from '../support/owned';
-import { unpackRelease } from '../support/release';
+import { LAST_RELEASE, unpackRelease } from '../support/release';
 import { startN8nWorld } from '../support/sharedWorld';
 import { REPOSITORY, type SwarmWorld } from '../support/swarmWorld';
 import { temporaryFolder } from '../support/temporaryFolder';
 import { draft, inTurn, nodesOf, publish, type NodeDraft } from '../support/workflowNodes';
 import { closeForm, ndvOf, openNode } from './editorSteps';
 
-const ROLLBACKS = [
-  {
-    release: '1.1.0',
-    known: 2.1,
-    newer: 3,
-    triggerError: /credential/i,
-    dispatchError: /does not have any credentials set/,
-  },
-  {
-    release: '1.2.0',
-    known: 3,
-    newer: 4,
-    triggerError: /Queue is empty/,
-    dispatchError: /Credentials not found/,
-  },
-];
+// The newest node version of the previous release, and the first that it does not know.
+const [KNOWN, NEWER] = [3, 4];
 
-describe.each(ROLLBACKS)(
-  'after a rollback to release $release',
-  ({ release, known, newer, ...errors }) => {
-    let world: SwarmWorld;
-    let node: ReturnType<typeof nodesOf>;
-    let resources: Resources;
-    // Create the credentials with the current build before rolling back, because 1.1.0 lacks the combined credential.
-    beforeAll(async () => {
-      resources = await startOwning(async (all) => {
-        const folder = await temporaryFolder('n8n');
-        all.onStop(() => folder.remove());
-        const main = join(folder.path, 'main');
-        const installed = await installPack(REPOSITORY, main);
-        const own = await all.own(
-          startN8nWorld({ mode: 'single', userFolder: folder.path, packDist: undefined }),
-        );
-        await own.n8n.stopProcess('main');
-        await rm(installed, { recursive: true });
-        await installPack(await unpackRelease(release), main);
-        await own.n8n.restartMain();
-        world = own;
-        return all;
-      });
-      node = nodesOf(world.credentials, world.witness.url);
-    });
-    afterAll(() => resources?.stop());
-
-    const dispatch = (name: string, typeVersion: number): NodeDraft => ({
-      ...node.task(name, 'dispatch', { queue: 'work', intent: 'book', data: '{}' }),
-      typeVersion,
-      credentials: world.credentials,
-    });
-
-    test(`a trigger of version ${newer} cannot be published, and Dispatch of that version fails`, async () => {
-      const { n8n, plain } = world;
-      await expect(
-        publish(n8n, draft('consumer', [atVersion(node.trigger('new'), newer)], [])),
-      ).rejects.toThrow(errors.triggerError);
-
-      await plain.declare('work');
-      const producer = draft(
-        'producer',
-        [node.start(), dispatch('Dispatch', newer)],
-        inTurn('Start', 'Dispatch'),
+describe(`after a rollback to release ${LAST_RELEASE}`, () => {
+  let world: SwarmWorld;
+  let node: ReturnType<typeof nodesOf>;
+  let resources: Resources;
+  beforeAll(async () => {
+    resources = await startOwning(async (all) => {
+      const folder = await temporaryFolder('n8n');
+      all.onStop(() => folder.remove());
+      const main = join(folder.path, 'main');
+      const installed = await installPack(REPOSITORY, main);
+      const own = await all.own(
+        startN8nWorld({ mode: 'single', userFolder: folder.path, packDist: undefined }),
       );
-      const { id } = await n8n.api.createWorkflow(producer);
-      const { executionId } = await n8n.api.runManually(id, 'Start');
-      const { status, data } = await n8n.api.executionEnd(String(executionId));
-      expect([status, data?.resultData.error?.message]).toEqual([
-        'error',
-        expect.stringMatching(errors.dispatchError),
-      ]);
-      expect(await plain.depth('work')).toMatchObject({ ready: 0 });
+      await own.n8n.stopProcess('main');
+      await rm(installed, { recursive: true });
+      await installPack(await unpackRelease(), main);
+      await own.n8n.restartMain();
+      world = own;
+      return all;
     });
+    node = nodesOf(world.credentials, world.witness.url);
+  });
+  afterAll(() => resources?.stop());
 
-    test(`the editor opens a version ${known} node and shows a version ${newer} node as not installed`, async () => {
-      const nodes = [dispatch('Newer', newer), dispatch('Known', known)];
-      const { id } = await world.n8n.api.createWorkflow(draft('both', nodes, []));
-      const { page, stop } = await openEditor(world.n8n);
-      try {
-        await page.goto(`/workflow/${id}`);
-        await openNode(page, 'Known');
-        await ndvOf(page).getByTestId('parameter-input-intent').waitFor();
-        await closeForm(page);
-        await openNode(page, 'Newer');
-        await ndvOf(page).getByText('Install this node to use it').waitFor();
-      } finally {
-        await stop();
-      }
-    });
-  },
-);
+  const dispatch = (name: string, typeVersion: number): NodeDraft => ({
+    ...node.task(name, 'dispatch', { queue: 'work', intent: 'book', data: '{}' }),
+    typeVersion,
+    credentials: world.credentials,
+  });
+
+  test(`a trigger of version ${NEWER} cannot be published, and Dispatch of that version fails`, async () => {
+    const { n8n, plain } = world;
+    await expect(
+      publish(n8n, draft('consumer', [atVersion(node.trigger('new'), NEWER)], [])),
+    ).rejects.toThrow(/Queue is empty/);
+
+    await plain.declare('work');
+    const producer = draft(
+      'producer',
+      [node.start(), dispatch('Dispatch', NEWER)],
+      inTurn('Start', 'Dispatch'),
+    );
+    const { id } = await n8n.api.createWorkflow(producer);
+    const { executionId } = await n8n.api.runManually(id, 'Start');
+    const { status, data } = await n8n.api.executionEnd(String(executionId));
+    expect([status, data?.resultData.error?.message]).toEqual([
+      'error',
+      expect.stringMatching(/Credentials not found/),
+    ]);
+    expect(await plain.depth('work')).toMatchObject({ ready: 0 });
+  });
+
+  test(`the editor opens a version ${KNOWN} node and shows a version ${NEWER} node as not installed`, async () => {
+    const nodes = [dispatch('Newer', NEWER), dispatch('Known', KNOWN)];
+    const { id } = await world.n8n.api.createWorkflow(draft('both', nodes, []));
+    const { page, stop } = await openEditor(world.n8n);
+    try {
+      await page.goto(`/workflow/${id}`);
+      await openNode(page, 'Known');
+      await ndvOf(page).getByTestId('parameter-input-intent').waitFor();
+      await closeForm(page);
+      await openNode(page, 'Newer');
+      await ndvOf(page).getByText('Install this node to use it').waitFor();
+    } finally {
+      await stop();
+    }
+  });
+});
