@@ -117,7 +117,8 @@ export function sceneForEachTest<Name extends keyof Recordings>(
   };
 }
 
-const headersOf = ({ properties }: StoredMessage) => properties.headers as Record<string, unknown>;
+export const headersOf = ({ properties }: StoredMessage) =>
+  properties.headers as Record<string, unknown>;
 
 const CALLBACKS = 'x-swarm-callbacks';
 

@@ -28,7 +28,7 @@ import { until } from '../../support/until';
 import { type MoreStart, TestHost } from '../../support/world';
 import { inScope } from '../swarms/scene';
 import { printedByBothClis } from './printedByCli';
-import { sceneForEachTest } from './restoredScene';
+import { headersOf, sceneForEachTest } from './restoredScene';
 
 /*
  * The current engine must finish the work that a release left behind, as recorded by
@@ -133,8 +133,9 @@ describe.each(releasesSince(OPERATIONS_SINCE))('after an upgrade from %s', (vers
     expect((await client().retryNow('retries', 'scheduled')).counts).toEqual({ released: 1 });
     await settled(3);
     const originals = stored.messages.filter(
-      ({ queue, properties }) =>
-        queue.startsWith('swarm.wait.') && properties.headers['x-swarm-queue'] === 'retries',
+      (message) =>
+        message.queue.startsWith('swarm.wait.') &&
+        headersOf(message)['x-swarm-queue'] === 'retries',
     );
     for (const message of originals) {
       await scene.world.plain.publish('retries', bodyOf(message), message.properties);
