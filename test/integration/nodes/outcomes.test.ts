@@ -507,6 +507,13 @@ describe('Task: Cancel', () => {
 });
 
 describe('in a test execution', () => {
+  // The triggers of the other tests are still at work, so use a Redis key prefix that they do not write to.
+  let world: OutcomeWorld;
+  beforeAll(async () => {
+    world = await startOutcomeWorld();
+  });
+  afterAll(() => world.end());
+
   it.each<[string, string, object]>([
     ['fail', 'failed', { recorded: false, error: { http_status: 404 } }],
     ['retryLater', 'retry_scheduled', { recorded: false }],
@@ -517,15 +524,11 @@ describe('in a test execution', () => {
   ])(
     'the %s operation returns what it would do, and records nothing',
     async (operation, field, shown) => {
-      // Ignore statistics keys, because the triggers started by earlier tests are still writing them.
-      const recorded = async () =>
-        (await world.keys.keys()).filter((key) => !/:(counts|now|retrying|minutes:\d+)$/.test(key));
-      const before = await recorded();
       const item = { json: { ...TEST_ITEM.json, error: { message: 'gone', status: 404 } } };
       const required = { cancel: CURRENT, reportProgress: { message: 'gone' } }[operation];
       const ran = await world.run(operation, [item], { ...required, ...result });
       expect(ran.items[0]?.json[field]).toMatchObject({ test: true, ...shown });
-      expect(await recorded()).toEqual(before);
+      expect(await world.keys.keys()).toEqual([]);
     },
   );
 
