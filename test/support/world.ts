@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 
 import { closeIdlePublishers, withPublisher } from '../../src/rabbitmq/publisher';
 import { Consumer } from '../../src/consumer/consumer';
@@ -253,6 +254,8 @@ export async function startConsumer(
       throw new Error(`The trigger stayed in this state: ${JSON.stringify(inspect())}`, { cause });
     });
   };
+  // A trigger registers its queue in the background, and many tests look the queue up at once.
+  while (INSPECT in consumer && inspect().busyJobs.includes('queueHeartbeat')) await delay(2);
   return {
     consumer,
     host,
