@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 import { ScriptInputs } from './scriptInputs';
-import type { ScriptArgument, Shape, ValuesOf } from './scriptTypes';
+import type { ReplyType, ScriptArgument, Shape, ValuesOf } from './scriptTypes';
 
 /** The source of a Lua script, ready to send to Redis. */
 export interface Script {
@@ -35,7 +35,7 @@ export interface Signature<Keys extends Shape, Args extends Shape, Reply> extend
   readonly args?: Args;
   /** Values that TypeScript and the script share. Each becomes a Lua local with the same name. */
   readonly constants?: Readonly<Record<Uppercase<string>, number | string>>;
-  readonly reply?: (received: unknown) => Reply;
+  readonly reply?: ReplyType<Reply>;
 }
 
 /** A script that is called with named keys and arguments. */

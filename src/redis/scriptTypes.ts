@@ -44,6 +44,9 @@ export type ValuesOf<Types> = {
   readonly [Name in Exclude<keyof Types, OptionalNames<Types>>]: ValueOf<Types[Name]>;
 } & { readonly [Name in OptionalNames<Types>]?: ValueOf<Types[Name]> };
 
+/** Gives the reply of a script its type. */
+export type ReplyType<Reply> = (received: unknown) => Reply;
+
 const scalar = <Value>(
   send: Scalar<Value>['send'],
   read: Scalar<Value>['read'] = (received) => received,
@@ -92,8 +95,5 @@ export const lua = {
    */
   packed: { kind: 'packed' } as Packed,
   /** Declares the type of the reply. Redis converts Lua's numbers to integers, and `false` to `null`. */
-  reply:
-    <Reply>() =>
-    (received: unknown): Reply =>
-      received as Reply,
+  reply: <Reply>(): ReplyType<Reply> => unchanged as ReplyType<Reply>,
 };

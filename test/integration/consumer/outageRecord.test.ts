@@ -1,7 +1,8 @@
 import { OutageGate } from '../../../src/consumer/admission/outageGate';
-import type { Ticket } from '../../../src/consumer/admission/ticket';
+import { type Slot, Ticket } from '../../../src/consumer/admission/ticket';
 import { Jobs } from '../../../src/core/jobs';
 import type { RunEnd } from '../../../src/domain/outcome';
+import type { Task } from '../../../src/domain/task';
 import { readOutage } from '../../../src/queues/outage';
 import { RedisClient } from '../../../src/redis/client';
 import { failure } from '../../support/failingRuns';
@@ -37,8 +38,8 @@ function startGate() {
   const run = async (key: string, end: RunEnd) => {
     gate.hurry();
     const { signal } = new AbortController();
-    const task = { key, arrivedAt: performance.now() };
-    const verdict = await gate.enter({ task, signal } as Ticket);
+    const task = { key, arrivedAt: performance.now() } as Task;
+    const verdict = await gate.enter(new Ticket(task, {} as Slot, signal));
     if (verdict.kind === 'pass') verdict.permit?.ran?.({ kind: 'ended', end });
     await written();
   };

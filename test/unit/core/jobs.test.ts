@@ -70,7 +70,10 @@ test('a manual job runs only on request, even if it asks for a shorter pause', a
 
 test('a job continues after an error, which is reported unless the job is quiet or closing', async () => {
   const failures = [new Error('first'), new ClosedError('closed'), new Error('third')];
-  jobs.add('a', { everyMs: 100, run: () => Promise.reject<number>(failures.shift() as Error) });
+  jobs.add('a', {
+    everyMs: 100,
+    run: () => Promise.reject<number>(failures.shift() ?? new Error()),
+  });
   jobs.add('b', {
     everyMs: 100,
     isQuiet: true,
