@@ -6,7 +6,7 @@ import * as engine from '../../../src';
 import type { FeatureNotes } from '../../fixtures/featureScene';
 import type { OperationsNotes } from '../../fixtures/operationsScene';
 import { clientOf } from '../../support/engineClient';
-import { integrationServers } from '../../support/integrationServers';
+import { integrationServers, withLatency } from '../../support/integrationServers';
 import { connectPlainBroker } from '../../support/plainRabbitmq';
 import { deleteVhost, newVhost } from '../../support/rabbitMqNode';
 import { FIXTURES, loadRelease, type Release } from '../../support/release';
@@ -91,7 +91,7 @@ export function sceneForEachTest<Name extends keyof Recordings>(
       return world;
     },
     async restore(queues, { withoutDelayed, ...options } = {}) {
-      const restoring = { port: integrationServers().broker.port, ...options };
+      const restoring = { port: withLatency(integrationServers().broker.port), ...options };
       const shiftMs = await writeKeys(world.keys, stored, restoring);
       const isWanted = (message: StoredMessage) =>
         message.queue.startsWith('swarm.')

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as today from '../../../src';
 import type { LiveToken, MonitorEvent } from '../../../src';
 import { FAIR, MONITOR, QUEUE, type Notes } from '../../fixtures/scene';
-import { integrationServers } from '../../support/integrationServers';
+import { integrationServers, withLatency } from '../../support/integrationServers';
 import { deleteVhost, newVhost } from '../../support/rabbitMqNode';
 import { FIXTURES, loadRelease, RELEASES, type Release } from '../../support/release';
 import { declareStored, publishStored, writeKeys, type StoredData } from '../../support/storedData';
@@ -27,7 +27,7 @@ async function open(version: string): Promise<void> {
   const { broker, redis } = integrationServers();
   const url = await newVhost(broker, stored.vhost);
   world = await newWorld(redis, { url, giveBack: () => deleteVhost(broker, url) });
-  await writeKeys(world.keys, stored, broker);
+  await writeKeys(world.keys, stored, { port: withLatency(broker.port) });
   await declareStored(world.plain.channel, stored);
   await publishStored(world.plain, stored);
 }
