@@ -4,14 +4,10 @@ import { RateLimits, type RateLimitRedis } from '../../src/rateLimiter/rateLimit
 import type { Script } from '../../src/redis/script';
 import { RedisClient, type ScriptArgument } from '../../src/redis/client';
 import { redisSchema } from '../../src/domain/settings';
+import { inGivenTime } from './givenTime';
 import { integrationServers } from './integrationServers';
 import type { RedisAddress } from './redisAddress';
 import { connectPlainRedisAt, type AnyPlainRedis } from './plainRedis';
-
-const CLOCK = "redis.call('TIME')";
-/** Takes the simulated time (in µs) from the script's last argument, before the script reads the other arguments. */
-const TAKE_TIME = 'local given_us = tonumber(table.remove(ARGV)) ';
-const GIVEN_TIME = '{math.floor(given_us / 1000000), given_us % 1000000}';
 
 /**
  * Runs the real rate limiter scripts on a real Redis with a test-controlled clock, so that minutes can pass instantly.
@@ -56,9 +52,4 @@ export class SimulatedTime {
     this.redis.close();
     await this.plain.close();
   }
-}
-
-function inGivenTime(script: Script): Script {
-  if (!script.lua.includes(CLOCK)) throw new Error(`${script.name} does not call TIME`);
-  return { ...script, lua: TAKE_TIME + script.lua.replace(CLOCK, GIVEN_TIME) };
 }

@@ -1,25 +1,9 @@
 import type { DueCallback } from '../../../../src/callbacks/request';
 import type { RedisClient } from '../../../../src/redis/client';
-import type { Script } from '../../../../src/redis/script';
+import { inGivenTime } from '../../../support/givenTime';
 import type { RealRedis } from './redis';
 
 export const QUEUE_ID = 'simulated';
-
-const CLOCK = "redis.call('TIME')";
-const TAKE_TIME = 'local given_us = tonumber(table.remove(ARGV)) ';
-const GIVEN_TIME = '{math.floor(given_us / 1000000), given_us % 1000000}';
-
-const rewritten = new Map<Script, Script>();
-
-/** Rewrites a Lua script to read the time from its last argument instead of calling `TIME`. */
-function inGivenTime(script: Script): Script {
-  const given = rewritten.get(script) ?? {
-    ...script,
-    lua: TAKE_TIME + script.lua.replaceAll(CLOCK, GIVEN_TIME),
-  };
-  rewritten.set(script, given);
-  return given;
-}
 
 /**
  * Builds a script that runs `body` for every key matching `ARGV[1]`. `KEYS[1]` only routes the script to the right
