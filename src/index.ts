@@ -2,7 +2,7 @@
  * The package's public API, frozen at release 1.2.0. Do not add to it: every name here, with its signature, is promised
  * forever (see `test/unit/promisedNames.json`). Nodes import `internal.ts` instead.
  *
- * To change the signature of a function that is listed here, keep its released signature in `compat/api.ts`.
+ * To change a function or a class that is listed here, keep its released signature in `compat/api.ts`.
  */
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export {
@@ -17,6 +17,7 @@ export {
   peekDelivery,
   peekTestItem,
   stopTask,
+  Sweeper,
   testItemOfJson,
   watchForStop,
 } from './compat/api';
@@ -39,7 +40,6 @@ export {
   withTimeout,
 } from './core/retryWhileUnavailable';
 export { watchForShutdown } from './core/shutdown';
-export { Sweeper } from './core/sweeper';
 export { shorten, truncate } from './core/text';
 export { currentTime } from './core/time';
 export { readSettings } from './core/validation';

@@ -1,4 +1,5 @@
 import { previewJson, previewMessage } from '../consumer/testDelivery';
+import { Sweeper as EngineSweeper } from '../core/sweeper';
 import type { DeadLetter, DeadLetterQueue } from '../deadLetters/deadLetter';
 import { type Discarded, discardMessages, type DiscardOptions } from '../deadLetters/discard';
 import type { ActControl } from '../deadLetters/scan';
@@ -34,8 +35,8 @@ import { cancelQueried } from '../tasks/reportOutcome';
 import { watchBatchForStop } from '../tasks/stops';
 
 /*
- * The public functions whose released signature or defaults differ from those of the engine. Each calls one function of
- * the engine, and only `index.ts` imports them.
+ * The public functions and classes whose released signature or defaults differ from those of the engine. Each wraps one
+ * function or class of the engine, and only `index.ts` imports them.
  */
 
 /** Sends tasks. By default, items with the same content become one task. */
@@ -101,3 +102,24 @@ export const testItemOfJson = (
   json: unknown,
   settings: Pick<ReadingSettings, 'topology' | 'message' | 'dataSchema' | 'conversation'>,
 ): DeliveryItem => previewJson(json, settings);
+
+/** Runs a job periodically and on request, never concurrently. */
+export class Sweeper {
+  private readonly sweeper: EngineSweeper;
+
+  constructor(
+    everyMs: number,
+    sweep: () => Promise<number> | Promise<void>,
+    onError: (error: unknown) => void,
+  ) {
+    this.sweeper = new EngineSweeper(everyMs, sweep, onError);
+  }
+
+  request(): void {
+    this.sweeper.request();
+  }
+
+  stop(): void {
+    this.sweeper.stop();
+  }
+}

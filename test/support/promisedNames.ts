@@ -65,9 +65,17 @@ function typeNames(program: ts.Program): Record<keyof TypeNames, string[]> {
   return found;
 }
 
+/** Whether users can reach a class member. They cannot if its key is a symbol, because the package exports none. */
+function isPublic(member: ts.Declaration | undefined): boolean {
+  if (!member) return true;
+  const name = ts.getNameOfDeclaration(member);
+  if (name && !ts.isIdentifier(name)) return false;
+  return !(ts.getCombinedModifierFlags(member) & ts.ModifierFlags.NonPublicAccessibilityModifier);
+}
+
 /**
- * Lists the package's public API: each export with its type, and the fields of its parameter and return types. Moving a
- * type to another file does not change the list.
+ * Lists the package's public API: each export with its type, the fields of its parameter and return types, and the
+ * public members of each exported class. Moving a type to another file does not change the list.
  */
 function exportsOf(program: ts.Program): string[] {
   const checker = program.getTypeChecker();
@@ -106,6 +114,19 @@ function exportsOf(program: ts.Program): string[] {
     for (const parameter of call.getParameters()) visit(checker.getTypeOfSymbol(parameter));
     visit(call.getReturnType());
   };
+  const addMembers = (name: string, ofClass: ts.Symbol): void => {
+    const statics = checker.getTypeOfSymbol(ofClass);
+    for (const call of statics.getConstructSignatures().filter((it) => isPublic(it.declaration))) {
+      const signature = checker.signatureToString(call, undefined, ts.TypeFormatFlags.NoTruncation);
+      lines.add(`class ${name}.constructor: ${signature}`);
+    }
+    const members = [statics, checker.getDeclaredTypeOfSymbol(ofClass)]
+      .flatMap((type) => type.getProperties())
+      .filter((member) => isOwn(member) && isPublic(member.valueDeclaration));
+    for (const member of members) {
+      lines.add(`class ${name}.${member.name}: ${write(checker.getTypeOfSymbol(member))}`);
+    }
+  };
   for (const one of module ? checker.getExportsOfModule(module) : []) {
     const symbol = one.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(one) : one;
     const isValue = (symbol.flags & ts.SymbolFlags.Value) !== 0;
@@ -113,6 +134,7 @@ function exportsOf(program: ts.Program): string[] {
       ? checker.getTypeOfSymbol(symbol)
       : checker.getDeclaredTypeOfSymbol(symbol);
     lines.add(isValue ? `${one.name}: ${write(type)}` : `type ${one.name}`);
+    if (symbol.flags & ts.SymbolFlags.Class) addMembers(one.name, symbol);
     visit(type);
   }
   return [...lines].sort();

@@ -14,13 +14,16 @@ A node's default or behaviour may change only in a new node version: see nodes/s
 Added names (+) are fine. To regenerate the list: AGENT_SWARM_WRITE=1 npm run test:unit -- promisedNames`;
 
 const FROZEN = `The public API is frozen, and regenerating the list does not change that.
-Export a new name from src/internal.ts instead of src/index.ts, and keep a removed name in src/compat/api.ts.`;
+Export a new name from src/internal.ts instead of src/index.ts, and keep a removed name in src/compat/api.ts.
+If an exported class needs other members, keep its released members in a wrapper there.`;
 
 const promised = () => JSON.parse(readFileSync(FILE, 'utf8')) as Names;
 
-/** Reduces the lines that describe the public API to the names of its values and types. */
+/** Reduces the lines that describe the public API to the names of its values, types and class members. */
 const exportedNames = (names: Names) =>
-  (names[EXPORTS] ?? []).flatMap((line) => /^(type \w+$|\w+(?=:))/.exec(line)?.[0] ?? []);
+  (names[EXPORTS] ?? []).flatMap(
+    (line) => /^(type \w+$|class \w+\.\w+|\w+(?=:))/.exec(line)?.[0] ?? [],
+  );
 
 /** Sorts each union of strings, because the compiler prints them in the order in which it first met them. */
 const sortUnions = (line: string) =>
@@ -39,7 +42,7 @@ beforeAll(async () => {
 
 const checkExports = () => failOnDifference(exportedNames(promised()), exportedNames(now), FROZEN);
 
-test('src/index.ts exports exactly the released values and types', checkExports);
+test('src/index.ts exports exactly the released values, types and class members', checkExports);
 
 test('released names and defaults match promisedNames.json', () => {
   if (process.env.AGENT_SWARM_WRITE) {
