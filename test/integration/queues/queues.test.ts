@@ -95,7 +95,10 @@ it('queues registered by version 1.0 triggers are found, although those triggers
 
 it('a queue is registered again when Redis has lost its data', async () => {
   const reporter = await consume('blue');
-  await redis.ask((client) => client.del(redis.keys.queues(), redis.keys.queueReports()));
+  // Delete the keys individually, because they are in different Cluster slots.
+  for (const key of [redis.keys.queues(), redis.keys.queueReports()]) {
+    await redis.ask((client) => client.del(key));
+  }
   await reporter.run();
   expect(await found()).toBe('blue');
 });

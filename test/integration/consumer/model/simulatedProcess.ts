@@ -16,6 +16,7 @@ import type { SettleResult } from '../../../../src/domain/task';
 import type { Delivery, Outgoing } from '../../../../src/domain/message';
 import { delayRoute } from '../../../../src/rabbitmq/delayQueues';
 import type { RedisClient } from '../../../../src/redis/client';
+import { primariesOf } from '../../../../src/redis/connection';
 import type { Notification } from './redis';
 import { SimulatedChannel, type Message, type SimulatedBroker } from './simulatedBroker';
 import { publishers } from './simulatedPublishers';
@@ -241,7 +242,10 @@ export class SimulatedProcess {
   }
 
   private withPendingCalls(redis: RedisClient): RedisClient {
-    const own: Pick<RedisClient, 'run' | 'ask' | 'listen' | 'close'> = {
+    const own: Pick<RedisClient, 'client' | 'run' | 'ask' | 'listen' | 'close'> = {
+      // The memory check makes one call per primary. Show it a single primary, so that a test's number of steps reaches
+      // the same point on Redis Cluster. Commands for keys go through `run` and `ask`, which use the whole cluster.
+      client: primariesOf(redis.client)[0] ?? redis.client,
       run: async (script, keys, args) => {
         const key = this.options.signingKey;
         if (key && script.name === 'signingKeys')
