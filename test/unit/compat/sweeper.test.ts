@@ -21,7 +21,7 @@ test('the exported Sweeper runs periodically until it is stopped, and then only 
 test('the exported Sweeper reports a failed sweep, and schedules the next', async () => {
   const error = new Error('Redis is unavailable');
   const onError = jest.fn();
-  const sweeper = new Sweeper(1000, () => Promise.reject(error), onError);
+  const sweeper = new Sweeper(1000, (): Promise<void> => Promise.reject(error), onError);
   await jest.advanceTimersByTimeAsync(2000);
   sweeper.stop();
   expect(onError.mock.calls).toEqual([[error], [error]]);
