@@ -4,7 +4,13 @@ import type { Progress } from './progress';
 import type { StandIn } from './standIn';
 import type { World } from './world';
 
+/** The HTTP Request nodes of the workflow have the same timeout, so that they outlast a withheld response. */
 const TIMEOUT_MS = 300_000;
+/**
+ * How many documents are waiting for the mock LLM when n8n is killed. The remaining document in flight has stored its
+ * summary, and is waiting for the response that `heldAnswer` withholds.
+ */
+const BLOCKED = PREFETCH - 1;
 
 /**
  * Waits until a third of the documents are done, starts a research swarm, and then kills and restarts n8n.
@@ -23,7 +29,10 @@ export async function crashInTheMiddle(
   isDocument: (call: Call) => boolean,
   progress: Progress,
 ): Promise<number> {
-  const { witness, heldAnswer, n8n, documents, broker, names } = world;
+  const { witness, heldAnswer, n8n, documents, documentServer, broker, names } = world;
+  // Keep the last documents for the kill. Otherwise they could finish while the swarm starts, and the wait for blocked
+  // documents below would never end.
+  const releaseDocuments = documentServer.withhold(documents.slice(-BLOCKED));
   await witness.waitFor(({ distinct }) => distinct >= documents.length / 3, TIMEOUT_MS);
   await heldAnswer.next();
   await broker.publish(names.queues.research, Buffer.from(JSON.stringify(question)));
@@ -31,10 +40,9 @@ export async function crashInTheMiddle(
   await standIn.researching;
   standIn.stopAnswering();
   const silentAt = Date.now();
-  // Wait until all but one of the documents in flight are blocked on the mock LLM. The remaining document has stored
-  // its summary, and is waiting for the response that `heldAnswer` withholds.
+  releaseDocuments();
   const waiting = (call: Call) => !call.endedAt && !call.admittedAt && isDocument(call);
-  await standIn.waitFor((calls) => calls.filter(waiting).length === PREFETCH - 1, TIMEOUT_MS);
+  await standIn.waitFor((calls) => calls.filter(waiting).length === BLOCKED, TIMEOUT_MS);
 
   const began = performance.now();
   await n8n.kill('main');

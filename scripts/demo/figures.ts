@@ -117,7 +117,8 @@ function ofLimit(calls: StandIn['calls'], { load, silentAt }: Work): string[] | 
 
 /**
  * Returns the percentage of the mock LLM's rate limit that the demo used before `silentAt`, when the mock stopped
- * responding. Tasks were waiting throughout that period. Requests that got an injected error status do not count.
+ * responding. Requests that got an injected error status do not count. With few documents the percentage is lower,
+ * because `crashInTheMiddle` withholds the last documents for part of that period.
  */
 function usedOf(calls: StandIn['calls'], silentAt: number): number {
   const times = calls.flatMap(({ admittedAt = Infinity }) =>

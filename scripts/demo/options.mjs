@@ -23,7 +23,7 @@ const OPT_INS = {
 };
 const FLAGS = ['once', 'stay', 'documents', ...Object.keys(OPT_INS), 'help'];
 
-/** With the mock LLM there must be enough documents for some to be in progress when n8n is killed. */
+/** With the mock LLM there must be enough documents for the injected failures to occur before the swarm starts. */
 const MIN_DOCUMENTS = 60;
 const MAX_DOCUMENTS = 5000;
 
