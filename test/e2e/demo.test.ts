@@ -8,6 +8,13 @@ import { newBrowser, textOf } from '../integration/server/dashboardVisitor';
 const REPOSITORY = join(__dirname, '../..');
 
 /**
+ * When the test interrupts the demo. This leaves a stalled demo time to report the stall, and comes before Jest's
+ * timeout, which would hide the demo's output and leave its servers running.
+ */
+const LIMIT_MS = 600_000;
+jest.setTimeout(LIMIT_MS + 120_000);
+
+/**
  * Returns the variables that a developer's shell might export, with every server address pointing to the test's
  * listener on `port`.
  */
@@ -45,6 +52,7 @@ async function demo(
     cwd: REPOSITORY,
     env: { ...process.env, ...exported },
     stdio: ['ignore', 'pipe', 'pipe'],
+    timeout: LIMIT_MS,
   });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) {
