@@ -8,6 +8,7 @@ import { complete, findFaults, makeAllCalls } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
 import { CONTROLS } from './operator';
+import { makeRepeatable } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 import { settled } from './simulatedProcess';
 import { LEASE_MS, PAUSE_MS, Simulation, WAIT_LIMIT_MS } from './simulation';
@@ -36,6 +37,8 @@ beforeAll(async () => {
 afterAll(async () => {
   await real.close();
 });
+beforeEach(makeRepeatable);
+afterEach(() => void jest.restoreAllMocks());
 
 /**
  * Runs the scenario `play` in a simulation that starts with one published task. Then checks that all tasks end without
