@@ -40,8 +40,6 @@ import {
   type StateReply,
 } from './scripts';
 
-export { reconcileReservationScript, reserveScript };
-
 /** Parses the reply of `reserve.lua` for one request. */
 function parseReserveResult(id: string, reply: ReserveReply | undefined): ReserveResult {
   switch (reply?.[0]) {

@@ -1,4 +1,4 @@
-import { reconcileReservationScript, reserveScript } from '../../../src/rateLimiter/rateLimits';
+import { reconcileReservationScript, reserveScript } from '../../../src/rateLimiter/scripts';
 import { Keys } from '../../../src/redis/keys';
 
 test('all keys of a rate limit share one Redis Cluster hash tag, which differs between rate limits', () => {
