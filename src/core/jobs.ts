@@ -28,8 +28,8 @@ export interface Job {
   /** Subscribes to the job's notifications, and returns a function that unsubscribes. */
   subscribe?(context: JobContext): () => void;
   /**
-   * For a job that writes a buffer: whether the buffer holds anything. Such a job runs once more when it is stopped, and
-   * afterwards on request, so that a late change is not lost.
+   * For a job that writes a buffer: whether the buffer holds anything. Such a job writes the rest when it is stopped,
+   * and runs on request afterwards, so that a late change is not lost.
    */
   hasUnwritten?(): boolean;
   /** Called when the job is stopped, for example to remove a heartbeat. */
@@ -151,7 +151,16 @@ class OwnedJob {
     this.stopping.abort();
     this.unsubscribe?.();
     sweeper.stop();
-    if (job.hasUnwritten && this.isBusy) await closeWithTimeout(sweeper.runOnce());
+    if (job.hasUnwritten && this.isBusy) await closeWithTimeout(this.writeRest());
     if (job.finish) await closeWithTimeout(job.finish());
+  }
+
+  /**
+   * Writes the buffer, and then what arrived or failed during that write. A delayed request would come too late, because
+   * the owner closes its connection as soon as the job has stopped.
+   */
+  private async writeRest(): Promise<void> {
+    await this.sweeper.runOnce();
+    if (this.job.hasUnwritten?.()) await this.sweeper.runOnce();
   }
 }

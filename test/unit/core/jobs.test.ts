@@ -135,6 +135,29 @@ test('a job with a buffer writes it when it is stopped, and again after a late c
   expect(written).toEqual(['early', 'late']);
 });
 
+test('stopping waits for a change that arrives during the last write', async () => {
+  const [buffer, written] = [['early'], [] as string[]];
+  const run = async () => {
+    const changes = buffer.splice(0);
+    await sleep(50);
+    written.push(...changes);
+  };
+  jobs.add('a', { run, hasUnwritten: () => buffer.length > 0 });
+  const writtenAtStop = jobs.stop().then(() => [...written]);
+  buffer.push('late');
+  jobs.request('a', 250);
+  await pass(1000);
+  expect(await writtenAtStop).toEqual(['early', 'late']);
+});
+
+test('stopping repeats a last write that failed, but only once', async () => {
+  jobs.add('a', job({ hasUnwritten: () => true }, 50));
+  const stopped = jobs.stop();
+  await pass(1000);
+  await stopped;
+  expect(starts).toEqual([0, 50]);
+});
+
 test('stopping does not wait for ever for a last write', async () => {
   jobs.add('a', job({ finish: () => new Promise(() => undefined) }));
   const stopped = jest.fn();
