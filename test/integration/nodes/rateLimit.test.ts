@@ -5,6 +5,8 @@ import { httpAdapter } from '../../../nodes/metering/http/adapter';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { RedisClient } from '../../../src/redis/client';
 import { type Provider, startProvider } from '../../support/provider';
+import { until } from '../../support/until';
+import { NO_RETRY } from '../../support/world';
 import { startOutcomeWorld, type OutcomeWorld } from './outcomeWorld';
 
 jest.setTimeout(120_000);
@@ -228,6 +230,8 @@ describe('the Rate Limit resource', () => {
   it('adds usage to the reservation that the trigger made for the task', async () => {
     await create({ requestsPerMinute: 10, inputTokensPerMinute: 1000 });
     const { items, settled } = await world.deliveries(1, {
+      // A retry would make a reservation of its own.
+      ...NO_RETRY,
       rateLimit: { name: NAME, use: 'reserve', estimate: { requests: 5, input: 500 } },
     });
     const usage = { requests: 2, inputTokens: 30 };
@@ -237,7 +241,7 @@ describe('the Rate Limit resource', () => {
     }
     expect(await used()).toEqual({ requests: 5, input: 0, output: 0 });
     await settled();
-    for (let calls = 1; calls > 0;) calls = (await rateLimits.state(NAME))?.calls ?? 0;
+    await until('The reservation ends', async () => (await rateLimits.state(NAME))?.calls === 0);
     expect(await used()).toEqual({ requests: 4, input: 60, output: 0 });
   });
 });
