@@ -21,8 +21,10 @@ let rabbit: RabbitMq;
 beforeAll(async () => {
   rabbit = await startRabbitMq({
     config: `consumer_timeout = ${TIMEOUT_MS}`,
-    // Channels check for timed-out deliveries once per tick, which is one minute by default.
-    settings: { channel_tick_interval: 250 },
+    // Channels check for timed-out deliveries once per tick, which is one minute by default. Keep the tick longer than
+    // a stall of this process: RabbitMQ 4.2 repeats an unanswered `channel.close` on each tick, and amqplib closes the
+    // whole connection when it receives the repetition.
+    settings: { channel_tick_interval: 3000 },
   });
 });
 afterAll(async () => {
