@@ -7,7 +7,7 @@ import type { Delivery, DeliveryTag } from '../domain/message';
 import { withoutOwnHeaders } from '../messages/signature';
 import { inConsumerSpan } from '../telemetry/consumerSpan';
 import type { Ticket } from './admission/ticket';
-import { type DeliveryState, deliveryState } from './inspect';
+import { type DeliveryState, deliveryState, type Stage } from './inspect';
 import { type DeliveryChannel, type DeliveryContext, processDelivery } from './processDelivery';
 
 export interface DeliveriesContext extends DeliveryContext {
@@ -35,11 +35,21 @@ export interface SessionChannel extends DeliveryChannel {
  */
 const RETURN_AFTER_MS = 30_000;
 
-/** A delivery in flight. It has a ticket once it is processed as a task. */
+/**
+ * What `inspect` reports of a delivery. It has a ticket once it is processed as a task.
+ *
+ * An entry is emptied when it is removed. V8's discarded hash tables can still refer to the entry, and would carry the
+ * whole delivery into the old generation, where collecting it costs more.
+ */
 interface Tracked {
-  readonly delivery: Delivery;
-  ticket?: Ticket;
+  delivery: Delivery | undefined;
+  ticket?: Ticket | undefined;
 }
+
+const statesOf = (entries: Iterable<Tracked>, stage: Stage): DeliveryState[] =>
+  [...entries].flatMap(({ delivery, ticket }) =>
+    delivery ? deliveryState(delivery, ticket ?? stage) : [],
+  );
 
 /**
  * Processes and tracks a consumer's deliveries.
@@ -50,7 +60,7 @@ interface Tracked {
 export class Deliveries {
   readonly inFlight: InFlight;
   private readonly tracked = new Map<DeliveryTag, Tracked>();
-  private readonly verifying = new Set<Delivery>();
+  private readonly verifying = new Set<Tracked>();
 
   constructor(private readonly ctx: DeliveriesContext) {
     this.inFlight = new InFlight(ctx.inFlightChanged);
@@ -61,10 +71,9 @@ export class Deliveries {
   }
 
   inspect(): DeliveryState[] {
-    const tracked = [...this.tracked.values()];
     return [
-      ...tracked.map(({ delivery, ticket }) => deliveryState(delivery, ticket ?? 'routing')),
-      ...[...this.verifying].map((delivery) => deliveryState(delivery, 'verifying')),
+      ...statesOf(this.tracked.values(), 'routing'),
+      ...statesOf(this.verifying, 'verifying'),
     ];
   }
 
@@ -74,15 +83,20 @@ export class Deliveries {
    * @returns undefined if the check threw, in which case the delivery has been dead-lettered or requeued
    */
   async verify(delivery: Delivery, channel: SessionChannel): Promise<Delivery | undefined> {
-    this.verifying.add(delivery);
+    const entry: Tracked = { delivery };
+    const remove = () => {
+      this.verifying.delete(entry);
+      entry.delivery = undefined;
+    };
+    this.verifying.add(entry);
     try {
       const verified = await this.ctx.verified(delivery, channel.signal);
-      this.verifying.delete(delivery);
+      remove();
       return verified;
     } catch (error) {
-      this.verifying.delete(delivery);
+      remove();
       // The signature could not be checked, so strip all of this package's headers: any of them could be forged.
-      await this.track({ delivery }, this.fail(error, withoutOwnHeaders(delivery), channel));
+      await this.track(delivery, this.fail(error, withoutOwnHeaders(delivery), channel));
       return undefined;
     }
   }
@@ -94,7 +108,7 @@ export class Deliveries {
     settle: () => Promise<SettleResult | undefined>,
   ): Promise<void> {
     const result = settle().catch((error: unknown) => this.fail(error, delivery, channel));
-    await this.track({ delivery }, result);
+    await this.track(delivery, result);
   }
 
   /**
@@ -110,7 +124,7 @@ export class Deliveries {
         this.fail(error, traced, channel),
       ),
     );
-    await this.track(tracked, result);
+    await this.track(delivery, result, tracked);
     return await result;
   }
 
@@ -141,12 +155,16 @@ export class Deliveries {
   }
 
   /** Counts a delivery as in flight until `end` resolves, and then reports the result, if there is any. */
-  private async track(tracked: Tracked, end: Promise<SettleResult | undefined>): Promise<void> {
-    const { delivery } = tracked;
+  private async track(
+    delivery: Delivery,
+    end: Promise<SettleResult | undefined>,
+    tracked: Tracked = { delivery },
+  ): Promise<void> {
     this.inFlight.begin();
     this.tracked.set(delivery.tag, tracked);
     const result = await end;
     this.tracked.delete(delivery.tag);
+    tracked.delivery = tracked.ticket = undefined;
     if (result) this.ctx.settled(delivery.properties.messageId, result);
     this.inFlight.end();
   }
