@@ -22,6 +22,11 @@ import { errorOf, healthSignalOf, classifyError } from '../domain/failures';
 /** How often counters are flushed to Redis. A killed process loses at most this interval's counts. */
 const WRITE_EVERY_MS = 1000;
 /**
+ * How soon a requeue is flushed, in ms. A message stops being counted when its delay ends, and may be requeued again at
+ * once, for as little as 800 ms. At the regular interval, it would be missing from the count most of the time.
+ */
+const WRITE_REQUEUE_MS = 50;
+/**
  * Heartbeat interval while tasks are in flight, in ms. A heartbeat expires after three intervals, so the tasks of a
  * crashed process stop being counted.
  */
@@ -152,6 +157,7 @@ export class QueueCounters {
   }
 
   private returns(id: string, ms: number): void {
+    if (this.returning.length === 0) this.flushIn(WRITE_REQUEUE_MS);
     this.returning.push({ id, at: performance.now() + ms });
     this.changed();
   }
