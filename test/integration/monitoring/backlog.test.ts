@@ -62,8 +62,13 @@ test('the lanes_exhausted alert fires when no overflow queue is free for a busy 
   await send('big', 20);
   await send('small', 1);
   expect(metricsText(await snapshotWith(19))).toMatch(/queue_lanes_exhausted\{.*\} 1\n/);
-  const { out } = await runCli(['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)]);
-  expect(out).toMatch(/NO SPILL LANE for "work".*^work +Problem +(1[5-9]|2[0-3]) /ms);
+  // The deferred tasks keep returning from the delay queues, and no count includes a message that is on the wire.
+  const top = ['top', '--once', '--rabbitmq', world.vhostUrl, ...redisOf(world)];
+  const screen = await until('top shows 19 queued tasks', async () => {
+    const { out } = await runCli(top);
+    return /^work +\w+ +19 /m.test(out) && out;
+  });
+  expect(screen).toMatch(/NO SPILL LANE for "work".*^work +Problem /ms);
   expect(await alertsFor(['lanes_exhausted'])).toMatchObject([
     { name: 'work', hint: expect.stringContaining('raise Spill Lanes') },
   ]);
