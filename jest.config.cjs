@@ -17,7 +17,10 @@ const project = (name, extra = {}) => ({
 module.exports = {
   testSequencer: '<rootDir>/test/support/longestFirst.cjs',
   projects: [
-    project('unit', { testMatch: ['<rootDir>/test/{unit,tools}/**/*.test.ts'] }),
+    project('unit', {
+      testMatch: ['<rootDir>/test/{unit,tools}/**/*.test.ts'],
+      setupFilesAfterEnv: ['<rootDir>/test/unit/timeouts.ts'],
+    }),
     project('integration', {
       setupFilesAfterEnv: ['<rootDir>/test/integration/timeouts.ts'],
       globalSetup: '<rootDir>/test/integration/globalSetup.ts',

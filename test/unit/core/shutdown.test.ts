@@ -29,10 +29,6 @@ async function drainTimes(isEnding: boolean): Promise<unknown> {
 test.each([
   ['gets its full drain time while n8n keeps running', false, [20_000, 20_000, 2000, 20_000]],
   ['gets only the remaining drain time when n8n shuts down', true, [20_000, 5000, 2000, 0]],
-])(
-  'a consumer that is closing %s',
-  async (_what, isEnding, times) => {
-    expect(await drainTimes(isEnding)).toEqual(times);
-  },
-  30_000,
-);
+])('a consumer that is closing %s', async (_what, isEnding, times) => {
+  expect(await drainTimes(isEnding)).toEqual(times);
+});

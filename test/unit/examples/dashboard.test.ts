@@ -34,4 +34,4 @@ function errorsOf(board: string): string[] {
 
 test("the example Grafana dashboard conforms to Grafana's schema", () => {
   expect(errorsOf(BOARD)).toEqual([]);
-}, 30_000);
+});

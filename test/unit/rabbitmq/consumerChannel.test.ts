@@ -32,7 +32,7 @@ test('300,000 deliveries can be acked at the same time', async () => {
   for (let tag = 1; tag <= 300_000; tag += 1) channel.acks.ack(tag);
   await turn();
   expect(channel.unacked.size).toBe(0);
-}, 30_000);
+});
 
 test('batched acks acknowledge exactly the requested deliveries, in any order', async () => {
   const step = fc.oneof(

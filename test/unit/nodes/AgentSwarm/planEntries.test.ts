@@ -115,11 +115,11 @@ test('an item without an "output" or "text" field is accepted as a task list onl
 });
 
 test.each(['[', '[1] ', '{"', '`', '```a\n', ' ', '[ ', 'a: ["b"] ', '<think></think>', '{a'])(
-  'a 300 KB response that repeats %j is scanned in under 4 s',
+  'a 300 KB response that repeats %j is scanned in under 4 s of CPU time',
   (part) => {
-    const start = performance.now();
+    const began = process.cpuUsage();
     refusal(() => read(`Text ${part.repeat(3e5 / part.length)}: [x`.concat('\n["a"')));
-    expect(performance.now() - start).toBeLessThan(4000);
+    expect(process.cpuUsage(began).user).toBeLessThan(4_000_000);
   },
 );
 
