@@ -62,6 +62,9 @@ test("a tenant's queued tasks still run one at a time and in order after n8n's m
   // While the main process is down, the worker keeps running the first task. Nothing renews the slot that the task
   // holds in its tenant's concurrency limit.
   await n8n.kill('main');
+  // Until RabbitMQ drops the dead consumer, it delivers new messages to it and then marks them as redelivered. A
+  // redelivered message without a timestamp counts as the oldest, so this task would overtake the backlog.
+  await plain.waitForConsumers(QUEUE, 0, 30_000);
   await send('large', BACKLOG);
   await n8n.restart('main');
   await runOthers('after');
