@@ -1,6 +1,7 @@
 import { readSpillLanes } from '../../../src/queues/spillLanes';
-import { withRedis } from '../../../src/redis/client';
+import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { getTask } from '../../../src';
+import { dispatchAll } from '../../support/dispatchAll';
 import { failure, SOON } from '../../support/failingRuns';
 import { integrationServers } from '../../support/integrationServers';
 import { startNewerRabbitMq } from '../../support/newerRabbitMq';
@@ -281,6 +282,28 @@ describe('a backlog in an overflow queue', () => {
     await inLane(0, 59);
     const { host } = await start(options, new GatedHost().release());
     expect(await host.ran('t', 60)).toEqual(sent);
+  });
+
+  test('stays ahead of a dispatched task that was delivered to the killed process', async () => {
+    const killable = startKillableProcess();
+    const options = { tenantAtOnce: 1, leaseMs: 1000, prefetch: PREFETCH, queueId: 'q' };
+    const settings = settingsOf({ topology: { queue: 'work' }, ...options });
+    const { broker, redis, plain } = world;
+    await killable.start({ id: 'killed', hangs: true, settings, broker, redis });
+    const sent = await tasks('t', 60);
+    await inLane(0, 58);
+    await plain.waitForUnacked('work', 1);
+    killable.freeze();
+    const to = { kind: 'queue', queue: 'work' } as const;
+    const later = { to, intent: 'x', tenant: 't', data: { name: 't/60' } };
+    // With Redis the message is signed, so the trigger trusts its send time in ms. AMQP's timestamp counts seconds.
+    await dispatchAll(broker, [later], withRedisOf(redis));
+    await plain.waitForUnacked('work', 2);
+    await killable.kill();
+    await inLane(0, 59);
+    await plain.waitForDepth('work', 2);
+    const { host } = await start(options, new GatedHost().release());
+    expect(await host.ran('t', 61)).toEqual([...sent, 't/60']);
   });
 
   test('is found by a trigger that started before the overflow queue existed', async () => {

@@ -13,6 +13,8 @@ export interface KillableProcess {
   start(consumer: KillableStart): Promise<void>;
   /** Resolves once the consumer with this `id` has started a run. */
   running(id: string): Promise<void>;
+  /** Sends SIGSTOP. The connections stay open, so RabbitMQ keeps delivering messages that the process never reads. */
+  freeze(): void;
   /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<void>;
 }
@@ -42,6 +44,7 @@ export function startKillableProcess(): KillableProcess {
       await reported('ready', consumer.id);
     },
     running: (id) => reported('running', id),
+    freeze: () => void child.kill('SIGSTOP'),
     async kill() {
       child.kill('SIGKILL');
       await exited;
