@@ -269,7 +269,8 @@ describe('a backlog in an overflow queue', () => {
     expect(host.order.filter((name) => name !== 't/10')).toEqual(named('t', 94, 11));
   });
 
-  test("is run in order by a new trigger after the first trigger's process is killed", async () => {
+  /** Sends 60 tasks to a trigger in another process. It runs one, holds one, and moves 58 to an overflow queue. */
+  async function backlogInKillableProcess() {
     const killable = startKillableProcess();
     const options = { tenantAtOnce: 1, leaseMs: 1000, prefetch: PREFETCH, queueId: 'q' };
     const settings = settingsOf({ topology: { queue: 'work' }, ...options });
@@ -278,6 +279,11 @@ describe('a backlog in an overflow queue', () => {
     const sent = await tasks('t', 60);
     await inLane(0, 58);
     await world.plain.waitForUnacked('work', 1);
+    return { killable, options, sent };
+  }
+
+  test("is run in order by a new trigger after the first trigger's process is killed", async () => {
+    const { killable, options, sent } = await backlogInKillableProcess();
     await killable.kill();
     await inLane(0, 59);
     const { host } = await start(options, new GatedHost().release());
@@ -285,14 +291,8 @@ describe('a backlog in an overflow queue', () => {
   });
 
   test('stays ahead of a dispatched task that was delivered to the killed process', async () => {
-    const killable = startKillableProcess();
-    const options = { tenantAtOnce: 1, leaseMs: 1000, prefetch: PREFETCH, queueId: 'q' };
-    const settings = settingsOf({ topology: { queue: 'work' }, ...options });
     const { broker, redis, plain } = world;
-    await killable.start({ id: 'killed', hangs: true, settings, broker, redis });
-    const sent = await tasks('t', 60);
-    await inLane(0, 58);
-    await plain.waitForUnacked('work', 1);
+    const { killable, options, sent } = await backlogInKillableProcess();
     killable.freeze();
     const to = { kind: 'queue', queue: 'work' } as const;
     const later = { to, intent: 'x', tenant: 't', data: { name: 't/60' } };
