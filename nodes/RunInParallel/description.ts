@@ -1,7 +1,7 @@
 import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
-import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOut.operation';
+import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/fanOutForm';
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';

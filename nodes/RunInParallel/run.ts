@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { batchesOf } from '../AgentSwarm/actions/task/fanOut.operation';
+import { batchesOf } from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { continueMetering } from '../metering/meterExecution';

@@ -1,7 +1,7 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
 import { fanOut, isConsumed, publisherOf, sha256, startFailureOf } from '../../src/internal';
-import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOut.operation';
+import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, placeOf } from '../executions/origin';
 import { isTest } from '../internals/execution';

@@ -1,0 +1,127 @@
+import { BUDGET_LABELS, groupSchema } from '../../../../src/internal';
+import { dollarsField } from '../../../shared/dollars';
+import { field, shownIf } from '../../../shared/fields';
+import { MINUTE_MS } from '../../../shared/parameters';
+import { fromAi } from '../../../shared/toolFields';
+import { listOptions } from './fanOutList';
+import { destinationFields, maxRoundsOption, schemaOptions, taskField } from './fields';
+
+/* The form of Fan Out, most of which Run in Parallel shares. */
+
+const DEFAULTS = groupSchema.parse({});
+const FROM_ITEMS = { childrenFrom: ['items'] };
+
+export const REPEATS =
+  'Identical items are not deduplicated, and each trigger event runs all tasks again. If an Agent Swarm Trigger in this workflow retries, the tasks already sent are reused.';
+
+const joinQueue = field.text(
+  'Join Queue',
+  "The queue that receives the join task if no Agent Swarm Trigger started this execution. Otherwise the join task always goes to that trigger's queue.",
+  {
+    placeholder: 'e.g. research',
+    hint: 'Required outside a task. Inside a task, its own queue is used.',
+  },
+);
+
+export const fanOutOptions = {
+  deadlineMinutes: field.number(
+    'Deadline (Minutes)',
+    'Maximum time before the join task is sent with the results so far, up to 43,200 (30 days)',
+    { min: 1, default: DEFAULTS.deadlineMs / MINUTE_MS },
+  ),
+  maxCostPerSwarm: dollarsField(
+    BUDGET_LABELS.perSwarm,
+    'Budget for this task or execution and everything that it fans out, at any depth. Metered LLM requests are rejected when too little is left. Without a token maximum in the model, a response can overshoot.',
+    5,
+  ),
+  joinIntent: field.text('Join Intent', 'The intent of the join task', {
+    default: DEFAULTS.joinIntent,
+  }),
+  joinData: field.json('Join Data', 'A JSON object to add to the data of the join task', {
+    placeholder: 'e.g. {"report": "quarterly"}',
+  }),
+  tenant: {
+    ...taskField.tenant,
+    description:
+      'The customer or user that the tasks belong to. Defaults to the tenant of the current task.',
+  },
+  priority: taskField.priority,
+  maxChildren: field.number('Max Tasks', 'If there are more tasks, the node fails and sends none', {
+    min: 1,
+    max: 100_000,
+    default: DEFAULTS.maxChildren,
+  }),
+  maxDepth: field.number(
+    'Max Depth',
+    'Maximum nesting depth of tasks that fan out further tasks. Stops runaway recursion.',
+    { min: 1, max: 32, default: DEFAULTS.maxDepth },
+  ),
+  maxRounds: maxRoundsOption,
+  groupId: field.text(
+    'Group ID',
+    'If a webhook or other event repeats with the same ID, its group is reused and only missing tasks are sent. Also required when a sub-workflow fans out several times for one task.',
+  ),
+  ...schemaOptions('If any task does not match, the node fails and sends none'),
+  ...listOptions,
+  traceparent: taskField.traceparent,
+  delivery: taskField.delivery,
+};
+
+export const fanOutForm = {
+  ...destinationFields(
+    'Where to send the tasks. An unroutable task counts as failed.',
+    'The queue of the Agent Swarm Trigger that runs the tasks',
+    'An existing exchange that routes each task to one queue',
+  ),
+  childrenFrom: field.choice('Tasks From', 'Where the tasks come from', {
+    choices: {
+      items: ['Items', 'Each input item becomes a task'],
+      list: ['List', 'Each entry of a JSON list, such as a plan from an LLM, becomes a task'],
+    },
+    default: 'items',
+    toolDefault: 'list',
+    hint: 'The worker receives an object as "data", and a string as "data.text"',
+  }),
+  children: field.json(
+    'Task List',
+    'A JSON list, or an object or LLM response that contains one. Each entry becomes a task. An object may set intent, ref and task_id, and its other fields become data. A string of up to 2,048 characters becomes the ref.',
+    {
+      hasOwnReader: true,
+      required: true,
+      default: '[]',
+      toolDefault: fromAi(
+        'children',
+        'The parts, a list of objects: intent (what to do, one word), ref (what to work on, such as a URL), data (an object with what the agent needs to know)',
+        { type: 'json' },
+      ),
+      show: { childrenFrom: ['list'] },
+    },
+  ),
+  data: shownIf(FROM_ITEMS, taskField.data),
+  ref: shownIf(FROM_ITEMS, taskField.ref),
+  intent: taskField.intent,
+  joinWhen: field.choice(
+    'Join When',
+    "When to send the join task, which reports the group's outcome. It is also sent at the deadline, or once the condition can no longer be met.",
+    {
+      choices: {
+        all: ['All Tasks Have Finished', 'Done, dead-lettered or canceled'],
+        at_least: [
+          'Enough Tasks Have Succeeded',
+          'The remaining tasks keep running and are marked as late',
+        ],
+        first_success: ['One Task Has Succeeded', 'Tasks that have not started are canceled'],
+      },
+      default: DEFAULTS.joinWhen,
+    },
+  ),
+  minSuccesses: field.number('Min Successes', 'How many tasks must succeed', {
+    required: true,
+    min: 1,
+    default: 1,
+    show: { joinWhen: ['at_least'] },
+  }),
+  joinQueue,
+  repeatNotice: field.notice(`${REPEATS} To skip repeated webhook events, add a Group ID.`, ''),
+  options: field.options(fanOutOptions),
+};

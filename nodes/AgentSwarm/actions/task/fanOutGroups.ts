@@ -1,0 +1,174 @@
+import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+
+import {
+  type ChildRequest,
+  dispatchSchema,
+  type FanOutWork,
+  groupSchema,
+  splitList,
+} from '../../../../src/internal';
+import { tokenIn } from '../../../executions/deliveryFinder';
+import { groupSourceOf } from '../../../executions/groupSource';
+import { readTrace } from '../../../executions/origin';
+import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
+import {
+  type Field,
+  type Form,
+  type FormValues,
+  propertiesOf,
+  toSettings,
+} from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
+import { MINUTE_MS } from '../../../shared/parameters';
+import { readDataSchema } from '../../../shared/schemas';
+import { behaviourOf } from '../../../shared/versions';
+import { requireRedis } from '../../credentials';
+import { fileWatcher } from '../../files';
+import { failedItem } from '../../itemResults';
+import type { Run } from '../../operation';
+import { Reach } from '../../reach';
+import { fanOutForm, type fanOutOptions } from './fanOutForm';
+import { childrenOfList, planReader } from './fanOutList';
+import { destinationOf, maxRoundsOf, taskField, taskOf, unlessEmpty } from './fields';
+
+/* Turns the input items of Fan Out or Run in Parallel into the groups that the node sends. */
+
+/**
+ * The form fields that the Fan Out operation and the Run in Parallel node share. Only Fan Out has fields for a join
+ * task, the follow-up task that is sent when the group finishes.
+ */
+type GroupForm = Omit<typeof fanOutForm, 'joinQueue' | 'options'> & {
+  readonly options: Field<
+    Partial<FormValues<typeof fanOutOptions> & Record<'intent' | 'ref', string>>
+  >;
+};
+type Values = FormValues<GroupForm>;
+
+/** Reads the group-wide settings from the form values of the group's first item. */
+function groupOf(item: Values, form: Form, context: IExecuteFunctions) {
+  const { joinData, tenant, priority, groupId, cleanData } = item.options;
+  const values = { ...item, ...item.options };
+  const join = { data: unlessEmpty(joinData), tenant, priority };
+  return {
+    settings: toSettings(groupSchema, propertiesOf(form), values, (take) => ({
+      joinWhen: take('joinWhen'),
+      atLeast: item.joinWhen === 'at_least' ? take('minSuccesses') : undefined,
+      joinIntent: take('joinIntent'),
+      deadlineMs: take('deadlineMinutes', MINUTE_MS),
+      maxChildren: take('maxChildren'),
+      maxDepth: take('maxDepth'),
+    })),
+    dispatch: toSettings(dispatchSchema, propertiesOf(form), values, (take) => ({
+      dataSchema: take('dataSchema', (schema) => readDataSchema(context, schema, cleanData)),
+      maxRounds: take('maxRounds', (given) => maxRoundsOf(context, given)),
+    })),
+    join: join as NonNullable<FanOutWork['join']>,
+    groupId,
+  };
+}
+
+/**
+ * Builds the request for a child task from an item's form values. If the children come from the Task List field, this
+ * request supplies the defaults for each list entry.
+ */
+function childOf(item: Values, traceparent: string | undefined): ChildRequest {
+  const { tenant, priority, intent = item.intent, ref = item.ref } = item.options;
+  const to = destinationOf(item);
+  return { ...taskOf({ ...item, intent, ref }), to, tenant, priority, traceparent } as ChildRequest;
+}
+
+/**
+ * Input items that are fanned out as one group: all items that belong to the same parent task, or a single item that
+ * contains a task list.
+ */
+export interface Batch {
+  readonly items: number[];
+  readonly delivery: string | undefined;
+  /** The zero-based position of this batch, for a parent task whose input items are split into several batches. */
+  readonly nth: number;
+  /** The indexes of all input items that belong to this batch's parent task, whether or not they are in this batch. */
+  readonly peers: number[];
+}
+
+type GroupRun = Pick<Run<GroupForm>, 'context' | 'parameters' | 'values' | 'finder'>;
+
+const isOfList = ({ parameters }: GroupRun): boolean =>
+  parameters.text('childrenFrom', fanOutForm.childrenFrom.displayName)(0) === 'list';
+
+/**
+ * Splits the input items into batches, in input order. An item whose parent task cannot be determined yields an error
+ * item instead.
+ */
+export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionData)[]> {
+  const { context, parameters, finder } = run;
+  const isList = isOfList(run);
+  const given = parameters.text('options.delivery', taskField.delivery.displayName);
+  const all: (Batch | INodeExecutionData)[] = [];
+  const byDelivery = new Map<string | undefined, Batch>();
+  for (const index of context.getInputData().keys()) {
+    try {
+      const delivery = await finder.findIfAny(index, given(index));
+      const last = byDelivery.get(delivery);
+      const peers = last?.peers ?? [];
+      peers.push(index);
+      if (last && !isList) {
+        last.items.push(index);
+        continue;
+      }
+      const batch = { items: [index], delivery, nth: last ? last.nth + 1 : 0, peers };
+      byDelivery.set(delivery, batch);
+      all.push(batch);
+    } catch (error) {
+      all.push(failedItem(context, error, [index]));
+    }
+  }
+  return all;
+}
+
+/** Returns a function that reads a batch's group settings, child requests and parent delivery token. */
+export function groupReader(run: GroupRun, form: Form) {
+  const { context, parameters, values, finder } = run;
+  const isList = isOfList(run);
+  const traceparent = readTrace(parameters, finder);
+  const watchFile = fileWatcher(context, 'Ref');
+  const notify = (message: string) => hintOnce(context, message);
+  const plan = planReader(run, notify);
+  const childrenOf = (items: readonly number[]): ChildRequest[] => {
+    const requests = items.map((index) => childOf(values(index), traceparent(index)));
+    const [request] = requests;
+    if (!isList || !request) return requests;
+    const [index = 0] = items;
+    const { options } = values(index);
+    const allowed = {
+      fields: Array.isArray(options.childFields) ? options.childFields : [],
+      queues: splitList(options.childQueues ?? ''),
+    };
+    const withText = behaviourOf(context.getNode()).readsEntriesAsData;
+    return childrenOfList(plan(index), request, allowed, { withText, notify });
+  };
+  return async ({ items, delivery }: Batch) => {
+    const [first = 0] = items;
+    const withRedis = await requireRedis(context);
+    const token = delivery === undefined ? undefined : await tokenIn(context, delivery, withRedis);
+    const children = childrenOf(items);
+    const reach = new Reach(context);
+    const checkRef = await reach.refs();
+    for (const { ref } of children) checkRef(ref);
+    items.forEach((index, at) => watchFile(index, children[at] ?? {}));
+    const task = delivery === undefined ? undefined : (await finder.triggerItems()).get(delivery);
+    const work = {
+      ...groupOf(values(first), form, context),
+      traceparent: traceparent(first),
+      count: children.length,
+      request: (index: number) => children[index] as ChildRequest,
+      withRedis,
+      passOn: reach.passOn,
+      rootExecution: token?.test === false ? undefined : await rootExecutionOf(context),
+      source: await groupSourceOf(context, finder, task?.json),
+      swarmLimit: swarmLimitOf(context, first),
+      parent: token?.test === false ? token : undefined,
+      tenant: typeof task?.json.tenant === 'string' ? task.json.tenant : undefined,
+    };
+    return { work, children, token, reach };
+  };
+}
