@@ -116,7 +116,7 @@ export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
 export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
-export { fanOut, type FanOutWork } from './groups/fanOut';
+export { checkFanOut, fanOut, type FanOutWork } from './groups/fanOut';
 export { FullWorker } from './groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { batchesOf } from '../AgentSwarm/actions/task/fanOutGroups';
+import { planGroups } from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { continueMetering } from '../metering/meterExecution';
@@ -52,11 +52,12 @@ async function sendAndCollect(
 ): Promise<INodeExecutionData[]> {
   const run = new Run(context, form);
   const send = sender(run, guard);
+  const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
   const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>
-    operation().catch((error: unknown) => failedItems(context, error, items));
+    operation().catch((error: unknown) => failed(error, items));
   const groups: (SentGroup | INodeExecutionData[])[] = [];
-  for (const batch of await batchesOf(run)) {
-    groups.push('json' in batch ? [batch] : await orError(batch.items, () => send(batch)));
+  for (const group of await planGroups(run, { form, allowsEmpty: true, failed })) {
+    groups.push(Array.isArray(group) ? group : await orError(group.items, () => send(group)));
   }
   const sent = groups.filter((group): group is SentGroup => !Array.isArray(group));
   guard.signal.throwIfAborted();

@@ -1,12 +1,11 @@
 import type { INodeExecutionData } from 'n8n-workflow';
 
 import { fanOut, isConsumed, publisherOf, sha256, startFailureOf } from '../../src/internal';
-import { type Batch, groupReader } from '../AgentSwarm/actions/task/fanOutGroups';
+import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { warnOfLoop } from '../AgentSwarm/actions/task/fields';
 import { nameOfExecution, placeOf } from '../executions/origin';
 import { isTest } from '../internals/execution';
 import { brokerOf } from '../shared/credentials';
-import { form } from './description';
 import { samples } from './output';
 import type { StopGuard } from './stopGuard';
 import type { ParallelRun, SentGroup } from './types';
@@ -14,16 +13,13 @@ import type { ParallelRun, SentGroup } from './types';
 export function sender(
   run: ParallelRun,
   guard: StopGuard,
-): (batch: Batch) => Promise<SentGroup | INodeExecutionData[]> {
+): (group: PlannedGroup) => Promise<SentGroup | INodeExecutionData[]> {
   const { context, values } = run;
-  const read = groupReader(run, form);
   const place = placeOf(context);
   // Derive the IDs of task groups from the execution rather than from its trigger event, so that a resumed execution
   // computes the same IDs and finds the groups that it has already sent.
   const origin = nameOfExecution(context);
-  return async (batch) => {
-    const { items, nth } = batch;
-    const { work, children } = await read(batch);
+  return async ({ items, nth, peers, work, children }) => {
     if (children.length === 0) return [];
     const { queue, destination } = values(items[0] ?? 0);
     const consumed = destination === 'queue' ? queue : undefined;
@@ -54,6 +50,6 @@ export function sender(
     );
     warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
     const { deadlineMs } = work.settings;
-    return { id, items, peers: batch.peers, children, asked, deadlineMs };
+    return { id, items, peers, children, asked, deadlineMs };
   };
 }

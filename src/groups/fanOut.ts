@@ -130,22 +130,12 @@ const KEPT_MS = MAX_DELAY_MS + DAY_MS;
  */
 export async function fanOut(work: FanOutWork, continuation?: Continuation): Promise<FannedOut> {
   const { count, parent, publisher, traceparent } = work;
-  const settings = readSettings(groupSchema, work.settings ?? {});
-  const dispatchSettings = readSettings(dispatchSchema, work.dispatch ?? {});
-  checkCount(count, settings);
-  const round = parent ? (parent.round ?? 0) + 1 : 0;
-  checkRound(round, dispatchSettings.maxRounds);
-  const inherited = inheritedTenant(work);
-  const readChildren = (group: string) =>
-    Array.from({ length: count }, (_, index) => {
-      const request = work.request(index);
-      const tenant = isBlank(request.tenant) ? inherited?.name : request.tenant;
-      return readChild(index, { ...request, tenant }, group, dispatchSettings);
-    });
   if (work.dryRun) {
-    const { length } = readChildren(DRY_GROUP);
-    return { group_id: DRY_GROUP, children: length, published: 0, failed: 0, known: false };
+    checkFanOut(work);
+    return { group_id: DRY_GROUP, children: count, published: 0, failed: 0, known: false };
   }
+  const { settings, dispatchSettings, round, inherited, joinTenant, readChildren } =
+    readFanOut(work);
   return await work.withRedis(async (redis) => {
     const parentTask = parent && (await readParentTask(redis, parent));
     const membership = parentTask?.membership;
@@ -165,7 +155,6 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
     const callbacks = isSuccessor ? (parentTask?.callbacks ?? []) : [];
     const depth = depthIn(membership, settings);
     const children = readChildren(group);
-    const joinTenant = textIn(work.join?.tenant) ?? inherited?.name;
     const join: JoinSpec = {
       intent: settings.joinIntent,
       ...work.join,
@@ -180,7 +169,6 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       client: parent?.client,
       asked: continuation?.asked,
     };
-    checkJoin(join, group);
     // The children's results must outlive this group by at least `deadlineMs`. An execution that sent several groups
     // may wait that long for the other groups before it reads the results.
     const keptMs = parent ? KEPT_MS : settings.deadlineMs + DAY_MS;
@@ -233,7 +221,39 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   });
 }
 
-function inheritedTenant({ parent, tenant }: FanOutWork): TaskTenant | undefined {
+/** What a fan-out sends, without the means to send it. */
+type FanOutRequest = Omit<FanOutWork, 'publisher' | 'withRedis' | 'place'>;
+
+/**
+ * Validates a fan-out without storing or sending anything.
+ *
+ * @throws ValidationError when there are no children, too many, or an invalid one
+ */
+export function checkFanOut(work: FanOutRequest): void {
+  readFanOut(work).readChildren(DRY_GROUP);
+}
+
+/** Validates a fan-out, except for its children: `readChildren` does that, because their IDs depend on the group. */
+function readFanOut(work: FanOutRequest) {
+  const { count, parent } = work;
+  const settings = readSettings(groupSchema, work.settings ?? {});
+  const dispatchSettings = readSettings(dispatchSchema, work.dispatch ?? {});
+  checkCount(count, settings);
+  const round = parent ? (parent.round ?? 0) + 1 : 0;
+  checkRound(round, dispatchSettings.maxRounds);
+  const inherited = inheritedTenant(work);
+  const joinTenant = textIn(work.join?.tenant) ?? inherited?.name;
+  checkJoin({ intent: settings.joinIntent, ...work.join, tenant: joinTenant });
+  const readChildren = (group: string) =>
+    Array.from({ length: count }, (_, index) => {
+      const request = work.request(index);
+      const tenant = isBlank(request.tenant) ? inherited?.name : request.tenant;
+      return readChild(index, { ...request, tenant }, group, dispatchSettings);
+    });
+  return { settings, dispatchSettings, round, inherited, joinTenant, readChildren };
+}
+
+function inheritedTenant({ parent, tenant }: FanOutRequest): TaskTenant | undefined {
   // Trim the tenant name, because a delivery token from an earlier release may contain stray spaces.
   // @compat 1.1.0 data
   const name = textIn(parent?.tenant?.name ?? tenant);
@@ -302,12 +322,12 @@ function depthIn(outer: GroupMembership | undefined, { maxDepth }: GroupSettings
 const MAX_JOIN_DATA_BYTES = 32 * 1024;
 
 /** Validates the join task up front. It is published later, in the background, where no user would see an error. */
-function checkJoin({ intent, data, tenant, priority }: JoinSpec, group: string): void {
+function checkJoin({ intent, data, tenant, priority }: JoinSpec): void {
   try {
     readRequest({ to: { kind: 'queue', queue: 'join' }, intent, data, tenant, priority });
   } catch (error) {
     if (!(error instanceof ValidationError)) throw error;
-    throw new ValidationError(`Join of "${group}"`, `is not valid: ${error.message}`, error.hint);
+    throw new ValidationError('The join task', `is not valid: ${error.message}`, error.hint);
   }
   const bytes = Buffer.byteLength(JSON.stringify(data ?? {}));
   if (bytes <= MAX_JOIN_DATA_BYTES) return;

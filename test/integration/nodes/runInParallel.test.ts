@@ -178,6 +178,41 @@ describe('a task list for Run in Parallel', () => {
   });
 });
 
+describe.each([
+  ['Run in Parallel', { node: 'runInParallel' as const }, {}],
+  ['Fan Out', {}, { resource: 'task', operation: 'fanOut', joinQueue: CHILDREN }],
+])('%s with a valid plan before an invalid one', (title, node, form) => {
+  const plans = async (queue: string, invalid: unknown, more: Partial<Task> = {}) => {
+    await world.plain.declare(queue);
+    const list = {
+      childrenFrom: 'list',
+      children: '={{ $json.plan }}',
+      options: { maxChildren: 2, dataSchema: '{"type": "object", "required": ["name"]}' },
+    };
+    const { error } = await n8n.run({
+      ...node,
+      parameters: { ...form, ...list, queue },
+      items: [[{ name: 'Ada' }], invalid].map((plan) => ({ json: { plan } as IDataObject })),
+      startedBy: 'test.webhook',
+      ...more,
+    });
+    return [error?.itemIndex, (await world.plain.depth(queue)).ready];
+  };
+
+  test.each([
+    ['prose', 'I have no plan.'],
+    ['too many tasks', Array(3).fill({ name: 'Ben' })],
+    ['an invalid task', [{ age: 36 }]],
+  ])('sends nothing if that plan has %s', async (problem, invalid) => {
+    expect(await plans(`${title} ${problem}`, invalid)).toEqual([1, 0]);
+  });
+
+  test('sends the valid plan if On Error is set to continue', async () => {
+    const onError = 'continueRegularOutput';
+    expect(await plans(`${title} continues`, 'No plan.', { onError })).toEqual([undefined, 1]);
+  });
+});
+
 describe('Run in Parallel with an error output', () => {
   const onError = 'continueErrorOutput';
   const failure = (name: string, item: number, message: string) => ({

@@ -1,4 +1,4 @@
-import type { IDataObject, INodeExecutionData } from 'n8n-workflow';
+import type { INodeExecutionData } from 'n8n-workflow';
 
 import {
   fanOut,
@@ -15,8 +15,10 @@ import { behaviourOf } from '../../../shared/versions';
 import { failedItem } from '../../itemResults';
 import { type Operation, Run } from '../../operation';
 import { fanOutForm } from './fanOutForm';
-import { type Batch, batchesOf, groupReader } from './fanOutGroups';
+import { planGroups, type PlannedGroup } from './fanOutGroups';
 import { warnOfLoop } from './fields';
+
+const EMPTY_PLAN = 'The plan is empty, so no task was sent and no join will arrive.';
 
 /**
  * Creates one group per parent task, or one per input item when the tasks come from a list. Outputs one item per group.
@@ -31,21 +33,18 @@ export const fanOutOperation: Operation = {
   async execute(context) {
     const run = new Run(context, fanOutForm);
     const send = sender(run);
-    const results: INodeExecutionData[] = [];
-    for (const batch of await batchesOf(run)) {
-      if ('json' in batch) {
-        results.push(batch);
-        continue;
-      }
-      const { items } = batch;
-      try {
-        const json = await send(batch);
-        if (json) results.push({ json, pairedItem: items.map((item) => ({ item })) });
-      } catch (error) {
-        results.push(failedItem(context, error, items));
-      }
+    const failed = (error: unknown, items: readonly number[]) => [
+      failedItem(context, error, items),
+    ];
+    // In an AI agent's tool call, an empty task list stays an error, because the LLM needs the error as feedback.
+    const allowsEmpty = behaviourOf(context.getNode()).skipsEmptyPlan && !isTool(context);
+    const results: INodeExecutionData[][] = [];
+    for (const group of await planGroups(run, { form: fanOutForm, allowsEmpty, failed })) {
+      if (Array.isArray(group)) results.push(group);
+      else if (group.work.count === 0 && allowsEmpty) hintOnce(context, EMPTY_PLAN, 'warning');
+      else results.push(await send(group).catch((error: unknown) => failed(error, group.items)));
     }
-    return results;
+    return results.flat();
   },
 };
 
@@ -63,29 +62,20 @@ async function describeUnsent(
 }
 
 /**
- * Returns a function that sends one batch of input items as a group of child tasks. When the group finishes, a
- * follow-up (join) task goes to a queue. The function returns undefined if it skipped an empty task list.
+ * Returns a function that sends one group of child tasks, and returns its output item. When the group finishes, a
+ * follow-up (join) task goes to a queue.
  */
-function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObject | undefined> {
+function sender(
+  run: Run<typeof fanOutForm>,
+): (group: PlannedGroup) => Promise<INodeExecutionData[]> {
   const { context, values } = run;
-  const read = groupReader(run, fanOutForm);
   // Node versions 1 and 2 store Join Queue under Options.
   const legacyJoinQueue = run.parameters.text('options.joinQueue', 'Join Queue');
   // Include the run index, so that a node in a loop creates a new group on each iteration.
   const place = `${context.getNode().id} ${String(context.getWorkflowDataProxy(0).$runIndex ?? 0)}`;
-  return async (batch) => {
-    const { work, token, reach } = await read(batch);
-    // In an AI agent's tool call, an empty task list stays an error, because the LLM needs the error as feedback.
-    if (work.count === 0 && behaviourOf(context.getNode()).skipsEmptyPlan && !isTool(context)) {
-      hintOnce(
-        context,
-        'The plan is empty, so no task was sent and no join will arrive.',
-        'warning',
-      );
-      return undefined;
-    }
-    const item = values(batch.items[0] ?? 0);
-    const joinQueue = item.joinQueue ?? legacyJoinQueue(batch.items[0] ?? 0);
+  return async ({ work, token, reach, items, nth }) => {
+    const item = values(items[0] ?? 0);
+    const joinQueue = item.joinQueue ?? legacyJoinQueue(items[0] ?? 0);
     const queueId =
       token || joinQueue === undefined
         ? undefined
@@ -95,7 +85,7 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
         ...work,
         publisher,
         origin: originOfExecution(context),
-        place: `${place} ${batch.nth}`,
+        place: `${place} ${nth}`,
         queueId,
         dryRun: token?.test,
       }),
@@ -107,6 +97,7 @@ function sender(run: Run<typeof fanOutForm>): (batch: Batch) => Promise<IDataObj
     if (token || !group.known) {
       await reach.add([{ kind: 'group', name: group.group_id }]).catch(() => undefined);
     }
-    return { ...group, ...(token?.test && { test: true }) };
+    const json = { ...group, ...(token?.test && { test: true }) };
+    return [{ json, pairedItem: items.map((item) => ({ item })) }];
   };
 }

@@ -1,6 +1,7 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  checkFanOut,
   type ChildRequest,
   dispatchSchema,
   type FanOutWork,
@@ -81,7 +82,7 @@ function childOf(item: Values, traceparent: string | undefined): ChildRequest {
  * Input items that are fanned out as one group: all items that belong to the same parent task, or a single item that
  * contains a task list.
  */
-export interface Batch {
+interface Batch {
   readonly items: number[];
   readonly delivery: string | undefined;
   /** The zero-based position of this batch, for a parent task whose input items are split into several batches. */
@@ -92,6 +93,43 @@ export interface Batch {
 
 type GroupRun = Pick<Run<GroupForm>, 'context' | 'parameters' | 'values' | 'finder'>;
 
+/** A group that has been read from its input items, but not sent yet. */
+export type PlannedGroup = Batch & Awaited<ReturnType<ReturnType<typeof groupReader>>>;
+
+interface Planning {
+  readonly form: Form;
+  /** Whether an empty task list is valid. Its group then has no children, and must not be sent. */
+  readonly allowsEmpty: boolean;
+  /** Returns the error items for the input items of an invalid group, or throws to fail the node. */
+  failed(error: unknown, items: readonly number[]): INodeExecutionData[];
+}
+
+/**
+ * Reads and validates all groups of a node run, in input order. The caller sends none before this returns, so that an
+ * invalid plan that fails the node leaves no tasks of other plans running.
+ *
+ * @returns for each group its plan, or its error items
+ */
+export async function planGroups(
+  run: GroupRun,
+  { form, allowsEmpty, failed }: Planning,
+): Promise<(PlannedGroup | INodeExecutionData[])[]> {
+  const read = groupReader(run, form);
+  const batches = await batchesOf(run);
+  const plan = async (batch: Batch): Promise<PlannedGroup> => {
+    const group = { ...batch, ...(await read(batch)) };
+    // Sending validates a group too, so an only group needs no separate pass over its children.
+    if (batches.length > 1 && (group.work.count > 0 || !allowsEmpty)) checkFanOut(group.work);
+    return group;
+  };
+  const groups: (PlannedGroup | INodeExecutionData[])[] = [];
+  for (const batch of batches) {
+    if ('json' in batch) groups.push([batch]);
+    else groups.push(await plan(batch).catch((error: unknown) => failed(error, batch.items)));
+  }
+  return groups;
+}
+
 const isOfList = ({ parameters }: GroupRun): boolean =>
   parameters.text('childrenFrom', fanOutForm.childrenFrom.displayName)(0) === 'list';
 
@@ -99,7 +137,7 @@ const isOfList = ({ parameters }: GroupRun): boolean =>
  * Splits the input items into batches, in input order. An item whose parent task cannot be determined yields an error
  * item instead.
  */
-export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionData)[]> {
+async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionData)[]> {
   const { context, parameters, finder } = run;
   const isList = isOfList(run);
   const given = parameters.text('options.delivery', taskField.delivery.displayName);
@@ -126,7 +164,7 @@ export async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionD
 }
 
 /** Returns a function that reads a batch's group settings, child requests and parent delivery token. */
-export function groupReader(run: GroupRun, form: Form) {
+function groupReader(run: GroupRun, form: Form) {
   const { context, parameters, values, finder } = run;
   const isList = isOfList(run);
   const traceparent = readTrace(parameters, finder);
