@@ -27,6 +27,7 @@ import { signerOf } from '../redis/signingKeys';
 import { titleOf } from '../domain/taskTitle';
 import type { GroupDescription } from './description';
 import { GroupProgress } from './progress';
+import { hasRoomForData, packData } from './sentData';
 import { indexGroup } from './swarmIndex';
 
 /** The dispatch request for a child task, without the fields that the group controls. */
@@ -97,6 +98,8 @@ export async function register(
     readonly children: readonly Child[];
     readonly lineage?: Lineage;
     readonly about?: GroupDescription;
+    /** Whether to keep the children's data for a retry of the parent task: see `sentData.ts`. */
+    readonly keepsData?: boolean | undefined;
     message(child: Child, nonce: string): Promise<Outgoing>;
   },
 ): Promise<Outgoing[] | undefined> {
@@ -137,6 +140,7 @@ export async function register(
   if (state === 'taken') throw groupIdInUse(group);
   if (state !== 'opening') return undefined;
   if (work.lineage) await indexGroup(redis, group, work.lineage, ttlMs);
+  const keepsData = work.keepsData && (await hasRoomForData(redis, children));
   const messages: Outgoing[] = [];
   for (let from = 0; from < children.length; from += CHUNK) {
     const added = await Promise.all(
@@ -147,6 +151,7 @@ export async function register(
           index: child.index,
           registered: JSON.stringify(registered(child, sent, work.about)),
           message: packMessage(sent),
+          data: keepsData ? packData(child, sent) : undefined,
         };
       }),
     );
@@ -321,7 +326,12 @@ const addChildrenScript = luaScript(__dirname, 'addChildren', {
   keys: GROUP_KEYS,
   args: {
     writer: lua.text,
-    children: lua.list({ index: lua.numeral, registered: lua.text, message: lua.text }),
+    children: lua.list({
+      index: lua.numeral,
+      registered: lua.text,
+      message: lua.text,
+      data: lua.optional(lua.text),
+    }),
   },
   reply: lua.reply<'opening' | 'lost'>(),
 });

@@ -102,6 +102,8 @@ export interface Continuation {
    * attempt did, so it compares these identifiers before it reuses the group.
    */
   readonly asked: readonly string[];
+  /** Whether a retry of the parent task would find this group, and then needs the data of its children. */
+  readonly keepsData?: boolean;
   /** Called when the group exists, before its children are published. */
   registered?(group: string): void;
 }
@@ -188,6 +190,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
       settings: continuation ? { ...settings, deduplicationMs: keptMs } : settings,
       join,
       children,
+      keepsData: continuation?.keepsData,
       message(child, nonce) {
         const { index } = child;
         // The key includes the index, so that children with identical content are not deduplicated.

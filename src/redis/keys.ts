@@ -244,6 +244,7 @@ export class Keys {
       unpublished: `${base}:unpublished`,
       /** Each `ChildCompletion` (JSON), prefixed with `!` if the child ended after the group had closed. */
       completions: `${base}:completions`,
+      /** Each child's result (JSON). Also `data:<index>` (see `groups/sentData.ts`). */
       results: `${base}:results`,
     };
   }
