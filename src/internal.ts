@@ -47,7 +47,7 @@ export {
   textIn,
 } from './core/values/text';
 export type { CostPeriod } from './costs/dateRange';
-export { formatDollars, formatNames } from './costs/format';
+export { formatCost, formatDollars, formatNames } from './costs/format';
 export { bookAbandonedRequests } from './costs/inFlight';
 export { dayIn, isTimeZone, UTC } from './costs/periods';
 export { endpointNamed, withoutModelsPrefix } from './costs/priceList';
@@ -79,7 +79,8 @@ export {
 } from './dispatch/request';
 export { reviewSchema } from './domain/dataSchema';
 export type { ConsumerEvents, EmitEvent, EventName, UnmatchedPath } from './domain/events';
-export { groupSchema } from './domain/groups';
+export { UNHANDLED_FAILURES } from './domain/failures';
+export { type ClosedBy, groupSchema } from './domain/groups';
 export type { DeliveryItem, Readiness, RunHost, SavedEnd, WaitingExecution } from './domain/host';
 export type { CallUsage, ModelRequest } from './domain/llmRequest';
 export { readTraceparent } from './domain/message';
@@ -112,7 +113,7 @@ export {
   type TriggerSettings,
 } from './domain/settings';
 export type { DeliveryToken, KeyScope, LiveToken, TaskName, TaskQuery } from './domain/task';
-export { DOLLAR, MAX_UNMETERED, type UnmeteredChange } from './domain/usage';
+export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
 export type { ChildRequest } from './groups/children';
 export { takeGroup } from './groups/continuation';
@@ -120,6 +121,7 @@ export { checkFanOut, fanOut, type FanOutWork } from './groups/fanOut';
 export { FullWorker } from './groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';
+export { readSentData } from './groups/sentData';
 export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
 export { parseJson } from './messages/body';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
@@ -187,7 +189,7 @@ export {
   listDeadLettersCommand,
   queueIdOfQueue,
 } from './queues/queues';
-export { describeSharing, otherWorkflows } from './queues/queueWorkflows';
+export { describeSharing, otherWorkflows, workflowsConsuming } from './queues/queueWorkflows';
 export { SHORTAGE_REMEDIES } from './queues/spillLanes';
 export {
   describeStartFailure,
@@ -218,6 +220,7 @@ export {
 export { checkRedis } from './redis/check';
 export { withRedis, type WithRedis } from './redis/client';
 export { parseQueueId } from './redis/keys';
+export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { queryTask, unknownTask } from './tasks/getTask';

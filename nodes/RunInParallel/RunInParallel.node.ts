@@ -14,6 +14,7 @@ import { nodeErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { runInParallelDescription } from './description';
 import { failedItems } from './failures';
+import { outputsOf } from './output';
 import { runInParallel } from './run';
 
 /**
@@ -30,11 +31,13 @@ export class RunInParallel implements INodeType {
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
-      return [await runInParallel(this)];
+      return await runInParallel(this);
     } catch (error) {
       // With On Error set to continue, return error items. If the node threw instead, n8n would pass the node's input
       // items on as if they were its results.
-      if (this.continueOnFail()) return [failedItems(this, error, [...this.getInputData().keys()])];
+      if (this.continueOnFail()) {
+        return outputsOf(this, [failedItems(this, error, [...this.getInputData().keys()])]);
+      }
       throw error instanceof NodeOperationError ? error : nodeErrorOf(this.getNode(), error);
     }
   }

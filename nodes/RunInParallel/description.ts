@@ -5,7 +5,7 @@ import { fanOutForm, fanOutOptions, REPEATS } from '../AgentSwarm/actions/task/f
 import { LLM_RESPONSE } from '../AgentSwarm/actions/task/fanOutList';
 import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
-import { CURRENT_VERSION } from '../shared/versions';
+import { CURRENT_VERSION, versionsWith } from '../shared/versions';
 
 const {
   joinIntent: _intent,
@@ -31,7 +31,7 @@ const shownForm = {
     ...fanOutForm.joinWhen,
     displayName: 'Continue When',
     description:
-      'When to continue with one item per task. The workflow also continues at the deadline, or once the condition can no longer be met.',
+      'When to continue with the results. The workflow also continues at the deadline, or once the condition can no longer be met.',
   },
   repeatNotice: field.notice(REPEATS, ''),
   options: field.options({
@@ -45,7 +45,7 @@ const shownForm = {
     },
     failUnlessAllDone: field.flag(
       'Require All Tasks to Succeed',
-      'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the output item of each task has its state.',
+      'Whether the node fails if any task has not succeeded when the wait ends, including unfinished and canceled tasks. If off, the workflow continues with the others.',
     ),
     ...shared,
   }),
@@ -55,6 +55,11 @@ const shownForm = {
  * The fields read at run time: the displayed form, plus the top-level Intent and Ref fields of node versions before 3.
  */
 export const form = { ...shownForm, intent, ref };
+
+const DONE_AND_FAILED = ['Done', 'Failed'].map((displayName) => ({
+  type: NodeConnectionTypes.Main,
+  displayName,
+}));
 
 export const runInParallelDescription: INodeTypeDescription = {
   displayName: 'Run in Parallel',
@@ -66,7 +71,7 @@ export const runInParallelDescription: INodeTypeDescription = {
   description: 'Run items in parallel through a queue, and continue with their results and costs',
   defaults: { name: 'Run in Parallel' },
   inputs: [NodeConnectionTypes.Main],
-  outputs: [NodeConnectionTypes.Main],
+  outputs: `={{ ${JSON.stringify(versionsWith('hasFailedOutput'))}.includes($nodeVersion) ? ${JSON.stringify(DONE_AND_FAILED)} : ['main'] }}`,
   documentationUrl: manualPage('reference/nodes/run-in-parallel.md'),
   credentials: swarmCredentials,
   webhooks: [

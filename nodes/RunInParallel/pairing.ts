@@ -1,6 +1,18 @@
-import type { IExecuteFunctions } from 'n8n-workflow';
+import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import { outputOf } from '../internals/executionRecord';
+
+/**
+ * Returns the index of the input item that produced a child task. With a task list, all children come from the same
+ * item.
+ */
+export const sourceOf = (index: number, items: readonly number[]): readonly number[] =>
+  items.length === 1 ? items : items.slice(index, index + 1);
+
+export const itemOf = (json: object, from: readonly number[]): INodeExecutionData => ({
+  json: json as IDataObject,
+  pairedItem: from.map((item) => ({ item })),
+});
 
 const known = new WeakMap<readonly number[], readonly number[]>();
 

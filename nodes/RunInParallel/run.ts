@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { planGroups } from '../AgentSwarm/actions/task/fanOutGroups';
+import { planGroups, type PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { continueMetering } from '../metering/meterExecution';
@@ -9,36 +9,43 @@ import { watchPaidNodes } from '../executions/unmetered/watch';
 import { readCallChain } from '../internals/callChain';
 import { checkNode } from '../internals/checks';
 import { refuseEngine2 } from '../internals/engine';
+import { isTest } from '../internals/execution';
+import { collect } from './collect';
 import { form } from './description';
+import { requireWorker, showWorker } from './editorTest';
 import { failedItems, outputWhileSuspended } from './failures';
-import { resultsOf } from './output';
+import { outputsOf } from './output';
 import { sender } from './send';
 import { StopGuard } from './stopGuard';
-import { staysSuspended, takeOrSuspend } from './suspend';
+import { showSummary } from './summary';
+import { staysSuspended, takeOrSuspend, wasSuspended } from './suspend';
 import type { SentGroup } from './types';
+import { renewsFailure } from './unhandled';
 import { type InPlace, prepareInPlace } from './waitInPlace';
 
 /**
- * Sends the child tasks, waits for them to finish, and returns one item per task.
+ * Sends the child tasks, waits for them to finish, and returns their items for each output.
  *
  * Normally the node suspends the execution while it waits. When the execution resumes or the parent task is retried,
  * the node runs again with the same input. It then finds the existing child tasks instead of sending new ones.
  *
  * If the workflow's caller needs the final output, the node waits "in place", without suspending the execution.
  */
-export async function runInParallel(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
+export async function runInParallel(context: IExecuteFunctions): Promise<INodeExecutionData[][]> {
   refuseEngine2(context);
   checkNode(context);
   followResumed(context, () => requireRedis(context));
   await continueMetering(context, () => redisSettings(context));
   await watchPaidNodes(context);
-  if (await staysSuspended(context)) return outputWhileSuspended(context);
+  if (renewsFailure(context)) return [[], []];
+  const isResumed = wasSuspended(context);
+  if (await staysSuspended(context)) return [outputWhileSuspended(context)];
   const chain = await readCallChain(context);
   const guard = new StopGuard(context, chain);
   let inPlace: InPlace | undefined;
   try {
     inPlace = await prepareInPlace(context, chain, guard);
-    return await sendAndCollect(context, guard, inPlace);
+    return await sendAndCollect(context, guard, inPlace, isResumed);
   } finally {
     inPlace?.release();
     guard.close();
@@ -49,28 +56,41 @@ async function sendAndCollect(
   context: IExecuteFunctions,
   guard: StopGuard,
   inPlace: InPlace | undefined,
-): Promise<INodeExecutionData[]> {
+  isResumed: boolean,
+): Promise<INodeExecutionData[][]> {
   const run = new Run(context, form);
-  const send = sender(run, guard);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
-  const orError = <T>(items: readonly number[], operation: () => Promise<T>) =>
-    operation().catch((error: unknown) => failed(error, items));
-  const groups: (SentGroup | INodeExecutionData[])[] = [];
-  for (const group of await planGroups(run, { form, allowsEmpty: true, failed })) {
-    groups.push(Array.isArray(group) ? group : await orError(group.items, () => send(group)));
+  /** Takes each group through one step. A group that fails is replaced by its error items. */
+  const step = async <From extends Pick<SentGroup, 'items'>, To>(
+    groups: readonly (From | INodeExecutionData[])[],
+    act: (group: From) => Promise<To | INodeExecutionData[]>,
+  ) => {
+    const next: (To | INodeExecutionData[])[] = [];
+    for (const group of groups) {
+      if (Array.isArray(group)) next.push(group);
+      else next.push(await act(group).catch((error: unknown) => failed(error, group.items)));
+    }
+    return next;
+  };
+
+  const all = await planGroups(run, { form, allowsEmpty: true, failed });
+  let planned = all.filter((group) => Array.isArray(group) || group.children.length > 0);
+  if (isTest(context) && !isResumed) {
+    planned = await step(planned, (group: PlannedGroup) => requireWorker(run, group));
   }
-  const sent = groups.filter((group): group is SentGroup => !Array.isArray(group));
+  const groups = await step(planned, sender(context, guard));
+  const sent = withoutItems(groups);
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
-  if (!plans) return outputWhileSuspended(context);
+  if (!plans) return [outputWhileSuspended(context)];
   if ([...plans.values()].some(({ isAbandoned }) => isAbandoned)) throw guard.abandoned();
-  const results: INodeExecutionData[][] = [];
-  for (const group of groups) {
-    const isError = Array.isArray(group);
-    results.push(
-      isError ? group : await orError(group.items, () => resultsOf(run, group, plans.get(group))),
-    );
-  }
-  return results.flat();
+  const ended = await step(groups, (group: SentGroup) => collect(run, group, plans.get(group)));
+  showSummary(context, withoutItems(ended));
+  const [first] = withoutItems(planned);
+  if (first && isTest(context)) await showWorker(run, first);
+  return outputsOf(context, ended);
 }
+
+const withoutItems = <Group>(groups: readonly (Group | INodeExecutionData[])[]): Group[] =>
+  groups.filter((group): group is Group => !Array.isArray(group));

@@ -28,6 +28,10 @@ interface Suspension {
 const stateOf = (context: IExecuteFunctions): { suspension?: Suspension | undefined } =>
   context.getContext('node');
 
+/** Returns whether this run of the node continues one that was suspended. Call this before `staysSuspended`. */
+export const wasSuspended = (context: IExecuteFunctions): boolean =>
+  stateOf(context).suspension !== undefined;
+
 /** How long the execution suspends again if it wakes while Redis is unavailable, in ms. */
 const OUTAGE_DELAY_MS = 60_000;
 

@@ -22,6 +22,11 @@ export const INTERNALS = {
     effect:
       'Executions neither renew leases nor report their end, so tasks run again after a restart of the main process, and a rejected result does not fail its task. The budget and rate limits of the trigger do not apply.',
   },
+  execution_end: {
+    problem: 'hooks.handlers or the stack of an execution is missing',
+    effect:
+      'An execution succeeds, with a warning, although tasks of Run in Parallel failed and its Failed output is not connected.',
+  },
   execution_record: {
     problem: 'runExecutionData is missing',
     effect:

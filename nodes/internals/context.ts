@@ -36,6 +36,8 @@ interface AdditionalData {
     readonly retryOf?: string;
     /** The snapshot of the workflow that this execution runs. */
     readonly workflowData?: IWorkflowBase;
+    /** The registered handlers of each hook, in the order in which n8n calls them. */
+    readonly handlers?: { readonly workflowExecuteAfter?: ((run: IRun) => unknown)[] };
     addHandler?(event: 'workflowExecuteAfter', handler: (run: IRun) => Promise<void>): void;
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;

@@ -1,5 +1,6 @@
 import {
   type IConnections,
+  type IExecuteFunctions,
   type INode,
   type IRunExecutionData,
   type ITaskData,
@@ -30,6 +31,10 @@ export function graphOf(context: object): WorkflowGraph {
     connections: undeclared(context).workflow?.connectionsBySourceNode ?? stored?.connections ?? {},
   };
 }
+
+/** Returns whether another node is connected to an output of the running node. */
+export const isConnected = (context: Pick<IExecuteFunctions, 'getNode'>, output: number): boolean =>
+  Boolean(graphOf(context).connections[context.getNode().name]?.main?.[output]?.length);
 
 export const recordOf = (context: object): IRunExecutionData | undefined =>
   undeclared(context).runExecutionData;

@@ -75,6 +75,8 @@ const SINCE = {
   returnsErrorPerItem: 3,
   /** Run in Parallel sends failed tasks to the error output, if the node has one. */
   routesFailuresToErrorOutput: 3,
+  /** Run in Parallel has the outputs Done and Failed, and only tasks with a result leave through Done. */
+  hasFailedOutput: 4,
 
   /** Complete removes the delivery token from the result. */
   removesTokenFromResult: 3,

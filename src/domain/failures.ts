@@ -16,11 +16,24 @@ const CONNECTION_FAILURE =
   /\b(ECONN(REFUSED|RESET|ABORTED)|ENOTFOUND|EAI_AGAIN|E(SOCKET)?TIMEDOUT|E(HOST|NET)UNREACH|EPIPE|UND_ERR_(SOCKET|\w+_TIMEOUT))\b|perhaps (it|the server) is offline|socket hang up|fetch failed|connection error|(connection|request) timed out|timeout of \d+ ?ms exceeded|connection cannot be established/i;
 
 /**
+ * Part of the error that ends an execution in which tasks of Run in Parallel failed. The error is recognised by this
+ * text, because n8n passes only the message on to a calling workflow.
+ */
+export const UNHANDLED_FAILURES = 'failed, and nothing is connected to the Failed output of';
+
+/**
+ * Whether an execution failed only because some of its children did. They have had their own retries. The error quotes
+ * one of theirs, so a status or a refusal in it says nothing about the parent.
+ */
+const isOfChildren = ({ message }: RunError): boolean => message.includes(UNHANDLED_FAILURES);
+
+/**
  * Whether an error would affect any task, not just this one: the server is unreachable, returns 5xx, or rejects all
  * requests, for example because an API key has expired.
  */
 export function isServerUnavailable(error: RunError): boolean {
   const { refusal, httpStatus, code, message } = error;
+  if (isOfChildren(error)) return false;
   if (refusal === 'closed') return true;
   if (httpStatus === undefined) return CONNECTION_FAILURE.test(`${code} ${message}`);
   return httpStatus === 401 || httpStatus >= 500;
@@ -47,7 +60,7 @@ export function healthSignalOf(result: RunResult): HealthSignal {
  *
  * | class | errors |
  * |---|---|
- * | non_retryable | an HTTP status on the trigger's non-retryable list; an oversized request; a schema validation error |
+ * | non_retryable | an HTTP status on the trigger's non-retryable list; an oversized request; a schema validation error; failed children |
  * | rate_limited | the server is throttling or overloaded, so waiting helps |
  * | closed | credits or a spend limit are exhausted, so a retry succeeds only after someone fixes the account |
  * | retryable | everything else: timeouts, lost connections, HTTP 5xx, unknown errors |
@@ -67,6 +80,7 @@ export function classifyError(
   error: RunError,
   nonRetryableStatuses: readonly number[],
 ): ErrorClass {
+  if (isOfChildren(error)) return 'non_retryable';
   const { httpStatus, name } = error;
   const refusal = error.refusal ?? refusalOf(error);
   switch (refusal) {

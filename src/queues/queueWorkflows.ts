@@ -4,6 +4,7 @@ import type { WorkflowName } from '../domain/task';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
+import { registeredQueues } from './queues';
 
 const REPORT_EVERY_MS = 20_000;
 /** A workflow counts as stopped if it has sent no heartbeat for this long. */
@@ -55,6 +56,15 @@ export function workflowHeartbeatJob(
 export async function workflowsOf(redis: RedisClient, queueId: string): Promise<WorkflowName[]> {
   const all = await redis.ask((client) => client.hgetall(redis.keys.workflows(queueId)));
   return Object.entries(all).map(([id, text]) => ({ id, name: text.replace(/^\d+ /, '') }));
+}
+
+/** Returns the workflows that currently consume a queue with this name. */
+export async function workflowsConsuming(
+  redis: RedisClient,
+  name: string,
+): Promise<WorkflowName[]> {
+  const named = (await registeredQueues(redis)).filter(({ queue }) => queue === name);
+  return (await Promise.all(named.map(({ queueId }) => workflowsOf(redis, queueId)))).flat();
 }
 
 /** The timeout for reading a queue's workflows from Redis (`READ_LIMIT_MS`), and how long the result is cached. */

@@ -125,7 +125,7 @@ test.concurrent(
       reason,
     );
     const parallel = await testInEditor(START, sender('n8n-nodes-agent-swarm.runInParallel'));
-    expect(parallel?.runData.Send?.[0]?.hints?.[0]?.message).toMatch(reason);
+    expect(parallel?.error?.description).toMatch(reason);
 
     await rabbit.open();
     await untilStarted(workflow);

@@ -1,3 +1,4 @@
+import type { SavedWorkflow } from '../support/n8nRecords';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
@@ -65,7 +66,7 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
     return world.witness.bodies(key).map((body) => JSON.parse(body) as unknown);
   }
 
-  test('sends results to the main output and failures to the error output, without duplicates', async () => {
+  test('sends results to Done, failed tasks to Failed and invalid plans to the error output, without duplicates', async () => {
     const split = {
       name: 'Split',
       type: 'n8n-nodes-base.splitOut',
@@ -84,10 +85,13 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
       [
         named(
           'Failed',
-          node.effect('failed', `={{ JSON.stringify([${from}, $json.error.message]) }}`),
+          node.effect(
+            'failed',
+            `={{ JSON.stringify([${from}, $json.message ?? $json.error.message]) }}`,
+          ),
         ),
       ],
-      [{ from: 'Parallel', to: 'Failed', output: 1 }],
+      [1, 2].map((output) => ({ from: 'Parallel', to: 'Failed', output })),
     );
     const fenced = '```json\n[{"name": "held"}, {"name": "bad"}]\n```';
     const plans = [
@@ -106,10 +110,60 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
     ]);
     expect((await bodiesOf('failed', 2)).sort()).toEqual([
       ['prose', expect.stringContaining('Task List is not a list')],
-      ['reasoning', expect.stringContaining('Task 1 is dead_lettered')],
+      ['reasoning', expect.stringContaining('could not be found')],
     ]);
     const counts = ['held', 'bad', 'tea'].map((name) => world.witness.counts().get(`work-${name}`));
     expect(counts).toEqual([1, 1, 1]);
+  });
+
+  describe('with a failed task and nothing connected to Failed', () => {
+    const children = '[{"name": "good"}, {"name": "bad"}]';
+    const saved = (key: string) =>
+      node.effect(key, '={{ JSON.stringify($input.all().map(({ json }) => json.data.name)) }}');
+
+    /** Sends a parent task, and checks that its only execution fails and that the task is not retried. */
+    async function expectFailure(queue: string, { id }: SavedWorkflow) {
+      await world.plain.publish(queue, { task_id: 'parent', intent: 'plan' });
+      const [deadLetter] = await world.plain.take(`${queue}.dead`, 1, 120_000);
+      const message = expect.stringMatching(/^1 task failed, .* of "Parallel": \w+\.1/);
+      expect(JSON.parse(String(deadLetter?.headers['x-swarm-failure']))).toMatchObject({
+        reason: 'execution_failed',
+        message,
+      });
+      const executions = await world.n8n.api.recorded(1, { workflowId: id, status: 'error' });
+      expect(await world.n8n.api.executions({ workflowId: id })).toHaveLength(1);
+      expect(executions[0]?.data?.resultData.error).toMatchObject({ message });
+      return executions[0];
+    }
+
+    test('the Done branch runs, and then the parent fails without a retry', async () => {
+      const workflow = await publishLine('plain', [parallel({ children }), saved('plain')]);
+      await expectFailure('plain', workflow);
+      expect(await bodiesOf('plain', 1)).toEqual([['good']]);
+    });
+
+    test('the failure waits for a later suspension, and for a Merge node with an empty input', async () => {
+      const again = named('Again', parallel({ children: '["again"]' }));
+      const last = node.effect(
+        'late',
+        "={{ JSON.stringify($('Parallel').all(0).map(({ json }) => json.data.name)) }}",
+      );
+      const line = [parallel({ children }), again, node.merge(), last];
+      const empty = { from: 'Again', to: 'Merge', output: 1, input: 1 };
+      const execution = await expectFailure('late', await publishLine('late', line, [], [empty]));
+      expect(await bodiesOf('late', 1)).toEqual([['good']]);
+      expect(execution?.data?.resultData.runData.Parallel).toHaveLength(1);
+    });
+
+    test('a sub-workflow fails its caller, whose task is not retried', async () => {
+      const nodes = [node.called(), parallel({ children }), saved('called')];
+      const sub = await publish(
+        world.n8n,
+        draft('called', nodes, inTurn('Called', 'Parallel', 'Effect')),
+      );
+      await expectFailure('caller', await publishLine('caller', [node.call(sub.id)]));
+      expect(await bodiesOf('called', 1)).toEqual([['good']]);
+    });
   });
 
   test('an empty task list ends the execution successfully', async () => {

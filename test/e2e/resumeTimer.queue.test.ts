@@ -6,7 +6,7 @@ import { hostOf, liveToken, SUCCEEDED } from '../support/groupWorld';
 import { NEWEST_VERSION } from '../support/nodeVersions';
 import { joinSwarmWorld } from '../support/sharedWorld';
 import type { SwarmWorld } from '../support/swarmWorld';
-import { draft, inTurn, nodesOf, publish } from '../support/workflowNodes';
+import { draft, inTurn, type NodeDraft, nodesOf, publish } from '../support/workflowNodes';
 import { startConsumer } from '../support/world';
 
 afterAll(() => closeIdleRedisClients());
@@ -48,24 +48,28 @@ test.concurrent.each(['single', 'queue'] as const)(
       const results =
         '={{ JSON.stringify($input.all().map(({ json }) => json.result ?? json.state)) }}';
       const effect = (key: string) => ({ ...node.effect(key, results), executeOnce: true });
-      const sub = await publish(
-        n8n,
-        draft('sub', [node.called(), parallel], inTurn('Called', 'Parallel')),
-      );
-      for (const [key, step] of [
-        ['direct', parallel],
-        ['caller', node.call(sub.id)],
+      const both = [parallel, node.merge()];
+      /** Connects the nodes in sequence, and the Failed output to Merge. */
+      const lineOf = (name: string, nodes: NodeDraft[]) =>
+        draft(name, nodes, [
+          ...inTurn(...nodes.map((one) => one.name)),
+          ...(nodes.includes(parallel)
+            ? [{ from: 'Parallel', to: 'Merge', output: 1, input: 1 }]
+            : []),
+        ]);
+      const sub = await publish(n8n, lineOf('sub', [node.called(), ...both]));
+      for (const [key, steps] of [
+        ['direct', both],
+        ['caller', [node.call(sub.id)]],
       ] as const) {
         const path = `${world.keys.prefix}-${key}`;
         const parameters = { httpMethod: 'POST', path, responseMode: 'onReceived', options: {} };
-        const all = [{ ...node.webhook(path), parameters }, step, effect(key)];
-        await publish(n8n, draft(key, all, inTurn('Webhook', step.name, 'Effect')));
+        const all = [{ ...node.webhook(path), parameters }, ...steps, effect(key)];
+        await publish(n8n, lineOf(key, all));
         await fetch(`${n8n.url}/webhook/${path}`, { method: 'POST' });
       }
-      const manual = [node.start(), parallel, effect('manual')];
-      const { id } = await n8n.api.createWorkflow(
-        draft('manual', manual, inTurn('Start', 'Parallel', 'Effect')),
-      );
+      const manual = [node.start(), ...both, effect('manual')];
+      const { id } = await n8n.api.createWorkflow(lineOf('manual', manual));
       await n8n.api.runManually(id, 'Start');
 
       const keys = ['direct', 'caller', 'manual'];

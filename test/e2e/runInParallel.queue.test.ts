@@ -111,24 +111,34 @@ async function testByHand(queue: string, version?: number) {
       const { status, data } = await api.execution(String(executionId));
       const [ran] = data?.resultData.runData['Run in Parallel'] ?? [];
       const found = ran?.data?.main?.[0]?.map(({ json }) => [json.ref, json.state, json.result]);
-      return status === 'success' && { found, hints: ran?.hints?.map(({ message }) => message) };
+      const hints = ran?.hints?.map(({ message }) => message);
+      const error = data?.resultData.error?.message;
+      return (status === 'success' || status === 'error') && { found, hints, error };
     },
     60_000,
   );
 }
 
 test.each(VERSIONS.slice(1))(
-  'a manual execution of node version %s runs the tasks and returns their results',
+  'a manual execution of node version %s returns the results of its tasks, and says which workflow ran them',
   async (version) => {
-    expect((await testByHand('lines', version)).found).toEqual(
-      ['a', 'b', 'c'].map((ref) => [ref, 'done', { read: ref }]),
-    );
+    expect(await testByHand('lines', version)).toEqual({
+      found: ['a', 'b', 'c'].map((ref) => [ref, 'done', { read: ref }]),
+      hints: expect.arrayContaining([
+        '3 done',
+        expect.stringContaining('ran on the published version of "lines"'),
+      ]),
+    });
   },
 );
 
-test('a manual execution sends no tasks to a queue without a published trigger, and explains why in a hint', async () => {
+test('a manual execution without a published trigger sends nothing: it fails, or returns placeholders in node version 3', async () => {
   await world.plain.declare('nobody');
-  const { found, hints } = await testByHand('nobody');
+  expect(await testByHand('nobody')).toMatchObject({
+    found: undefined,
+    error: `Publish the worker's workflow first: no trigger consumes the queue "nobody"`,
+  });
+  const { found, hints } = await testByHand('nobody', 3);
   expect(found).toEqual(['a', 'b', 'c'].map((ref) => [ref, 'open', undefined]));
   expect(hints).toEqual([expect.stringMatching(/^Nothing was sent, .* is not published/)]);
   expect((await world.plain.depth('nobody')).ready).toBe(0);

@@ -214,20 +214,24 @@ export function testSwarmUnit(mode: SharedMode): void {
     },
   );
 
-  test.concurrent('Group: Cancel lets Run in Parallel continue with canceled items', async () => {
-    const name = 'group';
-    await publishWorkers(name, HANGS);
-    const { id } = await publishLine(name, [world.node.trigger(name), parallel(name, 5)]);
-    await world.plain.publish(name, { task_id: 'parent', intent: 'plan' });
-    await suspended(id);
-    await untilRunning(name, 2);
-    const groupId = (await taskOf(name)).history.find(({ group }) => group)?.group?.group_id ?? '';
-    await world.run([operation('group', 'cancel', { groupId })], inTurn('Start', 'Act'));
-    const [ended] = await world.n8n.api.recorded(1, { workflowId: id, status: 'success' }, 120_000);
-    const items = ended?.data?.resultData.runData.Parallel?.at(-1)?.data?.main?.[0] ?? [];
-    expect(items.map(({ json }) => json.state)).toEqual(Array(5).fill('canceled'));
-    await expectStopped(name, 2);
-    const group = await withRedis(world.redis, (redis) => getGroup(redis, groupId));
-    expect(group).toMatchObject({ closed_by: 'canceled', canceled: 5, late: 0 });
-  });
+  test.concurrent(
+    'Group: Cancel lets Run in Parallel continue, with the canceled tasks in Failed',
+    async () => {
+      const name = 'group';
+      await publishWorkers(name, HANGS);
+      const { id } = await publishLine(name, [world.node.trigger(name), parallel(name, 5)]);
+      await world.plain.publish(name, { task_id: 'parent', intent: 'plan' });
+      await suspended(id);
+      await untilRunning(name, 2);
+      const groupId =
+        (await taskOf(name)).history.find(({ group }) => group)?.group?.group_id ?? '';
+      await world.run([operation('group', 'cancel', { groupId })], inTurn('Start', 'Act'));
+      const [ended] = await world.n8n.api.recorded(1, { workflowId: id, status: 'error' }, 120_000);
+      const items = ended?.data?.resultData.runData.Parallel?.at(-1)?.data?.main?.[1] ?? [];
+      expect(items.map(({ json }) => json.state)).toEqual(Array(5).fill('canceled'));
+      await expectStopped(name, 2);
+      const group = await withRedis(world.redis, (redis) => getGroup(redis, groupId));
+      expect(group).toMatchObject({ closed_by: 'canceled', canceled: 5, late: 0 });
+    },
+  );
 }

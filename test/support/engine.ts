@@ -46,6 +46,8 @@ export interface Task {
   readonly between?: Between;
   /** Extra nodes that run after the trigger and before the mock node named by `between`. */
   readonly before?: readonly Step[];
+  /** The index of an output of the node under test, to which a pass-through node is connected. */
+  readonly connected?: number;
   /** Runs the node as an AI agent's tool. `parameters` then stands for the values that the LLM filled in. */
   readonly asTool?: boolean;
   /** The type of the trigger node. Default: a mock of Agent Swarm Trigger. */
@@ -60,6 +62,8 @@ export interface Ran {
   readonly status: IRun['status'];
   /** Items of the main output of the node under test. */
   readonly items: INodeExecutionData[];
+  /** Items on the Failed output of Run in Parallel. */
+  readonly failed: INodeExecutionData[];
   /** Items on the error output of the node under test. */
   readonly errors: INodeExecutionData[];
   readonly error?: {
@@ -131,12 +135,14 @@ export async function startEngine(): Promise<Engine> {
         name: 'a test',
         nodes,
         connections: Object.fromEntries(
-          nodes
-            .slice(1)
-            .map(({ name }, at) => [
-              nodes[at]?.name ?? '',
-              { main: [[{ node: name, type: 'main', index: 0 }]] },
-            ]),
+          nodes.slice(1).map(({ name }, at) => {
+            const from = nodes[at]?.name ?? '';
+            const unused = Array.from(
+              { length: from === UNDER_TEST ? (task.connected ?? 0) : 0 },
+              () => [],
+            );
+            return [from, { main: [...unused, [{ node: name, type: 'main', index: 0 }]] }];
+          }),
         ),
         active: false,
         nodeTypes,
@@ -226,6 +232,7 @@ function nodesOf(task: Task): INode[] {
     ...before,
     nodeOf('b', 'Between', between ?? 'test.nothing', {}),
     underTest,
+    ...(task.connected === undefined ? [] : [nodeOf('a', 'After', 'test.nothing', {})]),
   ];
 }
 
@@ -267,7 +274,9 @@ function ranOf(ended: IRun, executionId: string): Ran {
   return {
     status: ended.status,
     items: items(0),
-    errors: items(1),
+    failed: items(1),
+    // n8n adds the error output after the node's own outputs.
+    errors: items(Math.max(1, (last?.data?.main?.length ?? 0) - 1)),
     hints: (last?.hints ?? []).map(({ message }) => message),
     ...(failure && {
       error: {

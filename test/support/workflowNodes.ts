@@ -120,6 +120,8 @@ export function nodesOf(credentials: Credentials, witnessUrl: string) {
     /** Builds an If node that routes a task's first attempt to output 0 and all later attempts to output 1. */
     firstAttempt: () => when('First?', '={{ $json.swarm.attempt }}', 1),
     when,
+    /** Builds a Merge node that appends the items of its second input to those of its first. */
+    merge: () => base('Merge', 'n8n-nodes-base.merge', 3.2, {}),
     wait: () => base('Wait', 'n8n-nodes-base.wait', 1.1, { resume: 'webhook', options: {} }),
     called: () =>
       base('Called', 'n8n-nodes-base.executeWorkflowTrigger', 1.1, { inputSource: 'passthrough' }),

@@ -30,6 +30,7 @@ async function suspend(execution: string, more: Partial<Task> = {}) {
   const names = [`quick ${execution}`, `slow ${execution}`];
   const task = {
     node: 'runInParallel',
+    connected: 1,
     parameters: { queue: CHILDREN, options: { deadlineMinutes: 0.1 } },
     items: names.map((name) => ({ json: { name, error: 'an ordinary field' } })),
     startedBy: 'test.webhook',
@@ -57,9 +58,9 @@ test.concurrent.each<[string, Partial<Task>]>([
     expect(early.status).toBe('waiting');
     expect(early.waitTill).toBeLessThan(Date.now() + 7100);
     await timerOf(early);
-    const { status, items } = await wake();
+    const { status, items, failed } = await wake();
     expect(status).toBe('success');
-    expect(items).toMatchObject([
+    expect([...items, ...failed]).toMatchObject([
       { json: { state: 'done', result: { hello: names[0] } }, pairedItem: [{ item: 0 }] },
       { json: { state: 'open' }, pairedItem: [{ item: 1 }] },
     ]);

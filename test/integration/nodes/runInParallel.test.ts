@@ -71,12 +71,7 @@ test('Run in Parallel sends a task per list entry, and pairs each result with th
   ]);
 });
 
-test('a failed task is returned with its state, or fails the execution if Require All Tasks to Succeed is on', async () => {
-  const { items } = await run('failed', ['Ada', 'bad']);
-  expect(items.map(({ json }) => [json.state, json.message])).toEqual([
-    ['done', undefined],
-    ['dead_lettered', 'there is no such page'],
-  ]);
+test('a failed task fails the node if Require All Tasks to Succeed is on', async () => {
   const parameters = { queue: CHILDREN, options: { failUnlessAllDone: true } };
   const { error } = await run('strict', ['Ada', 'bad'], { parameters });
   expect(error?.message).toBe(
@@ -84,7 +79,7 @@ test('a failed task is returned with its state, or fails the execution if Requir
   );
 });
 
-test('a retry with different input items gets the first attempt\'s results, with the "data" field omitted', async () => {
+test("a retry with different input items gets the first attempt's results, with the data that they were sent with", async () => {
   const host = await consumeWith(world, 'masters', () => Promise.resolve(undefined));
   await world.plain.publish('masters', { task_id: 'master', intent: 'x' });
   await host.host.started(1);
@@ -102,8 +97,8 @@ test('a retry with different input items gets the first attempt\'s results, with
   expect(await attempt('first', ['Ada', 'Ben'])).toEqual(first);
   expect(await attempt('second', ['Ada', 'Ben'])).toEqual(first);
   expect(await attempt('third', ['Ben', 'Eve', 'Ida', 'Joe'])).toEqual([
-    [undefined, { hello: 'Ada' }, [{ item: 0 }, { item: 1 }]],
-    [undefined, { hello: 'Ben' }, [{ item: 0 }, { item: 1 }]],
+    [{ name: 'Ada' }, { hello: 'Ada' }, [{ item: 0 }, { item: 1 }]],
+    [{ name: 'Ben' }, { hello: 'Ben' }, [{ item: 0 }, { item: 1 }]],
   ]);
 });
 
@@ -220,8 +215,8 @@ describe('Run in Parallel with an error output', () => {
     pairedItem: [{ item }],
   });
 
-  test('routes a failed task to the error output with its input item, except in node version 2.1', async () => {
-    const { items, errors } = await run('routed', ['Ada', 'bad'], { onError });
+  test('routes a failed task to the error output with its input item in node version 3, but not in 2.1', async () => {
+    const { items, errors } = await run('routed', ['Ada', 'bad'], { onError, typeVersion: 3 });
     expect(items).toEqual([done(0, 'Ada')]);
     expect(errors).toEqual([failure('bad', 1, 'Task 1 is dead_lettered: there is no such page')]);
     const earlier = await run('not routed', ['Ada', 'bad'], { onError, typeVersion: 2.1 });
@@ -288,8 +283,25 @@ describe('Run in Parallel on a retry with different input items', () => {
     expect(items.map(({ pairedItem }) => pairedItem)).toEqual(
       Array(50).fill([{ item: 0 }, { item: 1 }]),
     );
-    expect(hints).toEqual([expect.stringContaining('an earlier attempt')]);
+    expect(hints).toEqual([expect.stringContaining('an earlier attempt'), '50 done']);
   });
+
+  test.each([
+    ['small data', 10, 4],
+    ['data that is stored as a payload', 200_000, 4],
+    ['small data in node version 3', 10, 3],
+  ])(
+    "returns the first attempt's %s for done and failed tasks",
+    async (title, size, typeVersion) => {
+      const parameters = { data: `={{ { name: $json.name, text: 'x'.repeat(${size}) } }}` };
+      const attempt = await attemptsOf(title, parameters, { typeVersion });
+      await attempt('first', ['Ada', 'bad']);
+      const { items, failed } = await attempt('second', ['Eve']);
+      expect([...items, ...failed].map(({ json }) => json.data)).toEqual(
+        ['Ada', 'bad'].map((name) => ({ name, text: 'x'.repeat(size) })),
+      );
+    },
+  );
 
   test("keeps a result's origin ambiguous to n8n, even if the first two input items were split from one item", async () => {
     const parts = { data: '={{ { name: $execution.id } }}' };
@@ -312,7 +324,11 @@ describe('Run in Parallel on a retry with different input items', () => {
   });
 
   test('does not merge an unrelated input item into the error output of a failed task', async () => {
-    const attempt = await attemptsOf('merged', { data }, { onError: 'continueErrorOutput' });
+    const attempt = await attemptsOf(
+      'merged',
+      { data },
+      { onError: 'continueErrorOutput', typeVersion: 3 },
+    );
     await attempt('first', ['Ada', 'bad']);
     const { errors } = await attempt('second', ['Eve', 'Ben']);
     expect(errors.map(({ json }) => Object.keys(json))).toEqual([['error']]);

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import { classifyError } from '../../../../src/domain/failures';
+import { classifyError, healthSignalOf, UNHANDLED_FAILURES } from '../../../../src/domain/failures';
 import {
   decideNextState,
   type RetryContext,
@@ -72,8 +72,18 @@ test.each<ErrorCase>([
   // A schema would reject the same value again, but a model's next response may parse.
   ['non_retryable', { name: 'ZodError' }],
   ['retryable', { name: 'OutputParserException' }],
+  // The error of a parent quotes that of a failed child.
+  [
+    'non_retryable',
+    { httpStatus: 429, message: `2 tasks ${UNHANDLED_FAILURES} "A": Rate limit reached` },
+  ],
 ])('the retry policy assigns the category "%s" to the error %j', (expected, error) => {
   expect(classifyError(errorOf(error), policyOf().nonRetryableStatuses)).toBe(expected);
+});
+
+test("a parent that fails because of its children does not count towards its queue's circuit breaker", () => {
+  const message = `1 task ${UNHANDLED_FAILURES} "A": a.0 (The first failure: ECONNREFUSED)`;
+  expect(healthSignalOf(ended({ kind: 'failed', error: errorOf({ message }) }))).toBe('other');
 });
 
 test('the Non-Retryable HTTP Statuses setting replaces the default list', () => {

@@ -1,0 +1,84 @@
+import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
+
+import {
+  describeStartFailure,
+  formatNames,
+  isConsumed,
+  type StartFailure,
+  startFailureOf,
+  workflowsConsuming,
+} from '../../src/internal';
+import type { PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
+import { nodeError } from '../shared/errors';
+import { hintOnce } from '../shared/hints';
+import { behaviourOf } from '../shared/versions';
+import { itemOf, sourceOf } from './pairing';
+import type { ParallelRun } from './types';
+
+/* A test in the editor sends real tasks, which only a published workflow can run. */
+
+/** Returns the queue of a group, or undefined if an exchange routes its tasks. */
+function queueOf({ values }: ParallelRun, items: readonly number[]): string | undefined {
+  const { queue, destination } = values(items[0] ?? 0);
+  return destination === 'queue' ? queue : undefined;
+}
+
+/**
+ * Checks that a trigger would run the tasks of a test. For an exchange, any trigger counts.
+ *
+ * @returns the group if it can be sent; otherwise placeholder items, in a node without a Failed output
+ * @throws NodeOperationError instead of returning placeholders, which the next node would take for results
+ */
+export async function requireWorker(
+  run: ParallelRun,
+  group: PlannedGroup,
+): Promise<PlannedGroup | INodeExecutionData[]> {
+  const { context } = run;
+  const { items, children, work } = group;
+  const queue = queueOf(run, items);
+  if (await work.withRedis((redis) => isConsumed(redis, queue))) return group;
+  const failure =
+    queue === undefined ? undefined : await work.withRedis((redis) => startFailureOf(redis, queue));
+  if (behaviourOf(context.getNode()).hasFailedOutput) throw noWorker(context, queue, failure);
+  const why = failure
+    ? explain(failure)
+    : 'The workflow with its Agent Swarm Trigger is not published, or the trigger has not started.';
+  const message = `Nothing was sent, because no trigger consumes the queue, so the items have no results. ${why}`;
+  hintOnce(context, message, 'warning');
+  return children.map(({ intent, ref, data }, index) =>
+    itemOf({ index, intent, ref, data, state: 'open' }, sourceOf(index, items)),
+  );
+}
+
+const explain = (failure: StartFailure): string =>
+  `${describeStartFailure(failure)} ${failure.reason} ${failure.hint}`;
+
+function noWorker(
+  context: IExecuteFunctions,
+  queue: string | undefined,
+  failure: StartFailure | undefined,
+): Error {
+  const problem = `no trigger consumes ${queue === undefined ? 'any queue' : `the queue "${queue}"`}`;
+  return nodeError(
+    context.getNode(),
+    failure
+      ? { message: `No task was sent: ${problem}`, description: explain(failure) }
+      : {
+          message: `Publish the worker's workflow first: ${problem}`,
+          description:
+            "Tasks run on the published workflow that has the queue's Agent Swarm Trigger, so none was sent. To build the worker before you publish it, test that trigger: it returns the first of these items.",
+        },
+  );
+}
+
+/** Says where the tasks of a test ran, because changes to the worker have no effect until they are published. */
+export async function showWorker(run: ParallelRun, { items, work }: PlannedGroup): Promise<void> {
+  const queue = queueOf(run, items);
+  const workflows =
+    queue === undefined ? [] : await work.withRedis((redis) => workflowsConsuming(redis, queue));
+  const worker = formatNames(workflows.map(({ name }) => name)) || "the worker's workflow";
+  hintOnce(
+    run.context,
+    `The tasks ran on the published version of ${worker}. Publish again after you change the worker.`,
+  );
+}

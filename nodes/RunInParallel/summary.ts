@@ -1,0 +1,39 @@
+import type { IExecuteFunctions } from 'n8n-workflow';
+
+import { formatCost, sumUsage } from '../../src/internal';
+import { hintOnce } from '../shared/hints';
+import type { EndedGroup } from './collect';
+import type { Verdict } from './verdict';
+
+/** Shows above the node's output what became of its tasks, such as "293 done, 7 failed, $0.36". */
+export function showSummary(context: IExecuteFunctions, groups: readonly EndedGroup[]): void {
+  if (groups.length === 0) return;
+  const children = groups.flatMap((group) => group.children);
+  const count = (kind: Verdict['kind']) =>
+    children.filter(({ verdict }) => verdict.kind === kind).length;
+  // A task that is done, but has no result, is counted apart: the dashboard shows it as done, and not as failed.
+  const empty = children.flatMap(({ json, verdict }) =>
+    json.state === 'done' && verdict.kind === 'failed' ? verdict : [],
+  );
+  const [failed, usage] = [count('failed'), sumUsage(groups.map((group) => group.usage))];
+  const counts = [
+    [failed - empty.length, 'failed'],
+    [empty.length, 'without a result'],
+    [count('unneeded'), 'not needed'],
+  ] as const;
+  const summary = [
+    `${figure(count('done'))} done`,
+    ...counts.flatMap(([tasks, label]) => (tasks > 0 ? `${figure(tasks)} ${label}` : [])),
+    ...(usage ? [formatCost(usage)] : []),
+  ];
+  hintOnce(context, summary.join(', '), failed > 0 ? 'warning' : 'info');
+  const omitted = children.flatMap(({ json }) => json.result_omitted ?? []);
+  if (omitted[0]) {
+    const message = `${omitted.length} of ${children.length} results are missing or incomplete: see result_omitted. ${omitted[0].message}`;
+    hintOnce(context, message, 'warning');
+  } else if (empty[0]) {
+    hintOnce(context, empty[0].message);
+  }
+}
+
+const figure = (count: number): string => count.toLocaleString('en');

@@ -1,0 +1,38 @@
+import type { ChildReport, ClosedBy } from '../../src/internal';
+
+/**
+ * What a child task means to its parent:
+ *
+ * | verdict | child |
+ * |---|---|
+ * | done | has a result |
+ * | failed | was dead-lettered, canceled or not sent; missed the deadline; is done, but has no result |
+ * | unneeded | had not ended when Continue When was met, or could no longer be met |
+ */
+export type Verdict =
+  | { readonly kind: 'done' | 'unneeded' }
+  | { readonly kind: 'failed'; readonly reason: string; readonly message: string };
+
+const failed = (reason: string, message: string): Verdict => ({ kind: 'failed', reason, message });
+
+export function verdictOf(child: ChildReport, closedBy: ClosedBy | undefined): Verdict {
+  const { state, late, reason = state, message, result, result_omitted: omitted } = child;
+  // A late child stays unneeded even if it has a result by now, so that a retry of the parent gets the same items.
+  const isDecidedEarly = closedBy === 'enough' || closedBy === 'hopeless';
+  if (isDecidedEarly && (state === 'open' || late)) return { kind: 'unneeded' };
+  switch (state) {
+    case 'done':
+      if (result !== undefined) return { kind: 'done' };
+      return omitted ? failed(omitted.reason, omitted.message) : failed('no_result', NO_RESULT);
+    case 'open':
+      return failed('missed_deadline', 'The task had not ended at the deadline.');
+    case 'canceled':
+      return failed(reason, message ?? 'The task was canceled.');
+    case 'dead_lettered':
+    case 'unpublished':
+      return failed(reason, message ?? reason);
+  }
+}
+
+const NO_RESULT =
+  "The task is done, but returned nothing. Make the worker's last node return an item, or give Task: Complete a Result.";
