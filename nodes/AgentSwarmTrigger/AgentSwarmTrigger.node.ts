@@ -13,7 +13,8 @@ import { nodeErrorOf, triggerErrorOf } from '../shared/errors';
 import { searchQueues } from '../shared/queueFields';
 import { triggerDescription } from './description';
 import { beginExecution } from './executionStart';
-import { consumeQueue, readTestItem } from './trigger';
+import { readTestItems } from './testItems';
+import { consumeQueue } from './trigger';
 
 export class AgentSwarmTrigger implements INodeType {
   description = withLegacy(triggerDescription, LEGACY_TRIGGER);
@@ -25,7 +26,7 @@ export class AgentSwarmTrigger implements INodeType {
 
   async execute(this: IExecuteFunctions): Promise<INodeExecutionData[][]> {
     try {
-      return [await (this.getMode() === 'manual' ? readTestItem(this) : beginExecution(this))];
+      return [await (this.getMode() === 'manual' ? readTestItems(this) : beginExecution(this))];
     } catch (error) {
       throw nodeErrorOf(this.getNode(), error);
     }

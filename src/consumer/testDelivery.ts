@@ -44,30 +44,39 @@ export async function previewMessage(
     const lanes = Math.max(maxLanes(settings), settings.conversation ? 1 : 0);
     const came = await firstDelivery(connection, broker, queue, lanes, signal);
     const delivery = await withRedis(redis, (open) => signerOf(open).verified(came));
-    const decoded = decode(delivery, settings);
-    if (decoded.kind === 'unreadable') {
-      throw new ValidationError(
-        'Message',
-        `cannot be run: ${decoded.message} (${decoded.reason})`,
-        'A published workflow would dead-letter this message. It was requeued.',
-      );
-    }
-    const { task } = decoded;
-    const load = async (one: Task): Promise<Loaded> => {
-      const result = await withRedis(redis, (open) => loadClaims(open, one, settings));
-      if (result.kind === 'loaded') return result;
-      throw new ValidationError(
-        'Message',
-        `cannot be run: ${result.message}`,
-        'The message was requeued.',
-      );
-    };
-    const loaded = await load(task);
-    const run = runOf(task, loaded, settings, onUnmatched);
-    return itemOf(run ? await load(run) : loaded, testing(queue), (run ?? task).delivery);
+    return await previewDelivery(delivery, redis, settings, badMessage, onUnmatched);
   } finally {
     await connection.close();
   }
+}
+
+const badMessage = (problem: string) =>
+  new ValidationError(
+    'Message',
+    `cannot be run: ${problem}`,
+    'A published workflow would dead-letter this message. It was requeued.',
+  );
+
+/** Decodes a delivery, loads its payloads and validates its data, as a consumer does. */
+async function previewDelivery(
+  delivery: Delivery,
+  redis: RedisSettings,
+  settings: ReadingSettings,
+  invalid: (problem: string) => ValidationError,
+  onUnmatched: OnUnmatched | undefined,
+): Promise<DeliveryItem> {
+  const decoded = decode(delivery, settings);
+  if (decoded.kind === 'unreadable') throw invalid(`${decoded.message} (${decoded.reason})`);
+  const { task } = decoded;
+  const load = async (one: Task): Promise<Loaded> => {
+    const result = await withRedis(redis, (open) => loadClaims(open, one, settings));
+    if (result.kind === 'loaded') return result;
+    throw invalid(result.message);
+  };
+  const loaded = await load(task);
+  const run = runOf(task, loaded, settings, onUnmatched);
+  const shown = run ? await load(run) : loaded;
+  return itemOf(shown, testing(settings.topology.queue), (run ?? task).delivery);
 }
 
 /**

@@ -1,7 +1,7 @@
 import { RejectedError } from '../core/errors';
 import { shorten } from '../core/text';
 import type { WorkflowName } from '../domain/task';
-import { MissingQueueError } from '../rabbitmq/errors';
+import { missingQueueOf } from '../rabbitmq/errors';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
@@ -106,14 +106,14 @@ export function missingQueueExplainer(
   let failures: Promise<StartFailure[]> | undefined;
   return async (error) => {
     if (!withRedis || !(error instanceof RejectedError)) return error;
-    const missing = [error, error.cause].find((one) => one instanceof MissingQueueError);
-    if (!missing) return error;
+    const missing = missingQueueOf(error);
+    if (missing === undefined) return error;
     failures ??= withRedis((redis) => readStartFailures(redis, vhost)).catch(() => []);
-    const failure = (await failures).findLast(({ queue }) => queue === missing.queue);
+    const failure = (await failures).findLast(({ queue }) => queue === missing);
     if (!failure) return error;
     return new RejectedError(
       error.code,
-      `Queue "${missing.queue}" does not exist, because its trigger in workflow "${failure.workflow.name}" failed to start: ${failure.reason}`,
+      `Queue "${missing}" does not exist, because its trigger in workflow "${failure.workflow.name}" failed to start: ${failure.reason}`,
       failure.hint,
       { cause: error },
     );

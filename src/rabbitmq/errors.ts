@@ -34,6 +34,12 @@ export class MissingQueueError extends RejectedError {
   }
 }
 
+/** Returns the name of the queue if the error, or its cause, says that a queue does not exist. */
+export function missingQueueOf(error: unknown): string | undefined {
+  if (!(error instanceof RejectedError)) return undefined;
+  return [error, error.cause].find((one) => one instanceof MissingQueueError)?.queue;
+}
+
 /** The error names that sockets and amqplib use. Other names, such as TypeError, indicate a programming error. */
 const CONNECTION_ERRORS = ['Error', 'AggregateError', 'IllegalOperationError'];
 

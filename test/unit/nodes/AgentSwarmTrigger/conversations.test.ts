@@ -1,7 +1,7 @@
 import type { IExecuteFunctions, IGetNodeParameterOptions } from 'n8n-workflow';
 
 import { throttledUnmatched } from '../../../../nodes/AgentSwarmTrigger/conversationWarnings';
-import { readTestItem } from '../../../../nodes/AgentSwarmTrigger/trigger';
+import { readTestItems } from '../../../../nodes/AgentSwarmTrigger/testItems';
 import { atPath } from '../../../../nodes/shared/parameters';
 import { triggerParameters } from '../../../support/nodeParameters';
 
@@ -39,7 +39,7 @@ async function testWith(more: object, data: object = { chat: 'ada', text: 'hi' }
     },
     addExecutionHints: ({ message }: { message: string }) => hints.push(message),
   };
-  const [item] = await readTestItem(context as unknown as IExecuteFunctions);
+  const [item] = await readTestItems(context as unknown as IExecuteFunctions);
   return { id: item?.json.task_id, hints };
 }
 
