@@ -5,7 +5,7 @@
  */
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { Consumer, registerTrigger } from './consumer/consumer';
-export { previewJson, previewMessage } from './consumer/testDelivery';
+export { previewJson, previewMessage, previewSamples } from './consumer/testDelivery';
 export {
   formatError,
   isAgentSwarmError,
@@ -199,6 +199,7 @@ export {
   startFailureOf,
 } from './queues/startFailures';
 export { checkBroker, checkManagement } from './rabbitmq/check';
+export { missingQueueOf } from './rabbitmq/errors';
 export { ManagementApi, readManagementUrl } from './rabbitmq/managementApi';
 export { publisherOf, withPublisher } from './rabbitmq/publisher';
 export {
@@ -218,7 +219,7 @@ export {
   type Waits,
 } from './rateLimiter/waitForCapacity';
 export { checkRedis } from './redis/check';
-export { withRedis, type WithRedis } from './redis/client';
+export { withRedis, type WithRedis, withRedisIfFast } from './redis/client';
 export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
@@ -251,6 +252,15 @@ export {
   followExecution,
   MAX_LEASE_MS,
 } from './tasks/runningExecution';
+export {
+  readSamples,
+  SAMPLED_REQUESTS,
+  sampleMessages,
+  type Samples,
+  type SampleScope,
+  type SampleSender,
+  storeSamples,
+} from './tasks/samples';
 export { type SentTask, SentTasks } from './tasks/sentTasks';
 export { watchForStoppedExecution } from './tasks/stoppedExecutions';
 export { readPercent, reportProgress } from './tasks/taskProgress';

@@ -4,7 +4,7 @@ import { manualPage } from '../../credentials/manual';
 import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { queueField } from '../shared/queueFields';
-import { CURRENT_VERSION } from '../shared/versions';
+import { before, CURRENT_VERSION, since } from '../shared/versions';
 import { meteringForm, meteringOptions } from './metering';
 import { consumerOptions, DEFAULTS } from './options';
 
@@ -51,19 +51,33 @@ export const queueForm = {
   }),
 };
 
+const TEST_SOURCES = {
+  message: ['Next Queue Message', 'Reads the next message and requeues it'],
+  json: ['Custom JSON', 'Works without RabbitMQ and Redis'],
+} as const;
+
+const TEST_DATA =
+  'The item that a test in the editor returns. A test does not record an outcome for this task.';
+
+const earlierTestData = field.choice('Test Data', TEST_DATA, {
+  choices: TEST_SOURCES,
+  default: 'message',
+  show: before('testsWithSamples'),
+});
+
 export const triggerForm = {
   ...queueForm,
-  testData: field.choice(
-    'Test Data',
-    'The item that a test in the editor returns. A test does not record an outcome for this task.',
-    {
-      choices: {
-        message: ['Next Queue Message', 'Reads the next message and requeues it'],
-        json: ['Custom JSON', 'Works without RabbitMQ and Redis'],
-      },
-      default: 'message',
+  testData: field.choice('Test Data', TEST_DATA, {
+    choices: {
+      auto: [
+        'Automatic',
+        'A sample from the last test of Run in Parallel or Dispatch. Without one, the next queue message, or an example if the queue does not exist.',
+      ],
+      ...TEST_SOURCES,
     },
-  ),
+    default: 'auto',
+    show: since('testsWithSamples'),
+  }),
   testJson: field.json('Test JSON', 'Message body of the test task', {
     show: { testData: ['json'] },
     default: JSON.stringify(
@@ -95,9 +109,9 @@ export const triggerDescription: INodeTypeDescription = {
     header: '',
     executionsHelp: {
       inactive:
-        '<b>While building</b>, a test reads the next message and requeues it. To test without a queue, set Test Data to Custom JSON.<br /><br /><b>Once published</b>, the workflow runs for each task. The output of its last node is the result, and failed tasks are retried.',
+        '<b>While building</b>, a test returns the item that Test Data selects. Custom JSON works without a queue.<br /><br /><b>Once published</b>, the workflow runs for each task. The output of its last node is the result, and failed tasks are retried.',
       active:
-        '<b>While building</b>, a test reads the next message and requeues it.<br /><br />The published workflow runs for each task. These runs appear in the <a data-key="executions">executions list</a>, not in the editor.',
+        '<b>While building</b>, a test returns the item that Test Data selects.<br /><br />The published workflow runs for each task. These runs appear in the <a data-key="executions">executions list</a>, not in the editor.',
     },
     activationHint: 'Publish the workflow to process the queue.',
   },
@@ -117,6 +131,8 @@ export const triggerDescription: INodeTypeDescription = {
       default: 'task',
       options: [{ name: 'Task', value: 'task', action: 'On new task' }],
     },
-    ...propertiesOf(triggerForm),
+    ...propertiesOf(triggerForm).flatMap((one) =>
+      one.name === 'testData' ? [one, ...propertiesOf({ testData: earlierTestData })] : one,
+    ),
   ],
 };

@@ -117,12 +117,16 @@ export function readStoreInput(context: ITriggerFunctions): boolean {
   );
 }
 
-/** Returns the Test JSON for a manual test, or undefined if the test should read the next queue message. */
+/** Returns the Test JSON for a manual test, or undefined if Test Data selects another source. */
 export function readTestJson(context: ITriggerFunctions): unknown {
   return context.getNodeParameter('testData', 'message') === 'json'
     ? readJson(context.getNodeParameter('testJson'), 'Test JSON', parseJson)
     : undefined;
 }
+
+export const isTestDataAutomatic = (context: ITriggerFunctions): boolean =>
+  behaviourOf(context.getNode()).testsWithSamples &&
+  context.getNodeParameter('testData', 'auto') === 'auto';
 
 /** n8n's default for `N8N_GRACEFUL_SHUTDOWN_TIMEOUT`. */
 const GRACE_SECONDS = 30;

@@ -6,24 +6,44 @@ import type {
 } from 'n8n-workflow';
 
 import {
+  currentTime,
+  formatError,
   missingQueueExplainer,
   previewJson,
   previewMessage,
+  previewSamples,
+  readSamples,
   RejectedError,
+  type Samples,
+  type TriggerSettings,
   type UnmatchedPath,
   withRedis,
 } from '../../src/internal';
 import { toNodeItems } from '../executions/runHost';
+import { sampleScopeOf } from '../executions/samples';
 import { brokerOf, redisOf } from '../shared/credentials';
+import { hintOnce } from '../shared/hints';
+import { MINUTE_MS } from '../shared/parameters';
 import { describeLongSilence, describeUnmatched } from './conversationWarnings';
-import { readConsumerSettings, readTestJson } from './settings';
+import { isTestDataAutomatic, readConsumerSettings, readTestJson } from './settings';
+
+/** The task that an automatic test returns as a last resort. It has no `ref` or IDs that could match a user's records. */
+const EXAMPLE = {
+  task_id: 'example',
+  intent: 'process',
+  data: { text: 'This is an example task.' },
+};
 
 /**
- * Returns the item for a manual test in the editor: either the Test JSON or the next message in the queue. If the queue
- * is empty, waits until a message arrives or the test is stopped. The published trigger is not affected, and outcomes
- * reported for the item are not recorded.
+ * Returns the items for a manual test in the editor. Outcomes reported for them are not recorded.
  *
- * @throws AgentSwarmError if the queue does not exist or its message cannot be parsed
+ * | Test Data | items |
+ * |---|---|
+ * | Custom JSON | the Test JSON |
+ * | Next Queue Message | the next message, which is requeued. Waits until one arrives or the test is stopped. |
+ * | Automatic | the queue's samples, else the next message, or an example if the queue does not exist |
+ *
+ * @throws AgentSwarmError if the task is invalid, or Next Queue Message finds no queue
  */
 export async function readTestItems(context: IExecuteFunctions): Promise<INodeExecutionData[]> {
   // Trigger code calls `getNodeParameter` without an item index, but this context requires the index. Wrap the context
@@ -35,14 +55,22 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
     },
   }) as ITriggerFunctions;
   const settings = readConsumerSettings(form);
-  const hint = (message: string) =>
-    context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
-  const onUnmatched = (unmatched: UnmatchedPath) => hint(describeUnmatched(unmatched));
+  const warn = (message: string) => hintOnce(context, message, 'warning');
+  const onUnmatched = (unmatched: UnmatchedPath) => warn(describeUnmatched(unmatched));
   const longSilence = settings.conversation && describeLongSilence(settings.conversation);
-  if (longSilence) hint(longSilence);
+  if (longSilence) warn(longSilence);
   const json = readTestJson(form);
   if (json !== undefined) return toNodeItems([previewJson(json, settings, onUnmatched)]);
   const [broker, redis] = [await brokerOf(form), await redisOf(form)];
+  const isAutomatic = isTestDataAutomatic(form);
+  if (isAutomatic) {
+    const scope = await sampleScopeOf(context);
+    const samples = await withRedis(redis, (open) => readSamples(open, scope, settings.topology));
+    if (samples) {
+      hintOnce(context, describeSamples(samples));
+      return toNodeItems(await previewSamples(samples, redis, settings, onUnmatched));
+    }
+  }
   const stopped = context.getExecutionCancelSignal() ?? new AbortController().signal;
   try {
     return toNodeItems([await previewMessage(broker, redis, settings, stopped, onUnmatched)]);
@@ -50,8 +78,29 @@ export async function readTestItems(context: IExecuteFunctions): Promise<INodeEx
     if (!(error instanceof RejectedError) || error.code !== 'not_found') throw error;
     const explain = missingQueueExplainer((operation) => withRedis(redis, operation), broker.vhost);
     const explained = await explain(error);
+    const missing = `Queue "${settings.topology.queue}" does not exist until the published trigger has started.`;
+    if (isAutomatic) {
+      warn(
+        `This item is only an example. For real data, test the Run in Parallel or Dispatch node that sends to this queue, and then test this trigger again. ${explained === error ? missing : formatError(explained)}`,
+      );
+      return toNodeItems([previewExample(settings)]);
+    }
     if (explained !== error) throw explained;
-    const problem = `Queue "${settings.topology.queue}" does not exist until the published trigger has started. To test without it, set Test Data to Custom JSON.`;
+    const problem = `${missing} To test without it, set Test Data to Custom JSON.`;
     throw new RejectedError(error.code, problem, error.hint, { cause: error });
   }
+}
+
+/** Ignores the trigger's Data Schema and Message Format, which describe the user's own tasks. */
+const previewExample = ({ topology, message, conversation }: TriggerSettings) =>
+  previewJson(EXAMPLE, {
+    topology,
+    message: { ...message, format: 'task' },
+    conversation: conversation && { ...conversation, from: 'task_id', textFrom: 'data.text' },
+  });
+
+function describeSamples({ source, storedAt }: Samples): string {
+  const minutes = Math.floor((currentTime() - storedAt) / MINUTE_MS);
+  const age = minutes < 120 ? `${minutes} minutes` : `${Math.floor(minutes / 60)} hours`;
+  return `Sample from a test of "${source.node}" in workflow "${source.workflow}", ${minutes < 2 ? 'just now' : `${age} ago`}. Test that node again to replace it.`;
 }

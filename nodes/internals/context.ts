@@ -42,6 +42,8 @@ interface AdditionalData {
     addHandler?(event: 'nodeExecuteBefore', handler: (node: string, run: object) => unknown): void;
     addHandler?(event: 'nodeExecuteAfter', handler: (node: string) => Promise<void>): void;
   };
+  /** The project that owns the running workflow. A sub-workflow has its own. */
+  readonly projectId?: string;
   /** In a sub-workflow: the mode of the outermost execution. */
   readonly rootExecutionMode?: WorkflowExecuteMode;
   /** When the workflow timeout expires, as Unix time in ms. */

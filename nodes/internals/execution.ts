@@ -59,6 +59,9 @@ export const retriedExecution = (context: object): string | undefined =>
 export const runningWorkflow = (context: object): IWorkflowBase | undefined =>
   additionalData(context).hooks?.workflowData;
 
+/** Returns the ID of the project that owns the running workflow, if n8n provides it. */
+export const projectOf = (context: object): string | undefined => additionalData(context).projectId;
+
 /** Returns the workflow's settings, with a fallback for n8n 2.0, which has no `getWorkflowSettings`. */
 export const workflowSettings = (
   context: Partial<Pick<IExecuteFunctions, 'getWorkflowSettings'>>,

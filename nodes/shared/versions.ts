@@ -99,6 +99,9 @@ const SINCE = {
   rejectsUnclearPayer: 3,
   /** Rate-Limited Chat Model does not cache a request that depends on the provider's state, such as a web search. */
   reusesOnlyStatelessResponses: 3,
+
+  /** The trigger's Test Data has the choice Automatic, which is the default and prefers samples. */
+  testsWithSamples: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -7,9 +7,10 @@ import type { Delivery } from '../domain/message';
 import type { DeliveryItem } from '../domain/host';
 import type { Loaded, Task } from '../domain/task';
 import type { BrokerSettings, RedisSettings, ReadingSettings } from '../domain/settings';
-import { laneOf } from '../domain/names';
+import { laneOf, MAX_BODY_BYTES } from '../domain/names';
 import { withRedis } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
+import type { Samples } from '../tasks/samples';
 import { TEST_TOKEN } from '../tasks/token';
 import { conversationOf, isStandalone } from '../messages/conversation';
 import { runMessage, toStoredMessage } from '../messages/conversationRun';
@@ -57,6 +58,39 @@ const badMessage = (problem: string) =>
     'A published workflow would dead-letter this message. It was requeued.',
   );
 
+/**
+ * Returns the items of one execution for a queue's samples: the first sample, or as many as a batch holds.
+ *
+ * @throws ValidationError when the trigger would dead-letter a sample
+ */
+export async function previewSamples(
+  { messages }: Samples,
+  redis: RedisSettings,
+  settings: ReadingSettings,
+  onUnmatched?: OnUnmatched,
+): Promise<DeliveryItem[]> {
+  // A sample always contains its data, whereas a sender replaces data above Max Message Size with a claim.
+  const reading = { ...settings, message: { ...settings.message, maxBytes: MAX_BODY_BYTES } };
+  const items = messages.slice(0, settings.batchSize).map(({ messageId, ...message }) => {
+    const delivery = {
+      ...message,
+      ...UNDELIVERED,
+      properties: { ...message.properties, messageId },
+    };
+    return previewDelivery(delivery, redis, reading, badSample, onUnmatched);
+  });
+  return await Promise.all(items);
+}
+
+const UNDELIVERED = { redelivered: false, tag: { epoch: 0, number: 0 } };
+
+const badSample = (problem: string) =>
+  new ValidationError(
+    'Sample',
+    `cannot be run: ${problem}`,
+    'A published workflow would dead-letter this task. Test the node that sends it again to replace the sample, or change Test Data.',
+  );
+
 /** Decodes a delivery, loads its payloads and validates its data, as a consumer does. */
 async function previewDelivery(
   delivery: Delivery,
@@ -97,8 +131,7 @@ export function previewJson(
     headers: {},
     exchange: '',
     routingKey: topology.queue,
-    redelivered: false,
-    tag: { epoch: 0, number: 0 },
+    ...UNDELIVERED,
   };
   const decoded = decode(delivery, { tenantFrom: 'message', message });
   if (decoded.kind === 'unreadable') throw badJson(decoded.message);

@@ -114,7 +114,8 @@ export interface FannedOut extends PublishedChildren {
   readonly known: boolean;
 }
 
-const DRY_GROUP = 'test';
+/** The group ID of children that a test builds but does not send. */
+export const DRY_GROUP = 'test';
 /** How long results are kept for a retry of the parent task, in ms. This exceeds the longest possible retry delay. */
 const KEPT_MS = MAX_DELAY_MS + DAY_MS;
 

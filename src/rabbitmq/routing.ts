@@ -1,4 +1,20 @@
-import type { ExchangeType } from '../domain/settings';
+import type { Outgoing } from '../domain/message';
+import type { ExchangeType, TopologySettings } from '../domain/settings';
+
+/** Whether any of a trigger's bindings matches a message that is sent to its exchange. */
+export function isRouted(
+  { type, bindings }: NonNullable<TopologySettings['exchange']>,
+  message: Pick<Outgoing, 'routingKey' | 'headers'>,
+): boolean {
+  return bindings.some(({ routingKey, headers }) => {
+    if (type !== 'headers') return matchesBinding(type, routingKey, message.routingKey);
+    const { 'x-match': mode = 'all', ...wanted } = headers;
+    const matches = Object.entries(wanted)
+      .filter(([name]) => String(mode).endsWith('-with-x') || !name.startsWith('x-'))
+      .map(([name, value]) => message.headers[name] === value);
+    return String(mode).startsWith('any') ? matches.includes(true) : !matches.includes(false);
+  });
+}
 
 /** Whether a routing key matches a binding's pattern. Fanout and headers exchanges ignore the key. */
 export function matchesBinding(type: ExchangeType, pattern: string, routingKey: string): boolean {

@@ -388,6 +388,8 @@ export class Keys {
   readonly claim = (id: string) => `${this.base}:{${id}}:claim`;
   /** Set: the tasks, groups and payloads that an AI agent has created through its tools. */
   readonly created = (creator: string) => `${this.base}:{${short(creator)}}:created`;
+  /** String: the samples of one owner for one queue or exchange, as JSON. See `samples.ts`. */
+  readonly samples = (id: string) => `${this.base}:{samples|${id}}:samples`;
   /** Stream: the audit log. */
   readonly acts = () => `${this.base}:acts`;
   /** Sorted set of warnings, scored by expiry. Each warning names an internal n8n API that a running process lacks. */

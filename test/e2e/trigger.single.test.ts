@@ -66,25 +66,39 @@ test('if a workflow cannot be published, the error names the cause and does not 
   expectNoPassword([...errors, await world.n8n.logs()]);
 });
 
-test('before a workflow is published, its trigger and Dispatch say why the queue is missing', async () => {
-  const { n8n, credentials } = world;
+test("before anything is published, a test of Dispatch gives its first item to the trigger's test in the same project", async () => {
+  const { api } = world.n8n;
+  const { credentials } = world;
+  const run = async (nodes: Parameters<typeof chain>[1], more: object = {}) => {
+    const { id } = await api.createWorkflow({ ...chain('unborn', nodes), ...more });
+    const { executionId } = await api.runManually(id, String(nodes[0]?.name));
+    const { error, runData } = (await api.executionEnd(String(executionId))).data?.resultData ?? {};
+    const [trigger] = runData?.Trigger ?? [];
+    return { error: error?.message, item: trigger?.data?.main?.[0]?.[0]?.json, ...trigger };
+  };
+  const start = { ...noOp, name: 'Start', type: 'n8n-nodes-base.manualTrigger' };
   const send = {
     ...{ name: 'Send', type: ACTION, typeVersion: NEWEST_VERSION, credentials },
-    parameters: { operation: 'dispatch', queue: 'unborn', intent: 'greet', options: {} },
+    parameters: { operation: 'dispatch', queue: 'unborn', intent: 'greet', data: '{"to": "Ada"}' },
   };
-  const start = { ...noOp, name: 'Start', type: 'n8n-nodes-base.manualTrigger', typeVersion: 1 };
-  const errorOf = async (first: typeof start, ...others: (typeof start)[]) => {
-    const { id } = await n8n.api.createWorkflow(chain('unborn', [first, ...others]));
-    const { executionId } = await n8n.api.runManually(id, first.name);
-    const { data } = await n8n.api.executionEnd(String(executionId), 60_000);
-    return data?.resultData.error?.message;
-  };
-  expect(await errorOf(triggerNode(credentials, 'unborn'), noOp)).toBe(
-    'Queue "unborn" does not exist until the published trigger has started. To test without it, set Test Data to Custom JSON.',
+  expect((await run([start, send])).error).toMatch(
+    /^Queue "unborn" does not exist.*: its workflow is not published.*\. The first items are now available to the trigger's test\.$/,
   );
-  expect(await errorOf(start, send)).toMatch(
-    /^Queue "unborn" does not exist.*: its workflow is not published/,
-  );
+  expect(await run([triggerNode(credentials, 'unborn'), noOp])).toMatchObject({
+    item: { intent: 'greet', data: { to: 'Ada' }, swarm: { test: true } },
+    hints: [{ message: expect.stringMatching(/^Sample from a test of "Send" in workflow/) }],
+  });
+
+  // Team projects need a licence, but every invited user has a personal project.
+  const email = 'colleague@example.com';
+  await api.rest('POST', '/invitations', [{ email, role: 'global:member' }]);
+  const projects = await api.rest<{ id: string; name: string }[]>('GET', '/projects');
+  const inOther = { projectId: projects.find(({ name }) => name.includes(email))?.id };
+  const agentSwarmApi = await api.createCredential({ ...world.swarmDraft(), ...inOther });
+  expect(await run([triggerNode({ agentSwarmApi }, 'unborn'), noOp], inOther)).toMatchObject({
+    item: { task_id: 'example' },
+    hints: [{ message: expect.stringMatching(/^This item is only an example/) }],
+  });
 });
 
 describe('a republished workflow', () => {

@@ -1,4 +1,4 @@
-import { matchesBinding } from '../../../src/rabbitmq/routing';
+import { isRouted, matchesBinding } from '../../../src/rabbitmq/routing';
 
 test.each([
   ['topic', '#', '', true],
@@ -17,3 +17,16 @@ test.each([
     expect(matchesBinding(type, pattern, key)).toBe(expected);
   },
 );
+
+test.each([
+  [{ kind: 'invoice', pages: 3 }, true],
+  [{ kind: 'invoice', pages: 4 }, false],
+  [{ 'x-match': 'any', kind: 'invoice', pages: 4 }, true],
+  [{ 'x-match': 'any', kind: 'letter' }, false],
+  [{ 'x-match': 'all', 'x-region': 'eu' }, true],
+  [{ 'x-match': 'all-with-x', 'x-region': 'eu' }, false],
+])('a headers binding compares the headers of a message (%j, match: %s)', (headers, expected) => {
+  const bindings = [{ routingKey: '#', headers }];
+  const message = { routingKey: '', headers: { kind: 'invoice', pages: 3 } };
+  expect(isRouted({ name: 'events', type: 'headers', bindings }, message)).toBe(expected);
+});

@@ -9,6 +9,9 @@ import {
   type DispatchSettings,
   isBlank,
   KnownTasks,
+  missingQueueOf,
+  RejectedError,
+  SAMPLED_REQUESTS,
   textIn,
   ValidationError,
   withCounts,
@@ -26,11 +29,12 @@ import {
 import { readDataSchema } from '../../../shared/schemas';
 import { type ItemResult, toOutput } from '../../itemResults';
 import { HOUR_MS, KIB, type Parameters, toMs } from '../../../shared/parameters';
-import { isTool } from '../../../internals/execution';
+import { isTest, isTool } from '../../../internals/execution';
 import { readLocalTime } from '../../../shared/localTime';
 import { retiredFields } from '../../../shared/retiredFields';
 import { fromAi } from '../../../shared/toolFields';
 import { earlierKeys, placeOf, readOrigin, readRound, readTrace } from '../../../executions/origin';
+import { keepSamples } from '../../../executions/samples';
 import { redisIfChosen } from '../../credentials';
 import { fileWatcher } from '../../files';
 import { type Operation, Run } from '../../operation';
@@ -252,32 +256,32 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
   const watchFile = fileWatcher(context, 'Ref');
   const byContent = new Set<number>();
   const callbackUrls = new Map<number, string | undefined>();
+  const readRequest = (index: number): DispatchRequest => {
+    const item = values(index);
+    if (behaviour.rejectsEmptyTaskId && item.deduplicateBy === 'task_id' && isBlank(item.taskId)) {
+      throw new ValidationError('Task ID', 'is empty', 'Enter an ID, or deduplicate by content.');
+    }
+    const typed = requestOf(item, traceparent(index), timeZone);
+    const request = behaviour.normalisesIntentAndTenant
+      ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
+      : typed;
+    callbackUrls.set(index, item.options.callbackUrl);
+    if (request.deduplicateBy === 'content') byContent.add(index);
+    checkRef?.(request.ref);
+    watchFile(index, request);
+    return request;
+  };
+  const count = context.getInputData().length;
+  const sampled = readFirst(isTest(context) ? Math.min(count, SAMPLED_REQUESTS) : 0, readRequest);
+  // Store the samples while the tasks are sent. Otherwise an unavailable Redis would be waited for twice.
+  const keeping = keepSamples(context, [...sampled.values()], {
+    sends: 'tasks',
+    dispatch: settings,
+  });
   const results = await withPublisher(broker, (publisher) =>
     dispatch({
-      count: context.getInputData().length,
-      request(index) {
-        const item = values(index);
-        if (
-          behaviour.rejectsEmptyTaskId &&
-          item.deduplicateBy === 'task_id' &&
-          isBlank(item.taskId)
-        ) {
-          throw new ValidationError(
-            'Task ID',
-            'is empty',
-            'Enter an ID, or deduplicate by content.',
-          );
-        }
-        const typed = requestOf(item, traceparent(index), timeZone);
-        const request = behaviour.normalisesIntentAndTenant
-          ? { ...typed, intent: textIn(typed.intent) as string, tenant: textIn(typed.tenant) }
-          : typed;
-        callbackUrls.set(index, item.options.callbackUrl);
-        if (request.deduplicateBy === 'content') byContent.add(index);
-        checkRef?.(request.ref);
-        watchFile(index, request);
-        return request;
-      },
+      count,
+      request: (index) => sampled.get(index) ?? readRequest(index),
       callbackUrl: (index) => callbackUrls.get(index),
       origin: readOrigin(context, finder),
       async round(index) {
@@ -297,7 +301,7 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
       passOn: reach?.passOn,
       settings,
     }),
-  );
+  ).finally(() => keeping);
   warnOfLoop(context, highest, settings.maxRounds);
   const tasks = results.flatMap((result, index) => {
     if (!result.ok) return [];
@@ -309,7 +313,38 @@ async function dispatchItems(context: IExecuteFunctions): Promise<ItemResult[]> 
     return [{ kind: 'task', name, queue, message } as const];
   });
   await reach?.add(tasks).catch(() => undefined);
-  return results.map((result) => toItemResult(context, result));
+  const sampledQueues = await keeping;
+  return results.map((result) =>
+    result.ok
+      ? toItemResult(context, result)
+      : { ok: false, error: mentionSamples(result.error, sampledQueues) },
+  );
+}
+
+/** Reads the first requests by index. Omits an invalid item, which fails when its turn to be sent comes. */
+function readFirst(count: number, read: (index: number) => DispatchRequest) {
+  const requests = new Map<number, DispatchRequest>();
+  for (let index = 0; index < count; index += 1) {
+    try {
+      requests.set(index, read(index));
+    } catch {
+      continue;
+    }
+  }
+  return requests;
+}
+
+/** Adds to the error for a missing queue that its trigger can be tested now. Returns other errors unchanged. */
+function mentionSamples(error: unknown, sampledQueues: readonly string[]): unknown {
+  const queue = missingQueueOf(error);
+  if (!(error instanceof RejectedError) || !sampledQueues.some((one) => one === queue))
+    return error;
+  return new RejectedError(
+    error.code,
+    `${error.message.replace(/\.?$/, '.')} The first items are now available to the trigger's test.`,
+    `To use them, test the trigger with Test Data set to Automatic, which needs node version 4. ${error.hint}`,
+    { cause: error },
+  );
 }
 
 function readNodeOptions(parameters: Parameters, context: IExecuteFunctions): DispatchSettings {
@@ -347,8 +382,10 @@ function requestOf(
   return request as DispatchRequest;
 }
 
-function toItemResult(context: IExecuteFunctions, result: DispatchResult): ItemResult {
-  if (!result.ok) return result;
+function toItemResult(
+  context: IExecuteFunctions,
+  result: DispatchResult & { ok: true },
+): ItemResult {
   const { ok, exchange, routing_key, ...task } = result;
   const json = {
     ...task,
