@@ -18,13 +18,9 @@ import type { Json } from '../core/json';
  */
 export const SMALL_RESULT_BYTES = 1024;
 /**
- * Size limit for storing the last node's output when nobody is expected to read it: the task has no group, status URL
- * or callback.
- */
-export const MAX_UNREQUESTED_BYTES = 4 * 1024;
-/**
  * The maximum size of a result that is stored inline. Larger results are stored as separate payloads, because a group
- * may hold thousands of results.
+ * may hold thousands of results. The last node's output becomes a payload only if the task has a group, status URL or
+ * callback.
  */
 export const MAX_INLINE_BYTES = 16 * 1024;
 
@@ -32,7 +28,7 @@ const OMISSIONS = {
   too_large:
     'The output of the last node exceeds 1 MiB. Return less data, or store it elsewhere and return its location.',
   not_requested:
-    'The output of the last node exceeds 4 KiB, and the task has no group, status URL or callback. Use Task: Complete to keep it.',
+    'The output of the last node is too large for a task without a group, status URL or callback. Return at most 16 KiB, or use Task: Complete to keep up to 1 MiB.',
   memory_limit:
     'Redis had too little free memory for the output of the last node. Raise maxmemory, or return less data.',
   not_paired:

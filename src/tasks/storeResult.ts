@@ -3,7 +3,6 @@ import { DAY_MS, HOUR_MS } from '../core/time';
 import {
   hasStubKey,
   MAX_INLINE_BYTES,
-  MAX_UNREQUESTED_BYTES,
   omitted,
   SMALL_RESULT_BYTES,
   type StoredResult,
@@ -120,7 +119,7 @@ export async function prepareOutput(
   // Fast path: most results are small enough to keep without reading the task record.
   const isAlwaysKept =
     bytes <= SMALL_RESULT_BYTES ||
-    (bytes <= MAX_UNREQUESTED_BYTES &&
+    (bytes <= MAX_INLINE_BYTES &&
       (await reserveMemory(redis, bytes, UNREQUESTED_SHARE)).kind === 'reserved');
   if (!isAlwaysKept) {
     const fields = ['state', 'outcome', 'resultSource', 'membership', 'callbacks'] as const;
@@ -128,7 +127,7 @@ export async function prepareOutput(
     const isCompleted = state === 'done' || outcome === 'complete';
     if (isCompleted && resultSource !== 'missing') return undefined;
     if (!hasStatusUrl && !readers.membership && !readers.callbacks) {
-      return omitted(bytes > MAX_UNREQUESTED_BYTES ? 'not_requested' : 'memory_limit');
+      return omitted(bytes > MAX_INLINE_BYTES ? 'not_requested' : 'memory_limit');
     }
     if (bytes > MAX_PAYLOAD_BYTES) return omitted('too_large');
   }

@@ -87,10 +87,10 @@ const payloadDays = async () =>
 
 describe("a result taken automatically from the workflow's output", () => {
   test.each([
-    [4000, { result: 'x'.repeat(4000) }],
-    [4100, { result: undefined, result_omitted: { reason: 'not_requested' } }],
+    [16_000, { result: 'x'.repeat(16_000) }],
+    [16_400, { result: undefined, result_omitted: { reason: 'not_requested' } }],
   ])(
-    'of %i bytes is checked against a 4 KiB limit if the task has no group, status URL or callback',
+    'of %i bytes is checked against a 16 KiB limit if the task has no group, status URL or callback',
     async (size, expected) => {
       const { task } = await runTask((item) => succeed(item, 'x'.repeat(size)));
       expect(task).toMatchObject({ state: 'done', ...expected });
