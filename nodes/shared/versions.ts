@@ -102,6 +102,8 @@ const SINCE = {
 
   /** The trigger's Test Data has the choice Automatic, which is the default and prefers samples. */
   testsWithSamples: 4,
+  /** If Complete cannot store its result, the task is done with `result_omitted`, instead of failing. */
+  omitsUnstorableResult: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -26,14 +26,14 @@ export const MAX_INLINE_BYTES = 16 * 1024;
 
 const OMISSIONS = {
   too_large:
-    'The output of the last node exceeds 1 MiB. Return less data, or store it elsewhere and return its location.',
+    'The result exceeds 1 MiB. Return less data, or store it elsewhere and return its location.',
   not_requested:
     'The output of the last node is too large for a task without a group, status URL or callback. Return at most 16 KiB, or use Task: Complete to keep up to 1 MiB.',
   memory_limit:
-    'Redis had too little free memory for the output of the last node. Raise maxmemory, or return less data.',
+    'Redis had too little free memory for the result. Raise maxmemory, or return less data.',
   not_paired:
     'The execution had several tasks, and the paired items of its last node do not show which output belongs to this one. Keep the item pairing, or set Batch Size to 1.',
-  not_json: 'The output of the last node cannot be converted to JSON.',
+  not_json: 'The result cannot be converted to JSON. Return data without circular references.',
   not_reported:
     'n8n did not report the output of the last node. After a Wait node, save successful executions or end the workflow with Task: Complete.',
   binary_data:

@@ -12,7 +12,7 @@ import {
   serializeOutcome,
   type TaskOutcome,
 } from '../domain/outcome';
-import type { StoredResult } from '../domain/result';
+import { type Omission, omission, omitted, type StoredResult, stubOf } from '../domain/result';
 import { MAX_PAYLOAD_BYTES, MAX_SHARE } from '../payloads/payloads';
 import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
@@ -25,17 +25,25 @@ import { relist } from './lists/relist';
 /** Minimum TTL of the task record, in ms, when the task is ended by `reportOutcome.lua` rather than by a trigger. */
 const REMEMBER_MS = DAY_MS;
 
-/** Outcomes that a node reports for its delivery. */
-export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> & {
-  /** For `complete`: applies the Redis memory limit even to a result that is small enough to be stored inline. */
-  readonly checksMemory?: boolean;
-};
+interface CompleteOptions {
+  /** Applies the Redis memory limit even to a result that is small enough to be stored inline. */
+  readonly checksMemory?: boolean | undefined;
+  /** If the result cannot be stored, completes the task with `result_omitted` instead of dead-lettering it. */
+  readonly omitsResult?: boolean | undefined;
+  /** Completes the task with `result_omitted`, because the node could not convert its result to JSON. */
+  readonly isNotJson?: boolean | undefined;
+}
+
+/** Outcomes that a node reports for its delivery. The options apply to `complete`. */
+export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> & CompleteOptions;
 
 export interface ReportResult {
   /** Whether this call recorded the outcome. */
   readonly recorded: boolean;
   /** If the outcome was not recorded, what prevented it: an outcome that was reported earlier, or the task's state. */
   readonly before?: string | undefined;
+  /** Why a Complete was recorded without its result. */
+  readonly result_omitted?: Omission;
 }
 
 type Reply = [
@@ -49,19 +57,22 @@ type Reply = [
  *
  * @throws ValidationError if this attempt no longer owns the task, unless the outcome is `complete`
  * @throws ValidationError if another task has reused the task's key
- * @throws ValidationError if the result cannot be stored. In this case the task is also dead-lettered.
+ * @throws ValidationError if the result cannot be stored, unless `omitsResult` is set. The task is also dead-lettered.
  * @throws UnavailableError while Redis is unavailable; safe to repeat
  */
 export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
-  { checksMemory, ...outcome }: NodeOutcome,
+  { checksMemory, omitsResult, isNotJson, ...outcome }: NodeOutcome,
 ): Promise<ReportResult> {
   const { key } = token;
-  const [reply, before] =
+  const prepared =
     outcome.kind === 'complete'
-      ? await recordComplete(redis, token, outcome, !checksMemory)
-      : await recordOutcome(redis, token, outcome, { deletesResponses: doubtsResponses(outcome) });
+      ? await prepareComplete(redis, token, outcome, { checksMemory, omitsResult, isNotJson })
+      : undefined;
+  const [reply, before] = prepared
+    ? await recordComplete(redis, token, prepared)
+    : await recordOutcome(redis, token, outcome, { deletesResponses: doubtsResponses(outcome) });
   switch (reply) {
     case 'other':
       throw new ValidationError(
@@ -71,31 +82,43 @@ export async function reportOutcome(
       );
     case 'stale':
       throw stale(outcome.kind, key, before);
-    default:
-      return reply === 'recorded' ? { recorded: true } : { recorded: false, before };
+    case 'already':
+      return { recorded: false, before };
+    case 'recorded': {
+      const reason = prepared && stubOf(prepared)?.omitted;
+      return { recorded: true, ...(reason !== undefined && { result_omitted: omission(reason) }) };
+    }
   }
+}
+
+/**
+ * Returns the result of a Complete in its stored form.
+ *
+ * @throws ValidationError after dead-lettering the task, if the result can neither be stored nor omitted
+ */
+async function prepareComplete(
+  redis: RedisClient,
+  token: LiveToken,
+  result: StoredResult,
+  { checksMemory, omitsResult, isNotJson }: CompleteOptions,
+): Promise<StoredResult> {
+  if (isNotJson) return omitted('not_json');
+  const prepared = await prepareResult(redis, token, result, { ignoresMemory: !checksMemory });
+  if (prepared.kind === 'prepared') return prepared.stored;
+  if (omitsResult) return omitted(prepared.kind);
+  const error = notStored(prepared);
+  const message = formatError(error);
+  await recordOutcome(redis, token, { kind: 'dead_letter', reason: 'result_not_stored', message });
+  throw error;
 }
 
 async function recordComplete(
   redis: RedisClient,
   token: LiveToken,
-  result: StoredResult,
-  ignoresMemory: boolean,
+  stored: StoredResult,
 ): Promise<Reply> {
-  const prepared = await prepareResult(redis, token, result, { ignoresMemory });
-  if (prepared.kind !== 'prepared') {
-    const error = notStored(prepared);
-    const message = formatError(error);
-    await recordOutcome(redis, token, {
-      kind: 'dead_letter',
-      reason: 'result_not_stored',
-      message,
-    });
-    throw error;
-  }
-  const outcome = { kind: 'complete', ...prepared.stored } as TaskOutcome;
-  const reply = await recordOutcome(redis, token, outcome);
-  if (reply[0] !== 'recorded') await discardResult(redis, token, prepared.stored);
+  const reply = await recordOutcome(redis, token, { kind: 'complete', ...stored } as TaskOutcome);
+  if (reply[0] !== 'recorded') await discardResult(redis, token, stored);
   return reply;
 }
 

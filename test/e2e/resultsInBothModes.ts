@@ -213,7 +213,7 @@ export function testResults(mode: SharedMode): void {
   );
 
   test.concurrent(
-    'Task: Complete stores its input item as the result, but dead-letters the task if the item exceeds 1 MiB',
+    'Task: Complete stores its input item as the result, but omits the result if the item exceeds 1 MiB',
     async () => {
       const { node, witness } = world;
       const grow = builtIn('Grow', 'set', 3.4, {
@@ -233,9 +233,9 @@ export function testResults(mode: SharedMode): void {
       const { result } = await taskIn('explicit', 'large');
       expect(result).toMatchObject({ task_id: 'large', page: 'x'.repeat(20_000) });
       expect(result).not.toHaveProperty('swarm');
-      expect(await taskIn('explicit', 'huge', 'dead_lettered')).toMatchObject({
-        reason: 'result_not_stored',
-        message: expect.stringMatching(/^Result is \d+ bytes, more than 1048576/),
+      expect(await taskIn('explicit', 'huge')).toMatchObject({
+        state: 'done',
+        result_omitted: { reason: 'too_large' },
         result: undefined,
       });
       expect(['large', 'huge'].map((id) => witness.counts().get(`paid-${id}`))).toEqual([1, 1]);

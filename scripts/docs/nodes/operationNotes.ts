@@ -44,7 +44,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   },
   'task/complete': {
     usage: `A successful execution completes its task anyway, unless a node has reported another outcome. Use this operation to complete it earlier, or to choose the result. It overrides an earlier Fail, Retry Later or Dead-Letter, but does not remove a dead letter that was already published. ${RETRIES}`,
-    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`test\` is true in a test in the editor, which records nothing.`,
+    output: `${PASSES_THROUGH} \`recorded\` says whether the outcome was stored. If it was not, \`already\` is true and \`before\` names the earlier outcome or the task's state. \`result_omitted\` says why the result [could not be stored](../../guides/fan-out-and-join.md#missing-results). \`test\` is true in a test in the editor, which records nothing.`,
   },
   'task/fail': {
     usage: `Connect it to the error output of a node, because n8n counts an execution with a handled error as successful. ${RETRIES}`,

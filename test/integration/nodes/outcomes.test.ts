@@ -152,6 +152,31 @@ describe('the result stored by Task: Complete', () => {
       ]);
     },
   );
+
+  const circular: IDataObject = {};
+  circular.self = circular;
+
+  it.each([
+    ['too_large', false, 'x'.repeat(1_100_000)],
+    ['too_large', true, 'x'.repeat(1_100_000)],
+    ['not_json', false, circular],
+  ])(
+    'is omitted with a warning if it cannot be stored, and the task is done (%s, as a tool: %s)',
+    async (reason, asTool, found) => {
+      const { settled, items, tasks } = await world.deliveries(1, NO_RETRY);
+      const item = { json: { ...items[0]?.json, found } as IDataObject };
+      const parameters = { ...result, result: '={{ $json.found }}' };
+      const ran = await world.run('complete', [item], parameters, { asTool });
+      expect(ran.error).toBeUndefined();
+      expect(ran.items[0]?.json.completed).toMatchObject({
+        recorded: true,
+        result_omitted: { reason },
+      });
+      expect(ran.hints).toEqual([expect.stringMatching(/^The task is done, but .*\. Return /)]);
+      expect(await settled()).toMatchObject([{ result: { kind: 'done' } }]);
+      expect(await storedOf(tasks[0])).toContain(`{"omitted":"${reason}"}`);
+    },
+  );
 });
 
 describe('Task: Complete with a Result Schema', () => {

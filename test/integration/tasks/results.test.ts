@@ -232,6 +232,26 @@ test('the previous release reads a large result', async () => {
   ]);
 });
 
+test("the mark of a Complete that omits its result reaches the task's group and callback, instead of the last node's output", async () => {
+  const complete = async (item: DeliveryItem) => {
+    await report(world, item, {
+      kind: 'complete',
+      result: 'x'.repeat(1_100_000),
+      omitsResult: true,
+    });
+    return await succeed(item, 'the last output');
+  };
+  const { child } = await runGroup(complete);
+  const receiver = await senders.receiver(() => 200);
+  await world.consume({ queue: 'called' }, reporting(complete), senders.allowing(receiver));
+  await senders.dispatch('a', `${receiver.url}/`, { queue: 'called' });
+  await receiver.until(() => receiver.requests.length === 1);
+  for (const seen of [await child(), receiver.requests[0]?.json]) {
+    expect(seen).toMatchObject({ state: 'done', result_omitted: { reason: 'too_large' } });
+    expect(seen).not.toHaveProperty('result');
+  }
+});
+
 describe('in a Redis that is nearly full', () => {
   const MAX_MEMORY = 32 * 1024 * 1024;
   beforeAll(async () => {
@@ -269,6 +289,13 @@ describe('in a Redis that is nearly full', () => {
       state: 'done',
       result_omitted: { reason: 'memory_limit' },
     });
+  });
+
+  test('above 80 % memory usage, a Complete with omitsResult leaves the task done and marked', async () => {
+    await fillTo(0.82);
+    const outcome = { kind: 'complete', result: LARGE, omitsResult: true } as const;
+    const { task } = await runTask((item) => report(world, item, outcome).then(() => SUCCEEDED));
+    expect(task).toMatchObject({ state: 'done', result_omitted: { reason: 'memory_limit' } });
   });
 
   test.each([

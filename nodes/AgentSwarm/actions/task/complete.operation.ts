@@ -49,6 +49,7 @@ export const completeOperation = outcomeOperation({
     const text = parameters.text('result', 'Result');
     const schemaOf = parameters.json('options.resultSchema', options.resultSchema.displayName);
     const behaviour = behaviourOf(context.getNode());
+    const omitsResult = behaviour.omitsUnstorableResult;
     const clean = (value: unknown, delivery: string): unknown =>
       behaviour.removesTokenFromResult && value !== undefined
         ? JSON.parse(withoutDelivery(JSON.stringify(value), delivery))
@@ -61,11 +62,9 @@ export const completeOperation = outcomeOperation({
         return text(index);
       }
     };
-    const read = (index: number, delivery: string) =>
-      unlessEmpty(clean(readGiven(index), delivery));
     const readFitting = (index: number, delivery: string, given: unknown) => {
       const schema = readSchema(context, options.resultSchema.displayName, given);
-      const result = read(index, delivery);
+      const result = unlessEmpty(clean(readGiven(index), delivery));
       const isText = typeof result !== 'object' && result !== undefined;
       return fittingResult(isText ? [result, clean(text(index), delivery)] : [result], schema);
     };
@@ -82,12 +81,17 @@ export const completeOperation = outcomeOperation({
     return async (index, delivery) => {
       const schema = unlessEmpty(schemaOf(index));
       let result: unknown;
-      try {
-        result =
-          schema === undefined ? read(index, delivery) : readFitting(index, delivery, schema);
-      } catch (error) {
-        if (schema !== undefined) await refuse(delivery, error);
-        throw error;
+      if (schema === undefined) {
+        const given = readGiven(index);
+        if (omitsResult && !isJson(given)) return { kind: 'complete', isNotJson: true };
+        result = unlessEmpty(clean(given, delivery));
+      } else {
+        try {
+          result = readFitting(index, delivery, schema);
+        } catch (error) {
+          await refuse(delivery, error);
+          throw error;
+        }
       }
       if (result !== undefined) watchFile(index, { data: result });
       watchOthers?.(delivery, result);
@@ -95,12 +99,22 @@ export const completeOperation = outcomeOperation({
       return {
         kind: 'complete',
         ...(behaviour.checksMemoryForSmallResults && { checksMemory: true }),
+        ...(omitsResult && { omitsResult }),
         ...(result !== undefined && { result: result as Json }),
         ...(named.length > 0 && { claims: [...(await reach.passOn(named))] }),
       };
     };
   },
 });
+
+/** Whether a result is absent, or can be converted to JSON. */
+function isJson(value: unknown): boolean {
+  try {
+    return value === undefined || JSON.stringify(value) !== undefined;
+  } catch {
+    return false;
+  }
+}
 
 /** Warns once when items of the same task have different results, of which only the first is kept. */
 function otherResultsWatcher(

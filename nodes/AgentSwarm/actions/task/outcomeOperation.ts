@@ -8,6 +8,7 @@ import {
 } from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { field, type Form } from '../../../shared/fields';
+import { hintOnce } from '../../../shared/hints';
 import { fromAi } from '../../../shared/toolFields';
 import {
   type Operation,
@@ -43,7 +44,13 @@ interface TaskOperation<F extends Form, O extends Form, T> extends OperationText
   readonly holds: string;
   /** Called once per node run. Returns a function that reads an item's `value`, which is then passed to `report`. */
   read(run: Run<WithOptions<F, O>>, withRedis: WithRedis): ReadOfTask<T> | Promise<ReadOfTask<T>>;
-  report(withRedis: WithRedis, task: LiveToken, value: T, stop?: AbortSignal): Promise<IDataObject>;
+  report(
+    withRedis: WithRedis,
+    task: LiveToken,
+    value: T,
+    stop: AbortSignal | undefined,
+    warn: (message: string) => void,
+  ): Promise<IDataObject>;
   /** Returns the result for a manual test run, in which nothing is recorded. */
   preview(value: T): IDataObject;
 }
@@ -61,6 +68,7 @@ export function taskOperation<F extends Form, O extends Form, T>(
       const own = run as unknown as Run<WithOptions<F, O>>;
       const read = await operation.read(own, withRedis);
       const reports = new Map<string, Promise<IDataObject>>();
+      const warn = (message: string) => hintOnce(context, message, 'warning');
       return async (index) => {
         const delivery = await finder.find(index, given(index));
         const value = await read(index, delivery);
@@ -68,7 +76,7 @@ export function taskOperation<F extends Form, O extends Form, T>(
         if (token.test) return { ...operation.preview(value), test: true };
         const report =
           reports.get(delivery) ??
-          operation.report(withRedis, token, value, context.getExecutionCancelSignal());
+          operation.report(withRedis, token, value, context.getExecutionCancelSignal(), warn);
         reports.set(delivery, report);
         return await report;
       };
@@ -88,12 +96,20 @@ export function outcomeOperation<F extends Form, O extends Form>(
     ...operation,
     holds:
       'whether the outcome was recorded, what was recorded before it, and whether it was a test',
-    async report(withRedis, task, outcome, stop) {
-      const { recorded, before } = await reportOutcomeWithRetry(withRedis, task, outcome, stop);
+    async report(withRedis, task, outcome, stop, warn) {
+      const { recorded, before, result_omitted } = await reportOutcomeWithRetry(
+        withRedis,
+        task,
+        outcome,
+        stop,
+      );
+      if (result_omitted)
+        warn(`The task is done, but its result was not stored. ${result_omitted.message}`);
       return {
         recorded,
         already: !recorded,
         ...(before !== undefined && { before }),
+        ...(result_omitted && { result_omitted }),
         test: false,
         ...details(outcome),
       };
