@@ -119,11 +119,10 @@ test.concurrent(
       parameters: { queue: 'partial', ...more },
     });
     const reason = /in workflow "Worker" failed to start.*ECONNREFUSED/;
+    const tested = await testInEditor(triggerNode(credentials, 'partial'));
+    expect(tested?.runData.Trigger?.[0]?.hints?.[0]?.message).toMatch(reason);
     const dispatched = await testInEditor(START, sender(ACTION, { operation: 'dispatch' }));
     expect(dispatched?.error?.message).toMatch(reason);
-    expect((await testInEditor(triggerNode(credentials, 'partial')))?.error?.message).toMatch(
-      reason,
-    );
     const parallel = await testInEditor(START, sender('n8n-nodes-agent-swarm.runInParallel'));
     expect(parallel?.error?.description).toMatch(reason);
 
