@@ -50,6 +50,9 @@ const isName = (value: string) =>
     .split(/[-_./:]/)
     .every((part) => NAME_PART.test(part) && !(part.length > 11 && UNPRONOUNCEABLE.test(part)));
 
+/** The default task ID of a group's child, which errors name: the group's ID, a dot and an index. */
+const CHILD_ID = /^[\da-f]{32}\.\d{1,5}\b/;
+
 const EXTENSION = /^\.[a-z][a-z\d]{1,4}\b/;
 
 /**
@@ -151,6 +154,7 @@ export const MASK_RULES: readonly Rule[] = [
     pattern: /(\/?)(\b\w{32,})/g,
     decide: ({ label: slash, value, next, isProse }) =>
       !value.includes('_') &&
+      !CHILD_ID.test(value + next) &&
       (isProse ? looksRandom(value) && !slash && !EXTENSION.test(next) : hasLetterAndDigit(value)),
   },
   {

@@ -61,10 +61,15 @@ test('ordinary words, IDs, codes and paths are not masked', () => {
     'error code: insufficient_quota, key: customer-7, 3f2504e0-4f89-41d3-9a0c-0305e82c3301',
     'connect ECONNREFUSED 127.0.0.1:5672 at Socket.connect (node:internal/net.js:1606:16)',
     'Unexpected token < in JSON at position 0; max tokens: 4096',
+    '2 tasks failed: 8909a31fa681990da42a21840551fe20.3, 8909a31fa681990da42a21840551fe20.28 and more',
     'bypass: allowed, compass: north-west, input_tokens: 1234567',
   ]) {
     expect(mask(text)).toBe(text);
   }
+});
+
+test('a key that only starts like the task ID of a child is masked', () => {
+  expect(mask('8909a31fa681990da42a21840551fe20.4Qm7xT2b9LpR5vWc')).toMatch(/^\*\*\*/);
 });
 
 test('masking strings of a million characters takes less than a second of CPU time', () => {
