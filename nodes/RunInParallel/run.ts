@@ -1,6 +1,10 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { planGroups, type PlannedGroup } from '../AgentSwarm/actions/task/fanOutGroups';
+import {
+  planGroups,
+  type PlannedGroup,
+  withoutItems,
+} from '../AgentSwarm/actions/task/fanOutGroups';
 import { redisSettings, requireRedis } from '../AgentSwarm/credentials';
 import { Run } from '../AgentSwarm/operation';
 import { continueMetering } from '../metering/meterExecution';
@@ -91,6 +95,3 @@ async function sendAndCollect(
   if (first && isTest(context)) await showWorker(run, first);
   return outputsOf(context, ended);
 }
-
-const withoutItems = <Group>(groups: readonly (Group | INodeExecutionData[])[]): Group[] =>
-  groups.filter((group): group is Group => !Array.isArray(group));

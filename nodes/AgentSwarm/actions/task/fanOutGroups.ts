@@ -11,6 +11,7 @@ import {
 import { tokenIn } from '../../../executions/deliveryFinder';
 import { groupSourceOf } from '../../../executions/groupSource';
 import { readTrace } from '../../../executions/origin';
+import { keepSamples } from '../../../executions/samples';
 import { rootExecutionOf, swarmLimitOf } from '../../../executions/swarm';
 import {
   type Field,
@@ -106,7 +107,8 @@ interface Planning {
 
 /**
  * Reads and validates all groups of a node run, in input order. The caller sends none before this returns, so that an
- * invalid plan that fails the node leaves no tasks of other plans running.
+ * invalid plan that fails the node leaves no tasks of other plans running. A test also keeps the first
+ * tasks as samples, whether or not they can be sent.
  *
  * @returns for each group its plan, or its error items
  */
@@ -114,6 +116,7 @@ export async function planGroups(
   run: GroupRun,
   { form, allowsEmpty, failed }: Planning,
 ): Promise<(PlannedGroup | INodeExecutionData[])[]> {
+  const { context } = run;
   const read = groupReader(run, form);
   const batches = await batchesOf(run);
   const plan = async (batch: Batch): Promise<PlannedGroup> => {
@@ -127,8 +130,18 @@ export async function planGroups(
     if ('json' in batch) groups.push([batch]);
     else groups.push(await plan(batch).catch((error: unknown) => failed(error, batch.items)));
   }
+  const planned = withoutItems(groups);
+  await keepSamples(
+    context,
+    planned.flatMap(({ children }) => children),
+    planned[0]?.work,
+  );
   return groups;
 }
+
+/** Returns the groups of a list in which items stand in for the groups that failed. */
+export const withoutItems = <Group>(groups: readonly (Group | INodeExecutionData[])[]): Group[] =>
+  groups.filter((group): group is Group => !Array.isArray(group));
 
 const isOfList = ({ parameters }: GroupRun): boolean =>
   parameters.text('childrenFrom', fanOutForm.childrenFrom.displayName)(0) === 'list';
