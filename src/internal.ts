@@ -113,6 +113,7 @@ export {
   type TriggerSettings,
 } from './domain/settings';
 export type { DeliveryToken, KeyScope, LiveToken, TaskName, TaskQuery } from './domain/task';
+export { titleOf } from './domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
 export type { ChildRequest } from './groups/children';

@@ -24,6 +24,7 @@ export interface EndedChild {
 
 export interface EndedGroup {
   readonly children: readonly EndedChild[];
+  readonly hasParentTask: boolean;
   /** Whether Continue When asks for all children. */
   readonly waitsForAll: boolean;
   /** Whether Continue When asks for some successes, and got them. */
@@ -39,7 +40,7 @@ export interface EndedGroup {
  */
 export async function collect(
   { context, values, reach }: ParallelRun,
-  { id, items, peers, children, asked }: SentGroup,
+  { id, items, peers, children, asked, hasParentTask }: SentGroup,
   plan: Plan | undefined,
 ): Promise<EndedGroup> {
   const withRedis = await requireRedis(context);
@@ -67,6 +68,7 @@ export async function collect(
       from: isSame ? sourceOf(result.index, items) : representatives(context, peers),
       verdict: verdictOf(result, group.closed_by),
     })),
+    hasParentTask,
     waitsForAll: joinWhen === 'all',
     hasEnough: group.closed_by === 'enough',
     usage: group.swarm_usage ?? group.usage,

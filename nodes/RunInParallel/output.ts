@@ -1,5 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
+import { withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
 import { isConnected } from '../internals/nodeRuns';
 import { behaviourOf } from '../shared/versions';
 import type { EndedChild, EndedGroup } from './collect';
@@ -40,7 +41,8 @@ function doneAndFailed(context: IExecuteFunctions, parts: readonly Part[]): INod
     // Continue When tolerates these failures, so they must not fail the execution.
     return part.hasEnough && !isHandled ? [] : itemsOf(part, 'failed');
   });
-  if (!isHandled) failIfUnhandled(context, failed);
+  const hasParentTask = withoutItems(parts).some((group) => group.hasParentTask);
+  if (!isHandled) failIfUnhandled(context, failed, hasParentTask);
   return [done, failed];
 }
 

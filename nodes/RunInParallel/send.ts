@@ -22,8 +22,9 @@ export function sender(
     // The publisher connects lazily, so a resumed execution with nothing left to send can collect its results while
     // RabbitMQ is down.
     const publisher = publisherOf(await brokerOf(context));
+    const hasParentTask = work.parent !== undefined;
     // A retry of the parent task reuses this group, except in a sub-workflow, where each call creates new groups.
-    const keepsData = work.parent !== undefined && context.getMode() !== 'integrated';
+    const keepsData = hasParentTask && context.getMode() !== 'integrated';
     const isRetried = keepsData && !work.parent?.isLast;
     guard.signal.throwIfAborted();
     const { group_id: id } = await fanOut(
@@ -37,6 +38,6 @@ export function sender(
     );
     warnOfLoop(context, (work.parent?.round ?? 0) + 1, work.dispatch.maxRounds);
     const { deadlineMs } = work.settings;
-    return { id, items, peers, children, asked, deadlineMs };
+    return { id, items, peers, children, hasParentTask, asked, deadlineMs };
   };
 }

@@ -11,6 +11,7 @@ export interface SentGroup {
   /** The indexes of all input items that belong to this group's parent task, whether or not they are in this group. */
   readonly peers: readonly number[];
   readonly children: readonly ChildRequest[];
+  readonly hasParentTask: boolean;
   /**
    * The sending execution's unique name and a hash of the child tasks' content. A retry compares these with the values
    * stored for the group, to detect that its input has changed.

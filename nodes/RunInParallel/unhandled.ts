@@ -1,6 +1,6 @@
 import type { IExecuteFunctions, INodeExecutionData, NodeOperationError } from 'n8n-workflow';
 
-import { UNHANDLED_FAILURES } from '../../src/internal';
+import { formatNames, shorten, titleOf, UNHANDLED_FAILURES } from '../../src/internal';
 import { failAtEnd, takeReminder } from '../internals/lateFailure';
 import { nodeError } from '../shared/errors';
 import { hintOnce } from '../shared/hints';
@@ -11,12 +11,19 @@ import { hintOnce } from '../shared/hints';
 interface Unhandled {
   readonly node: string;
   readonly count: number;
-  /** The first few task IDs. */
-  readonly names: readonly string[];
-  readonly firstMessage: string;
+  /** The first few items. */
+  readonly first: readonly Failure[];
 }
 
-const MAX_NAMES = 10;
+interface Failure {
+  /** The task's ID, or the input item if the node itself failed. */
+  readonly id: string;
+  readonly title: string | undefined;
+  readonly message: string;
+}
+
+const MAX_NAMED = 10;
+const MAX_TITLE = 30;
 
 /** Returns the unhandled failures of this execution, by node run. n8n saves them with a suspended execution. */
 function unhandledIn(context: IExecuteFunctions): Record<string, Unhandled> {
@@ -24,22 +31,25 @@ function unhandledIn(context: IExecuteFunctions): Record<string, Unhandled> {
   return (flow.agentSwarmUnhandled ??= {});
 }
 
-/** @param failed the items of this node run that leave through the unconnected Failed output */
+/**
+ * @param failed the items of this node run that leave through the unconnected Failed output
+ * @param isPrivate whether the error must not quote the tasks' data, because it is stored in a parent task's dead letter
+ */
 export function failIfUnhandled(
   context: IExecuteFunctions,
   failed: readonly INodeExecutionData[],
+  isPrivate: boolean,
 ): void {
-  const [first] = failed;
-  if (!first) return;
+  if (failed.length === 0) return;
   const { name: node } = context.getNode();
-  const unhandled = {
-    node,
-    count: failed.length,
-    names: failed.slice(0, MAX_NAMES).map(nameOf),
-    firstMessage: first.json.message as string,
-  };
-  unhandledIn(context)[`${String(context.getWorkflowDataProxy(0).$runIndex)} ${node}`] = unhandled;
-  hintOnce(context, describe([unhandled]), 'warning');
+  const first = failed.slice(0, MAX_NAMED).map((item) => failureOf(item, isPrivate));
+  const run = String(context.getWorkflowDataProxy(0).$runIndex);
+  unhandledIn(context)[`${run} ${node}`] = { node, count: failed.length, first };
+  hintOnce(
+    context,
+    'Nothing is connected to Failed, so its items fail the workflow after the last node.',
+    'warning',
+  );
   failAtEnd(context, () => errorOf(context));
 }
 
@@ -54,24 +64,31 @@ export function renewsFailure(context: IExecuteFunctions): boolean {
   return true;
 }
 
-/** Names a failed task. If the node itself failed, there is no task, and the input item is named instead. */
-function nameOf({ json, pairedItem }: INodeExecutionData): string {
+function failureOf({ json, pairedItem }: INodeExecutionData, isPrivate: boolean): Failure {
   const [source] = [pairedItem].flat() as { item: number }[];
-  return (json.task_id as string | undefined) ?? `item ${source?.item}`;
+  const title = isPrivate ? undefined : titleOf(json.data);
+  return {
+    id: (json.task_id as string | undefined) ?? `item ${source?.item}`,
+    title: title && JSON.stringify(shorten(title, MAX_TITLE)),
+    message: json.message as string,
+  };
 }
 
 function errorOf(context: IExecuteFunctions): NodeOperationError {
   const all = Object.values(unhandledIn(context));
-  return nodeError(context.getNode(), {
-    message: describe(all),
-    description: `The other nodes have run. To continue without this error, connect a node to Failed. The first failure: ${all[0]?.firstMessage}`,
-  });
-}
-
-function describe(all: readonly Unhandled[]): string {
   const count = all.reduce((sum, one) => sum + one.count, 0);
-  const nodes = [...new Set(all.map(({ node }) => `"${node}"`))].join(' or ');
-  const names = all.flatMap((one) => one.names).slice(0, MAX_NAMES);
-  const more = count > names.length ? ` and ${count - names.length} more` : '';
-  return `${count} ${count === 1 ? 'task' : 'tasks'} ${UNHANDLED_FAILURES} ${nodes}: ${names.join(', ')}${more}`;
+  const nodes = formatNames([...new Set(all.map(({ node }) => node))]);
+  const named = all.flatMap(({ first }) => first).slice(0, MAX_NAMED);
+  const list = (names: string[]) =>
+    names.join(', ') + (count > named.length ? ` and ${count - named.length} more` : '');
+  const names = list(named.map(({ id, title }) => title ?? id));
+  const message = `${count} ${count === 1 ? 'task' : 'tasks'} ${UNHANDLED_FAILURES} ${nodes}: ${names}`;
+  const ids = named.some(({ title }) => title)
+    ? ` Task IDs: ${list(named.map(({ id }) => id))}.`
+    : '';
+  return nodeError(context.getNode(), {
+    // n8n reports a calling workflow as canceled instead of failed if the message contains that word.
+    message: message.replaceAll('canceled', 'cancelled'),
+    description: `The other nodes have run. To continue without this error, connect a node to Failed.${ids} The first failure: ${named[0]?.message}`,
+  });
 }

@@ -53,6 +53,8 @@ function fail(run: IRun, error: NodeOperationError): void {
   // Store the error as n8n does, as a plain object. The message and stack of an Error would not be saved.
   const { message, stack } = error;
   run.data.resultData.error = Object.assign({}, error, { message, stack });
+  // The editor and error workflows blame the last node.
+  run.data.resultData.lastNodeExecuted = error.node.name;
 }
 
 /**

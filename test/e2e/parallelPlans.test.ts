@@ -138,7 +138,8 @@ describe.each(['single', 'queue'] as const)('Run in Parallel in %s mode', (mode)
 
     test('the Done branch runs, and then the parent fails without a retry', async () => {
       const workflow = await publishLine('plain', [parallel({ children }), saved('plain')]);
-      await expectFailure('plain', workflow);
+      const execution = await expectFailure('plain', workflow);
+      expect(execution?.data?.resultData.lastNodeExecuted).toBe('Parallel');
       expect(await bodiesOf('plain', 1)).toEqual([['good']]);
     });
 

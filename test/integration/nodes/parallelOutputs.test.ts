@@ -108,14 +108,16 @@ describe('if Failed is not connected', () => {
     const [first, second] = failed.map(({ json }) => json.task_id as string);
     expect([status, namesIn(items)]).toEqual(['error', ['Ada']]);
     expect(error).toMatchObject({
-      message: `2 tasks failed, and nothing is connected to the Failed output of "Agent Swarm": ${first}, ${second}`,
-      description: expect.stringContaining('there is no such page'),
+      message: `2 tasks failed, and nothing is connected to the Failed output of "Agent Swarm": "bad", "bad"`,
+      description: expect.stringContaining(
+        `${first}, ${second}. The first failure: there is no such page`,
+      ),
     });
   });
 
   test('the error names only the first ten tasks', async () => {
     const { error } = await run(Array<string>(12).fill('bad'));
-    expect(error?.message).toMatch(/^12 tasks failed, .*\.9 and 2 more$/);
+    expect(error?.message).toMatch(/^12 tasks failed, .*: ("bad",? ){10}and 2 more$/);
   });
 
   test('the execution succeeds if every task has a result', async () => {
