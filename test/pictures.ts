@@ -28,6 +28,7 @@ const LARGE = { width: 2200, height: 1400 };
 /** The example workflows that get a screenshot of all their nodes. */
 const EXAMPLES = [
   'first-swarm',
+  'summarise-leads',
   'first-agent',
   'research-swarm',
   'document-pipeline',
