@@ -61,7 +61,13 @@ describe.each(releasesSince(OPERATIONS_SINCE))('after an upgrade from %s', (vers
     const queues = ['results', 'waits', 'retries', 'paused', 'backlog', 'restarts', 'swarm'];
     await restore(queues, { withoutDelayed: true });
     const { today, released } = await printedByBothClis(scene.release, scene.world, stored, queues);
-    expect(today).toMatchObject(released);
+    // The message for `not_requested` names a size limit, which was lower in 1.2.0.
+    const reworded = JSON.stringify(released, (name, value: { reason?: string }) =>
+      name === 'result_omitted' && value.reason === 'not_requested'
+        ? { reason: value.reason }
+        : value,
+    );
+    expect(today).toMatchObject(JSON.parse(reworded) as object);
     expect(today).toMatchObject({
       'task scheduled --queue retries': [{ state: 'retrying' }],
       'task in place --queue waits': [{ state: 'waiting' }],
