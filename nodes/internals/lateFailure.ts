@@ -44,7 +44,7 @@ export function failAtEnd(context: IExecuteFunctions, errorOf: () => NodeOperati
   handlers.unshift((run) => {
     if (!stack.some(isReminder)) stack.push(reminder);
     // Check `finished`, because n8n 2.0 leaves a successful execution in status `running`.
-    if (run.finished) fail(run, errorOf());
+    if ((run as { readonly finished?: boolean }).finished) fail(run, errorOf());
   });
 }
 
