@@ -330,11 +330,16 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
 }
 
 function formatReplayed(result: Replayed, { dryRun }: Flags): string {
-  const { matched, replayed, done, failed, problem, batch } = result;
+  const { matched, replayed, done, failed, too_late: tooLate, problem, batch } = result;
   return formatLines([
     ...(dryRun
       ? formatResult(result, matched, 'would be replayed')
       : formatResult(result, replayed, `replayed, batch ${batch}`)),
+    ...(tooLate > 0
+      ? [
+          `${tooLate} too late: the parents of these subtasks no longer wait, and will not get the results.`,
+        ]
+      : []),
     ...(done > 0 ? [`${done} skipped: their tasks have succeeded since. Discard them.`] : []),
     ...(failed > 0
       ? [`${failed} failed and remain in the queue. First error: ${problem ?? ''}`]

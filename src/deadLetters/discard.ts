@@ -2,10 +2,14 @@ import type { z } from 'zod/v4';
 
 import { readSettings } from '../core/validation';
 import type { Delivery } from '../domain/message';
+import { HEADER } from '../domain/names';
+import { abandonReplay } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
+import { deadChildOf, trusted } from './deadChild';
 import {
   type DeadLetter,
   type DeadLetterQueue,
+  type DeadLetterSummary,
   readDeadLetter,
   readWholeDeadLetter,
 } from './deadLetter';
@@ -33,7 +37,8 @@ export interface Discarded {
  *
  * @param onDiscard also receives the raw message, for a backup. Not called for a dry run; throwing aborts the discard
  * @throws ValidationError for an invalid filter
- * @throws AgentSwarmError when the queue does not exist or RabbitMQ is unavailable
+ * @throws AgentSwarmError when the queue does not exist or RabbitMQ is unavailable, or when a child's dead letter is
+ *   selected and Redis is unavailable
  */
 export async function discardMessages(
   queue: DeadLetterQueue,
@@ -57,6 +62,7 @@ export async function discardMessages(
       counts.add(summary);
       if (!dryRun) {
         await onDiscard(readWholeDeadLetter(delivery, summary), delivery);
+        await endReopenedChild(queue, delivery, summary);
         acks.push(ack);
       }
       return progress.matched < limit;
@@ -68,4 +74,16 @@ export async function discardMessages(
     },
   });
   return { ...progress, groups: counts.groups };
+}
+
+/** An interrupted replay may have reopened a child. Without its dead letter, the parent would wait until the deadline. */
+async function endReopenedChild(
+  { withRedis }: DeadLetterQueue,
+  given: Delivery,
+  summary: DeadLetterSummary,
+): Promise<void> {
+  const mayBeChild = HEADER.child in given.headers || HEADER.givenUp in given.headers;
+  if (!withRedis || !mayBeChild) return;
+  const dead = deadChildOf(await trusted(withRedis, given), summary);
+  if (dead) await withRedis((redis) => abandonReplay(redis, dead));
 }

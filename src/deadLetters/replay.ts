@@ -23,8 +23,9 @@ import type { WithRedis } from '../redis/client';
 import { type Signer, signerOf } from '../redis/signingKeys';
 import { KnownTasks, type TaskQuestion } from '../tasks/knownTasks';
 import { currentQueues, queuesBehind, registeredQueues } from '../queues/queues';
-import { withGrantsAgain } from '../messages/grants';
+import { isAwaited, replayChild } from '../groups/reopen';
 import { DeadLetterCounts, type Groups, matcher, selectionSchema } from './browse';
+import { deadChildOf, trusted } from './deadChild';
 import {
   deadLetterFingerprint,
   type DeadLetterQueue,
@@ -62,6 +63,11 @@ export interface Replayed {
   readonly done: number;
   /** Dead letters that could not be replayed. They stay in the queue. */
   readonly failed: number;
+  /**
+   * Replayed children whose parent will not get the result, usually because their group has closed. A dry run counts
+   * them too.
+   */
+  readonly too_late: number;
   /** The error message of the first dead letter that could not be replayed. */
   readonly problem: string | null;
   /** Breakdown of the dead letters that were replayed, or would be in a dry run. */
@@ -70,10 +76,17 @@ export interface Replayed {
 
 type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
 
+interface ReplayControl extends ActControl<Progress> {
+  /** Called for each dead letter whose replay RabbitMQ has confirmed. */
+  onReplayed?(deadLetter: DeadLetterSummary): void;
+}
+
 /**
  * Republishes dead letters as tasks, with their attempt count reset. A dead letter is acked only after RabbitMQ has
  * confirmed the new message, so an interrupted replay loses nothing and can be run again. If the ack is lost, the dead
  * letter is replayed a second time, and the consumer recognises the duplicate.
+ *
+ * A child of an open group is reopened first, so that its parent waits for the result: see `groups/reopen.ts`.
  *
  * Two kinds of dead letter stay in the queue while the replay continues:
  * - The task has already succeeded, for example after a manual retry in n8n. The consumer would drop it as a duplicate.
@@ -90,7 +103,7 @@ export async function replay(
   publisher: Publisher,
   withRedis: WithRedis,
   options: ReplayOptions,
-  control: ActControl<Progress> = {},
+  control: ReplayControl = {},
 ): Promise<Replayed> {
   const settings = readSettings(replaySchema, options);
   const { vhost } = queue.broker;
@@ -129,7 +142,14 @@ class Replay {
   private readonly counts = new DeadLetterCounts();
   private readonly window = new Window(MAX_IN_FLIGHT, MAX_BYTES_IN_FLIGHT);
   private readonly matches;
-  private readonly progress = { looked_at: 0, matched: 0, replayed: 0, done: 0, failed: 0 };
+  private readonly progress = {
+    looked_at: 0,
+    matched: 0,
+    replayed: 0,
+    done: 0,
+    failed: 0,
+    too_late: 0,
+  };
   private nextAt = 0;
   private problem: string | null = null;
   /** An error that is not specific to one dead letter, and therefore aborts the whole replay. */
@@ -140,7 +160,7 @@ class Replay {
     private readonly publisher: Publisher,
     private readonly settings: z.output<typeof replaySchema>,
     private readonly swarm: Swarm,
-    private readonly control: ActControl<Progress>,
+    private readonly control: ReplayControl,
   ) {
     this.matches = matcher(settings.filter);
   }
@@ -178,15 +198,14 @@ class Replay {
     progress.looked_at += 1;
     this.control.onProgress?.(progress);
     const { limit = Infinity, dryRun } = this.settings;
-    const known = await this.queue.withRedis((redis) => signerOf(redis).verified(given));
-    const delivery = { ...known, headers: withGrantsAgain(known.headers) };
+    const delivery = await trusted(this.queue.withRedis, given);
     const summary = readDeadLetter(delivery);
     // Skip a dead letter whose task this same replay has already republished. A task that keeps failing could otherwise
     // be replayed forever.
     const isOwnReplay = delivery.headers[HEADER.replayBatch] === this.batch;
     if (isOwnReplay || !this.matches(summary)) return true;
     progress.matched += 1;
-    if (dryRun) this.counts.add(summary);
+    if (dryRun) await this.preview(delivery, summary);
     else {
       await this.waitForRate();
       await this.window.waitForSpace();
@@ -194,6 +213,13 @@ class Replay {
       this.window.add(delivery.body.length, this.send(delivery, summary, ack));
     }
     return progress.matched - progress.failed - progress.done < limit;
+  }
+
+  private async preview(delivery: Delivery, summary: DeadLetterSummary): Promise<void> {
+    this.counts.add(summary);
+    const { child } = deadChildOf(delivery, summary) ?? {};
+    if (child && !(await this.queue.withRedis((redis) => isAwaited(redis, child))))
+      this.progress.too_late += 1;
   }
 
   private async send(
@@ -223,8 +249,13 @@ class Replay {
       const message = replayMessage(delivery, details, currentTime());
       const claims = claimsIn(message.headers);
       await this.queue.withRedis((redis) => extendPayloads(redis, claims, PAYLOAD_MS));
-      await this.publisher.publish(signer.sign(message));
+      const publish = () => this.publisher.publish(signer.sign(message));
+      const dead = deadChildOf(delivery, summary);
+      if (!dead) await publish();
+      else if (!(await replayChild(this.queue.withRedis, dead, to !== summary.queue, publish)))
+        this.progress.too_late += 1;
       ack();
+      this.control.onReplayed?.(summary);
       this.progress.replayed += 1;
       this.counts.add(summary);
     } catch (error) {

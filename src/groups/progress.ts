@@ -43,8 +43,16 @@ export interface ChildCompletion {
   readonly span?: readonly [from: number, to: number, attempts: number] | undefined;
 }
 
+/** The end of a child, as reported to its group. */
+interface ReportedEnd extends ChildCompletion {
+  /** The ID of the child's dead letter. The group ignores a dead letter that has been replayed: see `reopen.ts`. */
+  readonly deadId?: string | undefined;
+  readonly abandonsReplay?: boolean;
+}
+
 const END_FIELDS = [
   'state',
+  'deadLetterId',
   'reason',
   'error',
   'result',
@@ -97,7 +105,8 @@ export class GroupProgress {
       return;
     }
     if (state !== 'dead_lettered' && state !== 'canceled') return;
-    await this.count(child, { end: state, reason, message: error, usage, span });
+    const deadId = record.deadLetterId;
+    await this.count(child, { end: state, reason, message: error, usage, span, deadId });
   }
 
   /** Records the end of a join task in its group. Does nothing if the task has not ended. */
@@ -111,20 +120,20 @@ export class GroupProgress {
     await this.wait(() => expireResults(redis, group));
   }
 
-  async count(child: GroupMembership, ended: ChildCompletion, result?: Json): Promise<void> {
+  async count(child: GroupMembership, ended: ReportedEnd, result?: Json): Promise<void> {
     const { redis } = this;
     const { group, nonce, index } = child;
-    const { usage, span, ...known } = ended;
+    const { usage, span, deadId, abandonsReplay = false, ...known } = ended;
     const { end, message } = known;
     const completion = { ...known, message: message && truncate(message, MAX_MESSAGE) };
-    const failure = end === 'done' ? undefined : JSON.stringify({ index, ...completion });
     const [, queueId, ttlMs = 0] = await this.wait(() =>
       endChildScript.run(redis, redis.keys.groupKeys(group), {
         nonce,
         index,
         ending: end,
         completion: JSON.stringify({ ...completion, usage, span }),
-        failure,
+        deadId,
+        abandonsReplay,
         result: result === undefined ? '' : JSON.stringify(result),
       }),
     );
@@ -160,7 +169,8 @@ export const endChildScript = luaScript(__dirname, 'endChild', {
     index: lua.numeral,
     ending: lua.choice<ChildEnd>(),
     completion: lua.text,
-    failure: lua.optional(lua.text),
+    deadId: lua.optional(lua.text),
+    abandonsReplay: lua.flag,
     result: lua.text,
   },
   reply:

@@ -237,7 +237,8 @@ export class Keys {
       group: base,
       /**
        * Each `RegisteredChild` (JSON). Also `tasks:<index>` (see `admitChild.lua`), `usage:<index>` (see
-       * `addNestedUsage.lua`) and `marks:<n>` (see `shared/marks.lua`).
+       * `addNestedUsage.lua`), `marks:<n>` (see `shared/marks.lua`), and `replaying:<index>` and `replayed:<index>`
+       * (see `shared/replays.lua`).
        */
       children: `${base}:children`,
       /** The messages that have not been published yet. */

@@ -93,7 +93,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
   'deadLetter/replay': {
     usage: DEAD_LETTERS,
     output:
-      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `batch` is the ID of this replay. A dry run only counts the matches, so `replayed`, `done` and `failed` are 0.',
+      '`done` counts tasks that were skipped because they have succeeded since. `failed` counts dead letters that could not be sent, and `problem` gives the first reason. Both kinds stay in the dead-letter queue. `too_late` counts replayed subtasks whose [parent will not get the result](../../guides/dead-letters.md#replaying-a-subtask). `batch` is the ID of this replay. A dry run only counts the matches and `too_late`, so `replayed`, `done` and `failed` are 0.',
     sharesFieldsWith: 'deadLetter/getMany',
   },
   'deadLetter/getDeadLetter': {

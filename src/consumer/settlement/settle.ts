@@ -259,7 +259,7 @@ export class Settlement {
     const deadId = deadLetterIdOf(delivery, queue);
     await publisher.deadLetter(delivery, { deadId, reason, failure });
     const child = parseMembership(delivery.headers[HEADER.child]);
-    if (child) await groupProgress.count(child, { end: 'dead_lettered', reason, message });
+    if (child) await groupProgress.count(child, { end: 'dead_lettered', reason, message, deadId });
     await callbacks.refused(delivery.headers, deadId, cause);
     ack(delivery.tag);
     return { kind: 'dead_lettered', reason };

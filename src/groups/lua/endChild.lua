@@ -1,24 +1,40 @@
 -- Records that a child task has ended. Each child is counted only once. The group closes when all its children have
 -- ended. If the group needs a minimum number of successes, it closes once that number is reached or is out of reach.
 --
+-- While the group is open, a success replaces a dead letter. Every other end is final.
+--
 -- Each group has a random nonce, so that a late child cannot affect a newer group with the same ID.
 --
 -- ARG.completion: the `ChildCompletion` (JSON)
--- ARG.failure: the entry for the join's `failures` list (JSON; nil for a success)
+-- ARG.deadId: the ID of the child's dead letter, if it has one
+-- ARG.abandonsReplay: count the dead letter only if the child was reopened for it and no replay was confirmed
 -- ARG.result: the child's result (JSON; '' for none)
 -- Reply:
 --   1. `counted`, `already`, `late` (the group had closed) or `unknown` (no such group)
 --   2. the ID of the join queue if the join is due and has not been sent, else ''
 --   3. the group's TTL (ms)
 -- include groups/closeGroup
+-- include groups/failures
 -- include groups/marks
-local MAX_FAILURES = 20
-local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'failure_count', 'failures',
-  'writer', 'join_ended', 'canceled_at')
+-- include groups/replays
+local group = read_fields(KEY.group, 'state', 'queue_id', 'joined', 'total', 'min_done', 'writer', 'join_ended', 'canceled_at')
 if not group.state or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return {'unknown', ''} end
 local is_closed = group.state == 'closed'
 local function reply(kind)
   return {kind, is_closed and group.joined ~= '1' and group.queue_id or '', redis.call('PTTL', KEY.group)}
+end
+
+local known = redis.call('HGET', KEY.completions, ARG.index)
+if ARG.abandonsReplay then
+  if replaying_id() ~= ARG.deadId then return reply('already') end
+  redis.call('HDEL', KEY.children, replaying_field)
+  if known then return reply('already') end
+elseif ARG.deadId and not known and (replaying_id() == ARG.deadId or was_replayed(ARG.deadId)) then
+  -- The child was reopened for a replay of this dead letter, so the report is out of date.
+  return reply('already')
+elseif ARG.ending == 'done' and known and not is_closed and is_dead_lettered(known) then
+  -- The child succeeded without being reopened. For example, its execution outlasted the timeout, or was retried in n8n.
+  uncount_dead_letter(ARG.index)
 end
 
 -- When a group is cancelled, all its unfinished children are counted as cancelled. Do not count this child again.
@@ -34,7 +50,7 @@ local RANKS = {missing = 1, automatic = 2}
 local function rank_of(text) return RANKS[string.match(text, '"source":"(%a+)"') or ''] or 3 end
 local takes_result = is_first
 if not is_first and ARG.ending == 'done' then
-  local known, known_result = redis.call('HGET', KEY.completions, ARG.index), redis.call('HGET', KEY.results, ARG.index) or ''
+  local known_result = redis.call('HGET', KEY.results, ARG.index) or ''
   takes_result = string.find(known, '"end":"done"', 1, true) and ARG.result ~= known_result and
     (known_result == '' or rank_of(ARG.completion) > rank_of(known))
   if takes_result then
@@ -68,11 +84,7 @@ if is_closed then
   return reply('late')
 end
 local count = redis.call('HINCRBY', KEY.group, ARG.ending, 1)
-local failure_count = tonumber(group.failure_count)
-if ARG.failure and failure_count < MAX_FAILURES then
-  local failures = group.failures == '' and ARG.failure or group.failures .. ',' .. ARG.failure
-  redis.call('HSET', KEY.group, 'failure_count', int(failure_count + 1), 'failures', failures)
-end
+if ARG.ending ~= 'done' then list_failure(ARG.index, ARG.completion) end
 local open = tonumber(group.total) - redis.call('HLEN', KEY.completions)
 local min_done = tonumber(group.min_done)
 local closed_by

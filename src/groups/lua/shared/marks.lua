@@ -3,7 +3,7 @@
 -- `children` hash covers 500 children. A dot or a missing character means not started. Versions up to 1.1 write no
 -- marks.
 local MARKS_PER_FIELD = 500
-local MARKS = {started = 's', done = 'd', dead_lettered = 'x', canceled = 'c', unpublished = 'u'}
+local MARKS = {started = 's', reopened = 's', done = 'd', dead_lettered = 'x', canceled = 'c', unpublished = 'u'}
 local function mark_child(children, index, event)
   local field, before = 'marks:' .. math.floor(index / MARKS_PER_FIELD), index % MARKS_PER_FIELD
   local marks = redis.call('HGET', children, field)
