@@ -16,6 +16,7 @@ export {
   itemOfJson,
   peekDelivery,
   peekTestItem,
+  replay,
   stopTask,
   Sweeper,
   testItemOfJson,
@@ -116,7 +117,7 @@ export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './dea
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
 export { discardMessages } from './deadLetters/discard';
-export { replay, type ReplayOptions } from './deadLetters/replay';
+export type { ReplayOptions } from './deadLetters/replay';
 export type { DispatchResult } from './dispatch/dispatch';
 export {
   type DispatchRequest,

@@ -2,6 +2,12 @@ import { previewJson, previewMessage } from '../consumer/testDelivery';
 import { Sweeper as EngineSweeper } from '../core/sweeper';
 import type { DeadLetter, DeadLetterQueue } from '../deadLetters/deadLetter';
 import { type Discarded, discardMessages, type DiscardOptions } from '../deadLetters/discard';
+import {
+  type Progress,
+  replay as replayDeadLetters,
+  type Replayed,
+  type ReplayOptions,
+} from '../deadLetters/replay';
 import type { ActControl } from '../deadLetters/scan';
 import {
   dispatch as dispatchTasks,
@@ -9,6 +15,7 @@ import {
   type DispatchWork,
 } from '../dispatch/dispatch';
 import type { DeliveryItem } from '../domain/host';
+import type { Publisher } from '../domain/message';
 import type {
   BrokerSettings,
   ConsumerSettings,
@@ -78,6 +85,14 @@ export const discard = (
   { signal, onProgress }: ActControl<Omit<Discarded, 'groups'>> = {},
 ): Promise<Discarded> =>
   discardMessages(queue, options, (deadLetter) => onDiscard(deadLetter), { signal, onProgress });
+
+export const replay = (
+  queue: DeadLetterQueue,
+  publisher: Publisher,
+  withRedis: WithRedis,
+  options: ReplayOptions,
+  control: ActControl<Progress> = {},
+): Promise<Replayed> => replayDeadLetters(queue, publisher, withRedis, options, control);
 
 export const peekDelivery = (
   broker: BrokerSettings,

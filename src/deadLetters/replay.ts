@@ -74,7 +74,7 @@ export interface Replayed {
   readonly groups: Groups;
 }
 
-type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
+export type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
 
 interface ReplayControl extends ActControl<Progress> {
   /** Called for each dead letter whose replay RabbitMQ has confirmed. */

@@ -126,7 +126,12 @@ test('a child whose replay cannot be published is counted as failed again', asyn
     await workers.end(1);
     throw new RejectedError('unroutable', 'No queue.', '');
   };
-  const result = await replay(deadQueue(), { publish }, withRedisOf(world.redis), {});
+  const result = await replay(
+    deadQueue(),
+    { publish, checkExchange: () => Promise.resolve() },
+    withRedisOf(world.redis),
+    {},
+  );
   expect(result).toMatchObject({ replayed: 0, failed: 1 });
   expect(groupIn(await parents.join())).toMatchObject({
     dead_lettered: 1,
