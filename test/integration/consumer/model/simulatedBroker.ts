@@ -160,7 +160,15 @@ export class SimulatedBroker {
 
   /** Removes a dead letter and returns the message that replays it. */
   takeForReplay(deadLetter: Message): Outgoing {
+    this.removeDeadLetter(deadLetter);
+    return this.replayOf(deadLetter);
+  }
+
+  removeDeadLetter(deadLetter: Message): void {
     this.deadLetters.splice(this.deadLetters.indexOf(deadLetter), 1);
+  }
+
+  replayOf(deadLetter: Message): Outgoing {
     const { body, headers, properties, messageId } = deadLetter;
     const route = { exchange: '', routingKey: QUEUE, redelivered: false };
     const tag = { epoch: 0, number: 0 };

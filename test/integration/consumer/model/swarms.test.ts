@@ -38,7 +38,48 @@ const ENDS: Record<string, RunEnd> = {
   waits: { kind: 'waiting' },
 };
 
+const joinWhen = fc.constantFrom('all', 'at_least', 'first_success');
+
+/** A failure that is not retried. Its message tells it apart from the other failures of the task. */
+const permanent = (fence: number): RunEnd => ({
+  kind: 'failed',
+  error: { name: 'Error', message: `not found in run ${fence}`, httpStatus: 404 },
+});
+
 const events = fc.oneof(
+  weighted(
+    5,
+    event('dead-letter', { run: index, steps }, async (swarm, given) => {
+      const children = swarm.idleRuns.filter(({ token }) => token.key !== ROOT);
+      const run = pick(children, given.run);
+      if (run) await swarm.end(permanent(run.token.fence), given.steps, run);
+    }),
+  ),
+  weighted(
+    6,
+    event(
+      'replay',
+      {
+        which: index,
+        process: index,
+        steps: fc.constantFrom(0, 1, 2, 30, 30),
+        next: mostly('continues', 'crashes', 'disconnects'),
+      },
+      async (swarm, given) => {
+        const deadLetter = pick(swarm.replays.deadLetters, given.which);
+        if (!deadLetter) return;
+        const process = swarm.process(given.process);
+        await swarm.replays.replay(deadLetter, process);
+        await process.steps(given.steps);
+        if (given.next === 'crashes') swarm.crash(given.process);
+        if (given.next === 'disconnects') await process.step(0, 'lost_after');
+      },
+    ),
+  ),
+  event('discard', { which: index }, async (swarm, { which }) => {
+    const deadLetter = pick(swarm.replays.deadLetters, which);
+    if (deadLetter) await swarm.replays.discard(deadLetter);
+  }),
   weighted(
     8,
     event('take', { process: index, message: index, steps }, async (swarm, given) => {
@@ -50,11 +91,11 @@ const events = fc.oneof(
     5,
     event(
       'fan out',
-      { run: index, count: fc.constantFrom(1, 2, 3), waits: fc.boolean(), steps },
+      { run: index, count: fc.constantFrom(1, 2, 3), waits: fc.boolean(), joinWhen, steps },
       async (swarm, given) => {
         const run = pick(swarm.idleRuns, given.run);
         if (!run) return;
-        await swarm.fanOut(run, given.count, given.waits);
+        await swarm.fanOut(run, given.count, given.waits, given.joinWhen);
         await run.process.steps(given.steps);
       },
     ),
@@ -126,22 +167,35 @@ const events = fc.oneof(
   ),
 );
 
-test(`under random events, a cancel reaches the whole swarm and usage totals are correct (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+test(`under random events, a cancel reaches the whole swarm, a replay reaches its open group, and usage totals are correct (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
   const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
+  const plans = fc.record({
+    waits: fc.boolean(),
+    joinWhen,
+    /** Set if the case starts with a failed child: how many calls of its settlement are made. */
+    failureSteps: fc.constantFrom(undefined, 4, 5, 6, 30),
+    repair: fc.constantFrom('replay', 'discard'),
+  });
   await fc.assert(
-    fc.asyncProperty(fc.boolean(), fc.array(events, length), async (waits, played) => {
+    fc.asyncProperty(plans, fc.array(events, length), async (plan, played) => {
       const swarm = new SwarmSimulation(real);
       try {
         swarm.publish({ key: ROOT, version: 0 }, 'root message');
         await swarm.take(0, 30);
         await swarm.request(swarm.run());
-        await swarm.fanOut(swarm.run(), 2, waits);
+        await swarm.fanOut(swarm.run(), 3, plan.waits, plan.joinWhen);
         await swarm.process(0).steps(30);
+        if (plan.failureSteps !== undefined) {
+          await swarm.take(1, 30);
+          await swarm.request(swarm.run());
+          await swarm.end(permanent(swarm.run().token.fence), plan.failureSteps);
+        }
         for (const one of played) {
           await one.happen(swarm);
           await swarm.verifyStops();
+          await swarm.verifyCounts();
         }
-        await swarm.finish();
+        await swarm.finish(plan.repair);
       } finally {
         await swarm.remove();
       }

@@ -1,6 +1,7 @@
 import { UnavailableError } from '../../../../../src/core/errors';
 import { recordCosts } from '../../../../../src/costs/recordCosts';
 import { costOfSwarm, swarmOfTask } from '../../../../../src/costs/swarms';
+import type { GroupOptions } from '../../../../../src/domain/groups';
 import { joinKeyOf } from '../../../../../src/groups/children';
 import { fanOut } from '../../../../../src/groups/fanOut';
 import { getChildren, getGroup } from '../../../../../src/groups/get';
@@ -13,6 +14,7 @@ import { QUEUE } from '../simulatedBroker';
 import { settled, type SimulatedProcess } from '../simulatedProcess';
 import { publishers } from '../simulatedPublishers';
 import { ifRefused, type SimulatedRun, Simulation } from '../simulation';
+import { Replays } from './replays';
 
 export const ROOT = 'root';
 
@@ -28,11 +30,12 @@ const STOP = { stop: true };
 /**
  * Simulates one swarm on a single queue. A swarm is a root task and all its descendants. Fan-outs and cancellations
  * advance one server call at a time, so they can interleave. The simulation checks that a cancellation stops every
- * descendant, and that group counts and usage add up.
+ * descendant, that a replayed child reaches its open group, and that group counts and usage add up.
  */
 export class SwarmSimulation extends Simulation {
   /** Maps each group ID to the key of its parent task. */
   readonly groups = new Map<string, string>();
+  readonly replays = new Replays(this);
   private readonly cancels: Cancel[] = [];
   private readonly fanningOut = new Set<SimulatedRun>();
   /** One task key for each LLM request made so far. */
@@ -46,7 +49,12 @@ export class SwarmSimulation extends Simulation {
   /**
    * @param waits whether to fan out like the Run in Parallel node, which waits for its children and has no join task
    */
-  async fanOut(run: SimulatedRun, count: number, waits: boolean): Promise<void> {
+  async fanOut(
+    run: SimulatedRun,
+    count: number,
+    waits: boolean,
+    joinWhen: GroupOptions['joinWhen'],
+  ): Promise<void> {
     const { process, token } = run;
     const publisher = publishers.get(process.name) as CheckingPublisher;
     this.fanningOut.add(run);
@@ -58,7 +66,7 @@ export class SwarmSimulation extends Simulation {
         withRedis: (operation) => operation(this.noting(process.ctx.redis, token.key)),
         parent: token,
         place: String(waits),
-        settings: { maxDepth: 32 },
+        settings: { maxDepth: 32, joinWhen, atLeast: Math.min(2, count) },
       },
       waits ? { installation: 'model', asked: [] } : undefined,
     )
@@ -100,8 +108,15 @@ export class SwarmSimulation extends Simulation {
     }
   }
 
-  /** Retries failed cancellations as a user would, runs the swarm to completion, and verifies the final state. */
-  async finish(): Promise<void> {
+  async verifyCounts(): Promise<void> {
+    for (const group of this.groups.keys()) await this.replays.verifyGroup(group);
+  }
+
+  /**
+   * Retries failed cancellations and repairs interrupted replays as a user would, runs the swarm to completion, and
+   * verifies the final state.
+   */
+  async finish(repair: 'replay' | 'discard'): Promise<void> {
     await makeAllCalls(this);
     for (const cancel of this.cancels) {
       if (!cancel.isDone) await this.attempt(cancel, this.process(0));
@@ -109,14 +124,20 @@ export class SwarmSimulation extends Simulation {
     }
     await this.verifyStops();
     const canceled = new Set(await this.notAdmittedOfCanceled());
+    for (const message of this.replays.deadLetters) {
+      if (repair === 'discard') await this.replays.discard(message);
+      else await this.replays.replay(message, this.process(0));
+    }
     do {
       await complete(this, [{ kind: 'succeeded' }]);
       this.process(0).ctx.jobs.request('joins');
       await makeAllCalls(this);
     } while (this.broker.ready.length > 0);
-    const ran = this.runs.find(({ token }) => canceled.has(token.key));
+    const ran = this.runs.find(({ token: { key } }) => canceled.has(key) && this.isCanceled(key));
     if (ran) throw new Error(`${ran.token.key} began after its swarm was canceled`);
     await this.verifyGroups();
+    await this.verifyCounts();
+    await this.replays.verifyEnds();
     await this.verifyUsage();
   }
 
@@ -138,7 +159,9 @@ export class SwarmSimulation extends Simulation {
       const { state, total, done, dead_lettered, canceled, unpublished, open } = report;
       expect(done + dead_lettered + canceled + unpublished + open).toBe(total);
       const hasBegun = this.runs.some(({ token }) => CHILD_KEY.exec(token.key)?.[1] === group);
-      if (hasBegun && this.isCanceled(group))
+      // A group that closed before all its children had ended keeps the counts of that moment.
+      const wasDecided = report.closed_by === 'enough' || report.closed_by === 'hopeless';
+      if (hasBegun && !wasDecided && this.isCanceled(group))
         expect({ state, open }).toEqual({ state: 'closed', open: 0 });
     }
   }
@@ -188,7 +211,16 @@ export class SwarmSimulation extends Simulation {
     return this.cancels.some(({ target, isDone }) => {
       const at = chain.indexOf(target);
       const isThroughJoin = JOIN_KEY.test(chain[at - 1] ?? '');
+      if (this.wasReplayed(target)) return false;
       return isDone && at >= 0 && !(this.groups.has(target) && isThroughJoin);
+    });
+  }
+
+  /** Whether a task, or a join that continues it, was replayed. Cancelling a dead letter does not prevent its replay. */
+  private wasReplayed(name: string): boolean {
+    return this.replays.all.some(({ key, child }) => {
+      const chain = this.chainOf(key);
+      return chain.slice(0, chain.indexOf(child.group)).includes(name);
     });
   }
 
