@@ -15,6 +15,10 @@ const TITLE_FIELDS =
 const TRANSPORT_FIELD = /^(?:headers|webhookurl|executionmode|base64|swarm)$/;
 const SECRET_FIELD =
   /^(?:pass|pwd|pin|otp|auth)$|(?:pass(?:word|wd|phrase)|secret|token|(?:api|access|secret|private|subscription)key|authorization|cookie|credential)$|(?:password|secret|apikey|cookie|credential)s$/;
+/** Fields that only number a row, as those of n8n's Data Table and Google Sheets nodes do. */
+const ROW_NUMBER = /^(?:id|rownumber)$/;
+const TIMESTAMP = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.Z+-]{0,20}$/;
+const NUMBER = /^-?\d[\d.,]*$/;
 /** Maximum number of values to inspect, which bounds the time spent on large data. */
 const MAX_VALUES = 200;
 /**
@@ -45,27 +49,35 @@ export const shortId = (id: string): string =>
 
 /**
  * Derives a one-line title from a task's data, with secrets masked. Uses the shallowest field named like `title` or
- * `subject`, or else the first few values. Returns undefined if the data has no readable values.
+ * `subject`, or else the first few values. A number gets its field name. Row numbers and timestamps are used only if
+ * there is nothing else. Returns undefined if the data has no readable values.
  */
 export function titleOf(data: unknown): string | undefined {
   const words: string[] = [];
-  let level: [field: string, value: unknown][] = [['', data]];
+  const rowNumbers: string[] = [];
+  const times: string[] = [];
+  let level: [name: string, value: unknown][] = [['', data]];
   let left = MAX_VALUES;
   while (level.length > 0) {
     const next: typeof level = [];
     const titles: string[] = [];
-    for (const [field, value] of level) {
+    for (const [name, value] of level) {
+      const field = plainName(name);
       if (SECRET_FIELD.test(field) || TRANSPORT_FIELD.test(field)) continue;
       if (typeof value === 'object' && value !== null) {
         if ('value' in value && isSecretPair(value as object)) continue;
         const entries = Object.entries(Array.isArray(value) ? value.slice(0, 10) : value);
-        for (const [name, part] of entries.slice(0, left)) next.push([plainName(name), part]);
+        next.push(...entries.slice(0, left));
         left = Math.max(0, left - entries.length);
         continue;
       }
       const text = readableText(value);
       if (text === '') continue;
-      words.push(text);
+      // The index of an array is not a name.
+      const named = NUMBER.test(name) ? text : `${name} ${text}`.trim();
+      if (TIMESTAMP.test(text)) times.push(named);
+      else if (!NUMBER.test(text)) words.push(text);
+      else (ROW_NUMBER.test(field) ? rowNumbers : words).push(named);
       const rank = TITLE_FIELDS.indexOf(field);
       if (rank >= 0) titles[rank] ??= text;
     }
@@ -73,7 +85,8 @@ export function titleOf(data: unknown): string | undefined {
     if (title !== undefined) return toLine(title);
     level = next;
   }
-  return words.length > 0 ? toLine(words.slice(0, 12).join(', ')) : undefined;
+  const parts = [words, rowNumbers, times].find(({ length }) => length > 0);
+  return parts && toLine(parts.slice(0, 12).join(', '));
 }
 
 function readableText(value: unknown): string {

@@ -1,13 +1,23 @@
 import { readableName, titleOf } from '../../../src/domain/taskTitle';
 
 const UUID = '7e341e23-1111-4222-8333-444455556666';
+const ROW = { id: 3, createdAt: '2026-12-28T23:46:41.092Z', updatedAt: '2026-12-28T23:51:46.862Z' };
 
 describe('the title of a task', () => {
   test.each([
     [{ id: 4, text: 'Dear shop', Subject: 'Refund' }, 'Refund'],
     [{ user: { name: 'Ada' }, chat_input: ' Where is\n my parcel? ' }, 'Where is my parcel?'],
     [{ headers: { name: 'curl' }, query: {}, body: { topic: 'Heat pumps' } }, 'Heat pumps'],
-    [{ id: UUID, country: 'Poland', year: 2030, title: '' }, 'Poland, 2030'],
+    [{ id: UUID, country: 'Poland', year: 2030, title: '' }, 'Poland, year 2030'],
+    [
+      { company: 'Company 3', notes: 'BROKEN notes', summary: null, ...ROW },
+      'Company 3, BROKEN notes',
+    ],
+    [{ row_number: 4, Company: 'Acme', Staff: '120' }, 'Acme, Staff 120'],
+    [{ amount: 12.5, summary: null, ...ROW }, 'amount 12.5'],
+    [{ summary: null, ...ROW }, 'id 3'],
+    [{ pin: 1234, sizes: [4, 5] }, '4, 5'],
+    [{ at: '2026-12-28 23:46' }, 'at 2026-12-28 23:46'],
     [{ user: 'ada', Password: 'hunter2', credentials: { name: 'x' } }, 'ada'],
     [{ text: 'use sk-abcDEF1234567890abcDEF now' }, 'use *** now'],
     [{ text: 'word '.repeat(9999) }, `${'word '.repeat(15)}word…`],
