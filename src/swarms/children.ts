@@ -19,7 +19,14 @@ export interface Scope {
   readonly queueIds: readonly string[];
 }
 
-const FIELDS = [...ATTEMPT_FIELDS, 'retryAt', 'retryCopy', 'delegatedTo', 'childGroups'] as const;
+const FIELDS = [
+  ...ATTEMPT_FIELDS,
+  'retryAt',
+  'retryCopy',
+  'delegatedTo',
+  'childGroups',
+  'deadLetterId',
+] as const;
 
 export interface SwarmTask extends TaskName {
   /** The task record. `state` is undefined before the first delivery, and after the record has expired. */
@@ -34,7 +41,7 @@ export interface SwarmChild extends Partial<RegisteredChild> {
   readonly tasks: readonly SwarmTask[];
   /** The entry of `tasks` that determines the child's state. */
   readonly current: SwarmTask | undefined;
-  /** The outcome that the group recorded for this child. Replaying the child does not change it. */
+  /** The outcome that the group recorded for this child. A replay removes it only while the group is open. */
   readonly completion: ChildCompletion | undefined;
   /** The child ended after its group had closed. */
   readonly isLate: boolean;
@@ -79,11 +86,13 @@ export async function readChildren(
   const { children, completions } = redis.keys.groupKeys(group.group);
   const read = (hash: string, prefix = '') =>
     redis.ask((client) => client.hmget(hash, ...indexes.map((index) => `${prefix}${index}`)));
-  const [entries, started, used, ends] = await Promise.all([
+  const [entries, started, used, ends, replaying, replayed] = await Promise.all([
     read(children),
     read(children, 'tasks:'),
     read(children, 'usage:'),
     read(completions),
+    read(children, 'replaying:'),
+    read(children, 'replayed:'),
   ]);
   const registered = entries.map((entry) => parseStored(entry) as RegisteredChild | undefined);
   // A group normally records which queue each started child ran in. That entry is missing if the child ended before
@@ -101,16 +110,37 @@ export async function readChildren(
     const child = {
       ...registered[at],
       ...{ group, index, tasks },
-      current:
-        tasks.findLast(({ record }) => record.state && record.state !== 'done') ?? tasks.at(-1),
+      current: currentOf(tasks),
       completion: parseStored(ends[at]?.replace(/^!/, '')) as ChildCompletion | undefined,
       isLate: ends[at]?.startsWith('!') ?? false,
       usage: usage && reportUsageOf(usage),
     };
-    group.states[index] = stateOf(child, Boolean(started[at]));
+    group.states[index] =
+      stateOfReopened(child, replaying[at], replayed[at]) ?? stateOf(child, Boolean(started[at]));
     return child;
   };
   return await Promise.all(indexes.map(readChild));
+}
+
+/** A task that was replayed to another queue appears once for each queue. Only its last record counts. */
+function currentOf(tasks: readonly SwarmTask[]): SwarmTask | undefined {
+  const latest = [...new Map(tasks.map((task) => [task.key, task])).values()];
+  return latest.findLast(({ record }) => record.state && record.state !== 'done') ?? tasks.at(-1);
+}
+
+/**
+ * Returns the state of a reopened child until its replay starts. The task record still describes the failure.
+ * `groups/lua/shared/replays.lua` describes `replaying` and `replayed`.
+ */
+function stateOfReopened(
+  { group, current, completion }: SwarmChild,
+  replaying: string | null | undefined,
+  replayed: string | null | undefined,
+): SwarmTaskState | undefined {
+  const { state = 'dead_lettered', deadLetterId = '' } = current?.record ?? {};
+  if (completion || state !== 'dead_lettered') return undefined;
+  if (replaying) return 'dead_lettered';
+  return deadLetterId && replayed?.includes(deadLetterId) ? group.unstarted : undefined;
 }
 
 function stateOf(
@@ -122,6 +152,8 @@ function stateOf(
   if (completion && (completion.end !== 'dead_lettered' || !state)) return completion.end;
   if (!current) return group.states[index] === 'unpublished' ? 'unpublished' : group.unstarted;
   if (isRequeued(current.record)) return group.unstarted;
+  if (completion && group.closedBy && state === 'done' && delegatedTo === undefined)
+    return 'too_late';
   if (state && (state !== 'done' || delegatedTo === undefined)) return state;
   // Either the task record has expired, or the task passed its work to a follow-up task that has not started yet.
   if (completion) return completion.end;

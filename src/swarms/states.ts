@@ -1,9 +1,13 @@
 /**
- * The states of a task in a swarm. `unpublished`: no queue accepted the task. `unfinished`: the task has not ended, but
- * its exact state is unknown because its record was not read or has expired.
+ * The states of a task in a swarm.
+ *
+ * - `too_late`: the task succeeded after its group had closed with its failure, so the parent did not get the result.
+ * - `unpublished`: no queue accepted the task.
+ * - `unfinished`: the task has not ended, but its exact state is unknown because its record was not read or has expired.
  */
 export const SWARM_TASK_STATES = [
   'done',
+  'too_late',
   'dead_lettered',
   'unpublished',
   'canceled',
@@ -17,7 +21,7 @@ export const SWARM_TASK_STATES = [
 export type SwarmTaskState = (typeof SWARM_TASK_STATES)[number];
 
 export const isFailure = (state: SwarmTaskState | undefined): boolean =>
-  state === 'dead_lettered' || state === 'unpublished';
+  state === 'dead_lettered' || state === 'unpublished' || state === 'too_late';
 
 export const isFinished = (state: SwarmTaskState | undefined): boolean =>
   state === 'done' || state === 'canceled' || isFailure(state);

@@ -173,12 +173,12 @@ function stateOf({
   if (isCanceled) return 'canceled';
   if (states.includes('dead_lettered') || last.closedBy === 'hopeless') return 'failed';
   if (last.closedBy === 'deadline') return 'timed_out';
-  // A dead-lettered child counts as failed even after a successful replay, because the parent never gets its result.
+  // A dead-lettered child counts as failed whatever came of a replay after its group had closed.
   const hadDeadLetter = tree.knownChildren.some(
     ({ completion }) => completion?.end === 'dead_lettered',
   );
   if (!hadDeadLetter && progress.dead_lettered + progress.unpublished === 0) return 'done';
-  return progress.done === 0 ? 'failed' : 'partial';
+  return progress.done + progress.too_late === 0 ? 'failed' : 'partial';
 }
 
 /**

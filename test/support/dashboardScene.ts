@@ -5,11 +5,13 @@ import { reserveBudgets } from '../../src/costs/budgets';
 import { addDays } from '../../src/costs/periods';
 import { dayOf, recordCosts } from '../../src/costs/recordCosts';
 import { logAct } from '../../src/deadLetters/auditLog';
+import { replay } from '../../src/deadLetters/replay';
 import type { DeliveryItem } from '../../src/domain/host';
 import type { RunEnd } from '../../src/domain/outcome';
 import { DOLLAR } from '../../src/domain/usage';
 import { pauseQueue } from '../../src/queues/controls';
 import { queueIdOfQueue } from '../../src/queues/queues';
+import { withPublisher } from '../../src/rabbitmq/publisher';
 import { RateLimits } from '../../src/rateLimiter/rateLimits';
 import { type RedisClient, withRedisOf } from '../../src/redis/client';
 import { countTasks } from '../../src/tasks/lists/listTasks';
@@ -71,6 +73,7 @@ const SUBTASKS: Record<string, string[]> = {
   ],
   'Subsidies by country': ['Germany', 'France', 'Poland', 'Italy'],
   'Manufacturer profiles': ['Nordic brands', 'German brands', 'Asian brands'],
+  'Battery suppliers': ['Cell makers', 'Price index', 'Recycling quotas'],
 };
 
 const pick = <T>(values: readonly T[], at: number): T => values[at % values.length] as T;
@@ -102,6 +105,8 @@ function endOf({ task_id: id, data, swarm }: DeliveryItem, text: string): RunEnd
     case 'Poland':
       return unavailable(swarm.attempt > 1 ? later : undefined);
     case 'Patent filings':
+    case 'Price index':
+    case 'Recycling quotas':
       return failure('Fetch Page', 404, 'The page was not found');
     case 'Italy':
     case 'Installer capacity':
@@ -165,6 +170,7 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
           },
         }),
         more: {
+          swarmLimit: 5 * DOLLAR,
           source: {
             workflow: { id: queue, name: WORKFLOWS[queue] },
             execution: String(number),
@@ -251,22 +257,34 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
   await waitFor('support-replies', { retrying: 9 });
   await waitFor('market-research', { done: 12, running: 2, retrying: 1 });
 
+  // A swarm that has ended with two failures. One of them is then replayed, and succeeds too late.
+  await send('market-research', 'study', 2, 1, () => ({ title: 'Battery suppliers' }));
+  await waitFor('market-research', { done: 15, running: 2, retrying: 1 });
+  const ended = groups.at(-1);
+  const source = { broker: servers.broker, queue: 'market-research.dead' };
+  const repair = { filter: { task: `${ended}.1` }, edit: { data: { title: 'Prices' } } };
+  await withPublisher(servers.broker, (publisher) => replay(source, publisher, withRedis, repair));
+  await waitFor('market-research', { done: 16, running: 2, retrying: 1 });
+
   const lists = ['queued', 'running', 'retrying', 'waiting', 'done', 'canceled'].map(
     (state) => [`tasks-${state}`, `tasks?state=${state}`] as const,
   );
   return {
     screens: {
       swarm: `swarm?id=${groups[0]}`,
+      'swarm-too-late': `swarm?id=${ended}&show=problems`,
       overview: './',
       ...Object.fromEntries(lists),
       task: `task?key=${groups[0]}.1`,
       'task-retrying': 'task?key=ticket-20411',
       'task-dead': 'task?key=doc-8820',
+      'task-too-late': `task?key=${ended}.2`,
       'not-found': 'task?key=lead-1',
       swarms: 'swarms',
       'dead-letter-queues': 'dead-letters',
       'dead-letters': 'dead-letters?queue=documents',
       replay: 'act?queue=documents&kind=replay',
+      'replay-too-late': 'act?queue=market-research&kind=replay',
       'rate-limits': 'rate-limits',
       costs: 'costs',
       'costs-by-model': 'costs?by=model',

@@ -1,4 +1,4 @@
-import { browse, type CauseCount } from '../../deadLetters/browse';
+import { browseForDisplay, type CauseCount } from '../../deadLetters/browse';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { readMissingInternals } from '../../monitoring/missingInternals';
 import {
@@ -12,6 +12,7 @@ import { type RedisClient, withRedis, withRedisOf } from '../../redis/client';
 import { countRunningSwarms } from '../../swarms/lookup';
 import { listTasks } from '../../tasks/lists/listTasks';
 import type { TaskRow } from '../../tasks/lists/taskRow';
+import { type DeadSubtask, readTooLate, subtasksAmong } from './deadLetters/tooLate';
 import { type QueueMinutes, readQueueMinutes } from './minutes';
 import { readTaskCounts, type TaskCounts } from './taskCounts';
 
@@ -23,6 +24,9 @@ interface DeadLetterCauses {
   /** Number of dead letters whose execution a user stopped. These are not reported as a problem. */
   readonly stopped: number;
   readonly topCause: CauseCount | undefined;
+  /** The subtasks among the oldest dead letters, and how many of them have a parent that no longer waits. */
+  readonly subtasks: readonly DeadSubtask[];
+  readonly tooLate?: number;
 }
 
 /** Data that the dashboard reads from Redis in addition to the snapshot. All maps are keyed by queue ID. */
@@ -60,6 +64,8 @@ export const MAX_BUDGETS = 20;
  * no such limit.
  */
 const MAX_COUNTED = 10_000;
+/** How many dead letters of a queue are checked for a parent that no longer waits, at every refresh. */
+const MAX_CHECKED = 50;
 
 /**
  * Reads an `Observation` without the dead-letter causes, which can require a scan of the dead-letter queues. An
@@ -100,18 +106,26 @@ export async function observe(
     ]);
     const known = previous?.deadLetters.get(queueId);
     if (known?.version === version || deadLetters > MAX_COUNTED) return known;
-    const found = await browse(
+    const found = await browseForDisplay(
       { broker, queue: deadQueue, withRedis: withRedisOf(redis) },
-      { limit: 0 },
+      { limit: MAX_CHECKED },
     ).catch(() => undefined);
     if (!found) return known;
     const { causes, reason } = found.groups;
     const topCause = causes.find(({ cause }) => !cause.endsWith('(canceled_by_user)'));
-    return { version, stopped: reason.canceled_by_user ?? 0, topCause };
+    const subtasks = subtasksAmong(found.deadLetters);
+    return { version, stopped: reason.canceled_by_user ?? 0, topCause, subtasks };
+  };
+  // A group closes without changing the dead letters, so this part is not cached.
+  const withTooLate = async (causes: DeadLetterCauses | undefined) => {
+    const found = await readTooLate(withRedisOf(redis), causes?.subtasks ?? []).catch(
+      () => undefined,
+    );
+    return causes && { ...causes, ...(found && { tooLate: found.size }) };
   };
   const deadLetters = await byQueue(
     queues.filter((queue) => queue.deadLetters),
-    countCauses,
+    async (queue) => await withTooLate(await countCauses(queue)),
   );
   return { ...observation, deadLetters };
 }

@@ -22,6 +22,8 @@ export interface Problem extends Pick<
   readonly workflowId?: string | undefined;
   /** When the problem began or, if that is unknown, when this process first saw it. */
   readonly since: Date;
+  /** How many of the dead letters are known to be subtasks whose parent no longer waits. */
+  readonly tooLate?: number | undefined;
   /** The most frequent cause of dead letters, or the last error. */
   readonly cause?: Pick<CauseCount, 'cause' | 'count'> | undefined;
 }
@@ -131,10 +133,10 @@ function withCause(problem: Problem, { snapshot, deadLetters }: Observation): Pr
     ];
   }
   if (problem.alert !== 'dead_letters' || !queue) return [problem];
-  const { stopped = 0, topCause: cause } = deadLetters.get(queue.queueId) ?? {};
+  const { stopped = 0, topCause: cause, tooLate } = deadLetters.get(queue.queueId) ?? {};
   const value = (problem.value ?? 0) - stopped;
   return value > 0
-    ? [{ ...problem, value, cause, since: new Date(cause?.first ?? problem.since) }]
+    ? [{ ...problem, value, cause, tooLate, since: new Date(cause?.first ?? problem.since) }]
     : [];
 }
 

@@ -210,7 +210,7 @@ test('a swarm that missed its deadline is timed_out and is removed from the list
   expect(await world.keys.client.zcard(new Keys(world.keys.prefix).openSwarms())).toBe(0);
 });
 
-test('a failed child that is replayed after its group has finished is shown as done, but the swarm state stays "partial"', async () => {
+test('a failed child that is replayed after its group has finished is shown as done too late, and the swarm state stays "partial"', async () => {
   const scene = await startScene(world);
   const top = await scene.split('root', ['a', 'b']);
   await scene.end('a', FAILED);
@@ -220,8 +220,8 @@ test('a failed child that is replayed after its group has finished is shown as d
   const swarm = await view(top);
   expect([swarm.state, swarm.rows[1], swarm.contents[1]?.note]).toEqual([
     'partial',
-    '.a, Done',
-    'replayed, 2 attempts',
+    '.a, Done too late',
+    'result not used',
   ]);
 });
 

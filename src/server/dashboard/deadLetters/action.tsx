@@ -16,19 +16,30 @@ export const VERBS: Readonly<Record<ActionKind, string>> = { replay: 'Replay', d
 /** Maximum number of dead letters in one download. */
 export const MAX_DOWNLOAD = 10_000;
 
+interface ConfirmProps {
+  readonly kind: ActionKind;
+  readonly selection: Selection;
+  readonly count: number;
+  /** How many of the first `checked` dead letters are subtasks whose parent no longer waits. */
+  readonly tooLate: number;
+  readonly checked: number;
+}
+
+const tooLateText = (count: number): string =>
+  `The parent will not get the result of ${counted(count, 'subtask')}`;
+
 /** The confirmation form for a replay or discard, which shows how many tasks are affected. */
-export const ConfirmAction: FC<{ kind: ActionKind; selection: Selection; count: number }> = ({
-  kind,
-  selection,
-  count,
-}) => {
-  const { queue, key, cause, text, tenant } = selection;
+export const ConfirmAction: FC<ConfirmProps> = ({ kind, selection, count, tooLate, checked }) => {
+  const { queue, key, cause, text, tenant, swarm } = selection;
   const filters = Object.entries({
     Task: key,
     Cause: cause,
     'Error contains': text,
     Tenant: tenant,
+    Swarm: swarm && `${shortId(swarm)}, only subtasks whose parent still waits`,
   });
+  const list = link('dead-letters', { ...selection, id: undefined });
+  const back = swarm ? link('swarm', { id: swarm }) : key ? link('task', { ...selection }) : list;
   return (
     <form class="card body narrow" method="post" action="act">
       <Hidden fields={{ ...selection, kind, count }} />
@@ -47,6 +58,16 @@ export const ConfirmAction: FC<{ kind: ActionKind; selection: Selection; count: 
               <span class="muted">{label}:</span> {value}
             </p>
           ),
+      )}
+      {tooLate > 0 && (
+        <p>
+          <b class="ink bad">
+            {tooLateText(tooLate)}
+            {checked < count && ` among the first ${figure(checked)}`}.
+          </b>{' '}
+          It no longer waits. A replay helps only if the subtask saves its own result. Otherwise run
+          the parent's workflow again.
+        </p>
       )}
       {kind === 'replay' ? (
         <>
@@ -82,14 +103,7 @@ export const ConfirmAction: FC<{ kind: ActionKind; selection: Selection; count: 
         >
           {VERBS[kind]} {figure(count)}
         </button>
-        <LinkButton
-          look="quiet"
-          href={
-            key
-              ? link('task', { ...selection })
-              : link('dead-letters', { ...selection, id: undefined })
-          }
-        >
+        <LinkButton look="quiet" href={back}>
           Back
         </LinkButton>
       </div>
@@ -104,8 +118,8 @@ interface ProgressProps {
 }
 
 export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
-  const { kind, selection, progress, count, keys, end, problem } = action;
-  const { queue, key } = selection;
+  const { kind, selection, progress, count, followed, end, problem } = action;
+  const { queue, key, swarm } = selection;
   const changed = (kind === 'replay' ? progress.replayed : progress.discarded) ?? 0;
   const left = action.matched - changed - (progress.done ?? 0);
   return (
@@ -120,10 +134,11 @@ export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
       {progress.done ? (
         <p>{figure(progress.done)} had already succeeded, and stay in the dead-letter queue.</p>
       ) : null}
+      {progress.too_late ? <p class="ink bad">{tooLateText(progress.too_late)}.</p> : null}
       {problem && <p class="ink bad">{problem}</p>}
       {states.size > 0 && (
         <p>
-          Current state{count > keys.length && ` of the first ${figure(keys.length)}`}:{' '}
+          Current state{changed > followed.length && ` of the first ${figure(followed.length)}`}:{' '}
           {[...states]
             .map(([state, tasks]) => `${figure(tasks)} ${state.replace('_', '-')}`)
             .join(', ')}
@@ -146,6 +161,7 @@ export const ActionProgress: FC<ProgressProps> = ({ action, states }) => {
             Task {shortId(key)}
           </a>
         )}
+        {swarm && <LinkButton href={link('swarm', { id: swarm })}>View swarm</LinkButton>}
         <LinkButton look="quiet" href={link('dead-letters', { queue })}>
           Back to dead letters
         </LinkButton>

@@ -2,13 +2,13 @@ import { randomUUID } from 'node:crypto';
 
 import { formatError } from '../../../core/errors';
 import { type Act as LogEntry, logAct } from '../../../deadLetters/auditLog';
-import { browse } from '../../../deadLetters/browse';
-import type { DeadLetterQueue } from '../../../deadLetters/deadLetter';
+import { browse, type DeadLetterFilter } from '../../../deadLetters/browse';
+import type { DeadLetterQueue, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import { discardMessages } from '../../../deadLetters/discard';
 import { replay } from '../../../deadLetters/replay';
 import { withPublisher } from '../../../rabbitmq/publisher';
 import type { WithRedis } from '../../../redis/client';
-import { filterOf, type Selection } from './selection';
+import type { Selection } from './selection';
 
 export type ActionKind = 'replay' | 'discard';
 
@@ -20,9 +20,14 @@ export interface BulkAction {
   readonly count: number;
   /** How many dead letters matched the selection when the action started. */
   readonly matched: number;
-  /** Idempotency keys of the first `MAX_KEYS` tasks, used to show their state after a replay. */
-  readonly keys: readonly string[];
-  progress: { readonly replayed?: number; readonly discarded?: number; readonly done?: number };
+  /** The first `MAX_FOLLOWED` dead letters that were replayed, used to show the state of their tasks. */
+  readonly followed: { readonly id: string; readonly key: string }[];
+  progress: {
+    readonly replayed?: number;
+    readonly discarded?: number;
+    readonly done?: number;
+    readonly too_late?: number;
+  };
   /** How the action ended. Undefined while it is running. */
   end: 'Done' | 'Stopped' | 'Failed' | undefined;
   problem: string | undefined;
@@ -30,12 +35,13 @@ export interface BulkAction {
 
 export interface ActionOptions {
   readonly by: string;
+  readonly filter: DeadLetterFilter;
   readonly limit?: number | undefined;
   /** Maximum replay rate, in tasks per second. */
   readonly rate?: number | undefined;
 }
 
-const MAX_KEYS = 1000;
+const MAX_FOLLOWED = 1000;
 const MAX_ACTIONS = 100;
 
 /**
@@ -74,10 +80,9 @@ export class BulkActions {
     kind: ActionKind,
     source: DeadLetterQueue,
     selection: Selection,
-    { by, limit, rate }: ActionOptions,
+    { by, filter, limit, rate }: ActionOptions,
   ): Promise<BulkAction> {
-    const filter = filterOf(selection);
-    const { deadLetters, matched } = await browse(source, { filter, limit: MAX_KEYS });
+    const { matched } = await browse(source, { filter, limit: 0 });
     const count = Math.min(matched, limit ?? Infinity);
     const action: BulkAction = {
       id: randomUUID(),
@@ -85,7 +90,7 @@ export class BulkActions {
       selection,
       count,
       matched,
-      keys: deadLetters.slice(0, count).flatMap(({ key }) => key ?? []),
+      followed: [],
       progress: {},
       end: undefined,
       problem: undefined,
@@ -99,6 +104,10 @@ export class BulkActions {
     const control = {
       signal: stop.signal,
       onProgress: (progress: BulkAction['progress']) => (action.progress = { ...progress }),
+      onReplayed({ id, key }: DeadLetterSummary) {
+        if (key !== null && action.followed.length < MAX_FOLLOWED)
+          action.followed.push({ id, key });
+      },
     };
     const running =
       kind === 'replay'

@@ -103,12 +103,14 @@ interface ListProps extends Browsed<AnyDeadLetter> {
   readonly selection: Selection;
   readonly offset: number;
   readonly queues: readonly string[];
+  /** The IDs of the listed subtasks whose parent no longer waits. */
+  readonly tooLate: ReadonlySet<string>;
 }
 
 export const DeadLetterList: FC<ListProps> = (props) => {
   const { selection, queues, matched, groups } = props;
-  const { queue, cause, text, tenant, id } = selection;
-  const isFiltered = (cause ?? text ?? tenant ?? id) !== undefined;
+  const { queue, cause, text, tenant, swarm, id } = selection;
+  const isFiltered = (cause ?? text ?? tenant ?? swarm ?? id) !== undefined;
   const tenants = Object.keys(groups.tenant).filter(
     (name) => name !== '(none)' && name !== '(others)',
   );
@@ -176,7 +178,7 @@ const Causes: FC<ListProps> = ({ selection, matched, groups }) => (
   </Card>
 );
 
-const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset }) => {
+const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset, tooLate }) => {
   const { mayAct } = useView();
   const { queue } = selection;
   const rows = deadLetters.map((one) => ({ ...one, name: nameOf(one) }));
@@ -212,6 +214,7 @@ const Rows: FC<ListProps> = ({ selection, deadLetters, matched, offset }) => {
                     .filter((part) => part && part !== name)
                     .join(' · ')}
                 </small>
+                {tooLate.has(id) && <small>The parent will not get the result</small>}
               </>
             ),
           },

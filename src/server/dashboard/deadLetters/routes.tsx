@@ -1,13 +1,9 @@
 import type { Context } from 'hono';
 
 import { RejectedError } from '../../../core/errors';
-import {
-  browse,
-  browseForDisplay,
-  browseWhole,
-  copyDeadLetters,
-} from '../../../deadLetters/browse';
+import { browseForDisplay, browseWhole, copyDeadLetters } from '../../../deadLetters/browse';
 import { formatDeadLetterJson } from '../../../deadLetters/copy';
+import { readTask } from '../../../redis/taskRecord';
 import { queryTask, type TaskReport } from '../../../tasks/getTask';
 import type { App, Dashboard } from '../dashboard';
 import {
@@ -26,9 +22,12 @@ import { ActionProgress, ConfirmAction, MAX_DOWNLOAD, VERBS } from './action';
 import type { BulkAction, BulkActions } from './bulkActions';
 import { DeadLetterList, DeadLetterQueues } from './list';
 import { filterOf, type Selection, selectionOf, sourceOf } from './selection';
+import { readTooLate, subtasksAmong } from './tooLate';
 
 /** Refresh interval of the progress screen while a replay or discard is running, in ms. */
 const PROGRESS_MS = 700;
+/** How many dead letters the confirmation of a replay checks for a parent that no longer waits. */
+const MAX_CHECKED = 1000;
 const section = 'deadLetters';
 
 const selectionIn = ({ req }: Context): Selection => selectionOf(new URL(req.url).searchParams);
@@ -62,21 +61,22 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     }
     const offset = offsetOf(context.req.query());
     const found = await browseForDisplay(await deadQueueOf(selection), {
-      filter: filterOf(selection),
+      filter: await filterOf(dashboard, selection),
       offset,
       limit: PAGE_SIZE,
     });
+    const tooLate = await readTooLate(dashboard.withRedis, subtasksAmong(found.deadLetters));
     const queues = (await dashboard.queues()).map(({ queue }) => queue);
     return await dashboard.render(context, {
       ...screen,
-      content: <DeadLetterList {...found} {...{ selection, offset, queues }} />,
+      content: <DeadLetterList {...found} {...{ selection, offset, queues, tooLate }} />,
     });
   });
 
   app.get('/download', async (context) => {
     const selection = selectionIn(context);
     const source = await deadQueueOf(selection);
-    const all = { filter: filterOf(selection), limit: MAX_DOWNLOAD };
+    const all = { filter: await filterOf(dashboard, selection), limit: MAX_DOWNLOAD };
     // Original messages can contain secret tokens in callback URLs, so read-only users get the dead letters without the
     // originals.
     const deadLetters = dashboard.viewOf(context).mayAct
@@ -93,11 +93,14 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     if (query.selected && !query.all && !selection.id)
       return dashboard.redirect(context, link('dead-letters', selection), NOTHING_SELECTED);
     const kind = query.kind === 'discard' ? 'discard' : 'replay';
-    const { matched } = await browse(await deadQueueOf(selection), {
-      filter: filterOf(selection),
-      limit: 0,
+    const { matched: count, deadLetters } = await browseForDisplay(await deadQueueOf(selection), {
+      filter: await filterOf(dashboard, selection),
+      limit: kind === 'replay' ? MAX_CHECKED : 0,
     });
-    const content = <ConfirmAction kind={kind} selection={selection} count={matched} />;
+    const { size: tooLate } = await readTooLate(dashboard.withRedis, subtasksAmong(deadLetters));
+    const content = (
+      <ConfirmAction {...{ kind, selection, count, tooLate }} checked={deadLetters.length} />
+    );
     return await dashboard.render(context, {
       title: `${VERBS[kind]} dead letters?`,
       section,
@@ -115,6 +118,7 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     const rate = form.rate ? positive('rate', form.rate) : undefined;
     const { id } = await actions.start(kind, await deadQueueOf(selection), selection, {
       by: context.get('user').name,
+      filter: await filterOf(dashboard, selection),
       limit,
       rate,
     });
@@ -147,14 +151,26 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
 
 async function statesAfter(
   dashboard: Dashboard,
-  { kind, end, selection, keys }: BulkAction,
+  { kind, end, selection, followed }: BulkAction,
 ): Promise<Map<TaskReport['state'], number>> {
   const states = new Map<TaskReport['state'], number>();
   if (kind !== 'replay' || end === undefined) return states;
   const { queueId } = await dashboard.queue(selection.queue);
-  const reports = await dashboard.withRedis((redis) =>
-    Promise.all(keys.map((key) => queryTask(redis, { queueId, key, scope: { match: 'key' } }))),
+  const found = await dashboard.withRedis((redis) =>
+    Promise.all(
+      followed.map(async ({ id, key }) => {
+        // The task record describes the old failure until the replay is delivered.
+        const { state, deadLetterId } = await readTask(
+          redis,
+          { queueId, key },
+          'state',
+          'deadLetterId',
+        );
+        if (state === 'dead_lettered' && deadLetterId === id) return 'queued';
+        return (await queryTask(redis, { queueId, key, scope: { match: 'key' } })).state;
+      }),
+    ),
   );
-  for (const { state } of reports) states.set(state, (states.get(state) ?? 0) + 1);
+  for (const state of found) states.set(state, (states.get(state) ?? 0) + 1);
   return states;
 }

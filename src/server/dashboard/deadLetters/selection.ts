@@ -1,7 +1,10 @@
 import type { DeadLetterFilter } from '../../../deadLetters/browse';
 import type { DeadLetterQueue } from '../../../deadLetters/deadLetter';
 import { deadQueueBehind, type RegisteredQueue } from '../../../queues/queues';
+import { readSwarm } from '../../../swarms/swarm';
 import type { Dashboard } from '../dashboard';
+import { readRetryable } from '../swarms/retryable';
+import { withScope } from '../swarms/scope';
 
 /** A filter for a queue's dead letters, read from a URL or a form. */
 export interface Selection {
@@ -10,6 +13,8 @@ export interface Selection {
   /** Text to search for in the error. */
   readonly text?: string | undefined;
   readonly tenant?: string | undefined;
+  /** The ID of a swarm. Selects its failed subtasks whose parent still waits. */
+  readonly swarm?: string | undefined;
   /** One or more dead letter IDs. */
   readonly id?: string | readonly string[] | undefined;
   /** The task's idempotency key, if exactly one dead letter is selected. */
@@ -17,28 +22,46 @@ export interface Selection {
 }
 
 export function selectionOf(values: URLSearchParams): Selection {
-  const [queue = '', cause, text, tenant, key] = ['queue', 'cause', 'text', 'tenant', 'key'].map(
-    (name) => values.get(name) || undefined,
-  );
+  const [queue = '', cause, text, tenant, swarm, key] = [
+    'queue',
+    'cause',
+    'text',
+    'tenant',
+    'swarm',
+    'key',
+  ].map((name) => values.get(name) || undefined);
   const ids = values.getAll('id').filter(Boolean);
   return {
     queue,
     cause,
     text,
     tenant,
+    swarm,
     id: ids.length > 1 ? ids : ids[0],
     key: ids.length === 1 ? key : undefined,
   };
 }
 
-export function filterOf({ cause, text, tenant, id }: Selection): DeadLetterFilter {
+export async function filterOf(
+  dashboard: Dashboard,
+  { cause, text, tenant, swarm, id }: Selection,
+): Promise<DeadLetterFilter> {
+  const keys = swarm === undefined ? undefined : await retryableKeys(dashboard, swarm);
   return {
+    ofTask: keys && ((key) => keys.has(key)),
     cause,
     tenant,
     error: text?.trim() || undefined,
     ids: id === undefined ? undefined : [id].flat(),
   };
 }
+
+const retryableKeys = (dashboard: Dashboard, id: string) =>
+  withScope(dashboard, async (scope) => {
+    const swarm = await readSwarm(scope, id);
+    const children = swarm ? await readRetryable(scope.redis, swarm) : [];
+    return new Set(children.map(({ current, key }) => current?.key ?? key));
+  });
 
 export const sourceOf = (
   { broker, withRedis }: Dashboard,

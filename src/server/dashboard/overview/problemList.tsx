@@ -5,7 +5,7 @@ import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { describePause } from '../../../queues/controls';
 import { MAX_BUDGETS } from '../observation';
 import { isSevere, type Problem } from '../problems';
-import { adviceFor } from '../tasks/advice';
+import { adviceFor, replayAdvice } from '../tasks/advice';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
 import { counted, figure, sentence } from '../ui/format';
@@ -195,7 +195,7 @@ const isPausedLimit = ({ problem: { alert, name }, status }: ProblemProps): bool
  * Returns the dashboard's wording for an active problem. The alert's own `text` is more neutral, because it is also
  * sent when the alert is resolved.
  */
-function wordingOf({ alert, name, value = 0, text, hint, cause }: Problem): {
+function wordingOf({ alert, name, value = 0, text, hint, cause, tooLate = 0 }: Problem): {
   title: string;
   next: string;
 } {
@@ -203,7 +203,7 @@ function wordingOf({ alert, name, value = 0, text, hint, cause }: Problem): {
   const wordings: Partial<Record<Problem['alert'], readonly [title: string, next: string]>> = {
     dead_letters: [
       `Queue "${name}" has ${counted(value, 'dead letter')}.`,
-      `Fix the cause, then replay ${value === 1 ? 'it' : 'them'}.`,
+      replayAdvice(cause?.cause, value, tooLate),
     ],
     no_consumers: [`Tasks are queued in "${name}", and no trigger consumes them.`, hint],
     stalled: [`Queue "${name}" is stalled with ${counted(value, 'task')}.`, hint],

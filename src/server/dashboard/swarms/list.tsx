@@ -16,7 +16,7 @@ import { ofTotal, ProgressMeter, SWARM_LOOKS, swarmLink } from './parts';
 
 function progressCell(swarm: Swarm) {
   const { progress } = swarm;
-  const failed = progress.dead_lettered + progress.unpublished;
+  const failed = progress.dead_lettered + progress.unpublished + progress.too_late;
   return (
     <div class="swarm-progress">
       <small>

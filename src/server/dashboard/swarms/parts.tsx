@@ -12,6 +12,7 @@ import { type Look, STATES } from '../ui/state';
 
 export const TASK_LOOKS: Readonly<Record<SwarmTaskState | 'unknown', Look>> = {
   ...STATES,
+  too_late: { label: 'Done too late', tone: 'warn', icon: 'alert' },
   unpublished: { ...STATES.dead_lettered, label: 'Not sent' },
   unfinished: { ...STATES.unknown, label: 'Unfinished' },
 };

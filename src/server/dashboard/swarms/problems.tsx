@@ -11,13 +11,17 @@ import type { SwarmTaskState } from '../../../swarms/states';
 import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
 import { attemptsOfRecord, isRequeued } from '../../../tasks/attempts';
 import { RETRY_VERDICTS, retryObstacle } from '../../../tasks/retryNow';
+import { replayAdvice } from '../tasks/advice';
 import { checkboxValue } from '../tasks/filter';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
 import { counted, figure, sentence } from '../ui/format';
+import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { fromNow, Time } from '../ui/time';
+import { useView } from '../ui/view';
 import { childLink, swarmLink, taskFields, taskLink } from './parts';
+import { errorOf, readRetryable } from './retryable';
 import type { RowContext } from './rows';
 
 /** Maximum number of fan-out groups that are checked for tasks stuck in a paused or unconsumed queue. */
@@ -56,6 +60,7 @@ function joinRule({ join, minDone }: SwarmGroup): string {
 
 export interface ProblemSources {
   readonly examples: readonly SwarmChild[];
+  readonly retryable: readonly SwarmChild[];
   readonly queues: readonly RegisteredQueue[];
   readonly stalled: readonly StalledQueue[];
 }
@@ -75,11 +80,13 @@ export async function readProblems(
   const examples = await readExamples(swarm);
   const awaited = new Set([
     ...examples.flatMap(({ group, index, queue, current }) => {
-      if (current)
-        return current.record.state === 'retrying' || isRequeued(current.record)
-          ? taskFields(current).queue
-          : [];
-      return queue && group.states[index] === 'queued' ? queue : [];
+      const isQueued = group.states[index] === 'queued';
+      if (!current) return queue && isQueued ? queue : [];
+      const { record } = current;
+      const isReplayed = isQueued && record.state === 'dead_lettered';
+      return record.state === 'retrying' || isRequeued(record) || isReplayed
+        ? taskFields(current).queue
+        : [];
     }),
     ...[...swarm.joins].flatMap(([group, join]) =>
       stateOfJoin(group, join) === 'queued' ? taskFields(join).queue : [],
@@ -91,13 +98,15 @@ export async function readProblems(
     const isConsumed = registered?.report?.isNow;
     return isConsumed && !isPaused ? [] : { name, isPaused, workflowId: registered?.workflowId };
   };
-  return { examples, queues, stalled: (await Promise.all([...awaited].map(check))).flat() };
+  const stalled = (await Promise.all([...awaited].map(check))).flat();
+  return { examples, retryable: await readRetryable(redis, swarm), queues, stalled };
 }
 
 /** Shows the swarm's problems, with the first affected task as the example for each kind of problem. */
 export const Problems: FC<ProblemSources & { context: RowContext }> = ({
   context,
   examples,
+  retryable,
   queues,
   stalled,
 }) => {
@@ -149,21 +158,36 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
           </Retrying>
         ),
     ),
-    ...inState('dead_lettered').map((child) => {
+    ...(retryable.length > 0 ? retryable.slice(0, 1) : inState('dead_lettered')).map((child) => {
       const href = childLink(child, child.current);
       return (
         <Callout
           tone="bad"
           icon="dead"
           title={`${childName(child, withInput)} is a dead letter:`}
-          detail={errorText(child.current?.record.error ?? child.completion?.message)}
-          next="Its parent gets no result from it, even after a replay. If the result is needed, fix the cause and run the workflow again."
+          detail={errorText(errorOf(child))}
+          next={
+            retryable.length > 0
+              ? `Fix the cause, then retry while the parent still waits. ${joinRule(child.group)}`
+              : replayAdvice(errorOf(child), 1, 1)
+          }
         >
           {others('dead_lettered')}
           {href && <LinkButton href={href}>View task</LinkButton>}
+          <RetryFailed swarm={swarm} tasks={retryable} />
         </Callout>
       );
     }),
+    progress.too_late > 0 && (
+      <Callout
+        tone="warn"
+        title={`${counted(progress.too_late, 'task')} succeeded too late.`}
+        detail="The parent had stopped waiting, and did not get the result."
+        next="Copy the result from the task, or run the workflow again."
+      >
+        <LinkButton href={swarmLink(swarm, { show: 'problems' })}>View tasks</LinkButton>
+      </Callout>
+    ),
     ...inState('unpublished').map(({ completion }) => (
       <Callout
         tone="bad"
@@ -185,6 +209,27 @@ export const Problems: FC<ProblemSources & { context: RowContext }> = ({
 
 const errorText = (error = 'The error is no longer stored'): string =>
   sentence(shorten(error, 200));
+
+/** Opens the confirmation of a replay. Each queue has its own dead letters, and therefore its own button. */
+const RetryFailed: FC<{ swarm: Swarm; tasks: readonly SwarmChild[] }> = ({ swarm, tasks }) => {
+  const queues = new Set(
+    tasks.flatMap(({ current, queue }) => (current ? taskFields(current).queue : (queue ?? []))),
+  );
+  if (!useView().mayAct) return null;
+  return (
+    <>
+      {[...queues].map((queue) => (
+        <LinkButton
+          href={link('act', { queue, swarm: swarm.first.group, kind: 'replay' })}
+          icon="retrying"
+          look="primary"
+        >
+          {queues.size > 1 ? `Retry failed tasks in "${queue}"…` : 'Retry failed tasks…'}
+        </LinkButton>
+      ))}
+    </>
+  );
+};
 
 interface RetryingProps {
   readonly task: SwarmTask;

@@ -1,7 +1,8 @@
 import type { FC } from 'hono/jsx';
 
-import { formatCost, formatNames } from '../../../costs/format';
+import { formatCost, formatDollars, formatNames } from '../../../costs/format';
 import { shortId } from '../../../domain/taskTitle';
+import { DOLLAR } from '../../../domain/usage';
 import { swarmName } from '../../../swarms/names';
 import type { Outline, Selection } from '../../../swarms/outline';
 import {
@@ -101,7 +102,8 @@ export function swarmScreen(data: SwarmScreenData): Screen {
 }
 
 const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
-  const { progress, startedAt, endedAt, usage, tree } = swarm;
+  const { progress, startedAt, endedAt, usage, tree, last } = swarm;
+  const cap = last.lineage?.limit;
   const deadline = Math.min(
     ...tree.topGroups.filter(({ closedBy }) => !closedBy).map((group) => group.deadline),
   );
@@ -141,7 +143,20 @@ const Totals: FC<{ swarm: Swarm; now: number }> = ({ swarm, now }) => {
       />
       <Stat
         label={endedAt ? 'LLM cost' : 'LLM cost so far'}
-        value={usage ? formatCost(usage) : '–'}
+        value={
+          cap === undefined ? (
+            usage ? (
+              formatCost(usage)
+            ) : (
+              '–'
+            )
+          ) : (
+            <>
+              {usage ? formatCost(usage) : formatDollars(0)}{' '}
+              <small>of {formatDollars(cap / DOLLAR)}</small>
+            </>
+          )
+        }
         detail={requestsOf(swarm)}
       />
     </Stats>

@@ -7,3 +7,24 @@ export function adviceFor(error: string): string {
   if (/\bbudget\b/i.test(error)) return 'Raise the budget, then retry.';
   return 'Fix the cause, then retry.';
 }
+
+export const isSwarmCapReached = (error: string | null | undefined): boolean =>
+  /exhausted: Max Cost per Swarm/.test(error ?? '');
+
+/**
+ * Returns advice for one or more dead letters.
+ *
+ * @param tooLate how many of them are known to be subtasks whose parent no longer waits
+ */
+export function replayAdvice(
+  error: string | null | undefined,
+  count: number,
+  tooLate: number,
+): string {
+  if (isSwarmCapReached(error))
+    return 'Raise Max Cost per Swarm, then start the swarm again. A replayed subtask keeps the old limit.';
+  if (tooLate === 0) return `Fix the cause, then replay ${count === 1 ? 'it' : 'them'}.`;
+  return tooLate < count
+    ? 'Fix the cause, then replay them. Some are subtasks whose parent no longer waits, and will not get the result.'
+    : 'The parent no longer waits, and will not get the result of a replay. If the result is needed, fix the cause and run the workflow again.';
+}

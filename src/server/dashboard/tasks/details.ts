@@ -21,6 +21,7 @@ import { readTaskInput } from '../../../tasks/lists/inputs';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
+import { readTooLate, subtasksAmong } from '../deadLetters/tooLate';
 import type { Fields } from '../forms';
 import { readTaskSwarm, type TaskSwarm } from '../swarms/card';
 import { scopeOf } from './address';
@@ -42,6 +43,8 @@ export interface TaskDetails extends TaskAttempts {
   /** When the task record expires, as Unix time in ms. */
   readonly keptUntil?: number | undefined;
   readonly deadLetter?: DeadLetter | undefined;
+  /** The dead letter is that of a subtask whose parent no longer waits. */
+  readonly isTooLate?: boolean;
   /** Why the dead-letter queue could not be read. */
   readonly deadLetterError?: string | undefined;
   readonly swarm?: TaskSwarm | undefined;
@@ -74,7 +77,9 @@ export async function readTaskDetails(
   );
   if (!found.ok) return { ...details, deadLetterError: found.error };
   const [deadLetter] = found.value.deadLetters;
-  return deadLetter ? withDeadLetter(details, deadLetter) : details;
+  if (!deadLetter) return details;
+  const tooLate = await readTooLate(dashboard.withRedis, subtasksAmong([deadLetter]));
+  return { ...withDeadLetter(details, deadLetter), isTooLate: tooLate.size > 0 };
 }
 
 async function readStored(

@@ -19,7 +19,7 @@ import { State, STATES } from '../ui/state';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
 import { taskParams } from './address';
-import { adviceFor } from './advice';
+import { adviceFor, replayAdvice } from './advice';
 import { Attempts } from './attempts';
 import { CancelButton } from './cancel';
 import { Details, Input, Result, Usage } from './cards';
@@ -56,6 +56,12 @@ export function taskScreen(task: TaskDetails): Screen {
       <div class="card" id="problems">
         {report.state === 'retrying' && <Retrying {...task} />}
         {(deadLetter ?? report.state === 'dead_lettered') && <DeadLettered {...task} />}
+        {swarm?.self?.group.states[swarm.self.index] === 'too_late' && (
+          <Callout
+            tone="warn"
+            title="The parent had stopped waiting, and did not get the result."
+          />
+        )}
         {mayRun && <PauseRow queue={queue} paused={pause} />}
       </div>
       <div class="split wide">
@@ -201,11 +207,14 @@ const DeadLettered: FC<TaskDetails> = ({
   about,
   deadLetter,
   deadLetterError,
+  isTooLate,
 }) => {
   const { reason, message } = deadLetter ?? report;
   const { key, state: current } = about;
   let next: Child =
-    reason === STOPPED ? 'Replay it to run it again.' : 'Fix the cause, then replay it.';
+    reason === STOPPED && !isTooLate
+      ? 'Replay it to run it again.'
+      : replayAdvice(message, 1, isTooLate ? 1 : 0);
   if (!deadLetter)
     next = deadLetterError ?? 'Its dead letter has been replayed, discarded or removed.';
   else if (report.state === 'done')

@@ -1,0 +1,33 @@
+import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
+import { parseMembership } from '../../../domain/groups';
+import { HEADER } from '../../../domain/names';
+import { isAwaited } from '../../../groups/reopen';
+import type { WithRedis } from '../../../redis/client';
+import { type Position, positionOfKey } from '../../../swarms/group';
+
+/** The dead letter of a subtask. */
+export interface DeadSubtask extends Position {
+  readonly id: string;
+}
+
+/** Picks the subtasks. A dead letter that is too large for the index has no headers, and is recognised by its key. */
+export const subtasksAmong = (
+  deadLetters: readonly (DeadLetterSummary | DeadLetter)[],
+): DeadSubtask[] =>
+  deadLetters.flatMap((one) => {
+    const header = 'headers' in one ? one.headers[HEADER.child] : undefined;
+    const position = parseMembership(header) ?? positionOfKey(one.key ?? '');
+    return position ? { ...position, id: one.id } : [];
+  });
+
+/** Returns the IDs of the dead letters whose parent would not get the result of a replay. */
+export async function readTooLate(
+  withRedis: WithRedis,
+  subtasks: readonly DeadSubtask[],
+): Promise<ReadonlySet<string>> {
+  if (subtasks.length === 0) return new Set();
+  const awaited = await withRedis((redis) =>
+    Promise.all(subtasks.map((subtask) => isAwaited(redis, subtask))),
+  );
+  return new Set(subtasks.filter((_, at) => !awaited[at]).map(({ id }) => id));
+}

@@ -1,0 +1,24 @@
+import { isAwaited } from '../../../groups/reopen';
+import type { RedisClient } from '../../../redis/client';
+import type { SwarmChild } from '../../../swarms/children';
+import type { Swarm } from '../../../swarms/swarm';
+import { isSwarmCapReached } from '../tasks/advice';
+
+export const errorOf = ({ current, completion }: SwarmChild): string | undefined =>
+  current?.record.error ?? completion?.message;
+
+/**
+ * Returns the dead-lettered children that "Retry failed tasks" replays: their parent still waits, and the swarm's cap
+ * would not stop them again.
+ */
+export async function readRetryable(redis: RedisClient, { tree }: Swarm): Promise<SwarmChild[]> {
+  const failed = tree.knownChildren.filter(
+    (child) =>
+      child.group.states[child.index] === 'dead_lettered' && !isSwarmCapReached(errorOf(child)),
+  );
+  const examples = [...new Map(failed.map(({ group, index }) => [group, index]))];
+  const awaited = await Promise.all(
+    examples.map(async ([group, index]) => (await isAwaited(redis, { ...group, index })) && group),
+  );
+  return failed.filter(({ group }) => awaited.includes(group));
+}
