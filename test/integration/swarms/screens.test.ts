@@ -124,7 +124,7 @@ test('after a group has closed, every screen with a Replay button warns, and the
   await ada.sees(await ada.send('act', hiddenFieldsOf(await ada.html(act), 'act')), TOO_LATE);
   await scene.end('a');
   expect(await ada.read(`swarm?id=${id}&show=problems`)).toMatch(
-    /1 task succeeded too late.*did not get the result.*Topic &lt;a&gt;.*result not used/,
+    /1 task succeeded too late.*did not get the result.*Topic &lt;a&gt;.*Done too late/,
   );
   expect(await ada.read(task)).toContain('did not get the result');
 });

@@ -221,7 +221,7 @@ test('a failed child that is replayed after its group has finished is shown as d
   expect([swarm.state, swarm.rows[1], swarm.contents[1]?.note]).toEqual([
     'partial',
     '.a, Done too late',
-    'result not used',
+    'replayed, 2 attempts',
   ]);
 });
 

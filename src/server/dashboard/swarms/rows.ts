@@ -166,7 +166,7 @@ function ofChild(
     look: TASK_LOOKS[state],
     spans,
     retryAt: shown.retryAt,
-    note: state === 'too_late' ? 'result not used' : notes.filter(Boolean).join(', '),
+    note: notes.filter(Boolean).join(', '),
     usage: usageOfChild(swarm.tree, child),
   };
 }
