@@ -129,14 +129,17 @@ function currentOf(tasks: readonly SwarmTask[]): SwarmTask | undefined {
 }
 
 /**
- * Returns the state of a reopened child until its replay starts. The task record still describes the failure.
+ * Returns the state of a reopened child where `stateOf` would be wrong: until its replay starts, the task record still
+ * describes the failure, and the group may close before the replay ends.
+ *
  * `groups/lua/shared/replays.lua` describes `replaying` and `replayed`.
  */
 function stateOfReopened(
-  { group, current, completion }: SwarmChild,
+  { group, current, completion, isLate }: SwarmChild,
   replaying: string | null | undefined,
   replayed: string | null | undefined,
 ): SwarmTaskState | undefined {
+  if (replayed && isLate && completion?.end === 'done') return 'too_late';
   const { state = 'dead_lettered', deadLetterId = '' } = current?.record ?? {};
   if (completion || state !== 'dead_lettered') return undefined;
   if (replaying) return 'dead_lettered';

@@ -177,7 +177,8 @@ function stateOf({
   const hadDeadLetter = tree.knownChildren.some(
     ({ completion }) => completion?.end === 'dead_lettered',
   );
-  if (!hadDeadLetter && progress.dead_lettered + progress.unpublished === 0) return 'done';
+  if (!hadDeadLetter && progress.dead_lettered + progress.unpublished + progress.too_late === 0)
+    return 'done';
   return progress.done + progress.too_late === 0 ? 'failed' : 'partial';
 }
 

@@ -76,7 +76,9 @@ if not is_first then
   return reply('already')
 end
 redis.call('HDEL', KEY.unpublished, ARG.index)
-mark_child(KEY.children, ARG.index, ARG.ending)
+-- A replay that the group stopped waiting for keeps the mark of a failure, so that the dashboard lists it as a problem.
+local is_too_late = is_closed and ARG.ending == 'done' and redis.call('HGET', KEY.children, replayed_field)
+mark_child(KEY.children, ARG.index, is_too_late and 'dead_lettered' or ARG.ending)
 if was_counted then return reply('counted') end
 if is_closed then
   redis.call('HINCRBY', KEY.group, 'late', 1)

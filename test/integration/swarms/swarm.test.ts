@@ -225,6 +225,29 @@ test('a failed child that is replayed after its group has finished is shown as d
   ]);
 });
 
+test('a reopened child that succeeds after its group has closed is counted as done too late', async () => {
+  const scene = await startScene(world);
+  const settings = { joinWhen: 'at_least', atLeast: 1 } as const;
+  const top = await scene.split('root', ['a', 'b'], { settings });
+  await scene.end('a', FAILED);
+  expect(await replayed(world, {})).toMatchObject({ too_late: 0 });
+  for (const id of ['root', 'b', 'join', 'a']) await scene.end(id);
+  const swarm = await inScope(world, (scope) => readSwarm(scope, top));
+  expect(swarm).toMatchObject({ state: 'partial', progress: { done: 1, too_late: 1 } });
+});
+
+test('a child that is replayed while a trigger of the last release runs it is counted by its open group', async () => {
+  const { engine, closeIdle } = await loadRelease();
+  const scene = await startScene(world, { engine });
+  const top = await scene.split('root', ['a', 'b']);
+  await scene.end('a', FAILED);
+  await replayed(world, {});
+  for (const id of ['root', 'b', 'a', 'join']) await scene.end(id);
+  const swarm = await inScope(world, (scope) => readSwarm(scope, top));
+  expect(swarm).toMatchObject({ state: 'done', progress: { done: 2 } });
+  await closeIdle();
+});
+
 test('cancelling a swarm also cancels a nested group whose parent task has expired', async () => {
   const scene = await startScene(world);
   const top = await scene.split('root', ['a']);
