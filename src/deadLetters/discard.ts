@@ -76,7 +76,7 @@ export async function discardMessages(
   return { ...progress, groups: counts.groups };
 }
 
-/** An interrupted replay may have reopened a child. Without its dead letter, the parent would wait until the deadline. */
+/** An interrupted replay may have reopened a child. Without its dead letter, nothing else would end it. */
 async function endReopenedChild(
   { withRedis }: DeadLetterQueue,
   given: Delivery,

@@ -3,7 +3,8 @@
  *
  * - `too_late`: the task failed, and succeeded only after its group had closed, so the parent did not get the result.
  * - `unpublished`: no queue accepted the task.
- * - `unfinished`: the task has not ended, but its exact state is unknown because its record was not read or has expired.
+ * - `unfinished`: the task has not ended, but its exact state is unknown because its record was not read or has
+ *   expired.
  */
 export const SWARM_TASK_STATES = [
   'done',

@@ -33,7 +33,7 @@ elseif ARG.deadId and not known and (replaying_id() == ARG.deadId or was_replaye
   -- The child was reopened for a replay of this dead letter, so the report is out of date.
   return reply('already')
 elseif ARG.ending == 'done' and known and not is_closed and is_dead_lettered(known) then
-  -- The child succeeded without being reopened. For example, its execution outlasted the timeout, or was retried in n8n.
+  -- The child succeeded without being reopened. For example, its execution outlasted the timeout.
   uncount_dead_letter(ARG.index)
 end
 

@@ -8,7 +8,8 @@
 -- include groups/replays
 -- include redis/clock
 local group = read_fields(KEY.group, 'state', 'writer', 'due')
-if group.state ~= 'open' or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce or tonumber(group.due) <= now_ms then return 0 end
+if group.state ~= 'open' or string.sub(group.writer, 1, #ARG.nonce) ~= ARG.nonce then return 0 end
+if tonumber(group.due) <= now_ms then return 0 end
 local completion = redis.call('HGET', KEY.completions, ARG.index)
 if completion and not is_dead_lettered(completion) then return 0 end
 -- If this dead letter was replayed before and the child has not ended since, that replay is still under way.

@@ -8,6 +8,7 @@ import { replayChild } from '../../../src/groups/reopen';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { readGroupRecord } from '../../../src/redis/groupRecord';
 import { readTask } from '../../../src/redis/taskRecord';
+import { redisOf, runCli } from '../../support/cli';
 import { payFor } from '../../support/costs';
 import { queueOf, replayed } from '../../support/deadLetterWorld';
 import {
@@ -103,7 +104,9 @@ test('a replay does not reopen a closed group, and reports that the result comes
   const { workers, parents, group } = await startWithFailure();
   await workers.end(1);
   await parents.join();
-  expect(await replayAll({ dryRun: true })).toMatchObject({ replayed: 0, too_late: 1 });
+  const dryRun = ['dead-letters', 'replay', CHILDREN, '--all', '--dry-run', ...redisOf(world)];
+  const { out } = await runCli(dryRun, { env: { RABBITMQ_URL: world.vhostUrl } });
+  expect(out).toMatch(/1 too late: .* will not get the results/);
   expect(await replayAll()).toMatchObject({ replayed: 1, too_late: 1 });
   await workers.end(0);
   expect(await groupOf(world, group)).toMatchObject({ state: 'closed', done: 1, dead_lettered: 1 });

@@ -1,5 +1,5 @@
--- Counts and uncounts the failed children of an open group. The group's `failures` field lists the first 20 for the join,
--- as comma-separated JSON. The script must declare `GROUP_KEYS`.
+-- Counts and uncounts the failed children of an open group. The group's `failures` field lists the first 20 for the
+-- join, as comma-separated JSON. The script must declare `GROUP_KEYS`.
 --
 -- Entries are handled as text, because cjson rejects some error messages, such as those with half a surrogate pair. A
 -- search for a quoted name cannot match inside a message, where quotes are escaped.
