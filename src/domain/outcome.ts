@@ -14,7 +14,8 @@
  *
  * - A cancellation overrides everything except a success.
  * - A node's report overrides the end of the execution.
- * - If several nodes report, the first wins. The exception is Complete, which replaces any other outcome.
+ * - If several nodes report, the first wins. The exception is Complete, which replaces any other outcome
+ *   unless that outcome was reported as final.
  * - If the end of the execution is reported several times, the first report wins.
  * - A timeout counts as a failure, unless a success arrives later.
  *
@@ -101,12 +102,15 @@ const outcomeSchema = z.discriminatedUnion('kind', [
    * - If `counts` is true, the retry counts towards Max Attempts.
    * - If only `isFree` is true, the retry is not counted at all.
    * - If neither is true, the retry counts towards a separate limit, tracked in `snoozes`.
+   *
+   * `needsSlot` means that the task found no n8n slot in which to wait for its children.
    */
   z.object({
     kind: z.literal('retry_later'),
     afterMs: z.number().nonnegative().optional(),
     counts: z.boolean(),
     isFree: z.boolean().optional(),
+    needsSlot: z.boolean().optional(),
     message: z.string(),
   }),
   /**

@@ -34,8 +34,12 @@ interface CompleteOptions {
   readonly isNotJson?: boolean | undefined;
 }
 
-/** Outcomes that a node reports for its delivery. The options apply to `complete`. */
-export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> & CompleteOptions;
+/** Outcomes that a node reports for its delivery. */
+export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> &
+  CompleteOptions & {
+    /** Refuses a later Complete from the same run, because the run goes on without data that its result would need. */
+    readonly isFinal?: boolean;
+  };
 
 export interface ReportResult {
   /** Whether this call recorded the outcome. */
@@ -47,7 +51,7 @@ export interface ReportResult {
 }
 
 type Reply = [
-  kind: 'recorded' | 'already' | 'stale' | 'other',
+  kind: 'recorded' | 'already' | 'stale' | 'other' | 'interrupted',
   before: string,
   membership?: string,
 ];
@@ -56,6 +60,7 @@ type Reply = [
  * Reports the outcome of a delivery, from any process and at any time. The trigger is notified and settles the task.
  *
  * @throws ValidationError if this attempt no longer owns the task, unless the outcome is `complete`
+ * @throws ValidationError for `complete` after a final outcome of the same attempt
  * @throws ValidationError if another task has reused the task's key
  * @throws ValidationError if the result cannot be stored, unless `omitsResult` is set. The task is also dead-lettered.
  * @throws UnavailableError while Redis is unavailable; safe to repeat
@@ -63,7 +68,7 @@ type Reply = [
 export async function reportOutcome(
   redis: RedisClient,
   token: LiveToken,
-  { checksMemory, omitsResult, isNotJson, ...outcome }: NodeOutcome,
+  { checksMemory, omitsResult, isNotJson, isFinal, ...outcome }: NodeOutcome,
 ): Promise<ReportResult> {
   const { key } = token;
   const prepared =
@@ -72,13 +77,22 @@ export async function reportOutcome(
       : undefined;
   const [reply, before] = prepared
     ? await recordComplete(redis, token, prepared)
-    : await recordOutcome(redis, token, outcome, { deletesResponses: doubtsResponses(outcome) });
+    : await recordOutcome(redis, token, outcome, {
+        deletesResponses: doubtsResponses(outcome),
+        isFinal,
+      });
   switch (reply) {
     case 'other':
       throw new ValidationError(
         'Delivery',
         `belongs to an earlier task with the key "${key}"`,
         'Nothing was recorded. The key now belongs to a task with different content, which reports its own outcome.',
+      );
+    case 'interrupted':
+      throw new ValidationError(
+        'Delivery',
+        `belongs to a run of task "${key}" that Run in Parallel interrupted: "complete" was not recorded`,
+        "n8n had no slot for the subtasks, so this run lacks their results. The task's history shows whether it runs again.",
       );
     case 'stale':
       throw stale(outcome.kind, key, before);
@@ -129,7 +143,7 @@ async function recordComplete(
  * Any of the responses could be at fault, so a result of true clears the task's whole response cache before the retry.
  */
 function doubtsResponses(outcome: NodeOutcome): boolean {
-  // `isFree` means that this package postponed the task because of a budget. No LLM response caused that.
+  // `isFree` means that this package postponed the task for a budget or an n8n slot. No LLM response caused that.
   if (outcome.kind === 'retry_later') return !outcome.isFree;
   if (outcome.kind !== 'fail') return false;
   const { refusal, name } = outcome.error;
@@ -192,8 +206,13 @@ export async function recordOutcome(
   outcome: TaskOutcome,
   {
     deletesResponses,
+    isFinal,
     output,
-  }: { deletesResponses?: boolean; output?: StoredResult | undefined } = {},
+  }: {
+    deletesResponses?: boolean;
+    isFinal?: boolean | undefined;
+    output?: StoredResult | undefined;
+  } = {},
 ): Promise<Reply> {
   const { keys } = redis;
   const data = serializeOutcome(outcome);
@@ -215,6 +234,7 @@ export async function recordOutcome(
       hasSucceeded: outcome.kind === 'ended' && outcome.end.kind === 'succeeded',
       laterResult: outcome.kind === 'complete' ? laterResult(outcome, data) : undefined,
       deletesResponses,
+      isFinal,
       output: output && serializeOutput(output),
     },
   );
@@ -291,6 +311,7 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
     hasSucceeded: lua.flag,
     laterResult: lua.optional(lua.text),
     deletesResponses: lua.optional(lua.flag),
+    isFinal: lua.optional(lua.flag),
     output: lua.optional(lua.text),
   },
   reply: lua.reply<Reply>(),

@@ -2,6 +2,7 @@
 --
 -- - `complete` is accepted even from a run that has lost the lease. The first explicit result is stored even if the
 --   task is already done (see `shared/result.lua`).
+-- - `complete` is refused from a run that has reported a final outcome.
 -- - Other explicit outcomes need the current fencing token, and the first one wins.
 -- - An explicit outcome takes precedence over the end of the execution.
 -- - An execution that succeeds after losing the lease counts as `complete`, with three exceptions:
@@ -18,9 +19,11 @@
 -- ARG.hasSucceeded: whether the execution succeeded
 -- ARG.laterResult: the result to store if the task is already complete
 -- ARG.deletesResponses: delete the task's cached LLM responses when the outcome is recorded
+-- ARG.isFinal: the run may not replace this outcome with `complete`
 -- ARG.output: the output of a successful execution (`none` for no items; nil if not reported)
 -- Reply:
---   1. `recorded`, `already`, `stale` (the run no longer owns the task) or `other` (the key was reused)
+--   1. `recorded`, `already`, `stale` (the run no longer owns the task), `other` (the key was reused) or
+--      `interrupted` (the run has reported a final outcome)
 --   2. the task's previous state, or the earlier outcome if one is still unsettled
 --   3. the task's group membership, if this call finished the task or it was already done
 -- include conversations/occupancy
@@ -36,6 +39,7 @@ local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'fingerprint', '
   'answers', 'retry_id', 'callbacks', 'occupied', 'result_source')
 local state, group = task.state or '', task.group or ''
 if is_other_content(task, ARG.fingerprint) then return {'other', state} end
+if ARG.outcome == 'complete' and is_not_done(task, FINAL .. ARG.fence) then return {'interrupted', state} end
 local is_current = (state == 'running' or state == 'waiting') and task.fence == ARG.fence
 -- The execution has ended, so unblock its conversation. The trigger does this too, but may have crashed.
 if ARG.outcome == 'ended' and task.occupied and vacate(KEY.task, ARG.fence) then wake_waiters(KEY.task, task) end
@@ -89,7 +93,7 @@ redis.call('HSET', KEY.task, 'outcome', ARG.outcome, 'outcome_data', ARG.data)
 if ARG.deletesResponses then delete_responses(KEY.task, task) end
 if ARG.output then redis.call('HSET', KEY.task, 'output', ARG.output) end
 if ARG.outcome ~= 'ended' then
-  mark_not_done(KEY.task, task, ARG.fence)
+  mark_not_done(KEY.task, task, (ARG.isFinal and FINAL or '') .. ARG.fence)
   redis.call('HDEL', KEY.task, 'output')
 end
 if state == 'waiting' then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end

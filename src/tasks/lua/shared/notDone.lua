@@ -3,10 +3,11 @@
 -- - The execution started too late, and skipped the task.
 --
 -- In both cases, `mark_not_done` adds the attempt's fencing token to the task's `not_done` field. `is_not_done` looks
--- for a token there.
+-- for a token there. A token with the prefix `FINAL` belongs to a run from which not even Complete is accepted.
 --
 -- The field holds the last 50 tokens, at 17 characters each. It is kept when a new task reuses the key, because an
 -- execution of the old task may still be running.
+local FINAL = '!'
 local function is_not_done(task, fence) return task.not_done ~= nil and string.find(task.not_done, fence, 1, true) ~= nil end
 local function mark_not_done(key, task, fence)
   if is_not_done(task, fence) then return end

@@ -79,6 +79,17 @@ const OUTCOMES: readonly NodeOutcome[] = [
   { kind: 'retry_later', afterMs: 5000, counts: true, message: 'later' },
   { kind: 'retry_later', afterMs: 5000, counts: false, message: 'later' },
   { kind: 'dead_letter', message: 'enough' },
+  // Run in Parallel found no n8n slot in which to wait.
+  {
+    kind: 'retry_later',
+    afterMs: 5000,
+    counts: false,
+    isFree: true,
+    needsSlot: true,
+    isFinal: true,
+    message: 'no slot',
+  },
+  { kind: 'fail', error: FAILURE, isFinal: true },
 ];
 
 /** A random index into a list of processes, messages or runs. It wraps around if the list is shorter. */

@@ -24,6 +24,7 @@ type Field =
   | 'retry_at'
   | 'retry_id'
   | 'attempts'
+  | 'not_done'
   | 'crashes'
   | 'released'
   | 'outcome'

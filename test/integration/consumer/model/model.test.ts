@@ -115,6 +115,19 @@ describe('a task ends exactly once when', () => {
     });
   });
 
+  test('it is postponed during an in-process wait, and its execution then reports Complete', async () => {
+    await expectEachTaskToEnd(async (simulation) => {
+      await simulation.take(0, 1);
+      await simulation.waitInPlace(simulation.run());
+      const postponed = { ...LATER, counts: false, isFree: true, isFinal: true };
+      await simulation.report(simulation.run(), postponed);
+      await simulation.report(simulation.run(), { kind: 'complete' });
+      await simulation.notify(true);
+      await simulation.end(SUCCEEDED, 9);
+      expect(await simulation.hashOf('a')).toMatchObject({ state: 'retrying', attempts: '0' });
+    });
+  });
+
   test.each([0, 1, 2, 3, 4])(
     'a process crashes %i steps into Retry Now, and the original retry arrives after the task record is gone',
     async (steps) => {

@@ -172,8 +172,12 @@ export class Simulation {
   /** Simulates a workflow node that reports an outcome, such as Task: Complete. */
   async report(run: SimulatedRun, outcome: NodeOutcome): Promise<void> {
     this.reported.add(run.token.key);
-    run.completed ||= outcome.kind === 'complete';
-    await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
+    const { not_done: notDone } = await this.hashOf(run.token.key);
+    // Ask the record, because Redis forgets a final outcome when it loses the record.
+    const isInterrupted = notDone?.includes(`!${run.token.fence}`) === true;
+    run.completed ||= outcome.kind === 'complete' && !isInterrupted;
+    const reply = await reportOutcome(this.redis, run.token, outcome).catch(ifRefused);
+    if (isInterrupted && reply?.recorded) throw new Error('a final outcome was replaced');
   }
 
   /**
