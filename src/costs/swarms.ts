@@ -104,6 +104,33 @@ async function locate(redis: RedisClient, task: SwarmTask) {
   return { record, child, isJoin: joined !== undefined, lineage, swarm };
 }
 
+/** Identifies a task in the result of `pathInSwarm`. */
+export const nameInSwarm = ({ queueId, key }: TaskName): string => `${queueId} ${key}`;
+
+const pathOf = (swarm: string, ancestors: readonly TaskName[]): string[] => [
+  swarm,
+  ...ancestors.map(nameInSwarm).reverse(),
+];
+
+/**
+ * Returns the names from a swarm's root down to a task, as the task's children will see them. The first name is the
+ * swarm ID, which also stands for a root that has no task.
+ */
+export async function pathInSwarm(redis: RedisClient, task: SwarmTask): Promise<string[]> {
+  const { isJoin, lineage, swarm } = await locate(redis, task);
+  const above = lineage?.ancestors ?? [];
+  return pathOf(swarm, isJoin && lineage ? above : [task, ...above]);
+}
+
+/** Returns the `pathInSwarm` of a child's parent. Empty for a task that is not a child. */
+export async function ancestorsOfChild(
+  redis: RedisClient,
+  child: GroupName | undefined,
+): Promise<string[]> {
+  const lineage = await readLineage(redis, child);
+  return lineage ? pathOf(lineage.swarm, lineage.ancestors) : [];
+}
+
 /**
  * Finds the swarm of a task that is about to make an LLM request.
  *

@@ -188,6 +188,9 @@ export class Keys {
    */
   readonly fullWorkers = (installation: string) =>
     `${this.base}:{workers|${short(installation)}}:full-workers`;
+  /** Hash: the executions that keep an n8n slot while they wait. `shared/waiterEntries.lua` describes the fields. */
+  readonly waiters = (installation: string) =>
+    `${this.base}:{workers|${short(installation)}}:waiters`;
   /** Sorted set: pending callbacks. `shared/callbackIndex.lua` describes the scores. */
   readonly callbacks = (queueId: string) => `${this.ofQueue(queueId)}:callbacks`;
   /**

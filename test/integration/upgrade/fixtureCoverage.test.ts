@@ -36,6 +36,7 @@ const KEYS_LEFT_OUT: Readonly<Record<string, string>> = {
   'missing-internals': 'a status of running processes, which each of them renews',
   '{workers|*}:full-workers':
     'the heartbeats of running workers, which do not outlive their process',
+  '{workers|*}:waiters': 'the heartbeats of running executions, which do not outlive their process',
   '{*}:dead-letters:reader': 'a lock that exists only while a dead-letter queue is read',
   '{group|*}:group:unpublished': 'exists only while a fan-out publishes its children',
   '{rate-limit|*}:rate-limit:waiters': 'waiting requests, which do not outlive their process',
