@@ -31,6 +31,8 @@ const JOBS = {
 
   /** Renews the leases of running tasks. */
   leases: 'idle',
+  /** Renews the n8n slots that are reserved for tasks that may wait in place. */
+  waiterSlots: 'idle',
   /** Renews the permits of tenant limits. */
   tenantPermits: 'idle',
   /** Renews the reservations of the trigger's rate limit. */

@@ -137,6 +137,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     delayRoute: options.delayRoute,
     hasDeadLetter: options.hasDeadLetter,
     guard: options.guard,
+    lacksSlot: (task): void => admission.waiterGate?.postponed(task),
     sendCallbacks: () => jobs.request('callbacks'),
   });
   const { settlement, publisher, groupProgress, callbacks } = settling;
@@ -164,6 +165,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     groupProgress,
     outageGate,
     rateLimits,
+    instance: options.instance,
     backlogCapacity: options.backlogCapacity,
     tenantWindowMs: options.tenantWindowMs,
     prefetch: () => autoPrefetch.prefetch,

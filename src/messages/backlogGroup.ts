@@ -19,6 +19,13 @@ export const tenantGroupOf = (task: Task): string =>
 export const keyGroupOf = ({ key }: Task): string => `key:${key}`;
 
 /**
+ * The group of a task that waits for an n8n slot (`WaiterGate`). The children of each fan-out form their own group,
+ * because they may be entitled to a slot while earlier tasks are not.
+ */
+export const parentGroupOf = (task: Task): string =>
+  `parents:${task.child?.group ?? ''}:${tenantGroupOf(task)}`;
+
+/**
  * Returns the timestamp by which waiting tasks are ordered (Unix time in ms). A redelivered message without a timestamp
  * gets 0, so that it sorts ahead of the messages that a trigger has republished, which always have a timestamp.
  */

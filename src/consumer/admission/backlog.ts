@@ -40,7 +40,7 @@ export interface Place {
   /**
    * What the delivery is waiting for:
    *
-   * - `tenant`: its tenant's limits to allow another task
+   * - `tenant`: its tenant's limits to allow another task, or an n8n slot
    * - `key`: the end of an earlier task with the same idempotency key
    * - `stalled_key`: like `key`, but the earlier task is not running in this process
    * - `lease`: the lease on its own task. Later tasks with the same key may be waiting for this task

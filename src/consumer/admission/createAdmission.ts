@@ -15,6 +15,7 @@ import { RateLimitGate } from './rateLimitGate';
 import { slotGate, Slots } from './slots';
 import { TenantGate } from './tenantGate';
 import { TenantPermits } from './tenantPermits';
+import { WaiterGate } from './waiterGate';
 import { WaitingRoom, type WaitingRoomOptions } from './waitingRoom';
 import { WaitQueues } from './waitQueues';
 import { wantedGate } from './wantedGate';
@@ -24,6 +25,8 @@ export interface AdmissionOptions extends Omit<
   'slots' | 'backlog' | 'waitQueues' | 'gates'
 > {
   readonly groupProgress: Pick<GroupProgress, 'admit'>;
+  /** ID of the n8n installation. */
+  readonly instance: string | undefined;
   readonly ids: IdWriter;
   readonly outageGate: OutageGate;
   readonly rateLimits: RateLimits;
@@ -47,13 +50,17 @@ export interface Admission {
   readonly waitingRoom: WaitingRoom;
   /** The gates (admission checks) that run after the task's lease has been acquired. */
   readonly leasedGates: readonly Gate<Requeue | Reject, Lease>[];
+  /** Undefined if the consumer does not run in n8n. */
+  readonly waiterGate: WaiterGate | undefined;
   /** The background jobs of the gates. A limit that is not set has no job. */
-  readonly jobs: Partial<Record<'waitingRoom' | 'tenantPermits' | 'reservations', Job>>;
+  readonly jobs: Partial<
+    Record<'waitingRoom' | 'waiterSlots' | 'tenantPermits' | 'reservations', Job>
+  >;
 }
 
 /**
- * Creates the admission checks, which run in this order: tenant limits, lease, concurrency slot, circuit breaker, rate
- * limit. To add a limit, add a gate to `gates` (before the lease) or `leasedGates` (after it).
+ * Creates the admission checks, which run in this order: n8n slot for a wait in place, tenant limits, lease, concurrency
+ * slot, circuit breaker, rate limit. To add a limit, add a gate to `gates` (before the lease) or `leasedGates` (after it).
  */
 export function createAdmission(options: AdmissionOptions): Admission {
   const { settings, redis, queueId, emit, waitForRedis, onUnavailable } = options;
@@ -66,6 +73,15 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const jobs: Admission['jobs'] = {};
 
   const gates: Gate<Requeue | Spill>[] = [];
+  const { instance } = options;
+  const waiterGate =
+    instance === undefined
+      ? undefined
+      : new WaiterGate({ settings, redis, queueId, instance, waitForRedis, waitQueues, backlog });
+  if (waiterGate) {
+    gates.push((ticket) => waiterGate.enter(ticket));
+    jobs.waiterSlots = waiterGate.job();
+  }
   if (tenantAtOnce || tenantPerMinute) {
     const permits = new TenantPermits({
       settings,
@@ -116,7 +132,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     gates,
   });
   jobs.waitingRoom = waitingRoom.job();
-  return { slots, backlog, waitingRoom, leasedGates, jobs };
+  return { slots, backlog, waitingRoom, leasedGates, waiterGate, jobs };
 }
 
 /**

@@ -12,7 +12,7 @@ import type { Wait } from './ticket';
  *
  * | the delivery waits for | hold time | requeue delay afterwards |
  * |---|---|---|
- * | its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
+ * | an n8n slot, its tenant's limits, or an earlier task with its key | 4 x H, at most 4 min (5 s without a message ID) | 0.8 s |
  * | a lease that another process holds | H | 30 s |
  * | an execution in another process | T | 30 s |
  * | a concurrency slot | T / 2 from the start of this wait | 30 s |
@@ -69,6 +69,7 @@ export function holdUntil(wait: Wait, task: Task, settings: HoldSettings): numbe
 
 function holdMsFor(wait: Wait, task: Task, { holdMs, taskTimeoutMs }: HoldSettings): number {
   switch (wait) {
+    case 'n8n_slot':
     case 'tenant':
     case 'key':
       return task.messageId === '' && !task.seenBefore

@@ -3,7 +3,8 @@ import type { Task } from '../../domain/task';
 import { groupIn } from '../../messages/backlogGroup';
 
 /** What a delivery can wait for. `holdTimes.ts` limits each wait. */
-export type Wait = 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
+export type Wait =
+  'n8n_slot' | 'tenant' | 'key' | 'lease' | 'execution' | 'slot' | 'outage' | 'rate_limit';
 
 /** A delivery's handle to a concurrency slot, which it must hold to run its task. */
 export interface Slot {

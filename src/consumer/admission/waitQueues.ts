@@ -64,6 +64,10 @@ export class WaitQueues {
     return this.queues.size === 0;
   }
 
+  has(name: string): boolean {
+    return this.queues.has(name);
+  }
+
   join(name: string, waiter: Waiter): Waiter {
     const queue = this.queues.get(name) ?? { waiters: [], urgentInTurn: 0 };
     this.queues.set(name, queue);

@@ -8,7 +8,7 @@ import { DeadLetterIndex } from '../../deadLetters/deadLetterIndex';
 import type { EmitEvent } from '../../domain/events';
 import type { RunHost } from '../../domain/host';
 import { type BrokerSettings, type ConsumerSettings, declaredDelayMs } from '../../domain/settings';
-import type { WorkflowName } from '../../domain/task';
+import type { Task, WorkflowName } from '../../domain/task';
 import { GroupProgress } from '../../groups/progress';
 import { releaseOf } from '../../messages/release';
 import { extendResult, loadResult } from '../../payloads/resultPayloads';
@@ -57,6 +57,8 @@ export interface SettlementPartOptions {
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
+  /** Called before a task is postponed because it found no n8n slot in which to wait for its children. */
+  lacksSlot(task: Task): void;
   /** Runs the job `callbacks` now. */
   sendCallbacks(): void;
 }
@@ -120,8 +122,9 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     callbacks,
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
-    decideNextState: (result, { task, attemptInfo }) =>
-      decideNextState(result, {
+    decideNextState: (result, { task, attemptInfo }) => {
+      if (result.kind === 'retry_later' && result.needsSlot) options.lacksSlot(task);
+      return decideNextState(result, {
         task,
         attemptInfo,
         policy: settings.retry,
@@ -129,7 +132,8 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
         isEarly: releaseOf(task)?.cause === 'outage_ended',
         now: currentTime(),
         random: Math.random(),
-      }),
+      });
+    },
     hasDeadLetter: (id, orRemoved) =>
       retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',
