@@ -6,6 +6,7 @@
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { Consumer, registerTrigger } from './consumer/consumer';
 export { previewJson, previewMessage, previewSamples } from './consumer/testDelivery';
+export { Alarm } from './core/alarm';
 export {
   formatError,
   isAgentSwarmError,
@@ -62,6 +63,7 @@ export {
 export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
 export { type PaidCall, withoutGrants } from './costs/recordCosts';
 export { type CallNames, forgetAnswers } from './costs/responseCache';
+export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';
 export { logAct } from './deadLetters/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
@@ -123,7 +125,9 @@ export { FullWorker } from './groups/fullWorkers';
 export { type ChildReport, getChildren, getGroup } from './groups/get';
 export { handOff, type HandOffWork } from './groups/handOff';
 export { readSentData } from './groups/sentData';
+export type { Holder } from './groups/slotDeadlock';
 export { checkWakeUp, type HostTimer, planWakeUp } from './groups/suspension';
+export { RENEW_WAITER_MS, type SlotRequest, Waiters } from './groups/waiters';
 export { parseJson } from './messages/body';
 export { claimsOfResult, claimsWithin, mayJoin, passedOn, type PassOn } from './messages/grants';
 export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './metering/apiRequests';
@@ -228,7 +232,7 @@ export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks
 export { queryTask, unknownTask } from './tasks/getTask';
 export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
 export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
-export { beginInPlaceWait } from './tasks/inPlaceWait';
+export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export {
   cancelQueried,

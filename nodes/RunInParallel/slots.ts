@@ -53,9 +53,8 @@ const never = () => new Promise<void>(() => undefined);
 export async function holdSlot(
   context: IExecuteFunctions,
   root: ChainLink,
-  limit: ConcurrencyLimit | undefined,
+  limit: ConcurrencyLimit,
 ): Promise<HeldSlot | undefined> {
-  if (!limit || !usesSlot(root, limit)) return { starved: never(), release: () => undefined };
   const count = (change: number) => {
     const nodes = (waiting.get(root.id) ?? 0) + change;
     if (nodes > 0) waiting.set(root.id, nodes);
@@ -99,7 +98,7 @@ async function leaveFullWorkers(): Promise<void> {
  * Returns whether an execution counts towards n8n's concurrency limit. Fire-and-forget sub-workflows never count. In
  * regular mode, test runs and error workflows do not count either.
  */
-function usesSlot({ mode, isDetached }: ChainLink, limit: ConcurrencyLimit): boolean {
+export function usesSlot({ mode, isDetached }: ChainLink, limit: ConcurrencyLimit): boolean {
   if (limit.of === 'worker') return !(mode === 'integrated' && isDetached);
   return mode === 'webhook' || mode === 'trigger' || mode === 'chat';
 }

@@ -37,6 +37,7 @@ export class StopGuard {
   /** Maps each group ID to whether a retry of the parent task would reuse that group. */
   private readonly groups = new Map<string, boolean>();
   private keepsForRetry = false;
+  private keepsAll = false;
 
   constructor(
     private readonly context: IExecuteFunctions,
@@ -73,6 +74,15 @@ export class StopGuard {
     if (this.signal.aborted || this.closed.signal.aborted) return;
     this.stopped.abort(error);
     this.cancelGroups();
+  }
+
+  /**
+   * Like `abort`, for a task that will run again. The groups of a top-level execution are kept, even in the last
+   * attempt, because the next run finds them again and would otherwise get canceled children.
+   */
+  postponed(error: Error): void {
+    this.keepsAll = this.context.getMode() !== 'integrated';
+    this.abort(error);
   }
 
   /**
@@ -118,7 +128,7 @@ export class StopGuard {
 
   private cancelGroups(): void {
     for (const [group, isRetried] of this.groups) {
-      if (!(isRetried && this.keepsForRetry)) void this.cancel(group);
+      if (!this.keepsAll && !(isRetried && this.keepsForRetry)) void this.cancel(group);
     }
     this.groups.clear();
   }

@@ -1,15 +1,22 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { awaitGroup, beginInPlaceWait, retryWhileUnavailable } from '../../src/internal';
+import {
+  awaitGroup,
+  beginInPlaceWait,
+  isFollowed,
+  retryWhileUnavailable,
+} from '../../src/internal';
 import { requireRedis } from '../AgentSwarm/credentials';
 import type { ChainLink } from '../internals/callChain';
-import { type ConcurrencyLimit, concurrencyLimit } from '../internals/concurrency';
+import { concurrencyLimit } from '../internals/concurrency';
 import { nodeError } from '../shared/errors';
 import { behaviourOf } from '../shared/versions';
-import { findWaitingCaller, type WaitingCaller } from './callers';
-import { holdSlot } from './slots';
+import { findWaitingCaller } from './callers';
+import { describeStarvation, failWith, postpone, refuseLastSlot, type Shortage } from './noSlot';
+import { type HeldSlot, holdSlot, usesSlot } from './slots';
 import type { StopGuard } from './stopGuard';
 import type { SentGroup } from './types';
+import { Waiter } from './waiter';
 
 export interface InPlace {
   /**
@@ -26,8 +33,8 @@ export interface InPlace {
  * this before sending any task.
  *
  * @returns undefined if the execution should be suspended
- * @throws NodeOperationError if the execution must block, but would leave no concurrency slot for its child tasks
- *   (see `refuseOrWarn`)
+ * @throws NodeOperationError if the execution must block, but would leave too few concurrency slots for its child
+ *   tasks: see `noSlot.ts`
  */
 export async function prepareInPlace(
   context: IExecuteFunctions,
@@ -39,17 +46,18 @@ export async function prepareInPlace(
   const caller = findWaitingCaller(chain, { trigger, isWorker: limit?.of === 'worker' });
   const root = chain.at(-1);
   if (!caller || !root) return undefined;
-  const slot = await holdSlot(context, root, limit);
-  const starvation = () => describeStarvation(caller, limit as ConcurrencyLimit);
-  if (!slot) {
-    refuseOrWarn(context, caller, starvation());
-    return undefined;
-  }
-  void slot.starved.then(() =>
-    guard.abort(nodeError(context.getNode(), { message: starvation() })),
-  );
+  const release =
+    limit && usesSlot(root, limit)
+      ? await keepSlot(root, guard, {
+          context,
+          caller,
+          limit,
+          waiter: await Waiter.open(context, root, limit),
+        })
+      : () => undefined;
+  if (!release) return undefined;
   return {
-    release: slot.release,
+    release,
     async wait(groups) {
       if (groups.length === 0) return;
       const { signal } = guard;
@@ -69,29 +77,41 @@ export async function prepareInPlace(
 }
 
 /**
- * Explains that no concurrency slot is left for the child tasks, and how to fix that. Both parts go in one string,
- * because a calling workflow shows only an error's message, not its description.
+ * Obtains permission to keep the execution's n8n slot. The waiters' share applies first (`Waiter`), and then the rule
+ * that no execution takes the last slot (`holdSlot`).
+ *
+ * @returns a function that releases the slot, or undefined if the execution must be suspended
  */
-function describeStarvation({ name, remedy }: WaitingCaller, limit: ConcurrencyLimit): string {
-  const { of, slots, setting } = limit;
-  const where = of === 'worker' ? ' on any worker' : '';
-  const more = of === 'worker' ? `Add a worker, or raise ${setting}` : `Raise ${setting}`;
-  return `n8n's concurrency limit leaves no slot for the tasks${where}. ${name} needs their results, so this execution would keep its own slot while it waits. ${more} (now ${slots}) above the number of executions that wait at the same time${remedy ? `, or ${remedy}` : ''}.`;
-}
-
-/**
- * Reports that the execution cannot keep running while it waits for its child tasks. If this only warns, the
- * execution is suspended instead.
- */
-function refuseOrWarn(context: IExecuteFunctions, caller: WaitingCaller, problem: string): void {
-  const node = context.getNode();
-  if (behaviourOf(node).failsWithoutFreeSlot) {
-    throw nodeError(node, { message: problem, description: 'No task was sent.' });
+async function keepSlot(
+  root: ChainLink,
+  guard: StopGuard,
+  shortage: Shortage,
+): Promise<(() => void) | undefined> {
+  const { context, limit, waiter } = shortage;
+  const hasTasks = waiter.tasks.length > 0;
+  // The share does not postpone a resumed execution, because its task would repeat the wait, such as an approval.
+  const keepsShare =
+    hasTasks && behaviourOf(context.getNode()).leavesShareOfSlots && isFollowed(root.id);
+  let slot: HeldSlot | undefined;
+  try {
+    if (waiter.interruption) throw await failWith(context, waiter.interruption);
+    if (!(await waiter.add(keepsShare))) throw await postpone(shortage);
+    slot = await holdSlot(context, root, limit);
+    if (!slot) await refuseLastSlot(shortage);
+  } finally {
+    if (!slot) waiter.close();
   }
-  const message = `${caller.name} does not get the results of "${node.name}", because the execution is suspended instead. ${problem}`;
-  context.addExecutionHints?.({ message, type: 'warning', location: 'outputPane' });
-  context.logger?.warn(`Agent Swarm: ${message}`, {
-    workflowId: context.getWorkflow().id,
-    executionId: context.getExecutionId(),
+  if (!slot) return undefined;
+  const { starved, release } = slot;
+  let isWaiting = true;
+  void Promise.race([starved, waiter.evicted]).then(async () => {
+    if (!isWaiting) return;
+    if (hasTasks) guard.postponed(await postpone(shortage));
+    else guard.abort(nodeError(context.getNode(), { message: describeStarvation(shortage) }));
   });
+  return () => {
+    isWaiting = false;
+    release();
+    waiter.close();
+  };
 }

@@ -8,7 +8,8 @@ import {
   type RunError,
   type WithRedis,
 } from '../../src/internal';
-import { type FinderContext, liveTokenOf, ownDeliveries } from './deliveryFinder';
+import { type FinderContext, isStartedByTask, liveTokenOf, ownDeliveries } from './deliveryFinder';
+import { registerCaller } from './failExecution';
 import { readRunError } from './runError';
 import { taskOutputsOf } from './taskOutputs';
 import {
@@ -177,6 +178,7 @@ export function followResumed(
 ): void {
   const mode = context.getMode();
   if (isTest(context) || (mode !== 'trigger' && mode !== 'retry')) return;
+  if (isStartedByTask(context)) registerCaller(context);
   onExecutionEnd(context, async (end) => {
     const tokens = ownDeliveries(context).flatMap((one) => liveTokenOf(one) ?? []);
     const withRedis = tokens.length > 0 && (await openRedis());

@@ -15,6 +15,7 @@ const fatalErrors = new WeakMap<object, Error>();
 /** Registers this execution, so that calling `failExecution` in one of its sub-workflows fails it too. */
 export function registerCaller(context: Pick<IExecuteFunctions, 'getExecutionId'>): void {
   const id = context.getExecutionId();
+  if (executionKey(callers.get(id) ?? {}) === executionKey(context)) return;
   callers.set(id, context);
   afterExecution(context, () => Promise.resolve(void callers.delete(id)));
 }

@@ -60,3 +60,16 @@ export async function countWorkers(context: ReportContext): Promise<number | und
   const clients = await queue.getWorkers().catch(() => undefined);
   return clients?.filter(({ db = database }) => db === database).length || undefined;
 }
+
+/** How long `countSlots` reuses the number of workers, in ms. Counting them makes n8n's Redis list all its clients. */
+const WORKERS_AGE_MS = 10_000;
+let counted: { readonly at: number; readonly workers: Promise<number | undefined> } | undefined;
+
+/** Returns the number of slots in the installation, assuming that all workers have the concurrency of this process. */
+export async function countSlots(context: ReportContext, limit: ConcurrencyLimit): Promise<number> {
+  if (limit.of !== 'worker') return limit.slots;
+  if (!counted || performance.now() - counted.at >= WORKERS_AGE_MS) {
+    counted = { at: performance.now(), workers: countWorkers(context) };
+  }
+  return limit.slots * ((await counted.workers) ?? 1);
+}

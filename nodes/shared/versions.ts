@@ -75,8 +75,6 @@ const SINCE = {
   returnsErrorPerItem: 3,
   /** Run in Parallel sends failed tasks to the error output, if the node has one. */
   routesFailuresToErrorOutput: 3,
-  /** Run in Parallel has the outputs Done and Failed, and only tasks with a result leave through Done. */
-  hasFailedOutput: 4,
 
   /** Complete removes the delivery token from the result. */
   removesTokenFromResult: 3,
@@ -104,6 +102,13 @@ const SINCE = {
   testsWithSamples: 4,
   /** If Complete cannot store its result, the task is done with `result_omitted`, instead of failing. */
   omitsUnstorableResult: 4,
+  /** Run in Parallel has the outputs Done and Failed, and only tasks with a result leave through Done. */
+  hasFailedOutput: 4,
+  /**
+   * Run in Parallel postpones a task when waiting executions hold half of n8n's slots, instead of all but one. If
+   * waiting cannot help, the task fails regardless of On Error.
+   */
+  leavesShareOfSlots: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -34,6 +34,9 @@ export async function beginInPlaceWait(execution: string): Promise<void> {
   await running.get(execution)?.begin();
 }
 
+/** Returns whether a trigger started this execution in this process, and it has not been suspended since. */
+export const isFollowed = (execution: string): boolean => running.has(execution);
+
 export class InPlaceWait {
   /** Whether the tasks may have entered the `waiting` state. If so, call `recordEnd` when the execution ends. */
   hasBegun = false;

@@ -76,3 +76,14 @@ test('a workflow timeout cancels a group of child tasks, unless their parent tas
   await canceled(last);
   expect((await groupOf(world, retried)).state).toBe('open');
 });
+
+test('a postponed task keeps the groups that its next run will find again, even in its last attempt', async () => {
+  const { guard } = guarded();
+  const kept = await send(guard, false);
+  guard.postponed(new Error('no slot'));
+  const other = guarded().guard;
+  const aborted = await send(other, false);
+  other.abort(new Error('stopped'));
+  await canceled(aborted);
+  expect((await groupOf(world, kept)).state).toBe('open');
+});

@@ -1,8 +1,8 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
 import type { ChainLink } from '../../../../nodes/internals/callChain';
-import { concurrencyLimit } from '../../../../nodes/internals/concurrency';
-import { holdSlot } from '../../../../nodes/RunInParallel/slots';
+import { type ConcurrencyLimit, concurrencyLimit } from '../../../../nodes/internals/concurrency';
+import { holdSlot, usesSlot } from '../../../../nodes/RunInParallel/slots';
 import { FullWorker } from '../../../../src';
 
 jest.mock('../../../../nodes/AgentSwarm/credentials');
@@ -26,14 +26,14 @@ test.each([
 });
 
 test('in regular mode, waiting executions always leave one concurrency slot free for their child tasks', async () => {
-  const limit = concurrencyLimit([], { [LIMIT]: '3' });
-  const hold = (id: string, mode = 'webhook') =>
-    holdSlot({} as IExecuteFunctions, { id, mode } as ChainLink, limit);
+  const limit = concurrencyLimit([], { [LIMIT]: '3' }) as ConcurrencyLimit;
+  const hold = (id: string) => holdSlot({} as IExecuteFunctions, { id } as ChainLink, limit);
   const [first, second, third] = await Promise.all([hold('1'), hold('2'), hold('3')]);
   expect([first, second, third].map(Boolean)).toEqual([true, true, false]);
   // Parallel tool calls share their execution's slot, and a manual execution needs no slot.
   const sameExecution = await hold('1');
-  expect([sameExecution, await hold('4', 'manual')].map(Boolean)).toEqual([true, true]);
+  expect(sameExecution).toBeDefined();
+  expect(usesSlot({ mode: 'manual' } as ChainLink, limit)).toBe(false);
   first?.release();
   expect(await hold('5')).toBeUndefined();
   sameExecution?.release();
@@ -50,7 +50,7 @@ test("an execution in a worker's last concurrency slot stops waiting once all wo
   const slot = await holdSlot(
     { getInstanceId: () => 'n8n' } as IExecuteFunctions,
     { id: '1', mode: 'webhook' } as ChainLink,
-    concurrencyLimit(['worker', '--concurrency=1'], {}),
+    concurrencyLimit(['worker', '--concurrency=1'], {}) as ConcurrencyLimit,
   );
   const starved = jest.fn();
   void slot?.starved.then(starved);
