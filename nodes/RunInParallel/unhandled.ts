@@ -89,6 +89,6 @@ function errorOf(context: IExecuteFunctions): NodeOperationError {
   return nodeError(context.getNode(), {
     // n8n reports a calling workflow as canceled instead of failed if the message contains that word.
     message: message.replaceAll('canceled', 'cancelled'),
-    description: `The other nodes have run. To continue without this error, connect a node to Failed.${ids} The first failure: ${named[0]?.message}`,
+    description: `The other nodes have run. A new run or a replay sends all tasks again. To continue without this error, connect a node to Failed.${ids} The first failure: ${named[0]?.message}`,
   });
 }
