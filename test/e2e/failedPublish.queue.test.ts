@@ -124,7 +124,7 @@ test.concurrent(
     const dispatched = await testInEditor(START, sender(ACTION, { operation: 'dispatch' }));
     expect(dispatched?.error?.message).toMatch(reason);
     const parallel = await testInEditor(START, sender('n8n-nodes-agent-swarm.runInParallel'));
-    expect(parallel?.error?.description).toMatch(reason);
+    expect(parallel?.error).toMatchObject({ description: expect.stringMatching(reason) });
 
     await rabbit.open();
     await untilStarted(workflow);

@@ -144,6 +144,20 @@ test('a manual execution without a published trigger sends nothing: it fails, or
   expect((await world.plain.depth('nobody')).ready).toBe(0);
 });
 
+test("a manual execution that sends nothing still gives its first task to the trigger's test", async () => {
+  const { api } = world.n8n;
+  await testByHand('unborn');
+  const { id } = await api.createWorkflow(
+    draft('unborn', [node().trigger('unborn'), node().forget()], inTurn('Trigger', 'Forget')),
+  );
+  const { data } = await api.executionEnd(
+    String((await api.runManually(id, 'Trigger')).executionId),
+  );
+  expect(data?.resultData.runData.Trigger?.[0]?.data?.main?.[0]).toMatchObject([
+    { json: { ref: 'a', data: { text: 'a' } } },
+  ]);
+});
+
 test('an execution started by a webhook resumes with the results of its child tasks', async () => {
   const { n8n, witness } = world;
   const webhook = { httpMethod: 'POST', path: 'parallel', responseMode: 'onReceived', options: {} };

@@ -13,6 +13,9 @@ import { type AgentWorld, chainRoot, openAiModel, startAgentWorld } from './agen
 let world: AgentWorld;
 let browser: Browser;
 let server: Server;
+let page: Page;
+/** The errors in the browser's console. */
+const errors: string[] = [];
 
 beforeAll(async () => {
   world = await startAgentWorld('single', {
@@ -29,6 +32,12 @@ beforeAll(async () => {
     page: { name: 'test', editorUrl: world.n8n.url, readOnly: false, logAct: () => undefined },
     log: () => undefined,
   });
+  page = await browser.newPage();
+  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+  page.setDefaultTimeout(120_000);
+  await page.goto(server.loginUrl ?? '');
+  await page.fill('input[name=name]', 'ada');
+  await page.press('input[name=name]', 'Enter');
 });
 afterAll(async () => {
   await browser?.close();
@@ -77,6 +86,22 @@ const parallel = (plan: Record<string, string>): NodeDraft => ({
   credentials: world.credentials,
 });
 
+const webhook = (path: string): NodeDraft => ({
+  ...world.node.webhook(path),
+  parameters: { httpMethod: 'POST', path },
+});
+
+/** Calls the webhook that starts a swarm, and opens the swarm's screen. */
+async function startSwarm(path: string, topic: string): Promise<void> {
+  await page.click('nav a[href=swarms]');
+  await fetch(`${world.n8n.url}/webhook/${path}`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ topic }),
+  });
+  await page.click(`text=${topic}`);
+}
+
 const fails = (errorMessage: string): NodeDraft => ({
   name: 'Fetch Page',
   type: 'n8n-nodes-base.stopAndError',
@@ -88,7 +113,7 @@ const fails = (errorMessage: string): NodeDraft => ({
  * Checks that the page passes axe and fits the viewport, in both colour schemes and at two widths. If
  * `AGENT_SWARM_SCREENS` names a folder, also saves screenshots there.
  */
-async function expectAccessible(page: Page, name: string): Promise<void> {
+async function expectAccessible(name: string): Promise<void> {
   for (const [colorScheme, width] of [
     ['light', 320],
     ['dark', 1440],
@@ -115,7 +140,7 @@ async function expectAccessible(page: Page, name: string): Promise<void> {
 }
 
 test('the dashboard shows a nested swarm as a live, collapsible tree with costs, and can cancel the swarm', async () => {
-  const { trigger, webhook } = world.node;
+  const { trigger } = world.node;
   const later = world.node.task('Later', 'retryLater', {
     reason: 'The register is closed',
     countsAsAttempt: true,
@@ -138,13 +163,9 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
     trigger('brands'),
     parallel({ 'Nordic brands': 'research', 'Asian brands': 'research' }),
   );
-  const start = {
-    ...webhook('swarm-screens'),
-    parameters: { httpMethod: 'POST', path: 'swarm-screens' },
-  };
   const { id: workflowId } = await publishAgent(
     'Market research',
-    start,
+    webhook('swarm-screens'),
     parallel({
       'Market size and growth': 'research',
       'Subsidies by country': 'countries',
@@ -153,20 +174,7 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
     }),
   );
 
-  const page = await browser.newPage();
-  const errors: string[] = [];
-  page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
-  page.setDefaultTimeout(120_000);
-  await page.goto(server.loginUrl ?? '');
-  await page.fill('input[name=name]', 'ada');
-  await page.press('input[name=name]', 'Enter');
-  await page.click('nav a[href=swarms]');
-  await fetch(`${world.n8n.url}/webhook/swarm-screens`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ topic: 'EU heat pump market' }),
-  });
-  await page.click('text=EU heat pump market');
+  await startSwarm('swarm-screens', 'EU heat pump market');
   for (const text of ['6 of 9 tasks finished', '1 retrying', '1 running', '1 waiting'])
     await page.getByLabel('Totals').getByText(text).waitFor();
   const rows = async () => {
@@ -178,7 +186,7 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
     return names.map((name, at) => [name, ...others.map((cells) => cells[at])].join(', '));
   };
   await page.getByText('Poland has failed once').waitFor();
-  await expectAccessible(page, 'swarm');
+  await expectAccessible('swarm');
   expect(await rows()).toEqual([
     'Market research, Waiting, $1.000',
     'Market size and growth, Done, $0.100',
@@ -203,9 +211,37 @@ test('the dashboard shows a nested swarm as a live, collapsible tree with costs,
   await page.click('.relatives >> text=EU heat pump market');
   await page.click('text=Cancel swarm…');
   await page.waitForURL(/cancel-swarm/);
-  await expectAccessible(page, 'cancel');
+  await expectAccessible('cancel');
   await page.click('button:has-text("Cancel swarm")');
   await page.waitForSelector('.pill:has-text("Canceled")');
   await world.n8n.api.recorded(1, { workflowId, status: 'error' }, 120_000);
   expect(errors).toEqual([]);
+});
+
+test('Retry failed tasks gives a suspended execution the result of a task that had failed', async () => {
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  world.provider.configure({
+    faults: [{ kind: 'status', status: 400, tasks: ['Spain'] }],
+    hold: ({ taskId }) => (taskId === 'Portugal' ? released : Promise.resolve()),
+  });
+  await publishAgent('Coasts', world.node.trigger('coasts'));
+  const plan = parallel({ Spain: 'coasts', Portugal: 'coasts' });
+  const { id: workflowId } = await publishAgent('Travel', webhook('swarm-retry'), plan);
+  await startSwarm('swarm-retry', 'Iberian beaches');
+  await page.getByText('Spain is a dead letter').waitFor();
+
+  world.provider.configure({ faults: [] });
+  await page.click('text=Retry failed tasks…');
+  await page.click('button:has-text("Replay 1")');
+  await page.getByText('1 of 1 replayed').waitFor();
+  release();
+  const [ended] = await world.n8n.api.recorded(1, { workflowId }, 120_000);
+  const [done, failed] = ended?.data?.resultData.runData[plan.name]?.[0]?.data?.main ?? [];
+  expect([ended?.status, failed]).toEqual(['success', []]);
+  expect(done).toMatchObject(
+    ['Spain', 'Portugal'].map((topic) => ({
+      json: { data: { topic }, result: { text: expect.any(String) } },
+    })),
+  );
 });

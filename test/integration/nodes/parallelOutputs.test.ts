@@ -90,7 +90,7 @@ test('a task that misses the deadline leaves through Failed', async () => {
 test('a task that a user cancels leaves through Failed', async () => {
   slowGroups.length = 0;
   const running = run(['slow'], {}, HANDLED);
-  const group = await until('The task', () => slowGroups[0]);
+  const group = await until('The task', async () => slowGroups[0]);
   await withRedis(world.redis, (redis) => cancelGroup(redis, group, { stop: false }));
   expect((await running).failed).toMatchObject([
     { json: { state: 'canceled', message: 'The task was canceled.' } },

@@ -2,8 +2,11 @@ import type { Json } from '../../../src/core/json';
 import { DAY_MS } from '../../../src/core/time';
 import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
+import { fanOut } from '../../../src/groups/fanOut';
+import { readSentData } from '../../../src/groups/sentData';
 import { storePayload } from '../../../src/payloads/payloads';
 import { queueIdOfQueue } from '../../../src/queues/queues';
+import { withPublisher } from '../../../src/rabbitmq/publisher';
 import { closeIdleRedisClients, withRedis, type WithRedis } from '../../../src/redis/client';
 import { Keys } from '../../../src/redis/keys';
 import { startServer } from '../../../src/server/server';
@@ -281,6 +284,26 @@ describe('in a Redis that is nearly full', () => {
     const { child } = await runGroup((item) => succeed(item, value));
     expect(await child()).toMatchObject({ result: value });
   });
+
+  test.each([
+    [0.4, { page: 7 }],
+    [0.55, undefined],
+  ])(
+    'at a memory usage of %d, the data that a group keeps for a retry is %j',
+    async (share, kept) => {
+      await fillTo(share);
+      const use: WithRedis = (act) => withRedis(world.redis, act);
+      const request = () =>
+        ({ to: { kind: 'queue', queue: 'none' }, intent: 'x', data: { page: 7 } }) as const;
+      const { group_id: group } = await withPublisher(world.broker, (publisher) =>
+        fanOut(
+          { count: 1, request, publisher, withRedis: use, place: 'here' },
+          { installation: 'n8n', asked: [], keepsData: true },
+        ),
+      );
+      expect(await use((redis) => readSentData(redis, group, 1))).toEqual([kept]);
+    },
+  );
 
   test('a task completes without storing its large output if memory usage is above 80 %', async () => {
     await fillTo(0.82);
