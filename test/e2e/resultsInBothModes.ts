@@ -120,7 +120,11 @@ export function testResults(mode: SharedMode): void {
       await worker('pages', [set('Page', "{ page: 'x'.repeat($json.data.size) }")]);
       const nested = parallel('pages', { data: '={{ $json.data }}' });
       const pick = set('Pick', '{ inner: $json.result ?? $json.result_omitted.reason }');
-      await worker('nested', [nested, pick]);
+      const links = [
+        ...inTurn('Trigger', nested.name, 'Pick'),
+        { from: nested.name, to: 'Pick', output: 1 },
+      ];
+      await worker('nested', [nested, pick], { links });
       const items = await swarm('nested', [{ size: 20_000 }, { size: 1_100_000 }]);
       expect(items.map(({ state, result }) => [state, result])).toEqual([
         ['done', { inner: { page: 'x'.repeat(20_000) } }],

@@ -236,9 +236,9 @@ test('Retry failed tasks gives a suspended execution the result of a task that h
   await page.click('button:has-text("Replay 1")');
   await page.getByText('1 of 1 replayed').waitFor();
   release();
-  const [ended] = await world.n8n.api.recorded(1, { workflowId }, 120_000);
+  const [ended] = await world.n8n.api.recorded(1, { workflowId, status: 'success' }, 120_000);
   const [done, failed] = ended?.data?.resultData.runData[plan.name]?.[0]?.data?.main ?? [];
-  expect([ended?.status, failed]).toEqual(['success', []]);
+  expect(failed).toEqual([]);
   expect(done).toMatchObject(
     ['Spain', 'Portugal'].map((topic) => ({
       json: { data: { topic }, result: { text: expect.any(String) } },

@@ -136,16 +136,11 @@ export function testSwarmUnit(mode: SharedMode): void {
         parallel(name, 3, { maxCostPerSwarm: 0.25 }),
       ]);
       await fetch(`${world.n8n.url}/webhook/${name}-${mode}`, { method: 'POST' });
-      const [ended] = await world.n8n.api.recorded(
-        1,
-        { workflowId: id, status: 'success' },
-        120_000,
-      );
-      const items = ended?.data?.resultData.runData.Parallel?.at(-1)?.data?.main?.[0] ?? [];
-      expect(items.map(({ json }) => json.reason ?? json.state).sort()).toEqual([
-        'budget_exceeded',
-        'budget_exceeded',
-        'done',
+      const [ended] = await world.n8n.api.recorded(1, { workflowId: id, status: 'error' }, 120_000);
+      const failed = { json: { reason: 'budget_exceeded' } };
+      expect(ended?.data?.resultData.runData.Parallel?.at(-1)?.data?.main).toMatchObject([
+        [{ json: { state: 'done' } }],
+        [failed, failed],
       ]);
       expect(requestsTo(name)).toHaveLength(2);
     },
