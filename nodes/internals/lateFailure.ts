@@ -8,7 +8,7 @@ import { reportMissing } from './report';
  * Fails an execution after its last node. n8n has no API for this: a node that throws ends the execution at once.
  *
  * n8n passes one result object to the handlers of `workflowExecuteAfter`, and then returns it to the execution's caller
- * (observed in n8n 2.0 and 2.40). A handler that runs before n8n's own can therefore turn a success into a failure.
+ * (observed in n8n 2.40). A handler that runs before n8n's own can therefore turn a success into a failure.
  *
  * Handlers do not survive a Wait node or a manual retry, but the stack of pending nodes does. An execution that is
  * saved gets a "reminder" at the bottom of its stack: one more run of the node, which only registers the handler again.
