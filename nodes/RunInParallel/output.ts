@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import { withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
+import { type GroupOrItems, withoutItems } from '../AgentSwarm/actions/task/fanOutGroups';
 import { isConnected } from '../internals/nodeRuns';
 import { behaviourOf } from '../shared/versions';
 import type { EndedChild, EndedGroup } from './collect';
@@ -8,16 +8,13 @@ import { failedChild, isForErrorOutput } from './failures';
 import { itemOf } from './pairing';
 import { failIfUnhandled } from './unhandled';
 
-/** What became of one group: its children, or the items that stand in for a group that was not sent or not read. */
-export type Part = EndedGroup | INodeExecutionData[];
-
 /** The index of the Failed output. */
 const FAILED = 1;
 
 /** Distributes the items among the node's outputs. */
 export function outputsOf(
   context: IExecuteFunctions,
-  parts: readonly Part[],
+  parts: readonly GroupOrItems<EndedGroup>[],
 ): INodeExecutionData[][] {
   if (behaviourOf(context.getNode()).hasFailedOutput) return doneAndFailed(context, parts);
   return [parts.flatMap((part) => (Array.isArray(part) ? part : everyChild(context, part)))];
@@ -28,7 +25,10 @@ const everyChild = (context: IExecuteFunctions, { children, waitsForAll }: Ended
     isForErrorOutput(context, json, waitsForAll) ? failedChild(json, from) : itemOf(json, from),
   );
 
-function doneAndFailed(context: IExecuteFunctions, parts: readonly Part[]): INodeExecutionData[][] {
+function doneAndFailed(
+  context: IExecuteFunctions,
+  parts: readonly GroupOrItems<EndedGroup>[],
+): INodeExecutionData[][] {
   const isHandled = isConnected(context, FAILED);
   const hasErrorOutput = context.getNode().onError === 'continueErrorOutput';
   const done = parts.flatMap((part) => {

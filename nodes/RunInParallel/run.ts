@@ -1,6 +1,7 @@
 import type { IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
 import {
+  mapGroups,
   planGroups,
   type PlannedGroup,
   withoutItems,
@@ -64,32 +65,21 @@ async function sendAndCollect(
 ): Promise<INodeExecutionData[][]> {
   const run = new Run(context, form);
   const failed = (error: unknown, items: readonly number[]) => failedItems(context, error, items);
-  /** Takes each group through one step. A group that fails is replaced by its error items. */
-  const step = async <From extends Pick<SentGroup, 'items'>, To>(
-    groups: readonly (From | INodeExecutionData[])[],
-    act: (group: From) => Promise<To | INodeExecutionData[]>,
-  ) => {
-    const next: (To | INodeExecutionData[])[] = [];
-    for (const group of groups) {
-      if (Array.isArray(group)) next.push(group);
-      else next.push(await act(group).catch((error: unknown) => failed(error, group.items)));
-    }
-    return next;
-  };
-
   const all = await planGroups(run, { form, allowsEmpty: true, failed });
   let planned = all.filter((group) => Array.isArray(group) || group.children.length > 0);
   if (isTest(context) && !isResumed) {
-    planned = await step(planned, (group: PlannedGroup) => requireWorker(run, group));
+    planned = await mapGroups(planned, failed, (group: PlannedGroup) => requireWorker(run, group));
   }
-  const groups = await step(planned, sender(context, guard));
+  const groups = await mapGroups(planned, failed, sender(context, guard));
   const sent = withoutItems(groups);
   guard.signal.throwIfAborted();
   await inPlace?.wait(sent);
   const plans = await takeOrSuspend(context, sent);
   if (!plans) return [outputWhileSuspended(context)];
   if ([...plans.values()].some(({ isAbandoned }) => isAbandoned)) throw guard.abandoned();
-  const ended = await step(groups, (group: SentGroup) => collect(run, group, plans.get(group)));
+  const ended = await mapGroups(groups, failed, (group: SentGroup) =>
+    collect(run, group, plans.get(group)),
+  );
   showSummary(context, withoutItems(ended));
   const [first] = withoutItems(planned);
   if (first && isTest(context)) await showWorker(run, first);

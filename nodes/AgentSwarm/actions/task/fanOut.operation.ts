@@ -15,7 +15,7 @@ import { behaviourOf } from '../../../shared/versions';
 import { failedItem } from '../../itemResults';
 import { type Operation, Run } from '../../operation';
 import { fanOutForm } from './fanOutForm';
-import { planGroups, type PlannedGroup } from './fanOutGroups';
+import { mapGroups, planGroups, type PlannedGroup } from './fanOutGroups';
 import { warnOfLoop } from './fields';
 
 const EMPTY_PLAN = 'The plan is empty, so no task was sent and no join will arrive.';
@@ -38,12 +38,12 @@ export const fanOutOperation: Operation = {
     ];
     // In an AI agent's tool call, an empty task list stays an error, because the LLM needs the error as feedback.
     const allowsEmpty = behaviourOf(context.getNode()).skipsEmptyPlan && !isTool(context);
-    const results: INodeExecutionData[][] = [];
-    for (const group of await planGroups(run, { form: fanOutForm, allowsEmpty, failed })) {
-      if (Array.isArray(group)) results.push(group);
-      else if (group.work.count === 0 && allowsEmpty) hintOnce(context, EMPTY_PLAN, 'warning');
-      else results.push(await send(group).catch((error: unknown) => failed(error, group.items)));
-    }
+    const planned = await planGroups(run, { form: fanOutForm, allowsEmpty, failed });
+    const results = await mapGroups<PlannedGroup, never>(planned, failed, async (group) => {
+      if (group.work.count > 0 || !allowsEmpty) return await send(group);
+      hintOnce(context, EMPTY_PLAN, 'warning');
+      return [];
+    });
     return results.flat();
   },
 };

@@ -97,12 +97,15 @@ type GroupRun = Pick<Run<GroupForm>, 'context' | 'parameters' | 'values' | 'find
 /** A group that has been read from its input items, but not sent yet. */
 export type PlannedGroup = Batch & Awaited<ReturnType<ReturnType<typeof groupReader>>>;
 
+/** A group, or the items that the node outputs in its place, such as the error items of a group that failed. */
+export type GroupOrItems<Group> = Group | INodeExecutionData[];
+
 interface Planning {
   readonly form: Form;
   /** Whether an empty task list is valid. Its group then has no children, and must not be sent. */
   readonly allowsEmpty: boolean;
   /** Returns the error items for the input items of an invalid group, or throws to fail the node. */
-  failed(error: unknown, items: readonly number[]): INodeExecutionData[];
+  readonly failed: (error: unknown, items: readonly number[]) => INodeExecutionData[];
 }
 
 /**
@@ -115,7 +118,7 @@ interface Planning {
 export async function planGroups(
   run: GroupRun,
   { form, allowsEmpty, failed }: Planning,
-): Promise<(PlannedGroup | INodeExecutionData[])[]> {
+): Promise<GroupOrItems<PlannedGroup>[]> {
   const { context } = run;
   const read = groupReader(run, form);
   const batches = await batchesOf(run);
@@ -125,11 +128,7 @@ export async function planGroups(
     if (batches.length > 1 && (group.work.count > 0 || !allowsEmpty)) checkFanOut(group.work);
     return group;
   };
-  const groups: (PlannedGroup | INodeExecutionData[])[] = [];
-  for (const batch of batches) {
-    if ('json' in batch) groups.push([batch]);
-    else groups.push(await plan(batch).catch((error: unknown) => failed(error, batch.items)));
-  }
+  const groups = await mapGroups(batches, failed, plan);
   const planned = withoutItems(groups);
   await keepSamples(
     context,
@@ -139,8 +138,22 @@ export async function planGroups(
   return groups;
 }
 
-/** Returns the groups of a list in which items stand in for the groups that failed. */
-export const withoutItems = <Group>(groups: readonly (Group | INodeExecutionData[])[]): Group[] =>
+/** Applies `act` to each group in turn. A group for which it throws is replaced by the error items from `failed`. */
+export async function mapGroups<From extends { readonly items: readonly number[] }, To>(
+  groups: readonly GroupOrItems<From>[],
+  failed: Planning['failed'],
+  act: (group: From) => Promise<GroupOrItems<To>>,
+): Promise<GroupOrItems<To>[]> {
+  const mapped: GroupOrItems<To>[] = [];
+  for (const group of groups) {
+    if (Array.isArray(group)) mapped.push(group);
+    else mapped.push(await act(group).catch((error: unknown) => failed(error, group.items)));
+  }
+  return mapped;
+}
+
+/** Returns only the groups, and drops the entries that are output items. */
+export const withoutItems = <Group>(groups: readonly GroupOrItems<Group>[]): Group[] =>
   groups.filter((group): group is Group => !Array.isArray(group));
 
 const isOfList = ({ parameters }: GroupRun): boolean =>
@@ -150,11 +163,11 @@ const isOfList = ({ parameters }: GroupRun): boolean =>
  * Splits the input items into batches, in input order. An item whose parent task cannot be determined yields an error
  * item instead.
  */
-async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionData)[]> {
+async function batchesOf(run: GroupRun): Promise<GroupOrItems<Batch>[]> {
   const { context, parameters, finder } = run;
   const isList = isOfList(run);
   const given = parameters.text('options.delivery', taskField.delivery.displayName);
-  const all: (Batch | INodeExecutionData)[] = [];
+  const all: GroupOrItems<Batch>[] = [];
   const byDelivery = new Map<string | undefined, Batch>();
   for (const index of context.getInputData().keys()) {
     try {
@@ -170,7 +183,7 @@ async function batchesOf(run: GroupRun): Promise<(Batch | INodeExecutionData)[]>
       byDelivery.set(delivery, batch);
       all.push(batch);
     } catch (error) {
-      all.push(failedItem(context, error, [index]));
+      all.push([failedItem(context, error, [index])]);
     }
   }
   return all;
