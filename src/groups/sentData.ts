@@ -4,7 +4,7 @@ import type { Outgoing } from '../domain/message';
 import { claimsIn } from '../messages/claims';
 import { loadPayload } from '../payloads/payloads';
 import type { RedisClient } from '../redis/client';
-import { reserveMemory } from '../redis/memory';
+import { reserveMemory, UNREQUESTED_SHARE } from '../redis/memory';
 
 /*
  * A retry of a parent task reuses the group of its first attempt, but may have different input. The group therefore
@@ -12,8 +12,6 @@ import { reserveMemory } from '../redis/memory';
  * a payload is kept as its claim.
  */
 
-/** Most parents are never retried, so the copies are kept only while Redis uses less than this share of its memory. */
-const MAX_SHARE = 0.5;
 /** Number of children read per Redis command. */
 const PAGE = 200;
 
@@ -23,7 +21,7 @@ export async function hasRoomForData(
   children: readonly Prepared[],
 ): Promise<boolean> {
   const bytes = children.reduce((sum, { body, offload }) => sum + (offload ? 0 : body.length), 0);
-  return (await reserveMemory(redis, bytes, MAX_SHARE)).kind === 'reserved';
+  return (await reserveMemory(redis, bytes, UNREQUESTED_SHARE)).kind === 'reserved';
 }
 
 /** Returns the JSON that a group stores of a child's data, or undefined if the child has no data. */

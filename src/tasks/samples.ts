@@ -7,7 +7,7 @@ import { type DispatchRequest, readRequest } from '../dispatch/request';
 import { prepare } from '../dispatch/sendTask';
 import type { Outgoing } from '../domain/message';
 import { type DispatchOptions, dispatchSchema, type TopologySettings } from '../domain/settings';
-import { readChild } from '../groups/children';
+import { packMessage, readChild, unpackMessage } from '../groups/children';
 import { DRY_GROUP } from '../groups/fanOut';
 import { taskMessage } from '../messages/encode';
 import { MAX_PAYLOAD_BYTES } from '../payloads/payloads';
@@ -41,7 +41,7 @@ export interface Samples<Message = Outgoing> {
   readonly messages: readonly Message[];
 }
 
-type StoredSamples = Samples<Omit<Outgoing, 'body'> & { readonly body: string }>;
+type StoredSamples = Samples<string>;
 
 /** What determines a sender's messages apart from its requests. A `FanOutWork` fits this type. */
 export interface SampleSender {
@@ -106,7 +106,7 @@ export async function storeSamples(
     const kept = all.filter(
       ({ body }, index) => keys[index] === key && (bytes += body.length) <= MAX_PAYLOAD_BYTES,
     );
-    const messages = kept.map((message) => ({ ...message, body: message.body.toString() }));
+    const messages = kept.map(packMessage);
     const text = JSON.stringify({
       source,
       storedAt: currentTime(),
@@ -131,9 +131,9 @@ export async function readSamples(
     if (text === null) return [];
     const stored = JSON.parse(text) as StoredSamples;
     const messages = stored.messages
+      .map(unpackMessage)
       .filter((message) => name === '' || (exchange && isRouted(exchange, message)))
-      .slice(0, MAX_SAMPLES)
-      .map((message) => ({ ...message, body: Buffer.from(message.body) }));
+      .slice(0, MAX_SAMPLES);
     return messages.length > 0 ? [{ ...stored, messages }] : [];
   };
   const found = await Promise.all([read(''), exchange ? read(exchange.name) : []]);

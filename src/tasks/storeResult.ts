@@ -16,15 +16,10 @@ import { GIVE_UP_MS } from '../callbacks/retryPolicy';
 import { claimsWithin, passedOn } from '../messages/grants';
 import { deletePayload, MAX_PAYLOAD_BYTES, writePayload } from '../payloads/payloads';
 import type { RedisClient } from '../redis/client';
-import { reserveMemory } from '../redis/memory';
+import { reserveMemory, UNREQUESTED_SHARE } from '../redis/memory';
 import { readTask } from '../redis/taskRecord';
 import { createdBy } from './created';
 
-/**
- * A fraction of Redis's memory limit. Above this usage, an output larger than `SMALL_RESULT_BYTES` is stored only if
- * its task has a group, a callback or a status URL.
- */
-const UNREQUESTED_SHARE = 0.5;
 /**
  * Extra TTL for a result's payload, in ms. The payload must outlive the task record, whose final TTL is set after the
  * payload has been written.
