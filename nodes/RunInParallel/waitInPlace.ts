@@ -89,7 +89,7 @@ async function keepSlot(
 ): Promise<(() => void) | undefined> {
   const { context, limit, waiter } = shortage;
   const hasTasks = waiter.tasks.length > 0;
-  // The share does not postpone a resumed execution, because its task would repeat the wait, such as an approval.
+  // Exempt a resumed execution from the share. Postponing its task would repeat an earlier wait, such as an approval.
   const keepsShare =
     hasTasks && behaviourOf(context.getNode()).leavesShareOfSlots && isFollowed(root.id);
   let slot: HeldSlot | undefined;

@@ -18,7 +18,7 @@ const REMINDER = 'agentSwarmFailsLate';
 
 const isReminder = ({ metadata }: Partial<IExecuteData>): boolean => REMINDER in (metadata ?? {});
 
-/** The lists of handlers that already have the handler of `failAtEnd`. */
+/** The executions in which `failAtEnd` has registered its handler, each identified by its list of handlers. */
 const registered = new WeakSet<object>();
 
 /**
@@ -53,7 +53,7 @@ function fail(run: IRun, error: NodeOperationError): void {
   // Store the error as n8n does, as a plain object. The message and stack of an Error would not be saved.
   const { message, stack } = error;
   run.data.resultData.error = Object.assign({}, error, { message, stack });
-  // The editor and error workflows blame the last node.
+  // The editor and error workflows name `lastNodeExecuted` as the node that failed.
   run.data.resultData.lastNodeExecuted = error.node.name;
 }
 

@@ -31,7 +31,7 @@ const JOBS = {
 
   /** Renews the leases of running tasks. */
   leases: 'idle',
-  /** Renews the n8n slots that are reserved for tasks that may wait in place. */
+  /** Renews the n8n concurrency slots that `WaiterGate` has reserved for parents that will wait for their children. */
   waiterSlots: 'idle',
   /** Renews the permits of tenant limits. */
   tenantPermits: 'idle',

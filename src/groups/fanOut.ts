@@ -225,7 +225,7 @@ export async function fanOut(work: FanOutWork, continuation?: Continuation): Pro
   });
 }
 
-/** What a fan-out sends, without the means to send it. */
+/** The part of `FanOutWork` that can be validated without RabbitMQ or Redis. */
 type FanOutRequest = Omit<FanOutWork, 'publisher' | 'withRedis' | 'place'>;
 
 /**

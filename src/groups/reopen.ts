@@ -52,7 +52,7 @@ export async function replayChild(
     isReopened = await withRedis((redis) => reopen(redis, child, { deadId, isMoved }));
     await publish();
   } catch (error) {
-    // If this fails too, the state is that after a crash.
+    // If this fails too, the child stays reopened until its dead letter is replayed or discarded, as after a crash.
     await withRedis((redis) => abandonReplay(redis, dead)).catch(() => undefined);
     throw error;
   }

@@ -34,7 +34,7 @@ export class Waiters {
   ) {}
 
   /**
-   * Adds a holder if the waiters' share has room for it, or if no holder could end without it.
+   * Adds a holder if the waiters' share has room for it, or if refusing it would deadlock the existing holders.
    *
    * @returns false if the task must wait for a slot
    */

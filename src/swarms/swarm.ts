@@ -173,7 +173,7 @@ function stateOf({
   if (isCanceled) return 'canceled';
   if (states.includes('dead_lettered') || last.closedBy === 'hopeless') return 'failed';
   if (last.closedBy === 'deadline') return 'timed_out';
-  // A dead-lettered child counts as failed whatever came of a replay after its group had closed.
+  // A child that was dead-lettered when its group closed counts as failed, even if a later replay succeeded.
   const hadDeadLetter = tree.knownChildren.some(
     ({ completion }) => completion?.end === 'dead_lettered',
   );

@@ -37,7 +37,10 @@ interface CompleteOptions {
 /** Outcomes that a node reports for its delivery. */
 export type NodeOutcome = Exclude<TaskOutcome, { kind: 'cancel' | 'ended' }> &
   CompleteOptions & {
-    /** Refuses a later Complete from the same run, because the run goes on without data that its result would need. */
+    /**
+     * Refuses a later Complete from the same execution. Set when Run in Parallel is interrupted: an AI Agent could
+     * otherwise ignore the error, and complete the task without the children's results.
+     */
     readonly isFinal?: boolean;
   };
 

@@ -49,7 +49,7 @@ export class WaiterGate {
     this.waiters = new Waiters((operation) => operation(options.redis), options.instance);
   }
 
-  /** Notes that a task was postponed because it found no slot in which to wait. */
+  /** Closes the gate for tasks at this task's depth. Called when the task is postponed for lack of an n8n slot. */
   postponed(task: Task): void {
     this.closed.set(depthOf(task), OPENS_AFTER);
   }

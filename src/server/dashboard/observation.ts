@@ -116,7 +116,7 @@ export async function observe(
     const subtasks = subtasksAmong(found.deadLetters);
     return { version, stopped: reason.canceled_by_user ?? 0, topCause, subtasks };
   };
-  // A group closes without changing the dead letters, so this part is not cached.
+  // The causes are cached until the dead letters change. A group can close at any time, so recount `tooLate` each time.
   const withTooLate = async (causes: DeadLetterCauses | undefined) => {
     const found = await readTooLate(withRedisOf(redis), causes?.subtasks ?? []).catch(
       () => undefined,

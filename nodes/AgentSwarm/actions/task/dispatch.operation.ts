@@ -334,7 +334,7 @@ function readFirst(count: number, read: (index: number) => DispatchRequest) {
   return requests;
 }
 
-/** Adds to the error for a missing queue that its trigger can be tested now. Returns other errors unchanged. */
+/** Extends the error for a missing queue with the advice to test its trigger. Returns other errors unchanged. */
 function mentionSamples(error: unknown, sampledQueues: readonly string[]): unknown {
   const queue = missingQueueOf(error);
   if (!(error instanceof RejectedError) || !sampledQueues.some((one) => one === queue))

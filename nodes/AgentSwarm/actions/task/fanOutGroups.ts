@@ -124,7 +124,7 @@ export async function planGroups(
   const batches = await batchesOf(run);
   const plan = async (batch: Batch): Promise<PlannedGroup> => {
     const group = { ...batch, ...(await read(batch)) };
-    // Sending validates a group too, so an only group needs no separate pass over its children.
+    // Skip the check if there is only one group, because `fanOut` validates it before sending anything.
     if (batches.length > 1 && (group.work.count > 0 || !allowsEmpty)) checkFanOut(group.work);
     return group;
   };
