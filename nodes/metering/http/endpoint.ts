@@ -19,7 +19,7 @@ const PROVIDERS: readonly (readonly [provider: string, credentialType: string, h
   ['ollama', 'ollamaApi', /^ollama\.com$/],
 ];
 
-const KEY_HEADERS = [
+export const KEY_HEADERS = [
   'x-api-key',
   'x-goog-api-key',
   'xi-api-key',
@@ -80,19 +80,7 @@ function azureResourceOf({ api, url, credential }: Target): string | undefined {
 }
 
 /** The request headers, with their names in lower case. */
-function headersOf({ headers }: Fields): Fields {
+export function headersOf({ headers }: Fields): Fields {
   const entries = Object.entries(fieldsOf(headers));
   return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]));
-}
-
-/** Headers that may change between the attempts of a task without affecting the response. */
-const INCIDENTAL_HEADERS = new Set([...KEY_HEADERS, 'traceparent', 'tracestate', 'x-request-id']);
-
-/**
- * Returns the URL, query and headers that affect the response, for the cache key. They may contain an API key, so store
- * only their hash.
- */
-export function envelopeOf({ url, options }: Target): object {
-  const headers = Object.entries(headersOf(options));
-  return [url.href, options.qs, headers.filter(([name]) => !INCIDENTAL_HEADERS.has(name))];
 }

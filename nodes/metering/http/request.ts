@@ -15,7 +15,7 @@ import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
 import type { Reuse } from '../plainRequests';
-import { envelopeOf, type Target } from './endpoint';
+import { headersOf, KEY_HEADERS, type Target } from './endpoint';
 
 /** An HTTP request to a paid API, before it is sent. */
 export interface ApiRequest extends Target {
@@ -74,4 +74,16 @@ function bodyOf({ body, formData, form }: Fields): Fields {
   const parsed = isText ? jsonIn(given.toString()) : given;
   if (!isObject(parsed)) return {};
   return isStream(parsed) ? { model: modelInForm(parsed) } : parsed;
+}
+
+/** Headers that may change between the attempts of a task without affecting the response. */
+const INCIDENTAL_HEADERS = new Set([...KEY_HEADERS, 'traceparent', 'tracestate', 'x-request-id']);
+
+/**
+ * Returns the URL, query and headers that affect the response, for the cache key. They may contain an API key, so store
+ * only their hash.
+ */
+function envelopeOf({ url, options }: Target): object {
+  const headers = Object.entries(headersOf(options));
+  return [url.href, options.qs, headers.filter(([name]) => !INCIDENTAL_HEADERS.has(name))];
 }
