@@ -146,6 +146,29 @@ export function readReportedTokens(usages: readonly Fields[]): CallUsage | undef
   };
 }
 
+/** For Cohere models, Bedrock reports the token count only in this header. */
+const BEDROCK_TOKENS_HEADER = 'x-amzn-bedrock-input-token-count';
+
+/** Like `readReportedTokens`, for an embeddings response. It has no output, and its count may be outside the usage. */
+export function readEmbeddingsTokens(
+  usages: readonly Fields[],
+  body: Fields,
+  headers: UsageSources['headers'],
+): CallUsage | undefined {
+  // LangChain sends Vertex AI one text per request, so only the first prediction is read.
+  const [prediction] = listIn(body.predictions);
+  const counts = [
+    ...usages.flatMap((usage) => [countOf(usage, INPUT), countOf(usage, TOTAL)]),
+    fieldsIn(fieldsIn(body.meta).billedUnits).inputTokens,
+    fieldsIn(fieldsIn(prediction?.embeddings).statistics).token_count,
+    body.inputTextTokenCount,
+    Number(headers?.get(BEDROCK_TOKENS_HEADER)),
+  ];
+  // Some servers report 0 when they do not know the usage.
+  const input = firstIn(counts, (count) => countIn(count) || undefined);
+  return readReportedTokens([{ input_tokens: input, output_tokens: 0 }, ...(input ? usages : [])]);
+}
+
 /**
  * Extracts billing data other than tokens: the service tier, tool calls and reported cost. These can be present even if
  * the response has no token counts.

@@ -1,6 +1,11 @@
 import { isObject } from '../core/json';
-import { countIn, type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
-import { readCharges, readReportedTokens, ResponseUsage } from '../costs/providerUsage';
+import { type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
+import {
+  readCharges,
+  readEmbeddingsTokens,
+  readReportedTokens,
+  ResponseUsage,
+} from '../costs/providerUsage';
 import type { CallUsage } from '../domain/llmRequest';
 import type { ApiKind } from './providerApis';
 import type { PlainResponse, ResponseFacts } from './storedResponses';
@@ -54,18 +59,19 @@ export function usageOfBody(
     (at) => fieldsIn(at).billed_units,
   );
   const usages = [usage, ...billed, last].map((one) => completed(kind, fieldsIn(one)));
+  const tokens =
+    kind === 'embeddings'
+      ? readEmbeddingsTokens(usages, last, headers)
+      : readReportedTokens(usages);
   const charges = readCharges({ usages: [usage], response, headers });
-  return { tokens: readReportedTokens(usages), charges, model };
+  return { tokens, charges, model };
 }
 
-/** Adds the counts that an API leaves implicit: the output of an image API is image tokens, and embeddings have no output. */
-function completed(kind: ApiKind, usage: Fields): Fields {
-  if (kind === 'images') {
-    return { output_tokens_details: { image_tokens: usage.output_tokens }, ...usage };
-  }
-  if (kind !== 'embeddings') return usage;
-  return { promptTokenCount: countIn(usage.total_tokens), candidatesTokenCount: 0, ...usage };
-}
+/** Adds the count that an image API leaves implicit: its output is image tokens. */
+const completed = (kind: ApiKind, usage: Fields): Fields =>
+  kind === 'images'
+    ? { output_tokens_details: { image_tokens: usage.output_tokens }, ...usage }
+    : usage;
 
 const TOOL_CALLS: readonly unknown[] = ['function_call', 'custom_tool_call', 'tool_use'];
 

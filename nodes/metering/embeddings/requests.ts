@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
-import { type PlainResponse, textIn } from '../../../src/internal';
+import { type CallUsage, type PlainResponse, usageOfBody } from '../../../src/internal';
 import type {
   EmbeddingsIdentity,
   EmbeddingsRequest,
@@ -13,7 +13,6 @@ import type { Endpoint, NodeMeter } from '../nodeMeter';
 import { type Attempt, type PlainRequest, PlainRequests } from '../plainRequests';
 import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
-import { charsIn, readUsage } from './usage';
 
 /**
  * Embeddings may use up to half of a task's response cache. The rest is reserved for chat responses, which cost far
@@ -22,6 +21,18 @@ import { charsIn, readUsage } from './usage';
 const MAX_STORED_BYTES = 4 * 1024 * 1024;
 /** The bytes of vectors that each execution has added to the response cache. */
 const storedBytes = new WeakMap<object, number>();
+
+/** Names of request fields that hold options instead of text to embed. */
+const OPTION = /model|type|format|role|keep_alive|truncate/i;
+
+/** Counts the characters of the text to embed, in a request of any provider's format. */
+function charsIn(input: unknown): number {
+  if (typeof input === 'string') return input.length;
+  return Object.entries(fieldsOf(input)).reduce(
+    (sum, [name, value]) => (OPTION.test(name) ? sum : sum + charsIn(value)),
+    0,
+  );
+}
 
 /** Meters the requests of one embeddings model. */
 export class EmbeddingsRequests {
@@ -109,8 +120,8 @@ export class EmbeddingsRequests {
       const result = await request.send();
       const body = request.bodyOf(result);
       const { response } = observed;
-      const used = readUsage(body, response?.headers, estimate);
-      const model = textIn(fieldsOf(body).model);
+      const { tokens, charges, model } = usageOfBody('embeddings', body, response?.headers);
+      const used: CallUsage = { input: estimate, output: 0, by: 'estimate', ...tokens, ...charges };
       return { outcome: { used, model, response, stored: this.pack(body) }, deliver: () => result };
     } catch (error) {
       providerErrors.add(error);
