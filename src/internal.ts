@@ -90,6 +90,16 @@ export { checkPath, parsePath } from './domain/messagePath';
 export { deadQueueOf, isInternalQueue, MAX_BODY_BYTES } from './domain/names';
 export type { ExecutionEnd, RunEnd, RunError } from './domain/outcome';
 export {
+  COMPATIBLE,
+  compatibleNameAt,
+  isMeteredNode,
+  nameOfRequest,
+  providerNamed,
+  providerOfCredential,
+  providerOfLangChainType,
+  providerOfNode,
+} from './domain/providers/lookup';
+export {
   askSchema,
   type Constraint,
   type RateLimitLimits,

@@ -1,6 +1,7 @@
 import {
   currentTime,
   mask,
+  providerOfNode,
   readRefusal,
   type RunError,
   truncate,
@@ -57,7 +58,7 @@ export function readRunError(
     codes,
     texts,
     hasWait: retryAfterMs !== undefined,
-    isModel: isModel ?? layers.some(({ node }) => MODEL.test(textOf(fieldsOf(node)?.type) ?? '')),
+    isModel: isModel ?? layers.some(({ node }) => callsModel(textOf(fieldsOf(node)?.type))),
   };
   const stack = firstOf(outer, (layer) => textOf(layer.stack));
   return {
@@ -79,9 +80,9 @@ const cut = (text: string, max: number) => (text.length <= max ? text : truncate
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Matches the types of nodes whose errors come from an LLM provider. */
-const MODEL =
-  /langchain\.(lm|embeddings|openAi|anthropic|googleGemini|ollama|mistral|alibabaCloud|minimax|moonshot)/i;
+/** Whether the errors of a node type come from an LLM provider. */
+const callsModel = (type = ''): boolean =>
+  /langchain\.(?:lm|embeddings)/i.test(type) || providerOfNode(type) !== undefined;
 
 /**
  * Matches a message that is really an error code, such as OpenRouter's `in_flight_budget_exhausted`. n8n keeps only the

@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
+import { compatibleNameAt, providerOfLangChainType } from '../../src/internal';
 import { firstOf } from '../shared/errors';
 import { type Fields, fieldsOf } from './langchain';
-import { baseUrlOf, providerAt } from './modelIdentity';
+import { baseUrlOf } from './modelIdentity';
 
 /*
  * Intercepts the requests of LangChain embeddings models for metering. These models have no callbacks and discard the
@@ -29,10 +30,6 @@ export type SendRequest = (request: EmbeddingsRequest) => Promise<unknown>;
 
 interface ModelClass extends Partial<Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf'>> {
   /**
-   * The provider's name, spelt the same as for that provider's chat models. By default it is derived from the base URL.
-   */
-  readonly provider?: string;
-  /**
    * The name of the model property whose value has the `methods`, such as `client`. If omitted, the methods are on the
    * model itself.
    */
@@ -45,7 +42,6 @@ interface ModelClass extends Partial<Pick<EmbeddingsRequest, 'bodyOf' | 'respons
 const WITH_RETRY = ['embeddingWithRetry'];
 
 const BEDROCK: ModelClass = {
-  provider: 'aws.bedrock',
   holder: 'client',
   methods: ['send'],
   inputOf: ([command]) => JSON.parse(String(fieldsOf(fieldsOf(command).input).body)) as unknown,
@@ -58,28 +54,25 @@ const BEDROCK: ModelClass = {
 const CLASSES: Readonly<Record<string, ModelClass>> = {
   OpenAIEmbeddings: { methods: WITH_RETRY },
   NvidiaEmbeddings: { methods: WITH_RETRY },
-  AzureOpenAIEmbeddings: { provider: 'azure.ai.openai', methods: WITH_RETRY },
-  MistralAIEmbeddings: { provider: 'mistral_ai', methods: WITH_RETRY },
+  AzureOpenAIEmbeddings: { methods: WITH_RETRY },
+  MistralAIEmbeddings: { methods: WITH_RETRY },
   CohereEmbeddings: {
-    provider: 'cohere',
     methods: WITH_RETRY,
     // The response repeats the input texts, which must not be stored.
     bodyOf: (response) => ({ ...fieldsOf(response), texts: undefined }),
   },
   GoogleGenerativeAIEmbeddings: {
-    provider: 'gcp.gemini',
     holder: 'client',
     methods: ['embedContent', 'batchEmbedContents'],
   },
   BaseGoogleEmbeddings: {
-    provider: 'gcp.vertex_ai',
     holder: 'connection',
     methods: ['request'],
     bodyOf: (response) => fieldsOf(response).data,
     responseOf: (data) => ({ data }),
   },
-  OllamaEmbeddings: { provider: 'ollama', holder: 'client', methods: ['embed'] },
-  HuggingFaceInferenceEmbeddings: { provider: 'hf', methods: ['_embed'] },
+  OllamaEmbeddings: { holder: 'client', methods: ['embed'] },
+  HuggingFaceInferenceEmbeddings: { methods: ['_embed'] },
   BedrockEmbeddings: BEDROCK,
   BedrockInvokeModelEmbeddings: BEDROCK,
 };
@@ -101,11 +94,14 @@ const hasMethods = (holder: unknown, names: readonly string[]): boolean =>
   names.every((name) => typeof methodOf(fieldsOf(holder), name) === 'function');
 
 /** Returns the `CLASSES` entry for a model's class, or for its nearest listed superclass. */
-function classOf(model: unknown): (ModelClass & { readonly prototype: object }) | undefined {
+function classOf(
+  model: unknown,
+): (ModelClass & { readonly name: string; readonly prototype: object }) | undefined {
   const prototype = Object.getPrototypeOf(model) as object | null;
   if (!prototype) return undefined;
-  const known = CLASSES[prototype.constructor.name];
-  return known ? { ...known, prototype } : classOf(prototype);
+  const { name } = prototype.constructor;
+  const known = CLASSES[name];
+  return known ? { ...known, name, prototype } : classOf(prototype);
 }
 
 /** The call in progress. `embedQuery` may call `embedDocuments`, which must not count as a second call. */
@@ -164,7 +160,7 @@ function interceptRequests(model: object): boolean {
   const retry = caller.call.bind(caller) as EmbeddingsRequest['withRetries'];
   caller.call = (send, ...given) => (send as Method)(...given);
   caller.callWithOptions = (_options, send, ...given) => (send as Method)(...given);
-  if (known.provider === 'cohere' && client?.embed) {
+  if (known.name === 'CohereEmbeddings' && client?.embed) {
     // Disable the Cohere SDK's own retries, which happen below LangChain and cannot be metered.
     const embed = client.embed.bind(client);
     client.embed = (request) => embed(request, { maxRetries: 0 });
@@ -224,8 +220,9 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
     projectId: at('connection.client.gauth._cachedProjectId'),
     region: typeof region === 'function' ? await (region as () => unknown)() : region,
   };
+  const provider = known && providerOfLangChainType(known.name)?.name;
   return {
-    provider: known?.provider ?? (isOpenAi ? providerAt(baseUrlOf(model)) : 'unknown'),
+    provider: provider ?? (isOpenAi ? compatibleNameAt(baseUrlOf(model)) : 'unknown'),
     fields,
     // Gemini keeps its base URL only on the client object, which `primitivesIn` skips.
     settings: [primitivesIn(fields), at('client._requestOptions.baseUrl')],

@@ -1,33 +1,17 @@
-import { sha256 } from '../../src/internal';
+import {
+  compatibleNameAt,
+  providerNamed,
+  providerOfLangChainType,
+  sha256,
+} from '../../src/internal';
 import { firstOf } from '../shared/errors';
 import { fieldsOf } from './langchain';
 
 /* Determines which provider, endpoint and API key a LangChain model uses. */
 
-/** Maps LangChain model types to the provider names in OpenTelemetry's semantic conventions. */
-const PROVIDERS: Readonly<Record<string, string>> = {
-  azure_openai: 'azure.ai.openai',
-  chat_bedrock_converse: 'aws.bedrock',
-  // In LangChain, `google` is Vertex AI and `googlegenerativeai` is the Gemini API.
-  google: 'gcp.vertex_ai',
-  googlegenerativeai: 'gcp.gemini',
-};
-
 /**
- * Maps API hosts to providers for models of LangChain's OpenAI type, which n8n also uses for DeepSeek, xAI, OpenRouter,
- * Azure AI Foundry and others.
- */
-const HOSTS: readonly (readonly [RegExp, string])[] = [
-  [/(^|\.)api\.openai\.com$/, 'openai'],
-  [/\.azure\.com$/, 'azure.ai.openai'],
-  [/^api\.deepseek\.com$/, 'deepseek'],
-  [/^api\.groq\.com$/, 'groq'],
-  [/^api\.x\.ai$/, 'x_ai'],
-];
-
-/**
- * A LangChain model type that is not in `PROVIDERS`, such as `ollama`, is used as the provider name if it matches this
- * pattern.
+ * A LangChain model type that the provider table does not list, such as `ollama`, is used as the provider name if it
+ * matches this pattern.
  */
 const NAME = /^[a-z0-9._-]{1,40}$/;
 
@@ -38,8 +22,9 @@ export function providerOf(model: unknown): string {
   try {
     const named: unknown = (type as () => unknown).call(model);
     const kind = typeof named === 'string' ? named.toLowerCase() : '';
-    if (kind === 'openai') return providerAt(baseUrlOf(model));
-    return PROVIDERS[kind] ?? (NAME.test(kind) ? kind : 'unknown');
+    // n8n also uses OpenAI's type for DeepSeek, xAI, OpenRouter, Azure AI Foundry and others.
+    if (kind === 'openai') return compatibleNameAt(baseUrlOf(model));
+    return providerOfLangChainType(kind)?.name ?? (NAME.test(kind) ? kind : 'unknown');
   } catch {
     // The object does not behave like a LangChain model.
     return 'unknown';
@@ -50,13 +35,6 @@ export function providerOf(model: unknown): string {
 export function baseUrlOf(model: unknown): string | undefined {
   const { baseURL } = fieldsOf(fieldsOf(model).clientConfig);
   return typeof baseURL === 'string' && baseURL !== '' ? baseURL : undefined;
-}
-
-/** The provider of an OpenAI-compatible API. Never returns the URL itself, because it may be private. */
-export function providerAt(baseUrl: string | undefined): string {
-  if (baseUrl === undefined) return 'openai';
-  const { hostname } = new URL(baseUrl);
-  return HOSTS.find(([host]) => host.test(hostname))?.[1] ?? 'openai_compatible';
 }
 
 /**
@@ -76,11 +54,6 @@ export const usesResponsesApi = (model: unknown): boolean =>
 const KEYS = ['apiKey', 'azureOpenAIApiKey', 'anthropicApiKey'];
 /** Dummy API keys that n8n sets when a model uses another kind of authentication, or none (observed in n8n 2.40). */
 const PLACEHOLDERS = ['databricks-oauth', 'lemonade-placeholder-key'];
-/**
- * Providers whose accounts are not identified by API key. Their limits apply per resource, region or project, and their
- * keys can change between runs.
- */
-const WITHOUT_KEY = ['azure.ai.openai', 'aws.bedrock', 'gcp.vertex_ai'];
 /** The model properties that together identify the endpoint to which requests are sent. */
 const URL_FIELDS = [
   'baseURL',
@@ -111,7 +84,7 @@ export function limitNameOf(
 /**
  * Builds the name of an automatic rate limit: `<provider>:<model>:<hash of the account>`.
  *
- * @param url identifies the account when there is no API key, or when the provider's keys change between runs
+ * @param url identifies the account when there is no API key, or when the provider has an account per endpoint
  */
 export function limitName(
   provider: string,
@@ -119,7 +92,7 @@ export function limitName(
   key: string | undefined,
   url: string,
 ): string {
-  const account = (WITHOUT_KEY.includes(provider) ? undefined : key) ?? url;
+  const account = (providerNamed(provider)?.hasAccountPerEndpoint ? undefined : key) ?? url;
   return `${provider}:${modelName}:${sha256(account).slice(0, 12)}`;
 }
 

@@ -1,5 +1,7 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
+import { COMPATIBLE, providerNamed } from '../domain/providers/lookup';
+import { PROVIDERS } from '../domain/providers/table';
 import { firstIn } from './fields';
 import { listPattern } from './listPattern';
 
@@ -111,9 +113,6 @@ export interface Endpoint {
   readonly address?: string | undefined;
 }
 
-/** Maps OpenTelemetry provider names to price list IDs, where the two differ. */
-const PROVIDERS: Readonly<Record<string, string>> = { 'azure.ai.openai': 'azure', x_ai: 'x-ai' };
-
 const CLOSED =
   /^(gpt-(?!oss)|o\d|text-embedding-(3|ada)|claude-|gemini-|grok-|deepseek-(chat|reasoner)$)/;
 
@@ -156,14 +155,21 @@ function knownEntryIn(list: PriceList, endpoint: Endpoint, name: string): ListEn
 
 function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {
   const { provider, address } = endpoint;
-  const isGateway = provider === 'openai_compatible';
+  const isGateway = provider === COMPATIBLE;
   const known = isGateway
     ? address && list.findProvider({ providerApiUrl: address })
-    : list.findProvider({ providerId: PROVIDERS[provider] ?? provider });
+    : listedAs(list, provider);
   if (known) return firstIn(spellings(name), (each) => entryOf(list, known, each));
   if (!isGateway || !isClosedModel(name)) return undefined;
   const maker = makerOf(list, withoutMaker(name));
   return maker && entryOf(list, maker, withoutMaker(name));
+}
+
+/** Finds a provider by its name, which a user's list may use as the ID, or else by its price list ID. */
+function listedAs(list: PriceList, name: string): ListedProvider | undefined {
+  const named = list.findProvider({ providerId: name });
+  const id = providerNamed(name)?.priceList;
+  return named?.id === name || !id ? named : list.findProvider({ providerId: id });
 }
 
 /**
@@ -173,15 +179,6 @@ const makerOf = (list: PriceList, modelId: string): ListedProvider | undefined =
   list.findProvider(
     /^text-embedding-(3|ada)/.test(modelId) ? { providerId: 'openai' } : { modelId },
   );
-
-/** Maps price list IDs to OpenTelemetry provider names, where the two differ. */
-const TRACED: Readonly<Record<string, string>> = {
-  aws: 'aws.bedrock',
-  azure: 'azure.ai.openai',
-  google: 'gcp.gemini',
-  mistral: 'mistral_ai',
-  'x-ai': 'x_ai',
-};
 
 /**
  * Resolves a user-entered model and provider to an endpoint for price lookups.
@@ -194,8 +191,10 @@ export function endpointNamed(model: string, provider = ''): Endpoint {
   const listed = given
     ? bundledList.findProvider({ providerId: given })
     : !name.includes('/') && makerOf(bundledList, name);
-  if (listed) return { provider: TRACED[listed.id] ?? listed.id };
-  return { provider: isClosedModel(name) ? 'openai_compatible' : given || 'unknown' };
+  if (listed) {
+    return { provider: PROVIDERS.find((one) => one.priceList === listed.id)?.name ?? listed.id };
+  }
+  return { provider: isClosedModel(name) ? COMPATIBLE : given || 'unknown' };
 }
 
 /** Removes the `models/` prefix that Gemini's API adds to model names. */

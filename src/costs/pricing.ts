@@ -2,6 +2,9 @@ import { UnavailableError } from '../core/errors';
 import { withTimeout } from '../core/retryWhileUnavailable';
 import { currentTime, HOUR_MS } from '../core/time';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
+import { COMPATIBLE, hostOf, isHostIn, providerAtHost } from '../domain/providers/lookup';
+import type { Provider } from '../domain/providers/provider';
+import { PROVIDERS } from '../domain/providers/table';
 import { DOLLAR } from '../domain/usage';
 import type { WithRedis } from '../redis/client';
 import { Gateway } from './gateways';
@@ -97,7 +100,7 @@ export async function loadPricing(options: PricingOptions): Promise<Pricing> {
 
 async function readPricing(options: PricingOptions, isFresh: boolean): Promise<Pricing> {
   const { model, ownPrices, withRedis } = options;
-  const address = !ownPrices && model.provider === 'openai_compatible' ? model.address : undefined;
+  const address = !ownPrices && model.provider === COMPATIBLE ? model.address : undefined;
   const reading = withRedis(async (redis): Promise<Knowledge> => {
     const [lists, gateway] = await Promise.all([
       priceListsInUse(redis),
@@ -114,17 +117,6 @@ async function readPricing(options: PricingOptions, isFresh: boolean): Promise<P
   return new ModelPricing(options, knowledge);
 }
 
-const OPENROUTER = /^https:\/\/([\w-]+\.)?openrouter\.ai(\/|$)/;
-/** Model names specific to OpenRouter, which identify it even behind a proxy. */
-const OPENROUTER_MODEL = /^openrouter\/|:online$/;
-/**
- * Worst-case multiplier for open-weight models on OpenRouter, whose list price is that of the cheapest host. The host
- * that actually serves a request may charge many times more.
- */
-const DEAREST_HOST_FACTOR = 20;
-/** Matches OpenAI's regional (data residency) endpoints, whose surcharge is not in the price list. */
-const REGIONAL_OPENAI = /^https:\/\/\w+\.api\.openai\.com/;
-
 class ModelPricing implements Pricing {
   private readonly entries = new Map<string, ListEntry | undefined>();
 
@@ -138,7 +130,8 @@ class ModelPricing implements Pricing {
     const at = currentTime();
     const ofPrompt = this.tariffOf(model, { input, serviceTier, at });
     if (!ofPrompt) {
-      const isStated = this.isOpenRouter(model) || this.knowledge.gateway?.statesCostOf(model);
+      const isStated =
+        this.providerOf(model)?.statesCosts ?? this.knowledge.gateway?.statesCostOf(model);
       const { unavailable } = this.knowledge;
       return isStated ? { kind: 'stated_later' } : { kind: 'unpriced', unavailable };
     }
@@ -161,8 +154,9 @@ class ModelPricing implements Pricing {
   price(request: ModelRequest, used: CallUsage, respondingModel?: string): Price | undefined {
     const { model } = request;
     const { gateway } = this.knowledge;
-    // Trust a reported cost of 0 only from OpenRouter. Other servers also report 0 when they do not know the price.
-    const isStated = used.cost !== undefined && (used.cost > 0 || this.isOpenRouter(model));
+    // Trust a cost of 0 only from a provider that always states costs. Other servers report 0 for an unknown price.
+    const isStated =
+      used.cost !== undefined && (used.cost > 0 || this.providerOf(model)?.statesCosts);
     if (isStated && !this.options.ownPrices) {
       const cost = Math.round((used.cost ?? 0) * DOLLAR);
       if (used.by === 'provider') {
@@ -211,28 +205,29 @@ class ModelPricing implements Pricing {
 
   private mayDifferFromList(requested: string, listedName: string, responding: string): boolean {
     const family = listedName.replace(/^.*\/|-latest$/g, '').toLowerCase();
+    const provider = this.providerOf(requested);
     return (
       // The requested alias or deployment resolved to a model that is not in the price list.
       !responding.toLowerCase().includes(family) ||
-      this.isOpenRouter(requested) ||
+      provider?.router !== undefined ||
       this.markupOf(requested) > 1 ||
-      REGIONAL_OPENAI.test(this.options.model.address ?? '')
+      isHostIn(provider?.surchargedHosts, hostOf(this.options.model.address))
     );
   }
 
   /** Returns the factor by which the gateway's charge may exceed the list price. */
   private markupOf(model: string): number {
     if (this.options.ownPrices) return 1;
-    const hasManyHosts = this.isOpenRouter(model) && !isClosedModel(model);
+    const router = isClosedModel(model) ? undefined : this.providerOf(model)?.router;
     const seen = this.knowledge.gateway?.markupOf(model) ?? 1;
-    return Math.max(seen, hasManyHosts ? DEAREST_HOST_FACTOR : 1);
+    return Math.max(seen, router?.dearestHostFactor ?? 1);
   }
 
-  private isOpenRouter(model: string): boolean {
-    const { provider, address = '' } = this.options.model;
-    return (
-      provider === 'openai_compatible' && (OPENROUTER.test(address) || OPENROUTER_MODEL.test(model))
-    );
+  /** Returns the provider at the request's address, or the router that the model's name reveals behind a proxy. */
+  private providerOf(model: string): Provider | undefined {
+    const { provider, address } = this.options.model;
+    const router = PROVIDERS.find((one) => one.router?.ownModels.test(model));
+    return router && provider === COMPATIBLE ? router : providerAtHost(hostOf(address));
   }
 
   private tariffOf(model: string, conditions: RateConditions): Tariff | undefined {

@@ -1,5 +1,4 @@
-import { proprietaryApiAt } from './proprietaryApis';
-import { canonicalHost } from './providerHosts';
+import { providerAtHost } from '../domain/providers/lookup';
 
 /**
  * The kinds of paid provider API, which differ in how their usage is estimated before the request.
@@ -21,7 +20,7 @@ export interface PaidApi {
   readonly model: string | undefined;
   /** The path segment, such as `batches`, under which costs are recorded if the request names no model. */
   readonly operation: string;
-  /** The provider's name. Set only for the APIs in proprietaryApis.ts. */
+  /** The provider's name. Set only for a proprietary API. */
   readonly provider?: string;
 }
 
@@ -59,10 +58,10 @@ const MODEL_IN_PATH = /\/(?:models|deployments)\/([^/]+)$/;
 export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unknown' {
   if (method.toUpperCase() !== 'POST') return 'free';
   const path = url.pathname.replace(/%3A/gi, ':').replace(/\/$/, '');
-  const proprietary = proprietaryApiAt(canonicalHost(url.hostname));
-  const name = proprietary?.path.exec(path)?.slice(1).find(Boolean);
-  if (proprietary && name) {
-    const { provider } = proprietary;
+  const atHost = providerAtHost(url.hostname);
+  const name = atHost?.proprietaryPaths?.exec(path)?.slice(1).find(Boolean);
+  if (atHost && name) {
+    const provider = atHost.name;
     return { kind: 'other', baseUrl: url.origin, model: undefined, operation: name, provider };
   }
   for (const [pattern, kind] of OPERATIONS) {
@@ -74,6 +73,6 @@ export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unkn
     return { kind, baseUrl: url.origin + base, model: MODEL_IN_PATH.exec(base)?.[1], operation };
   }
   // OpenAI's `/conversations` endpoint only stores messages, whereas Mistral's runs a model.
-  const storesMessages = path.includes('/conversations') && !url.hostname.endsWith('.mistral.ai');
+  const storesMessages = path.includes('/conversations') && atHost?.name !== 'mistral_ai';
   return storesMessages ? 'free' : 'unknown';
 }

@@ -1,74 +1,10 @@
+import { providerNamed } from '../domain/providers/lookup';
+import { OPENAI_RATE_LIMITS } from '../domain/providers/table';
 import type { LimitedAmount, ProviderLimit, ProviderLimits } from '../domain/reportedLimits';
 import { millisecondsIn } from '../core/time';
 
-/** Describes a provider's rate limit algorithm and header names. */
-interface Convention extends Pick<ProviderLimits, 'refill' | 'counts'> {
-  /**
-   * Header name patterns, in which `*` stands for `limit`, `remaining` or `reset`. If several match, the lowest limit
-   * applies.
-   */
-  readonly headers: Readonly<Partial<Record<LimitedAmount, readonly string[]>>>;
-  /** The output tokens that the provider counts for a request without an output limit. Defaults to 0. */
-  readonly withoutMaximum?: number;
-  /**
-   * The time window of the reported request limit, in seconds. For example, 10 means "requests per 10 s". It is set
-   * only for providers that enforce the limit second by second.
-   */
-  readonly requestsOfSeconds?: number;
-}
-
-const OPENAI_TOKENS = ['x-ratelimit-*-tokens', 'x-ratelimit-*-project-tokens'];
-
-/** The convention of OpenAI, also used for compatible servers and any provider not listed in `CONVENTIONS`. */
-const OPENAI: Convention = {
-  refill: 'continuous',
-  counts: 'refunded',
-  headers: {
-    requests: ['x-ratelimit-*-requests'],
-    // Cerebras appends `-minute` to the header names.
-    total: [...OPENAI_TOKENS, 'x-ratelimit-*-tokens-minute'],
-  },
-};
-
-/** Conventions by OpenTelemetry provider name (`gen_ai.provider.name`), as documented or captured in December 2026. */
-const CONVENTIONS: Readonly<Record<string, Convention>> = {
-  // Azure reports requests per ten seconds: a limit of 120 per minute appears as "20".
-  'azure.ai.openai': { ...OPENAI, refill: 'minute', counts: 'kept', requestsOfSeconds: 10 },
-  x_ai: { ...OPENAI, requestsOfSeconds: 60 },
-  anthropic: {
-    refill: 'continuous',
-    counts: 'produced',
-    headers: {
-      requests: ['anthropic-ratelimit-requests-*'],
-      input: ['anthropic-ratelimit-input-tokens-*'],
-      output: ['anthropic-ratelimit-output-tokens-*'],
-      total: ['anthropic-ratelimit-tokens-*'],
-    },
-  },
-  // Groq's request-count headers describe a daily limit, not a per-minute limit, so use only its token headers.
-  groq: { ...OPENAI, headers: { total: OPENAI_TOKENS } },
-  mistral_ai: {
-    refill: 'minute',
-    counts: 'kept',
-    withoutMaximum: 32_000,
-    headers: {
-      requests: ['x-ratelimit-*-req-minute'],
-      total: [
-        // Mistral switches these headers to the monthly limit when that limit is closer to running out. This is
-        // harmless, because the `-minute` headers still give the per-minute limit, and the lowest limit is used.
-        'ratelimitbysize-*',
-        'x-ratelimitbysize-*-minute',
-        'x-ratelimit-*-tokens-minute',
-      ],
-    },
-  },
-  // Cohere sends these headers only for trial keys.
-  cohere: {
-    refill: 'minute',
-    counts: 'refunded',
-    headers: { requests: ['x-trial-endpoint-call-*'] },
-  },
-};
+const conventionOf = (provider: string) =>
+  providerNamed(provider)?.rateLimits ?? OPENAI_RATE_LIMITS;
 
 /**
  * Returns the output tokens that a provider counts against its limits as soon as it receives a request.
@@ -76,7 +12,7 @@ const CONVENTIONS: Readonly<Record<string, Convention>> = {
  * @param maxOutput the request's output token limit, if it has one
  */
 export function outputOnArrival(provider: string, maxOutput: number | undefined): number {
-  const { counts, withoutMaximum = 0 } = CONVENTIONS[provider] ?? OPENAI;
+  const { counts, withoutMaximum = 0 } = conventionOf(provider);
   return counts === 'produced' ? 0 : (maxOutput ?? withoutMaximum);
 }
 
@@ -94,7 +30,7 @@ export function readProviderLimits(
   headers: ReadonlyMap<string, string>,
   sentAt: number,
 ): ProviderLimits | undefined {
-  const { refill, counts, headers: names, requestsOfSeconds } = CONVENTIONS[provider] ?? OPENAI;
+  const { refill, counts, headers: names, requestsOfSeconds } = conventionOf(provider);
   const lowest = (patterns: readonly string[] = []) =>
     patterns
       .flatMap((pattern) => readLimit(headers, pattern, sentAt) ?? [])

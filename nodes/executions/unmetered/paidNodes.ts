@@ -1,6 +1,11 @@
 import type { INode } from 'n8n-workflow';
 
-import { isProviderCredential, isProviderHost, recognizeApi } from '../../../src/internal';
+import {
+  isProviderHost,
+  providerOfCredential,
+  providerOfNode,
+  recognizeApi,
+} from '../../../src/internal';
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
 /*
@@ -16,20 +21,6 @@ const N8N_TYPE = /^(?:n8n-nodes-base|@n8n\/n8n-nodes-langchain)\.(\w+)$/;
 const kindOf = ({ type }: INode): string => N8N_TYPE.exec(type)?.[1]?.replace(/Tool$/, '') ?? '';
 
 const MODEL = /^(?:lm|embeddings|reranker)[A-Z]/;
-const LOCAL = /ollama|lemonade|oracleDb/i;
-
-const VENDORS: ReadonlySet<string> = new Set([
-  'alibabaCloud',
-  'anthropic',
-  'googleGemini',
-  'messageAnAgent',
-  'minimax',
-  'mistralAi',
-  'moonshot',
-  'openAi',
-  'openAiAssistant',
-  'perplexity',
-]);
 
 /** Returns whether the node is a chat model, an embeddings model or a reranker. */
 export const isModel = (node: INode): boolean => MODEL.test(kindOf(node));
@@ -37,10 +28,12 @@ export const isModel = (node: INode): boolean => MODEL.test(kindOf(node));
 export function isPaid(node: INode): boolean {
   const kind = kindOf(node);
   if (node.disabled) return false;
-  if (MODEL.test(kind)) return !LOCAL.test(kind);
+  const provider = providerOfNode(node.type);
+  if (provider?.isLocal) return false;
+  if (MODEL.test(kind)) return true;
   if (kind === 'httpRequest' || kind === 'toolHttpRequest') return postsToProvider(node);
   if (kind === 'jinaAi') return node.parameters.resource === 'research';
-  return VENDORS.has(kind) && hasPaidOperation(node);
+  return provider !== undefined && hasPaidOperation(node);
 }
 
 function hasPaidOperation({ parameters: { resource, operation } }: INode): boolean {
@@ -84,9 +77,9 @@ function postsToProvider({ parameters }: INode): boolean {
   // The host may also be a string literal inside an expression.
   const hosts = [url?.hostname, HOST.exec(text('url'))?.[1]];
   if (hosts.some((host) => host && isProviderHost(host))) return true;
-  const credential = text('nodeCredentialType');
+  const provider = providerOfCredential(text('nodeCredentialType'));
   const isUsed = text('authentication') === 'predefinedCredentialType';
-  return isUsed && isProviderCredential(credential) && !LOCAL.test(credential);
+  return isUsed && provider !== undefined && !provider.isLocal;
 }
 
 /** Whether the node is an enabled Rate-Limited Chat Model. */

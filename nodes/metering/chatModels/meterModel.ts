@@ -1,3 +1,4 @@
+import { COMPATIBLE, providerOfNode } from '../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../internals/interceptModel';
 import { type BlockingCallback, fieldsOf, type StartParams } from '../../internals/langchain';
 import { addCallback } from '../../internals/modelCallbacks';
@@ -36,12 +37,12 @@ export function meterModel(
   { nodeTypes, around }: ModelOptions,
 ): () => void {
   const { context, settings, view } = meter.source;
-  // Prices are looked up by base URL. For n8n's OpenRouter node, always pass OpenRouter's own URL, so that
-  // OpenRouter's prices also apply behind a proxy.
-  const isOpenRouter = nodeTypes.some((type) => type.endsWith('.lmChatOpenRouter'));
+  // Prices are looked up by base URL. For the node of a router such as OpenRouter, always pass the router's own URL, so
+  // that its prices also apply behind a proxy.
+  const router = nodeTypes.map((type) => providerOfNode(type)?.router).find(Boolean);
   const options = meter.gateOptions({
     provider: providerOf(model),
-    address: isOpenRouter ? 'https://openrouter.ai/api/v1' : baseUrlOf(model),
+    address: router?.address ?? baseUrlOf(model),
     isIdentified: hasIdentity(model),
     rateLimitOf: (modelName) => limitNameOf(model, modelName),
   });
@@ -119,7 +120,7 @@ function callbackOf(
  * LangChain throw a TypeError.
  */
 function explainMissingApi(error: unknown, model: unknown): void {
-  const isCompatible = providerOf(model) === 'openai_compatible';
+  const isCompatible = providerOf(model) === COMPATIBLE;
   if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
   if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
   error.message = `Switch off Use Responses API in the OpenAI node, because this server may not support it: ${error.message}`;

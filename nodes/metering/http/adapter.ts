@@ -1,5 +1,6 @@
 import type { IExecuteFunctions, NodeOutput } from 'n8n-workflow';
 
+import { isMeteredNode } from '../../../src/internal';
 import { markMetered } from '../../executions/meteredRuns';
 import { reportMissing } from '../../internals/report';
 import { afterToolCall, interceptRequests } from '../../internals/requestHelpers';
@@ -9,8 +10,6 @@ import type { MeteredContext } from '../nodeMeter';
 import { HttpRun } from './httpRun';
 
 /* n8n appends `Tool` to the type of a node that an agent uses as a tool. */
-const VENDOR_NODES =
-  /^(?:@n8n\/n8n-nodes-langchain\.(?:openAi|anthropic|googleGemini|ollama|alibabaCloud|moonshot|minimax)|n8n-nodes-base\.mistralAi)(?:Tool)?$/;
 const HTTP_NODES =
   /^(?:n8n-nodes-base\.httpRequest(?:Tool)?|@n8n\/n8n-nodes-langchain\.toolHttpRequest)$/;
 
@@ -19,10 +18,10 @@ const HTTP_NODES =
  * wrapping n8n's request helpers each time such a node runs.
  */
 export const httpAdapter: Adapter = {
-  matches: (name) => VENDOR_NODES.test(name) || HTTP_NODES.test(name),
+  matches: (name) => isMeteredNode(name) || HTTP_NODES.test(name),
 
   async execute(meter, context, run) {
-    const isVendor = VENDOR_NODES.test(context.getNode().type);
+    const isVendor = isMeteredNode(context.getNode().type);
     const http = start(meter, context, isVendor);
     if (!http) return await run();
     let output: NodeOutput | undefined;

@@ -1,23 +1,8 @@
-import type { PaidApi } from '../../../src/internal';
+import { nameOfRequest, type PaidApi } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
-import { limitName, providerAt } from '../../internals/modelIdentity';
+import { limitName } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../nodeMeter';
-
-/**
- * Providers that have their own chat model node. Each provider must have the same name here as in its chat model, so
- * that HTTP requests and the chat model share a rate limit.
- */
-const PROVIDERS: readonly (readonly [provider: string, credentialType: string, host: RegExp])[] = [
-  ['anthropic', 'anthropicApi', /^api\.anthropic\.com$/],
-  ['gcp.gemini', 'googlePalmApi', /^generativelanguage\.googleapis\.com$/],
-  ['gcp.vertex_ai', 'googleApi', /aiplatform\.googleapis\.com$/],
-  ['azure.ai.openai', 'azureOpenAiApi', /\.azure\.com$/],
-  ['groq', 'groqApi', /^api\.groq\.com$/],
-  ['mistral_ai', 'mistralCloudApi', /\.mistral\.ai$/],
-  ['cohere', 'cohereApi', /^api\.cohere\.(?:ai|com)$/],
-  ['ollama', 'ollamaApi', /^ollama\.com$/],
-];
 
 export const KEY_HEADERS = [
   'x-api-key',
@@ -43,10 +28,8 @@ export interface Target {
  * that use the same API key and model.
  */
 export function endpointOf(target: Target): Endpoint {
-  const provider = target.api.provider ?? providerOf(target);
-  // Identify an Ollama account by URL rather than by API key, so that this request shares a rate limit with Ollama's
-  // chat model, whose key cannot be read.
-  const key = provider === 'ollama' ? undefined : keyOf(target);
+  const provider = target.api.provider ?? nameOfRequest(target.api.baseUrl, target.credentialType);
+  const key = keyOf(target);
   const account = azureResourceOf(target) ?? target.api.baseUrl;
   return {
     provider,
@@ -54,13 +37,6 @@ export function endpointOf(target: Target): Endpoint {
     isIdentified: true,
     rateLimitOf: (model) => limitName(provider, model, key, account),
   };
-}
-
-function providerOf({ api, url, credentialType }: Target): string {
-  const own =
-    PROVIDERS.find(([, type]) => type === credentialType) ??
-    PROVIDERS.find(([, , host]) => credentialType !== 'openAiApi' && host.test(url.hostname));
-  return own?.[0] ?? providerAt(api.baseUrl);
 }
 
 function keyOf({ url, options, credential }: Target): string | undefined {
