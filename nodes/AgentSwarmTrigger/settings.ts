@@ -66,6 +66,7 @@ export function readConsumerSettings(context: ITriggerFunctions): TriggerSetting
     prefetch: take('prefetch'),
     batchSize: take('batchSize'),
     batchWaitMs: take('batchWaitMs'),
+    batchesPerTenant: behaviourOf(context.getNode()).batchesPerTenant,
     leaseMs: take('leaseDurationSeconds', 1000),
     taskTimeoutMs: take('taskTimeoutMinutes', MINUTE_MS),
     brokerTimeoutMs: take('brokerTimeoutMinutes', MINUTE_MS),

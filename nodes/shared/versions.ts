@@ -109,6 +109,8 @@ const SINCE = {
    * waiting cannot help, the task fails regardless of On Error.
    */
   leavesShareOfSlots: 4,
+  /** The trigger never puts tasks of different tenants into one batch. */
+  batchesPerTenant: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

@@ -113,7 +113,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     isQueued: host.remote === true,
     lateMs: () => controls.lateMs,
   });
-  const runs = createRuns(options, taskLeases);
+  const runs = createRuns(options, taskLeases, () => autoPrefetch.prefetch);
   controls.onChange((isPaused) => runs.runBatcher.setPaused(isPaused));
   const settling = createSettlement({
     settings,
@@ -275,10 +275,11 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
 function createRuns(
   { settings, redis, queueId, host, emit }: ConsumerContextOptions,
   taskLeases: TaskLeases,
+  prefetch: () => number,
 ): RunContext {
   const runBatcher: RunBatcher = new RunBatcher(
-    settings.batchSize,
-    settings.batchWaitMs,
+    settings,
+    prefetch,
     (runs) => void startRuns(host, runs, () => runBatcher.isClosed),
   );
   return { settings, queueId, emit, signer: signerOf(redis), taskLeases, runBatcher };

@@ -125,26 +125,56 @@ async function startOne(host: RunHost, runs: readonly Run[]): Promise<RunEnd> {
   }
 }
 
-/** Batches tasks into executions. A batch starts when it has `size` tasks, or `waitMs` after its first task arrived. */
+export type BatchSettings = Pick<
+  ConsumerSettings,
+  'batchSize' | 'batchWaitMs' | 'batchesPerTenant' | 'tenantAtOnce'
+>;
+
+/** Identifies the tasks that may share an execution: those with the same key. */
+export const batchKeyOf = ({ tenant }: DeliveryItem, settings: BatchSettings): string =>
+  settings.batchesPerTenant ? (tenant ?? '') : '';
+
+/**
+ * Batches tasks into executions. A batch starts when it is full, or `batchWaitMs` after its first task arrived.
+ *
+ * With `batchesPerTenant`, each tenant has its own open batch. A waiting task holds a concurrency slot, so the partial
+ * batches of many tenants could take every slot, and no task could arrive to fill them. All open batches therefore
+ * start once they hold half of the slots. Starting only the oldest would run one small batch at a time.
+ */
 export class RunBatcher {
-  private waiting: Run[] = [];
-  private timer: NodeJS.Timeout | undefined;
+  /** The open batches by `batchKeyOf`, oldest first. */
+  private readonly open = new Map<string, { runs: Run[]; timer: NodeJS.Timeout }>();
+  /** The number of tasks in all open batches. */
+  private waiting = 0;
   private closed = false;
   private isPaused = false;
 
+  /** @param slots returns how many tasks may run at a time */
   constructor(
-    private readonly size: number,
-    private readonly waitMs: number,
+    private readonly settings: BatchSettings,
+    private readonly slots: () => number,
     private readonly start: (runs: readonly Run[]) => void,
   ) {}
 
-  /** Adds a task to the current batch. If `alone` is true, starts the task immediately in its own execution instead. */
+  /** Adds a task to its open batch. If `alone` is true, starts the task immediately in its own execution instead. */
   add(run: Run, alone = false): void {
     if (this.isClosed) return run.abandon();
-    if (alone) return this.start([run]);
-    this.waiting.push(run);
-    if (this.waiting.length >= this.size) this.flush();
-    else this.timer ??= setTimeout(() => this.flush(), this.waitMs);
+    const { batchSize, batchWaitMs, tenantAtOnce } = this.settings;
+    if (alone || batchSize === 1) return this.start([run]);
+    const key = batchKeyOf(run.item, this.settings);
+    const batch = this.open.get(key) ?? {
+      runs: [],
+      timer: setTimeout(() => this.flush(key), batchWaitMs),
+    };
+    this.open.set(key, batch);
+    batch.runs.push(run);
+    this.waiting += 1;
+    // A tenant's batch cannot grow beyond the tenant's concurrency limit, so it must not wait for more tasks.
+    const size = key !== '' && tenantAtOnce ? Math.min(batchSize, tenantAtOnce) : batchSize;
+    if (batch.runs.length >= size) this.flush(key);
+    if (this.waiting >= Math.max(batchSize, this.slots() / 2)) {
+      for (const each of this.open.keys()) this.flush(each);
+    }
   }
 
   get isClosed(): boolean {
@@ -156,28 +186,32 @@ export class RunBatcher {
    */
   setPaused(isPaused: boolean): void {
     this.isPaused = isPaused;
-    if (isPaused) for (const run of this.take()) run.abandon();
+    if (isPaused) this.abandonAll();
   }
 
   close(): void {
     this.closed = true;
-    for (const run of this.take()) run.abandon();
+    this.abandonAll();
   }
 
-  private flush(): void {
+  private abandonAll(): void {
+    for (const key of this.open.keys()) for (const run of this.take(key)) run.abandon();
+  }
+
+  private flush(key: string): void {
     // Skip tasks that received an outcome or timed out while waiting for the batch: they need no execution.
-    const all = this.take();
+    const all = this.take(key);
     const ready = all.filter((run) => run.unsettled);
     for (const run of all) if (!run.unsettled) run.release();
     if (ready.length > 0) this.start(ready);
   }
 
-  private take(): Run[] {
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    const all = this.waiting;
-    this.waiting = [];
-    return all;
+  private take(key: string): Run[] {
+    const { runs = [], timer } = this.open.get(key) ?? {};
+    clearTimeout(timer);
+    this.open.delete(key);
+    this.waiting -= runs.length;
+    return runs;
   }
 }
 

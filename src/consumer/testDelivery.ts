@@ -18,6 +18,7 @@ import { decode, itemOf } from '../messages/decode';
 import type { Reference } from '../domain/reference';
 import { maxLanes } from './prefetch/fairQueues';
 import { checkLoaded, loadClaims } from '../payloads/taskPayloads';
+import { batchKeyOf } from './runs';
 
 /** Called when a field path in the conversation settings finds no value in the test message. */
 type OnUnmatched = (unmatched: UnmatchedPath) => void;
@@ -71,7 +72,7 @@ export async function previewSamples(
 ): Promise<DeliveryItem[]> {
   // A sample always contains its data, whereas a sender replaces data above Max Message Size with a claim.
   const reading = { ...settings, message: { ...settings.message, maxBytes: MAX_BODY_BYTES } };
-  const items = messages.slice(0, settings.batchSize).map(({ messageId, ...message }) => {
+  const previews = messages.slice(0, settings.batchSize).map(({ messageId, ...message }) => {
     const delivery = {
       ...message,
       ...UNDELIVERED,
@@ -79,7 +80,9 @@ export async function previewSamples(
     };
     return previewDelivery(delivery, redis, reading, badSample, onUnmatched);
   });
-  return await Promise.all(items);
+  const items = await Promise.all(previews);
+  const keys = items.map((item) => batchKeyOf(item, settings));
+  return items.filter((_item, at) => keys[at] === keys[0]);
 }
 
 const UNDELIVERED = { redelivered: false, tag: { epoch: 0, number: 0 } };

@@ -149,6 +149,8 @@ export const consumerSchema = z
     batchSize: integer(1, 1000).default(1),
     /** Maximum time to wait for a batch to fill, in ms. */
     batchWaitMs: integer(0, 60_000).default(100),
+    /** Whether a batch holds the tasks of only one tenant. Tasks without a tenant are batched with each other. */
+    batchesPerTenant: z.boolean().optional(),
     /** The duration of a task's lease, in ms. The lease is renewed at a third of this interval. */
     leaseMs: integer(1000, 600_000).default(30_000),
     /** Maximum time from a task's delivery to the end of its run, in ms. */

@@ -2,8 +2,16 @@ import { readCosts, withRedis } from '../../src';
 import { dayIn, endOf } from '../../src/costs/periods';
 import { attemptsOf as earlierAttempts } from '../../src/domain/task';
 import { reportUsageIn } from '../../src/domain/usage';
+import { atVersion } from '../support/nodeParameters';
 import { until } from '../support/until';
-import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
+import {
+  atVersion,
+  draft,
+  inTurn,
+  type Link,
+  type NodeDraft,
+  publish,
+} from '../support/workflowNodes';
 import {
   agentRoot,
   calculator,
@@ -58,10 +66,10 @@ const continuing = (node: NodeDraft): NodeDraft => ({ ...node, onError: 'continu
 const publishAs = (name: string, nodes: NodeDraft[], links: Link[]) =>
   publish(world.n8n, draft(name, nodes, links, { timezone: TIME_ZONE }));
 
-/** Sends one task per message, waits until all tasks have ended, and returns their records in order. */
-async function runTasks(queue: string, messages: readonly object[]) {
+/** Sends one task per message, waits until all tasks have ended, and returns the queue's task records in order. */
+async function runTasks(queue: string, messages: readonly object[], earlier = 0) {
   for (const [at, message] of messages.entries()) {
-    await world.plain.publish(queue, { task_id: `t${at}`, intent: 'work', ...message });
+    await world.plain.publish(queue, { task_id: `t${earlier + at}`, intent: 'work', ...message });
   }
   return await until(
     `the end of ${messages.length} tasks in "${queue}"`,
@@ -69,7 +77,7 @@ async function runTasks(queue: string, messages: readonly object[]) {
       const keys = (await world.keys.tasks()).filter((key) => key.includes(`|${queue}}:task:`));
       const tasks = await Promise.all(keys.sort().map(world.keys.hash));
       const ended = tasks.filter(({ state }) => state === 'done' || state === 'dead_lettered');
-      return ended.length === messages.length && ended;
+      return ended.length === earlier + messages.length && ended;
     },
     120_000,
   );
@@ -127,7 +135,7 @@ describe("a tenant's budget", () => {
     expect([requestsTo(name).length, witness.bodies(name).length]).toEqual([3, 3]);
   });
 
-  test('is enforced when a batch contains tasks of several tenants', async () => {
+  test('is enforced when a batch of version 3 contains tasks of several tenants', async () => {
     const name = 'batch';
     const batched = trigger(name, {
       prefetch: 4,
@@ -136,10 +144,27 @@ describe("a tenant's budget", () => {
       batchWaitMs: 2000,
     });
     const nodes = [continuing(chainRoot()), limited(name, { maxCostPerTenant: 0.25 }), model(name)];
-    await publishAs(name, [batched, world.node.forget(), ...nodes], AFTER_FORGET);
+    await publishAs(name, [atVersion(batched, 3), world.node.forget(), ...nodes], AFTER_FORGET);
     const tasks = await runTasks(name, messagesOf(name));
     expect(outcomes(tasks).sort()).toEqual([...EXPECTED].sort());
     expect(requestsTo(name)).toHaveLength(3);
+  });
+
+  test('is charged and enforced in batches, each of which has one tenant', async () => {
+    const name = 'batches';
+    const batched = trigger(name, { prefetch: 8, batchSize: 2, batchWaitMs: 60_000 });
+    const nodes = [chainRoot(), limited(name, { maxCostPerTenant: 0.25 }), model(name)];
+    const { id } = await publishAs(name, [batched, world.node.forget(), ...nodes], AFTER_FORGET);
+    const send = (...tenants: string[]) =>
+      tenants.map((tenant) => ({ tenant: `${name} ${tenant}` }));
+    const first = await runTasks(name, send('a', 'b', 'a', 'b'));
+    expect(outcomes(first)).toEqual(['done', 'done', 'done', 'done']);
+    expect(await world.n8n.api.recorded(2, { workflowId: id })).toHaveLength(2);
+    const { tenants } = await withRedis(world.redis, (redis) => readCosts(redis, dayIn(TIME_ZONE)));
+    for (const tenant of send('a', 'b'))
+      expect(tenants).toContainEqual({ ...tenant, cost_usd: 0.2 });
+    const all = await runTasks(name, send('a', 'c', 'a', 'c'), first.length);
+    expect(outcomes(all.slice(4))).toEqual(['budget_exceeded', 'done', 'budget_exceeded', 'done']);
   });
 
   test.each([

@@ -18,6 +18,34 @@ test('a batch has at most Batch Size tasks, and a partial batch starts after the
   expect(Math.max(...host.runs.map(({ items }) => items.length))).toBeLessThanOrEqual(4);
 });
 
+describe('with batches per tenant', () => {
+  const options = { batchesPerTenant: true, batchSize: 4, batchWaitMs: 60_000 };
+  /** Sends one task per character, which names its tenant. A dash stands for no tenant. */
+  async function batchesOf(tenants: string, more: object): Promise<string[]> {
+    const { host, settled } = await world.consume({ ...options, ...more });
+    for (const [at, name] of [...tenants].entries()) {
+      const task = { task_id: `${name}${at}`, intent: 'x', ...(name !== '-' && { tenant: name }) };
+      await world.plain.publish('work', task);
+    }
+    await settled(tenants.length);
+    return host.runs.map(({ items }) => items.map(({ task_id: id }) => id).join(' '));
+  }
+
+  test('interleaved tenants get full batches in their order, as do tasks without a tenant', async () => {
+    const batches = await batchesOf('ab-ab-ab-ab-', { prefetch: 40 });
+    expect(batches).toEqual(['a0 a3 a6 a9', 'b1 b4 b7 b10', '-2 -5 -8 -11']);
+  });
+
+  test('more tenants than slots do not wait for the batch wait time', async () => {
+    expect(await batchesOf('abcdefghijklmnop', { prefetch: 4 })).toHaveLength(16);
+  });
+
+  test("a batch is full at the tenant's concurrency limit", async () => {
+    const batches = await batchesOf('aaaabb----', { prefetch: 40, tenantAtOnce: 2 });
+    expect(batches.sort()).toEqual(['-6 -7 -8 -9', 'a0 a1', 'a2 a3', 'b4 b5']);
+  });
+});
+
 test('after a batch fails, each task reruns individually and only the faulty task is dead-lettered', async () => {
   const host = new TestHost((items) =>
     items.some(({ task_id: id }) => id === '2') ? failure() : { kind: 'succeeded' },

@@ -175,6 +175,13 @@ describe("a sender's test", () => {
     expect((await testTrigger('list', batch)).data).toEqual([{ isNew: true }]);
   });
 
+  it("returns only the samples of the first sample's tenant as a batch", async () => {
+    await keep(
+      ['a', 'b', 'a'].flatMap((tenant, row) => rows('mixed', 1, { tenant, data: { row } })),
+    );
+    expect((await testTrigger('mixed', batch)).data).toEqual([{ row: 0 }, { row: 2 }]);
+  });
+
   it('keeps at most 1 MiB for a queue', async () => {
     await keep(rows('large', 5, { data: { text: 'x'.repeat(400_000) } }));
     expect((await testTrigger('large', batch)).items).toHaveLength(2);

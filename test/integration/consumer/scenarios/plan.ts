@@ -98,9 +98,10 @@ export const hasFault = ({ steps }: Plan, fault: Fault): boolean =>
   steps.some((step) => step.kind === 'fault' && step.fault === fault);
 
 /**
- * Builds the plan for a seed. Three choices are not random, so that a short range of seeds covers them all:
+ * Builds the plan for a seed. Four choices are not random, so that a short range of seeds covers them all:
  * - Multiples of 2 use two triggers.
  * - Multiples of 3 empty Redis.
+ * - Multiples of 4 let a batch mix tenants.
  * - Multiples of 10 restart RabbitMQ.
  */
 export function planOf(seed: number): Plan {
@@ -113,6 +114,7 @@ export function planOf(seed: number): Plan {
   const options: Plan['options'] = {
     prefetch,
     batchSize: prefetch > 1 && ifRunning === 'answer_next' ? dice.pick([1, 1, 3]) : 1,
+    batchesPerTenant: seed % 4 !== 0,
     lanes: dice.pick([0, 0, 2]),
     priorities: dice.oneIn(3),
     tenantAtOnce: dice.pick([0, 0, 1, 2]),

@@ -72,6 +72,9 @@ export class Workflow {
     killed?: AbortSignal,
   ): Promise<RunEnd> {
     const execution = `e${(this.executions += 1)}`;
+    if (this.plan.options.batchesPerTenant && new Set(items.map(({ tenant }) => tenant)).size > 1) {
+      this.journal.defects.push(`the batch of ${execution} mixes tenants`);
+    }
     const whileAlive: WithRedis = async (operation) => {
       killed?.throwIfAborted();
       return await this.withRedis(operation);

@@ -59,7 +59,8 @@ const options = collections
   );
 
 test("the form's defaults match the engine's, even when options are added at their default values", () => {
-  expect(read()).toEqual({ ...DEFAULTS, topology: { ...DEFAULTS.topology, queue: 'work' } });
+  const topology = { ...DEFAULTS.topology, queue: 'work' };
+  expect(read()).toEqual({ ...DEFAULTS, topology, batchesPerTenant: false });
   for (const { group, name, default: given } of options) {
     expect(read({ [group]: { [name]: given } as IDataObject })).toEqual(read());
   }
@@ -161,7 +162,9 @@ test.each([
   );
   expect(newest).not.toEqual(read());
   // Compare with `toMatchObject`, because version 3 adds a keyword to Data Schema.
-  for (const settings of earlier) expect(newest).toMatchObject(settings);
+  for (const settings of earlier) {
+    expect(newest).toMatchObject({ ...settings, batchesPerTenant: true });
+  }
 });
 
 const withRateLimit = (more: IDataObject) => ({
@@ -341,4 +344,13 @@ test.each([
 ])("a queue given as %s is read and shown as the node's subtitle", (_how, queue) => {
   expect(read({ queue }).topology.queue).toBe('work');
   expect(subtitleOf(queue as INodeParameters['queue'])).toBe('work');
+});
+
+test.each([
+  [3, false],
+  [4, true],
+])('in version %d, whether batches are per tenant is %s', (version, batchesPerTenant) => {
+  expect(readConsumerSettings(form({ queue: 'work' }, version))).toMatchObject({
+    batchesPerTenant,
+  });
 });
