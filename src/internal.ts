@@ -234,7 +234,7 @@ export {
   type Waits,
 } from './rateLimiter/waitForCapacity';
 export { checkRedis } from './redis/check';
-export { withRedis, type WithRedis, withRedisIfFast } from './redis/client';
+export { withRedis, type WithRedis, withRedisIfFast, withRedisOf } from './redis/client';
 export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';

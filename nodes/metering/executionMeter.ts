@@ -8,10 +8,10 @@ import {
 import { liveTokenOf } from '../executions/deliveryFinder';
 import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';
-import { type MeteredContext, NodeMeter } from './nodeMeter';
+import { NodeMeter } from './nodeMeter';
 import { DEFAULTS } from './settings';
 import { summaryView } from './summaryView';
-import { type CallTasks, tasksOfCall } from './tasksOfCall';
+import { type CallTasks, type MeteredContext, tasksOfCall } from './tasksOfCall';
 
 /** Normalises a model name for lookup in the trigger's custom price list. */
 export const priceKeyOf = (model: string): string =>

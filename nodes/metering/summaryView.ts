@@ -4,7 +4,7 @@ import { formatDollars } from '../../src/internal';
 import { recordOf, setWarning } from '../internals/nodeRuns';
 import { hintOnce } from '../shared/hints';
 import type { View } from './executionView';
-import type { MeteredContext } from './nodeMeter';
+import type { MeteredContext } from './tasksOfCall';
 
 interface Summary {
   sent: number;

@@ -5,7 +5,7 @@ import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
 import { fieldsOf } from '../internals/langchain';
 import { parentContext } from '../internals/subNode';
 import { endWithError } from '../internals/workflowNodes';
-import type { MeteredContext } from './nodeMeter';
+import type { MeteredContext } from './tasksOfCall';
 
 /* Helpers for task cancellation and response caching, shared by the metering adapters. */
 

@@ -14,6 +14,9 @@ import { isTest } from '../internals/execution';
 import { isMissing, reportMissing } from '../internals/report';
 import { parentContext } from '../internals/subNode';
 
+/** The context of the node that sends the requests: a sub-node that supplies a model, a main node, or a tool. */
+export type MeteredContext = ISupplyDataFunctions | IExecuteFunctions;
+
 /** The tasks on whose behalf an LLM request is made. */
 export interface CallTasks {
   /**
@@ -36,10 +39,7 @@ export interface CallTasks {
 const NONE: CallTasks = { tasks: [], isAlone: false, batch: undefined };
 
 /** @param itemIndex the item that the request is for, where that is known */
-export async function tasksOfCall(
-  context: ISupplyDataFunctions | IExecuteFunctions,
-  itemIndex?: number,
-): Promise<CallTasks> {
+export async function tasksOfCall(context: MeteredContext, itemIndex?: number): Promise<CallTasks> {
   const caller = parentContext(context);
   const found = await findTasks(caller, itemIndex);
   if (isTest(context)) return { ...found, ...NONE };

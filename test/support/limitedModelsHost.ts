@@ -1,7 +1,5 @@
 import { providerOf } from '../../nodes/internals/modelIdentity';
 import { gateOwnRetries } from '../../nodes/internals/modelRetries';
-import { DEFAULTS } from '../../nodes/metering/settings';
-import { attachToModel } from '../../nodes/metering/chatModels/meterModel';
 import { limitNameOf } from '../../nodes/internals/modelIdentity';
 import type { ProviderLimits } from '../../src';
 import { serve } from './forked';
@@ -57,10 +55,10 @@ async function observe(
 ): Promise<ReadHeaders> {
   const model = await makeChatModel(name, server.url);
   allowRetries(model as Retrying);
-  const { callback, reported } = newCallback({
+  const { callback, attach, reported } = newCallback({
     traced: { provider: providerOf(model), traceparent: undefined },
   });
-  attachToModel(model, 'Model', callback, DEFAULTS);
+  attach(model);
   gateOwnRetries(model, callback);
   const call = way(model);
   server.together = calls;

@@ -3,7 +3,6 @@ import { providerOf } from '../../nodes/internals/modelIdentity';
 import { readRequest } from '../../nodes/metering/chatModels/estimate';
 import { observeResponse } from '../../nodes/metering/responseHeaders';
 import { DEFAULTS } from '../../nodes/metering/settings';
-import { attachToModel } from '../../nodes/metering/chatModels/meterModel';
 import type { ModelRequest, OwnPrices, PricingOptions } from '../../src';
 import { type BilledResponse, startBillingServer } from './billedResponses';
 import { serve } from './forked';
@@ -60,8 +59,8 @@ async function price({ responses, endpoint, prices, ...made }: PriceCase): Promi
     for (const [name, way] of Object.entries(WAYS)) {
       const model = await makeChatModel(made.name, server.url, made);
       const costs = costsWith({ prices, model: endpoint ?? { provider: providerOf(model) } });
-      const { callback, shown } = newCallback({ costs });
-      attachToModel(model, 'Model', callback, DEFAULTS);
+      const { attach, shown } = newCallback({ costs });
+      attach(model);
       intercept(model, { onBypass() {}, shouldResend: async () => false, observeResponse });
       const send = way(model);
       await Promise.all(responses.map(() => send()));

@@ -1,10 +1,13 @@
 import type { INode } from 'n8n-workflow';
 
-import { RateLimitCallback } from '../../nodes/metering/chatModels/rateLimitCallback';
-import type { GateOptions } from '../../nodes/metering/gate';
+import { ChatCalls } from '../../nodes/metering/chatModels/chatCalls';
+import { readRequest } from '../../nodes/metering/chatModels/estimate';
+import { attachToModel } from '../../nodes/metering/chatModels/meterModel';
+import type { Meter } from '../../nodes/metering/llmRequest';
 import { DEFAULTS } from '../../nodes/metering/settings';
 import type { CallTasks } from '../../nodes/metering/tasksOfCall';
-import type { BudgetSettings, CallOptions, CallResult, OwnPrices } from '../../src';
+import type { BudgetSettings, CallOptions, CallResult, ModelRequest, OwnPrices } from '../../src';
+import type { MeterOptions } from '../../src/metering/meteredRequest';
 import { RequestCosts, type RequestCostsOptions } from '../../src/metering/requestCosts';
 
 export const node = { name: 'Model', type: 'model', parameters: {} } as unknown as INode;
@@ -39,17 +42,17 @@ type Answer = (
 ) => CallResult | Promise<CallResult>;
 
 /**
- * Creates a `RateLimitCallback` with a mock rate limiter. `answer` supplies the limiter's reply to each request for
+ * Creates the `ChatCalls` of a model with a mock rate limiter. `answer` supplies the limiter's reply to each request for
  * capacity; by default, all are allowed.
  *
- * The callback is returned with three logs:
+ * `enter` starts a call without a model, and `attach` connects a model. There are three logs:
  *
  * - `asked`: the requests for capacity
  * - `reported`: the outcomes reported to the limiter, as `[request number, method, ...arguments]`
  * - `shown`: the output for n8n's execution view
  */
 export function newCallback(
-  options: Partial<GateOptions> = {},
+  { cancelled, task, ...options }: Partial<MeterOptions & Pick<Meter, 'cancelled' | 'task'>> = {},
   answer: Answer = (_options, _nth, grant) => grant(),
 ) {
   const asked: CallOptions[] = [];
@@ -73,37 +76,41 @@ export function newCallback(
       notSent: async () => void reported.push([nth, 'notSent']),
     },
   });
-  const callback = new RateLimitCallback(
-    {
+  const executions = [`execution-${Math.random()}`];
+  const traced = options.traced ?? { provider: 'openai', traceparent: undefined };
+  const meter: Meter = {
+    ...{ node, cancelled, task },
+    limiter: {
       begin: async (one) => {
         const nth = asked.push(one);
         return await answer(one, nth, () => grant(nth));
       },
       limitsOf: async () => undefined,
     },
-    {
-      node,
-      settings: {
-        rateLimit: 'b',
-        limits: undefined,
-        maxMs: 1000,
-        charsPerToken: DEFAULTS.charsPerToken,
-        maxOutputTokens: DEFAULTS.maxOutputTokens,
-      },
-      rateLimitOf: () => 'b',
-      executions: [`execution-${Math.random()}`],
-      learn: 'w:Model',
-      cancelled: undefined,
-      costs: costsWith({}),
-      traced: { provider: 'openai', traceparent: undefined },
+    optionsAt: () => ({
+      ...{ rateLimit: 'b', initialLimits: undefined, maxMs: 1000, tenant: '', learn: 'w:Model' },
+      ...{ executions, traced, costs: costsWith({}) },
       ...options,
-    },
-    {
+    }),
+    view: {
       enter: (facts) => ({
         ended: (more) => shown.push({ ...facts, ...more }),
         refused: ({ message }) => shown.push(message),
       }),
     },
-  );
-  return { callback, asked, reported, shown };
+    endExecution: async () => undefined,
+    fatalError: () => undefined,
+  };
+  const { provider } = traced;
+  const endpoint = { provider, address: undefined, isIdentified: true, rateLimitOf: () => 'b' };
+  const callback = new ChatCalls(meter, { ...DEFAULTS, model: {}, onCacheIgnored() {} });
+  return {
+    ...{ callback, asked, reported, shown },
+    enter: (id: string, one: ModelRequest) => callback.enter(id, { endpoint, request: one }),
+    attach: (model: unknown, name = node.name) =>
+      attachToModel(model, name, callback, (given, params) => ({
+        endpoint,
+        request: readRequest(given, params, model, DEFAULTS),
+      })),
+  };
 }

@@ -70,7 +70,7 @@ export function readRequest(
   };
 }
 
-export function requestedModel(params: StartParams | undefined, model: unknown): string {
+function requestedModel(params: StartParams | undefined, model: unknown): string {
   const settings = fieldsOf(model);
   const sources = [params?.invocation_params, settings.modelKwargs, settings].map(fieldsOf);
   return firstOf(sources, modelNameIn) ?? 'unknown';

@@ -1,6 +1,11 @@
 import { COMPATIBLE, providerOfNode } from '../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../internals/interceptModel';
-import { type BlockingCallback, fieldsOf, type StartParams } from '../../internals/langchain';
+import {
+  type BlockingCallback,
+  fieldsOf,
+  type Message,
+  type StartParams,
+} from '../../internals/langchain';
 import { addCallback } from '../../internals/modelCallbacks';
 import {
   baseUrlOf,
@@ -11,12 +16,13 @@ import {
 } from '../../internals/modelIdentity';
 import { gateOwnRetries } from '../../internals/modelRetries';
 import { reportMissing } from '../../internals/report';
+import type { Endpoint, RequestDescription } from '../llmRequest';
 import { unenforceable } from '../modelCosts';
 import type { NodeMeter } from '../nodeMeter';
 import { observeResponse } from '../responseHeaders';
-import { type Estimating, readRequest, requestedModel } from './estimate';
-import { RateLimitCallback } from './rateLimitCallback';
-import { TaskCalls } from './reuseAndStop';
+import { ChatCalls } from './chatCalls';
+import { readRequest } from './estimate';
+import { reuseOf } from './promptHashes';
 
 export interface ModelOptions {
   /** The n8n types of the nodes that may have supplied the model. */
@@ -36,82 +42,70 @@ export function meterModel(
   model: unknown,
   { nodeTypes, around }: ModelOptions,
 ): () => void {
-  const { context, settings, view } = meter.source;
+  const { context, settings } = meter.source;
   // Prices are looked up by base URL. For the node of a router such as OpenRouter, always pass the router's own URL, so
   // that its prices also apply behind a proxy.
   const router = nodeTypes.map((type) => providerOfNode(type)?.router).find(Boolean);
-  const options = meter.gateOptions({
+  const endpoint: Endpoint = {
     provider: providerOf(model),
     address: router?.address ?? baseUrlOf(model),
     isIdentified: hasIdentity(model),
     rateLimitOf: (modelName) => limitNameOf(model, modelName),
+  };
+  const calls = new ChatCalls(meter, {
+    model: model as object,
+    charsPerToken: settings.charsPerToken,
+    onCacheIgnored: () => reportMissing(context, 'model_methods'),
   });
-  const gate = new RateLimitCallback(meter.limiter, options, view);
-  const { task } = meter;
-  const reusesResponses = task?.reusesResponses === true && canIntercept(model);
-  const calls =
-    task &&
-    new TaskCalls(
-      context,
-      meter.withRedis,
-      { ...task, reusesResponses, model: model as object },
-      view,
-    );
-  attachToModel(model, meter.node.name, gate, settings, calls, around);
+  const describe: Describe = (given, params) => {
+    const request = readRequest(given, params, model, settings);
+    return { endpoint, request, reuse: reuseOf(meter, model, request.model, given, params) };
+  };
+  attachToModel(model, meter.node.name, calls, describe, around);
   intercept(model, {
     onBypass() {
       reportMissing(context, 'model_callbacks');
       const { limit } = meter.money;
       if (limit) throw unenforceable(limit, 'model_callbacks');
     },
-    shouldResend: (id, error) => gate.waitOut(id, error),
+    shouldResend: (id, error) => calls.waitOut(id, error),
     observeResponse,
   });
-  if (!gateOwnRetries(model, gate)) reportMissing(context, 'model_retries');
+  if (!gateOwnRetries(model, calls)) reportMissing(context, 'model_retries');
   if (!canIntercept(model)) reportMissing(context, 'model_methods');
   if (!hasIdentity(model)) reportMissing(context, 'model_identity');
-  return () => {
-    calls?.close();
-    gate.close();
-  };
+  return () => calls.close();
 }
 
-/**
- * Adds the callback that makes a model's requests wait for budgets and the rate limit. Replaces any callback that
- * `node` added earlier.
- */
+/** @param given the chat messages, or the prompts of a text completion model */
+type Describe = (
+  given: readonly (Message | string)[],
+  params: StartParams | undefined,
+) => RequestDescription;
+
+/** Adds the callback that passes a model's requests to `calls`. Replaces any callback that `node` added earlier. */
 export function attachToModel(
   model: unknown,
   node: string,
-  gate: RateLimitCallback,
-  estimating: Estimating,
-  calls?: TaskCalls,
-  checked = (callback: BlockingCallback) => callback,
+  calls: ChatCalls,
+  describe: Describe,
+  around = (callback: BlockingCallback) => callback,
 ): void {
-  const limiting = callbackOf(gate, model, estimating);
-  const modelOf = (params?: StartParams) => requestedModel(params, model);
-  addCallback(model, node, announcing(checked(calls?.around(limiting, modelOf) ?? limiting)));
-}
-
-function callbackOf(
-  gate: RateLimitCallback,
-  model: unknown,
-  estimating: Estimating,
-): BlockingCallback {
-  return {
+  const callback: BlockingCallback = {
     awaitHandlers: true,
     raiseError: true,
     handleChatModelStart: (_llm, messages, id, _parent, params) =>
-      gate.enter(id, readRequest(messages.flat(), params, model, estimating)),
+      calls.enter(id, describe(messages.flat(), params), params),
     handleLLMStart: (_llm, prompts, id, _parent, params) =>
-      gate.enter(id, readRequest(prompts, params, model, estimating)),
-    handleLLMEnd: (result, id) => gate.end(id, result),
+      calls.enter(id, describe(prompts, params), params),
+    handleLLMEnd: (result, id) => calls.end(id, result),
     handleLLMError: (error, id) => {
-      const failed = gate.fail(id, error);
+      const failed = calls.fail(id, error);
       explainMissingApi(error, model);
       return failed;
     },
   };
+  addCallback(model, node, announcing(around(callback)));
 }
 
 /**

@@ -1,12 +1,12 @@
-import {
-  type CurrentAttempt,
-  isStateless,
-  type LiveToken,
-  type NamedRequest,
-  nameRequest,
-  type PromptMessage,
-} from '../../../src/internal';
+import { isStateless, type PromptMessage, type RequestContent } from '../../../src/internal';
+import { isLimiter } from '../../executions/unmetered/paidNodes';
+import { canIntercept } from '../../internals/interceptModel';
 import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
+import { factsOf } from '../../internals/modelResponses';
+import { behaviourOf } from '../../shared/versions';
+import type { NodeMeter } from '../nodeMeter';
+import type { Reuse } from '../reuse';
+import { parsedResponsesOf } from './outputParsers';
 
 const ROLES: ReadonlyMap<unknown, string> = new Map([
   ['human', 'user'],
@@ -14,21 +14,44 @@ const ROLES: ReadonlyMap<unknown, string> = new Map([
 ]);
 
 /**
- * Computes the response cache keys for a LangChain chat model request (see `nameRequest`). In the last argument, `llm`
- * is the model object.
+ * Returns how to cache a request of a LangChain model, or undefined if its response must not be reused.
+ *
+ * @param given the chat messages, or the prompts of a text completion model, which are never cached
  */
-export function nameCall(
-  token: LiveToken,
+export function reuseOf(
+  { node, task, source }: NodeMeter,
+  llm: unknown,
+  model: string,
+  given: readonly (Message | string)[],
+  params: StartParams | undefined,
+): Reuse | undefined {
+  if (!task?.options.reusesResponses || !canIntercept(llm)) return undefined;
+  if (!given.every((message) => typeof message !== 'string')) return undefined;
+  const reusesAll = isLimiter(node) && !behaviourOf(node).reusesOnlyStatelessResponses;
+  if (!reusesAll && !isStatelessCall(model, params)) return undefined;
+  return {
+    content: contentOfCall(model, given, params, llm),
+    factsOf,
+    onResponse: (request, facts) => parsedResponsesOf(source.context)?.add(request, facts),
+  };
+}
+
+/**
+ * Returns everything that determines the response to a request of a LangChain chat model.
+ *
+ * @param llm the model object
+ */
+export function contentOfCall(
   model: string,
   messages: readonly Message[],
   params: StartParams | undefined,
-  { llm, ...attempt }: Omit<CurrentAttempt, 'token'> & { readonly llm?: object } = {},
-): NamedRequest | undefined {
+  llm?: unknown,
+): RequestContent {
   // Exclude `metadata` and `user` from the cache key, because they may contain the execution ID. All other parameters
   // affect the response.
   const { metadata: _metadata, user: _user, ...stated } = fieldsOf(params?.invocation_params);
   const settings = { ...geminiSettings(fieldsOf(llm)), ...stated };
-  return nameRequest({ ...attempt, token }, { model, settings, messages: messages.map(messageOf) });
+  return { model, settings, messages: messages.map(messageOf) };
 }
 
 /** Returns false if the request makes the provider store the conversation or run a tool, such as web search. */

@@ -9,8 +9,9 @@ import type {
 import { fieldsOf } from '../../internals/langchain';
 import { baseUrlOf, limitNameOf } from '../../internals/modelIdentity';
 import { modelNameIn, tokensOf } from '../measure';
-import type { Endpoint, NodeMeter } from '../nodeMeter';
-import { type Attempt, type PlainRequest, PlainRequests } from '../plainRequests';
+import type { Endpoint } from '../llmRequest';
+import type { NodeMeter } from '../nodeMeter';
+import { type Attempt, type PlainRequest, NodeRequests } from '../nodeRequests';
 import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
 
@@ -36,7 +37,7 @@ function charsIn(input: unknown): number {
 
 /** Meters the requests of one embeddings model. */
 export class EmbeddingsRequests {
-  private readonly plain: PlainRequests;
+  private readonly requests: NodeRequests;
   private readonly model: string;
   private readonly endpoint: Endpoint;
   private readonly modelSettings: unknown;
@@ -47,7 +48,7 @@ export class EmbeddingsRequests {
     { provider, fields, settings }: EmbeddingsIdentity,
     private readonly execution: object,
   ) {
-    this.plain = new PlainRequests(meter);
+    this.requests = new NodeRequests(meter);
     this.model = modelNameIn(fields) ?? 'unknown';
     this.modelSettings = settings;
     this.endpoint = {
@@ -72,7 +73,7 @@ export class EmbeddingsRequests {
   }
 
   close(): Promise<void> {
-    return this.plain.close();
+    return this.requests.close();
   }
 
   private async send(request: EmbeddingsRequest, refusals: unknown[]): Promise<unknown> {
@@ -98,7 +99,7 @@ export class EmbeddingsRequests {
     };
     const response = await request.withRetries(async () => {
       try {
-        return refusals.length > 0 ? undefined : await this.plain.send(plain);
+        return refusals.length > 0 ? undefined : await this.requests.send(plain);
       } catch (error) {
         // Rethrow only provider errors, which LangChain should retry. A budget or rate limit rejection must not be
         // retried, so save it and throw it after LangChain's retry loop.
@@ -137,7 +138,7 @@ export class EmbeddingsRequests {
   }
 
   private pack(body: unknown): PlainResponse | undefined {
-    if (!this.meter.task?.reusesResponses) return undefined;
+    if (!this.meter.task?.options.reusesResponses) return undefined;
     const before = storedBytes.get(this.execution) ?? 0;
     const stored = before < MAX_STORED_BYTES ? packVectors(body) : undefined;
     if (stored) storedBytes.set(this.execution, before + String(stored.message.packed).length);

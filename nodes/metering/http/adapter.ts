@@ -6,7 +6,7 @@ import { reportMissing } from '../../internals/report';
 import { afterToolCall, interceptRequests } from '../../internals/requestHelpers';
 import { type Adapter, closingWith } from '../adapter';
 import type { ExecutionMeter } from '../executionMeter';
-import type { MeteredContext } from '../nodeMeter';
+import type { MeteredContext } from '../tasksOfCall';
 import { HttpRun } from './httpRun';
 
 /* n8n appends `Tool` to the type of a node that an agent uses as a tool. */

@@ -4,8 +4,8 @@ import { Readable } from 'node:stream';
 import { factsOfBody, parseResponseBody, storedBody, usageOfBody } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { wantsFullResponse } from '../../internals/requestHelpers';
+import type { Outcome } from '../llmRequest';
 import { tokensOf } from '../measure';
-import type { Outcome } from '../plainRequests';
 import {
   type ObservedCall,
   observedCall,

@@ -2,7 +2,7 @@ import { nameOfRequest, type PaidApi } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { limitName } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';
-import type { Endpoint } from '../nodeMeter';
+import type { Endpoint } from '../llmRequest';
 
 export const KEY_HEADERS = [
   'x-api-key',

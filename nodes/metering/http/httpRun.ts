@@ -8,9 +8,12 @@ import { fatalErrorOf } from '../../executions/failExecution';
 import { isPaid } from '../../executions/unmetered/paidNodes';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { canSendAgain, type HelperCall, urlOf } from '../../internals/requestHelpers';
+import { firstOf } from '../../shared/errors';
 import type { ExecutionMeter } from '../executionMeter';
-import type { MeteredContext, NodeMeter } from '../nodeMeter';
-import { type Attempt, type Outcome, PlainRequests } from '../plainRequests';
+import type { Outcome } from '../llmRequest';
+import type { NodeMeter } from '../nodeMeter';
+import { type Attempt, NodeRequests } from '../nodeRequests';
+import type { MeteredContext } from '../tasksOfCall';
 import { attempt, type HttpAttempt, isWithinAttempt, outcomeOf } from './attempt';
 import { endpointOf } from './endpoint';
 import { type ApiRequest, readApiRequest } from './request';
@@ -29,7 +32,7 @@ const TOOL = /Tool$|\.tool/;
 /** The metering objects shared by all requests that are charged to one task, or to one set of tasks. */
 interface Payer {
   readonly meter: NodeMeter;
-  readonly requests: PlainRequests;
+  readonly requests: NodeRequests;
 }
 
 /** Meters the HTTP requests of one run of a node. */
@@ -46,7 +49,7 @@ export class HttpRun {
    * With a single task, the only entry has the key `undefined`.
    */
   private readonly payers = new Map<number | undefined, Promise<Payer>>();
-  private readonly opened: PlainRequests[] = [];
+  private readonly opened: Payer[] = [];
   private readonly pending = new Set<Promise<unknown>>();
   private readonly credentials = new Map<string, Promise<Fields>>();
   /**
@@ -73,7 +76,7 @@ export class HttpRun {
    */
   get fatalError(): Error | undefined {
     if (!this.refusal) return undefined;
-    return fatalErrorOf(this.context) ?? this.opened.find((one) => one.stopError)?.stopError;
+    return fatalErrorOf(this.context) ?? firstOf(this.opened, ({ meter }) => meter.task?.stopError);
   }
 
   /**
@@ -123,7 +126,7 @@ export class HttpRun {
 
   private async withdraw(): Promise<void> {
     this.isClosed = true;
-    await Promise.all(this.opened.map((requests) => requests.close()));
+    await Promise.all(this.opened.map(({ requests }) => requests.close()));
   }
 
   private async send(call: HelperCall, api: PaidApi, url: URL): Promise<unknown> {
@@ -169,8 +172,8 @@ export class HttpRun {
     const payer =
       this.payers.get(index) ??
       this.meter.open(this.context, index).then(async (meter) => {
-        const requests = new PlainRequests(meter);
-        this.opened.push(requests);
+        const requests = new NodeRequests(meter);
+        this.opened.push({ meter, requests });
         if (this.isClosed) await requests.close();
         return { meter, requests };
       });

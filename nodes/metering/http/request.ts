@@ -14,7 +14,7 @@ import {
 import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
-import type { Reuse } from '../plainRequests';
+import type { PlainReuse } from '../nodeRequests';
 import { headersOf, KEY_HEADERS, type Target } from './endpoint';
 
 /** An HTTP request to a paid API, before it is sent. */
@@ -22,7 +22,7 @@ export interface ApiRequest extends Target {
   /** The parsed request body. Empty if it cannot be read, for example because it is a stream. */
   readonly body: Fields;
   readonly request: ModelRequest;
-  readonly reuse: Reuse<unknown> | undefined;
+  readonly reuse: PlainReuse<unknown> | undefined;
 }
 
 const MEDIA_MODELS = /-(?:image|tts)\b/;
@@ -47,7 +47,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
     mayBeUnpriced: isMedia || named === '',
   };
   const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);
-  const reuse: Reuse<unknown> = {
+  const reuse: PlainReuse<unknown> = {
     content: { model, messages, settings: [envelopeOf(target), settingsOfBody(body)] },
     isNeverAtFault: api.kind === 'embeddings',
     factsOf: (stored) => factsOfStored(api.kind, stored),

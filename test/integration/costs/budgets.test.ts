@@ -115,8 +115,8 @@ async function callFor(item: DeliveryItem, settings: Partial<BudgetSettings>) {
     withRedis: withRedisOf(world.redis),
     tenant: 'acme',
   });
-  const { callback, reported } = newCallback({ costs });
-  await callback.enter('run', { model: 'm', input: 10, output: 100, maxOutput: 100 });
+  const { callback, enter, reported } = newCallback({ costs });
+  await enter('run', { model: 'm', input: 10, output: 100, maxOutput: 100 });
   const message = { usage_metadata: { input_tokens: 10, output_tokens: 100 } };
   await callback.end('run', { generations: [[{ text: '', message }]] });
   return reported;
@@ -180,8 +180,8 @@ test('under a budget, a request with no known price is not sent, and its task is
     tasks: { tasks: [liveToken(item(0))], isAlone: true },
     withRedis: withRedisOf(world.redis),
   });
-  const { callback, asked } = newCallback({ costs });
-  const call = callback.enter('run', { model: 'ours', input: 10, output: 100 });
+  const { enter, asked } = newCallback({ costs });
+  const call = enter('run', { model: 'ours', input: 10, output: 100 });
   await expect(call).rejects.toThrow('Prices is empty');
   expect(asked).toEqual([]);
   host.runs[0]?.end(SUCCEEDED);

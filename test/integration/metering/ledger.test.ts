@@ -333,8 +333,8 @@ describe('a failed LLM request', () => {
       undefined,
     ],
   ])('is charged %s', async (_what, error, booked) => {
-    const { callback } = newCallback({ costs: costs({ perDay: DOLLAR }) });
-    await callback.enter('run', requestOf(50));
+    const { callback, enter } = newCallback({ costs: costs({ perDay: DOLLAR }) });
+    await enter('run', requestOf(50));
     await callback.fail('run', error);
     await until(
       'the end of its reservation',
@@ -344,8 +344,8 @@ describe('a failed LLM request', () => {
   });
 
   test('is recorded in addition to its successful retry', async () => {
-    const { callback } = newCallback({ costs: costs({}) });
-    await callback.enter('run', requestOf(50));
+    const { callback, enter } = newCallback({ costs: costs({}) });
+    await enter('run', requestOf(50));
     await callback.repeat(errorWith({ status: 500 }), 2);
     const message = { usage_metadata: { input_tokens: 7, output_tokens: 3 } };
     await callback.end('run', { generations: [[{ text: 'x', message }]] });

@@ -1,6 +1,5 @@
 import type { BlockingCallback } from '../../../../../nodes/internals/langchain';
 import { gateOwnRetries } from '../../../../../nodes/internals/modelRetries';
-import { attachToModel } from '../../../../../nodes/metering/chatModels/meterModel';
 import { limitNameOf } from '../../../../../nodes/internals/modelIdentity';
 import { sha256 } from '../../../../../src';
 import { newCallback, request } from '../../../../support/rateLimitCallback';
@@ -8,7 +7,7 @@ import { newCallback, request } from '../../../../support/rateLimitCallback';
 const tracing = {};
 const attachTo = (model: unknown, node = 'Model') => {
   const made = newCallback();
-  attachToModel(model, node, made.callback, { charsPerToken: 4, maxOutputTokens: 100 });
+  made.attach(model, node);
   return made;
 };
 
@@ -56,9 +55,9 @@ test('no capacity is reserved for a retry that the model declines to make', asyn
   const failed = Object.assign(new Error('x'), { status: 500 });
   const onFailedAttempt = (error: Error): Promise<void> => Promise.reject(error);
   const caller = { onFailedAttempt };
-  const { callback, asked, reported } = newCallback();
+  const { callback, enter, asked, reported } = newCallback();
   gateOwnRetries({ caller }, callback);
-  await callback.enter('run', request);
+  await enter('run', request);
   await expect(caller.onFailedAttempt(failed)).rejects.toBe(failed);
   expect([asked.length, reported.length]).toEqual([1, 0]);
 });

@@ -1,7 +1,13 @@
-import { isStatelessCall, nameCall } from '../../../../../nodes/metering/chatModels/promptHashes';
+import {
+  contentOfCall,
+  isStatelessCall,
+} from '../../../../../nodes/metering/chatModels/promptHashes';
 import type { Message } from '../../../../../nodes/internals/langchain';
 import type { LiveToken } from '../../../../../src';
+import { nameRequest } from '../../../../../src/metering/requestNames';
 
+const nameCall = (token: LiveToken, ...call: Parameters<typeof contentOfCall>) =>
+  nameRequest({ token }, contentOfCall(...call));
 const of = (type: string, content: unknown) => ({ type, content }) as Message;
 
 test('repeated identical prompts in one attempt get distinct cache keys, and the numbering restarts on each attempt', () => {
@@ -46,7 +52,7 @@ test('the cache key of a Gemini request depends on the temperature', () => {
   const ask = (temperature: number, fence: number) => {
     const token = { queueId: 'q', key: 'c', fence, fingerprint: 'f' } as LiveToken;
     const llm = { maxOutputTokens: undefined, temperature };
-    return nameCall(token, 'gemini', [of('human', 'Add.')], {}, { llm })?.similar;
+    return nameCall(token, 'gemini', [of('human', 'Add.')], {}, llm)?.similar;
   };
   expect(ask(0, 2)).toBe(ask(0, 1));
   expect(ask(1, 3)).not.toBe(ask(0, 4));

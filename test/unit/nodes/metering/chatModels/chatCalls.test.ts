@@ -2,7 +2,6 @@ import { EventEmitter, once } from 'node:events';
 
 import { SpanKind } from '@opentelemetry/api';
 
-import { DEFAULTS } from '../../../../../nodes/metering/settings';
 import { costsWith, newCallback, request } from '../../../../support/rateLimitCallback';
 import { recordTelemetry, type RecordedTelemetry } from '../../../../support/recordTelemetry';
 
@@ -13,9 +12,9 @@ const errorWith = (more: object, message = 'x') => Object.assign(new Error(messa
 const limited = (headers: object = {}) => errorWith({ status: 429, headers }, '429 Too many');
 
 test('a request reserves rate limit capacity before it starts, and reports its usage when it ends', async () => {
-  const { callback, asked, reported, shown } = newCallback();
+  const { callback, enter, asked, reported, shown } = newCallback();
   // The callback may be registered in two LangChain callback lists, and so be invoked twice.
-  await Promise.all([callback.enter('run', request), callback.enter('run', request)]);
+  await Promise.all([enter('run', request), enter('run', request)]);
   expect(asked).toMatchObject([
     {
       rateLimit: 'b',
@@ -39,10 +38,10 @@ test('a request reserves rate limit capacity before it starts, and reports its u
 });
 
 test('requests get priority at the rate limiter if their parent execution has already made a request', async () => {
-  await newCallback({ executions: ['parent'] }).callback.enter('a', request);
+  await newCallback({ executions: ['parent'] }).enter('a', request);
   const begun = async (executions: string[]) => {
-    const { callback, asked } = newCallback({ executions });
-    await callback.enter('b', request);
+    const { enter, asked } = newCallback({ executions });
+    await enter('b', request);
     return asked[0]?.ask.begun;
   };
   expect([await begun(['child', 'parent']), await begun(['other'])]).toEqual([true, false]);
@@ -67,8 +66,8 @@ test.each<[what: string, error: unknown, report: unknown[]]>([
 ])(
   'a failed request is reported to the rate limiter according to its error: %s',
   async (_what, error, report) => {
-    const { callback, reported } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, reported } = newCallback();
+    await enter('run', request);
     await callback.fail('run', error);
     expect(reported).toEqual([[1, ...report]]);
   },
@@ -76,20 +75,20 @@ test.each<[what: string, error: unknown, report: unknown[]]>([
 
 test('time spent waiting for a budget is deducted from Max Wait for the rate limit', async () => {
   const costs = costsWith({});
-  const { callback, asked } = newCallback({
+  const { enter, asked } = newCallback({
     costs: {
       reserve: async (...given) =>
         Object.defineProperty(await costs.reserve(...given), 'waitedMs', { value: 5 }),
     },
   });
-  await callback.enter('run', request);
+  await enter('run', request);
   expect(asked).toMatchObject([{ maxMs: 995 }]);
 });
 
 describe('after the model has stopped retrying, a failed request', () => {
   test('is sent again after a 429, within what is left of Max Wait', async () => {
-    const { callback, asked, reported, shown } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, asked, reported, shown } = newCallback();
+    await enter('run', request);
     expect(await callback.waitOut('run', limited({ 'retry-after': '2' }))).toBe(true);
     await callback.end('run', answer({ input_tokens: 7, output_tokens: 3 }));
     expect(asked.map(({ maxMs }) => maxMs)).toEqual([1000, 995]);
@@ -101,8 +100,8 @@ describe('after the model has stopped retrying, a failed request', () => {
   });
 
   test('backs off despite Retry-After: 0, and fails after Max Wait', async () => {
-    const { callback, asked } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, asked } = newCallback();
+    await enter('run', request);
     while (await callback.waitOut('run', limited({ 'retry-after': '0' })));
     expect(asked.map(({ maxMs }) => maxMs)).toEqual([1000, 995, 490, 0]);
   });
@@ -113,22 +112,21 @@ describe('after the model has stopped retrying, a failed request', () => {
     ['an outage', errorWith({ status: 503 })],
     ['a timeout', errorWith({}, 'Request timed out.')],
   ])('is not sent again after %s', async (_what, error) => {
-    const { callback, asked } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, asked } = newCallback();
+    await enter('run', request);
     expect([await callback.waitOut('run', error), asked.length]).toEqual([false, 1]);
   });
 
   test('is not sent again if "When Rate Limit Is Reached" is set to "Fail Immediately"', async () => {
-    const settings = { rateLimit: 'b', limits: undefined, maxMs: 0, ...DEFAULTS };
-    const { callback } = newCallback({ settings });
-    await callback.enter('run', request);
+    const { callback, enter } = newCallback({ maxMs: 0 });
+    await enter('run', request);
     expect(await callback.waitOut('run', limited())).toBe(false);
   });
 
   test('is resent without a new reservation if capacity was already reserved for a retry', async () => {
-    const { callback, asked, reported } = newCallback();
+    const { callback, enter, asked, reported } = newCallback();
     const error = limited();
-    await callback.enter('run', request);
+    await enter('run', request);
     await callback.repeat(error, 2);
     expect(
       await callback.waitOut('run', { message: '429 wrapped', status: 429, cause: error }),
@@ -138,8 +136,8 @@ describe('after the model has stopped retrying, a failed request', () => {
   });
 
   test('is resent, and any further retries by the model are still rate-limited', async () => {
-    const { callback, asked } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, asked } = newCallback();
+    await enter('run', request);
     await callback.repeat(errorWith({ status: 500 }), 1);
     await callback.waitOut('run', limited());
     await callback.repeat(errorWith({ status: 500 }), 1);
@@ -148,13 +146,13 @@ describe('after the model has stopped retrying, a failed request', () => {
 
   test('releases its reserved capacity if the request is stopped while waiting to be resent', async () => {
     const events = new EventEmitter();
-    const { callback, reported } = newCallback({}, async (_options, nth, grant) => {
+    const { callback, enter, reported } = newCallback({}, async (_options, nth, grant) => {
       if (nth === 1) return grant();
       events.emit('waiting');
       await once(events, 'granted');
       return grant();
     });
-    await callback.enter('run', request);
+    await enter('run', request);
     const waited = callback.waitOut('run', limited());
     await once(events, 'waiting');
     await callback.fail('run', new Error('stopped'));
@@ -168,8 +166,8 @@ describe('after the model has stopped retrying, a failed request', () => {
 });
 
 test('a Retry-After header may be an HTTP date', async () => {
-  const { callback, reported } = newCallback();
-  await callback.enter('run', request);
+  const { callback, enter, reported } = newCallback();
+  await enter('run', request);
   const at = new Date(Date.now() + 60_000).toUTCString();
   await callback.fail('run', limited(new Headers({ 'retry-after': at })));
   const [[, , ms]] = reported as [[number, string, number]];
@@ -179,8 +177,8 @@ test('a Retry-After header may be an HTTP date', async () => {
 
 describe('a model that retries a failed request by itself', () => {
   test('reserves rate limit capacity again for the retry', async () => {
-    const { callback, asked, reported, shown } = newCallback();
-    await callback.enter('run', request);
+    const { callback, enter, asked, reported, shown } = newCallback();
+    await enter('run', request);
     await callback.repeat(limited({ 'retry-after': '2' }), 2);
     await callback.end('run', answer({ input_tokens: 7, output_tokens: 3 }));
     expect(asked.map(({ ask }) => ask.begun)).toEqual([false, true]);
@@ -192,9 +190,9 @@ describe('a model that retries a failed request by itself', () => {
   });
 
   test('reserves no more rate limit capacity after its last attempt', async () => {
-    const { callback, asked, reported } = newCallback();
+    const { callback, enter, asked, reported } = newCallback();
     const [first, last] = [1, 2].map(() => errorWith({ status: 500 }));
-    await callback.enter('run', request);
+    await enter('run', request);
     await callback.repeat(first, 1);
     await callback.repeat(last, 1);
     await callback.fail('run', last);
@@ -206,9 +204,9 @@ describe('a model that retries a failed request by itself', () => {
   });
 
   test('releases a reservation that it did not use', async () => {
-    const { callback, reported, shown } = newCallback();
+    const { callback, enter, reported, shown } = newCallback();
     const error = errorWith({ status: 500 });
-    await callback.enter('run', request);
+    await enter('run', request);
     await callback.repeat(error, 2);
     await callback.fail('run', { message: 'wrapped', cause: error });
     expect(reported).toEqual([
@@ -219,11 +217,11 @@ describe('a model that retries a failed request by itself', () => {
   });
 
   test('fails when the rate limiter rejects the retry', async () => {
-    const { callback, reported, shown } = newCallback({}, (_options, nth, grant) =>
+    const { callback, enter, reported, shown } = newCallback({}, (_options, nth, grant) =>
       nth === 1 ? grant() : { kind: 'unknown' },
     );
     const message = '"b" does not exist';
-    await callback.enter('run', request);
+    await enter('run', request);
     await expect(callback.repeat(limited(), 2)).rejects.toThrow(message);
     await callback.fail('run', new Error('x'));
     expect(reported).toEqual([[1, 'refused', undefined]]);
@@ -232,8 +230,8 @@ describe('a model that retries a failed request by itself', () => {
 });
 
 test('a request still in flight when its execution ends is reported once as failed, and keeps its reserved tokens', async () => {
-  const { callback, reported } = newCallback();
-  await callback.enter('run', request);
+  const { callback, enter, reported } = newCallback();
+  await enter('run', request);
   callback.close();
   callback.close();
   await callback.end('run', answer({}));
@@ -242,7 +240,7 @@ test('a request still in flight when its execution ends is reported once as fail
 
 test('a request stops waiting for the rate limit when its execution is stopped', async () => {
   const stop = new AbortController();
-  const { callback, shown } = newCallback(
+  const { enter, shown } = newCallback(
     { cancelled: stop.signal },
     ({ signal }) =>
       new Promise((_, reject) => {
@@ -250,7 +248,7 @@ test('a request stops waiting for the rate limit when its execution is stopped',
         stop.abort();
       }),
   );
-  const entered = callback.enter('run', request);
+  const entered = enter('run', request);
   const message = 'The execution ended while this request was waiting for rate limit "b"';
   await expect(entered).rejects.toThrow(message);
   expect(shown).toEqual([message]);
@@ -265,10 +263,10 @@ describe('telemetry', () => {
 
   test("records a span per request in the task's trace, with token counts but no response or error text", async () => {
     const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
-    const { callback } = newCallback({ traced: { provider: 'openai', traceparent } });
-    await callback.enter('good', request);
+    const { callback, enter } = newCallback({ traced: { provider: 'openai', traceparent } });
+    await enter('good', request);
     await callback.end('good', answer({ input_tokens: 7, output_tokens: 3 }));
-    await callback.enter('bad', request);
+    await enter('bad', request);
     await callback.fail('bad', errorWith({ status: 400 }, 'sk-secret'));
     const place = { name: 'chat m', traceId: 'a'.repeat(32), parentSpanId: 'b'.repeat(16) };
     const attributes = {
@@ -289,8 +287,8 @@ describe('telemetry', () => {
   });
 
   test('records only the wait span for a request that the rate limiter rejects', async () => {
-    const { callback } = newCallback({}, () => ({ kind: 'unknown' }));
-    await expect(callback.enter('run', request)).rejects.toThrow();
+    const { enter } = newCallback({}, () => ({ kind: 'unknown' }));
+    await expect(enter('run', request)).rejects.toThrow();
     expect(recorded.spans).toMatchObject([{ name: 'wait for rate limit', failed: true }]);
   });
 });

@@ -1,0 +1,179 @@
+import { planCall, wasFollowed } from '../../internals/interceptModel';
+import type { LlmResult, StartParams } from '../../internals/langchain';
+import { readResponse } from '../../internals/modelResponses';
+import type { Failure, LlmRequest, Meter, RequestDescription } from '../llmRequest';
+import { NodeRequests } from '../nodeRequests';
+import {
+  observeCall,
+  type ObservedCall,
+  observedCall,
+  type ProviderResponse,
+} from '../responseHeaders';
+import { readUsage, respondingModel, usageOfError } from './usage';
+
+/** A LangChain call that is waiting or in flight. */
+interface Call {
+  readonly request: LlmRequest;
+  readonly params: StartParams | undefined;
+  readonly observed: ObservedCall;
+  /** How many times the model has retried this request by itself. Reset when this package resends the request. */
+  ownRetries: number;
+  /** The error and HTTP response of this request's previous attempt. */
+  before?: { readonly error: unknown; readonly response: ProviderResponse | undefined };
+  /** Defined only on a cache hit. Returns false if the model ignored the cached response and called the provider. */
+  wasReused?(): boolean;
+  forgetPlan?(): void;
+}
+
+export interface ChatOptions {
+  readonly model: object;
+  readonly charsPerToken: number;
+  /** Called if the model has sent a request although a cached response was offered. */
+  onCacheIgnored(): void;
+}
+
+/**
+ * Translates LangChain's events into the steps of `LlmRequest`. Calls are tracked by LangChain run ID. Each starts with
+ * `enter`, may be retried through `repeat` or `waitOut`, and finishes with `end` or `fail`. If LangChain never reports
+ * an end, as for a partly read stream, `close` finishes the call when the node that uses the model is done.
+ */
+export class ChatCalls {
+  private readonly calls = new Map<string, Call>();
+  private readonly requests: NodeRequests;
+
+  constructor(
+    meter: Meter,
+    private readonly options: ChatOptions,
+  ) {
+    this.requests = new NodeRequests(meter);
+  }
+
+  /**
+   * Waits until the request may be sent, or offers the model a cached response. A second call with the same ID has no
+   * effect: the same callback can be registered in several of the model's callback lists.
+   *
+   * Call this before the first `await` in a LangChain callback. It sets the async context through which the provider's
+   * response headers are captured.
+   *
+   * @throws NodeOperationError when the request must not be sent
+   */
+  async enter(id: string, described: RequestDescription, params?: StartParams): Promise<void> {
+    if (this.calls.has(id)) return;
+    const request = this.requests.open(described);
+    const call: Call = { request, params, observed: observeCall(id), ownRetries: 0 };
+    this.calls.set(id, call);
+    const response = await request.begin().catch((error: unknown) => {
+      // LangChain does not report the end of a call that failed to start.
+      this.take(id);
+      throw error;
+    });
+    if (!this.calls.has(id)) return;
+    const plan = { response, signal: request.stopped };
+    call.forgetPlan = planCall(id, plan);
+    if (response) call.wasReused = () => wasFollowed(plan, this.options.model);
+  }
+
+  async end(id: string, result: LlmResult): Promise<void> {
+    const call = this.take(id);
+    if (!call) return;
+    const { request, observed, params, wasReused } = call;
+    if (wasReused?.()) return await request.endReused();
+    // Read the result before the first `await`. After that, n8n's own callback removes the model's message from it.
+    const read = request.isCached ? readResponse(result, params) : undefined;
+    const success = {
+      used: readUsage(result, request.described.request, this.options.charsPerToken, observed),
+      model: respondingModel(result, observed),
+      response: responseTo(call),
+      ...(read && { stored: read.response, facts: read.facts }),
+    };
+    if (wasReused) {
+      // The request was billed, so it must count towards the rate limit and the budgets.
+      this.options.onCacheIgnored();
+      await request.admit();
+    }
+    await request.end(success);
+  }
+
+  /** Records a request that has failed after all of its retries. */
+  async fail(id: string, error: unknown): Promise<void> {
+    const call = this.take(id);
+    await call?.request.end(failureOf(call, error));
+  }
+
+  /**
+   * Records a failed attempt before the model's built-in retry, then waits for the budgets and the rate limit again.
+   *
+   * The request is identified by its async context. If the model has lost that context, the first request in flight is
+   * used, so two concurrent requests may have their statistics swapped.
+   *
+   * @param maxRetries the number of retries after which the model gives up
+   */
+  async repeat(error: unknown, maxRetries: number): Promise<void> {
+    const call =
+      this.calls.get(observedCall()?.id ?? '') ??
+      [...this.calls.values()].find(({ request }) => request.isInFlight);
+    if (!call?.request.isInFlight || call.ownRetries >= maxRetries) return;
+    const failure = failureOf(call, error);
+    // If the error is permanent, throw to stop the model's retries.
+    if (call.request.isRejected(failure)) throw error;
+    await call.request.retry(failure);
+    call.before = { error, response: call.observed.response };
+    call.ownRetries += 1;
+  }
+
+  /**
+   * Called when the model has given up on a request. If the error is a 429, waits until the provider accepts requests
+   * again.
+   *
+   * @returns whether to resend the request
+   * @throws NodeOperationError if Max Wait elapses or a budget rejects the request
+   */
+  async waitOut(id: string, error: unknown): Promise<boolean> {
+    const call = this.calls.get(id);
+    if (!call?.request.isInFlight) return false;
+    const failure = failureOf(call, error);
+    if (!call.request.shouldWaitOut(failure)) return false;
+    // If `repeat` has already handled this error, it has also waited for the rate limit, so do not wait again.
+    if (!failure.isRecorded) await call.request.retry(failure);
+    call.before = { error: undefined, response: call.observed.response };
+    call.ownRetries = 0;
+    return true;
+  }
+
+  /** Ends all requests. Safe to call more than once. */
+  close(): void {
+    void this.requests.close();
+    for (const id of this.calls.keys()) this.take(id);
+  }
+
+  private take(id: string): Call | undefined {
+    const call = this.calls.get(id);
+    if (!call) return undefined;
+    this.calls.delete(id);
+    this.requests.forget(call.request);
+    call.observed.ended = true;
+    call.forgetPlan?.();
+    return call;
+  }
+}
+
+const failureOf = (call: Call, error: unknown): Failure => ({
+  error,
+  used: usageOfError(error),
+  response: responseTo(call),
+  isRecorded: isRepeated(call, error),
+});
+
+/** The response to the current attempt. */
+function responseTo({ observed, before }: Call): ProviderResponse | undefined {
+  return observed.response === before?.response ? undefined : observed.response;
+}
+
+/**
+ * Returns whether `error` is, or wraps, the previous attempt's error. If so, capacity was reserved for a retry, but the
+ * model gave up without sending it.
+ */
+function isRepeated({ before }: Call, error: unknown): boolean {
+  const { cause } = (error ?? {}) as { cause?: unknown };
+  return before?.error !== undefined && (error === before.error || cause === before.error);
+}
