@@ -1,11 +1,18 @@
-import type { CallUsage, HostedTool, Modality } from '../domain/llmRequest';
+import type { CallUsage, HostedTool, Modality, Unit } from '../domain/llmRequest';
 import { DOLLAR } from '../domain/usage';
 import type { Rates } from './rates';
 
 /** The billable token counts and tool calls of an LLM request. */
 export type Billed = Pick<
   CallUsage,
-  'input' | 'cached' | 'written' | 'writtenForHour' | 'output' | 'modalities' | 'toolCalls'
+  | 'input'
+  | 'cached'
+  | 'written'
+  | 'writtenForHour'
+  | 'output'
+  | 'modalities'
+  | 'toolCalls'
+  | 'units'
 >;
 
 export interface Bill {
@@ -28,6 +35,22 @@ const TOOL_RATES: Readonly<Record<HostedTool, readonly [key: string, assumed: nu
   codeExecution: ['code_executions_kcount', 30],
   imageGeneration: ['image_generations_kcount', 170],
 };
+
+/** For each unit, its key in `Rates` and the number of units that the rate pays for. */
+const UNIT_RATES: Readonly<Record<Unit, readonly [key: string, per: number]>> = {
+  audioSeconds: ['input_audio_hours', 3600],
+  pages: ['input_document_kpages', 1000],
+  annotatedPages: ['input_annotated_document_kpages', 1000],
+};
+
+const unitsOf = ({ units = {} }: Billed) =>
+  Object.entries(units).map(([unit, count]) => [count, ...UNIT_RATES[unit as Unit]] as const);
+
+/** Returns the keys of the rates by which this usage can be billed. A model without any of them cannot price it. */
+export function baseRatesOf(used: Billed): string[] {
+  const keys = unitsOf(used).map(([, key]) => key);
+  return keys.length > 0 && used.input === 0 ? keys : [...keys, 'input_mtok'];
+}
 
 const MODALITIES: readonly Modality[] = ['audio', 'image', 'video'];
 
@@ -89,6 +112,10 @@ export function billOf(used: Billed, rates: Rates, assumed: Rates = {}): Bill {
     const calls = used.toolCalls?.[tool as HostedTool] ?? 0;
     // Code execution is billed per container, and all calls in one response share a container.
     charge(tool === 'codeExecution' ? Math.min(calls, 1) : calls, key, otherwise);
+  }
+  for (const [count, key, per] of unitsOf(used)) {
+    dollars += (count * rateOf(key, 0)) / per;
+    isEstimate ||= rates[key] === undefined;
   }
   charge(1, 'requests_kcount', 0);
   return { cost: Math.round(dollars * DOLLAR), isEstimate };

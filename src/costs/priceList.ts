@@ -1,6 +1,6 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
-import { COMPATIBLE, providerNamed } from '../domain/providers/lookup';
+import { COMPATIBLE, hostOf, providerAtHost, providerNamed } from '../domain/providers/lookup';
 import { PROVIDERS } from '../domain/providers/table';
 import { firstIn } from './fields';
 import { listPattern } from './listPattern';
@@ -154,15 +154,25 @@ function knownEntryIn(list: PriceList, endpoint: Endpoint, name: string): ListEn
 }
 
 function entryIn(list: PriceList, endpoint: Endpoint, name: string): ListEntry | undefined {
-  const { provider, address } = endpoint;
-  const isGateway = provider === COMPATIBLE;
-  const known = isGateway
-    ? address && list.findProvider({ providerApiUrl: address })
-    : listedAs(list, provider);
-  if (known) return firstIn(spellings(name), (each) => entryOf(list, known, each));
-  if (!isGateway || !isClosedModel(name)) return undefined;
+  const listed = listedProviderOf(list, endpoint);
+  const suffixes = providerAtHost(hostOf(endpoint.address))?.omittedSuffixes;
+  if (listed) return firstIn(spellings(name, suffixes), (each) => entryOf(list, listed, each));
+  if (endpoint.provider !== COMPATIBLE || !isClosedModel(name)) return undefined;
   const maker = makerOf(list, withoutMaker(name));
   return maker && entryOf(list, maker, withoutMaker(name));
+}
+
+/** Returns the provider whose prices apply at an endpoint. */
+export function listedProviderOf(
+  list: PriceList,
+  { provider, address }: Endpoint,
+): ListedProvider | undefined {
+  if (provider !== COMPATIBLE) return listedAs(list, provider);
+  if (!address) return undefined;
+  // The list's URL patterns miss some of a provider's hosts.
+  const providerId = providerAtHost(hostOf(address))?.priceList;
+  const atAddress = list.findProvider({ providerApiUrl: address });
+  return atAddress ?? (providerId ? list.findProvider({ providerId }) : undefined);
 }
 
 /** Finds a provider by its name, which a user's list may use as the ID, or else by its price list ID. */
@@ -203,9 +213,9 @@ export const withoutModelsPrefix = (model: string): string => model.replace(/^mo
 /**
  * Returns the names to look up. Mistral's API accepts some names without the `-latest` suffix that the price list uses.
  */
-function spellings(name: string): string[] {
+function spellings(name: string, suffixes: readonly string[] = []): string[] {
   const plain = withoutModelsPrefix(name);
-  return [plain, `${plain}-latest`];
+  return ['', '-latest', ...suffixes].map((suffix) => plain + suffix);
 }
 
 /** Matches name suffixes that still denote the same model: dates, revisions and release stages. */

@@ -52,7 +52,7 @@ export interface Tariff {
   readonly listDate?: string | undefined;
 }
 
-/** Builds a tariff from a price list entry. Returns undefined if the model is not billed by tokens. */
+/** Builds a tariff from a price list entry. Returns undefined if the model lacks the base rates. */
 export function listedTariff(entry: ListEntry, conditions: RateConditions): Tariff | undefined {
   const listed = listedRates(entry, conditions);
   if (!listed) return undefined;

@@ -7,6 +7,7 @@ import type { Provider } from '../domain/providers/provider';
 import { PROVIDERS } from '../domain/providers/table';
 import { DOLLAR } from '../domain/usage';
 import type { WithRedis } from '../redis/client';
+import { baseRatesOf } from './bill';
 import { Gateway } from './gateways';
 import { bundledList, findEntry, isClosedModel, type ListEntry, type PriceList } from './priceList';
 import { listedTariff, type OwnPrices, ownTariff, type PricedModel, type Tariff } from './prices';
@@ -166,7 +167,7 @@ class ModelPricing implements Pricing {
     }
     if (used.output === undefined) return undefined;
     const calculated = this.calculate(request, used, respondingModel);
-    if (calculated) return calculated;
+    if (calculated || used.units) return calculated;
     const cost = gateway?.estimate(model, used);
     if (cost !== undefined) return { cost, isEstimate: true };
     if (used.by === 'provider') gateway?.noteUnpriced(model);
@@ -179,10 +180,37 @@ class ModelPricing implements Pricing {
     used: CallUsage,
     respondingModel?: string,
   ): Price | undefined {
+    const [first, ...extra] = used.steps ?? [];
+    if (!first) return this.calculateStep(request, used, respondingModel);
+    // Price each step separately, because its model and the length of its prompt determine the rates.
+    const price = this.calculateStep(request, { ...used, ...first }, respondingModel);
+    if (!price) return undefined;
+    const { serviceTier } = used;
+    return extra.reduce<Price>((sum, step) => {
+      const tokens = { ...step, serviceTier };
+      const ofStep = this.calculateStep(request, tokens, step.model ?? respondingModel);
+      // Custom prices are those of the requested model, so they only approximate the cost of another model.
+      const isOther = this.options.ownPrices !== undefined && step.model !== undefined;
+      const isEstimate = sum.isEstimate || isOther || (ofStep?.isEstimate ?? true);
+      return { ...sum, cost: sum.cost + (ofStep?.cost ?? 0), isEstimate };
+    }, price);
+  }
+
+  private calculateStep(
+    request: ModelRequest,
+    used: CallUsage,
+    respondingModel?: string,
+  ): Price | undefined {
     const { model, cacheTtl, alwaysSearches } = request;
     const serviceTier = used.serviceTier ?? request.serviceTier;
     const name = respondingModel && this.entryOf(respondingModel) ? respondingModel : model;
-    const tariff = this.tariffOf(name, { input: used.input, serviceTier, at: currentTime() });
+    const baseRates = baseRatesOf(used);
+    const tariff = this.tariffOf(name, {
+      input: used.input,
+      serviceTier,
+      at: currentTime(),
+      baseRates,
+    });
     if (!tariff) return undefined;
     // If the response omits a billing detail, infer it from the request's options.
     const assumesHour = cacheTtl === '1h' && !!used.written && used.writtenForHour === undefined;
@@ -194,8 +222,8 @@ class ModelPricing implements Pricing {
       ...(assumesSearch && { toolCalls: { ...used.toolCalls, webSearch: 1 } }),
     });
     const isAssumed = used.by === 'estimate' || assumesHour || assumesSearch || assumesTier;
-    const isEstimate = bill.isEstimate || isAssumed;
-    if (this.options.ownPrices) return { cost: bill.cost, isEstimate };
+    const isEstimate = bill.isEstimate || isAssumed || used.isUncertain === true;
+    if (tariff.listDate === undefined) return { cost: bill.cost, isEstimate };
     return {
       cost: bill.cost + Math.round((used.fee ?? 0) * DOLLAR),
       isEstimate: isEstimate || this.mayDifferFromList(model, name, respondingModel ?? name),
@@ -233,7 +261,9 @@ class ModelPricing implements Pricing {
   private tariffOf(model: string, conditions: RateConditions): Tariff | undefined {
     const { ownPrices } = this.options;
     const entry = this.entryOf(model);
-    if (ownPrices) return ownTariff(ownPrices, entry, conditions);
+    // Custom prices are prices of tokens, so they do not apply to a response that reports only seconds or pages.
+    const hasTokens = conditions.baseRates?.includes('input_mtok') ?? true;
+    if (ownPrices && hasTokens) return ownTariff(ownPrices, entry, conditions);
     // Do not price OpenRouter's `:online` models from the base model's entry, which omits their web search fee.
     return entry && !model.endsWith(':online') ? listedTariff(entry, conditions) : undefined;
   }

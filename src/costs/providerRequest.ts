@@ -34,9 +34,12 @@ export function readBilledOptions(
   const blocks = parts.map(fieldsIn);
   const tools = listIn(body.tools);
   const choices = firstIn([body.best_of, body.n, body.candidateCount], countIn) ?? 1;
-  const outputs = [body.modalities, body.responseModalities].flat().map(String);
+  const outputs = [body.modalities, body.responseModalities, body.response_modalities]
+    .flat()
+    .map(String);
   const hasHiddenInput =
-    Boolean(body.conversation ?? body.previous_response_id ?? fieldsIn(body.prompt).id) ||
+    Boolean(body.conversation ?? body.previous_response_id ?? body.previous_interaction_id) ||
+    Boolean(fieldsIn(body.prompt).id) ||
     tools.some((tool) => FETCHING_TOOLS.test(typeOf(tool)));
   return {
     serviceTier: body.speed === 'fast' ? 'fast' : textIn(body.service_tier),

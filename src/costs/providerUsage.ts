@@ -1,48 +1,11 @@
 import type { CallUsage, HostedTool, Modality, ModalityTokens } from '../domain/llmRequest';
 import { countIn, type Fields, fieldsIn, firstIn, listIn, MAX_COUNT, textIn } from './fields';
+import { FIELDS, hasUnreadCount, isExtraStep, isGoogleSearch } from './usageFields';
 
 /*
  * Extracts token usage and charges from the responses of OpenAI, Anthropic, Gemini, Bedrock, Ollama and compatible
  * servers.
  */
-
-const INPUT = [
-  'input_tokens',
-  'promptTokens',
-  'prompt_tokens',
-  'inputTokens',
-  'prompt_eval_count',
-  'promptTokenCount',
-];
-const OUTPUT = [
-  'output_tokens',
-  'completionTokens',
-  'completion_tokens',
-  'outputTokens',
-  'eval_count',
-  'candidatesTokenCount',
-];
-const TOTAL = ['total_tokens', 'totalTokens', 'totalTokenCount'];
-const INPUT_DETAILS = ['input_tokens_details', 'prompt_tokens_details', 'promptTokensDetails'];
-const OUTPUT_DETAILS = [
-  'output_tokens_details',
-  'completion_tokens_details',
-  'candidatesTokensDetails',
-];
-/**
- * Fields for cached tokens that are included in the input count. They appear in the usage object or its input details.
- */
-const CACHED = [
-  'cached_tokens',
-  'cachedTokens',
-  'prompt_cache_hit_tokens',
-  'cachedContentTokenCount',
-];
-const WRITTEN = ['cache_write_tokens', 'cache_creation_tokens'];
-/** Anthropic and Bedrock report cache reads and writes separately, and exclude them from these input counts. */
-const INPUT_WITHOUT_CACHE = ['input_tokens', 'inputTokens'];
-const READ_BESIDE = ['cache_read_input_tokens', 'cacheReadInputTokens'];
-const WRITTEN_BESIDE = ['cache_creation_input_tokens', 'cacheWriteInputTokens'];
 
 /** Maps output item types of OpenAI's Responses API to hosted tools. */
 const TOOL_CALLS = new Map<unknown, HostedTool>([
@@ -69,12 +32,10 @@ export class ResponseUsage {
    * Merges in a response body or stream event. Streamed counts are cumulative, so later values replace earlier values.
    */
   add(bodyOrEvent: unknown): this {
-    const outer = fieldsIn(bodyOrEvent);
-    // Some stream events wrap the response. OpenAI's Responses API puts it in `response`, and Anthropic's first event
-    // puts it in `message`.
-    const wrapped = typeof outer.type === 'string' ? (outer.response ?? outer.message) : undefined;
-    const body = wrapped === undefined ? outer : fieldsIn(wrapped);
-    const usage = fieldsIn(body.usage ?? body.usageMetadata ?? fieldsIn(body.x_groq).usage);
+    const body = unwrapped(bodyOrEvent);
+    const usage = fieldsIn(
+      body.usage ?? body.usageMetadata ?? body.usage_info ?? fieldsIn(body.x_groq).usage,
+    );
     // Some servers send null or 0 for counts that a stream event does not report. Do not let those values overwrite
     // earlier counts.
     const reported = Object.entries(usage).filter(([name, value]) => value || !this.usage[name]);
@@ -82,12 +43,23 @@ export class ResponseUsage {
     this.model = textIn(body.model ?? body.modelVersion) ?? this.model;
     this.serviceTier =
       textIn(body.service_tier ?? fieldsIn(body.serviceTier).type) ?? this.serviceTier;
-    this.toolCalls = toolCallsOf(body) ?? this.toolCalls;
+    this.toolCalls = toolCallsOf(body, this.model) ?? this.toolCalls;
     return this;
   }
 }
 
-function toolCallsOf(body: Fields): CallUsage['toolCalls'] {
+/**
+ * Returns the response that a stream event wraps, or else the body or event itself. OpenAI's Responses API puts it in
+ * `response`, Anthropic's first event in `message`, and Gemini's Interactions API in `interaction`.
+ */
+export function unwrapped(bodyOrEvent: unknown): Fields {
+  const outer = fieldsIn(bodyOrEvent);
+  const isEvent = typeof (outer.type ?? outer.event_type) === 'string';
+  const wrapped = isEvent && (outer.response ?? outer.message ?? outer.interaction);
+  return wrapped && typeof wrapped === 'object' ? fieldsIn(wrapped) : outer;
+}
+
+function toolCallsOf(body: Fields, model = ''): CallUsage['toolCalls'] {
   const calls: Partial<Record<HostedTool, number>> = {};
   for (const { type, status, action } of listIn(body.output)) {
     const tool = TOOL_CALLS.get(type);
@@ -99,10 +71,10 @@ function toolCallsOf(body: Fields): CallUsage['toolCalls'] {
   const queries = listIn(body.candidates).flatMap(({ groundingMetadata }) =>
     listIn(fieldsIn(groundingMetadata).webSearchQueries),
   );
+  const counted = listIn(fieldsIn(body.usage).grounding_tool_count).find(isGoogleSearch);
+  const searches = countIn(counted?.count) ?? queries.length;
   // For web search (grounding), Gemini 2 bills once per request, whereas later models bill each search query.
-  if (queries.length > 0) {
-    calls.webSearch = textIn(body.modelVersion)?.includes('gemini-2') ? 1 : queries.length;
-  }
+  if (searches > 0) calls.webSearch = model.includes('gemini-2') ? 1 : searches;
   return Object.keys(calls).length > 0 ? calls : undefined;
 }
 
@@ -115,32 +87,72 @@ export interface UsageSources {
   readonly headers?: ReadonlyMap<string, string> | undefined;
 }
 
-/** Returns the token counts that the provider reported, or undefined if there are none. */
+/**
+ * Returns the tokens and other units that the provider reported, or undefined if there are none.
+ *
+ * @param usages see `UsageSources`. The first must be the provider's own, because it is checked for unknown counts
+ */
 export function readReportedTokens(usages: readonly Fields[]): CallUsage | undefined {
+  const [own = {}] = usages;
+  const units = unitsIn(own);
+  const tokens = readTokens(usages) ?? (units && { input: 0, output: 0, by: 'provider' as const });
+  if (!tokens) return undefined;
+  const extra = listIn(own.iterations)
+    .filter(isExtraStep)
+    .flatMap((step) => {
+      const used = readTokens([step]);
+      return used ? [{ ...used, model: textIn(step.model) }] : [];
+    });
+  return {
+    ...tokens,
+    ...(extra.length > 0 && sumOf([tokens, ...extra])),
+    ...(units && { units }),
+    ...(hasUnreadCount(own) && { isUncertain: true }),
+  };
+}
+
+function sumOf(steps: readonly CallUsage[]): Partial<CallUsage> {
+  const sum = (name: 'input' | 'cached' | 'written' | 'output') =>
+    Math.min(
+      steps.reduce((total, step) => total + (step[name] ?? 0), 0),
+      MAX_COUNT,
+    );
+  const [input, output] = [sum('input'), sum('output')];
+  return { input, output, cached: sum('cached'), written: sum('written'), steps };
+}
+
+function unitsIn(usage: Fields): CallUsage['units'] {
+  const [audioSeconds, pages] = [countOf(usage, FIELDS.audioSeconds), countOf(usage, FIELDS.pages)];
+  if (audioSeconds) return { audioSeconds };
+  return pages ? { pages } : undefined;
+}
+
+function readTokens(usages: readonly Fields[]): CallUsage | undefined {
   const counts = firstIn(usages, readCounts);
   if (!counts) return undefined;
-  const places = usages.flatMap((usage) => [...detailsOf(usage, INPUT_DETAILS), usage]);
+  const places = usages.flatMap((usage) => [...detailsOf(usage, FIELDS.inputDetails), usage]);
   const partOf = (names: readonly string[]) => firstIn(places, (at) => countOf(at, names));
-  const [readBeside, writtenBeside] = [partOf(READ_BESIDE), partOf(WRITTEN_BESIDE)];
+  const [readBeside, writtenBeside] = [partOf(FIELDS.readBeside), partOf(FIELDS.writtenBeside)];
   // Anthropic and Bedrock exclude cached tokens from the input count, but a client library may already have added them.
   // Check for that, so that they are not counted twice.
   const excludesCache = usages.some(
     (usage) =>
-      [READ_BESIDE, WRITTEN_BESIDE].some((names) => countOf(usage, names)) &&
-      countOf(usage, INPUT_WITHOUT_CACHE) === counts.input,
+      [FIELDS.readBeside, FIELDS.writtenBeside].some((names) => countOf(usage, names)) &&
+      countOf(usage, FIELDS.inputWithoutCache) === counts.input,
   );
   const beside = excludesCache ? (readBeside ?? 0) + (writtenBeside ?? 0) : 0;
-  const input = counts.input + beside + (partOf(['toolUsePromptTokenCount']) ?? 0);
-  const cached = Math.min((readBeside || partOf(CACHED)) ?? 0, input);
-  const written = Math.min((writtenBeside || partOf(WRITTEN)) ?? 0, input - cached);
+  const input = counts.input + beside + (partOf(FIELDS.toolInput) ?? 0);
+  const cached = Math.min((readBeside || partOf(FIELDS.cached)) ?? 0, input);
+  const written = Math.min((writtenBeside || partOf(FIELDS.written)) ?? 0, input - cached);
   const forHour = written > 0 ? firstIn(usages, writtenForHourIn) : undefined;
+  const thoughts = partOf(FIELDS.thoughtsBeside) ?? 0;
   return {
     input,
     cached: cached || undefined,
     written: written || undefined,
     writtenForHour: forHour && Math.min(forHour, written),
     // Gemini and xAI bill reasoning as output, but count it only in the total.
-    output: Math.min(Math.max(counts.output, counts.total - input), MAX_COUNT),
+    output: Math.min(Math.max(counts.output + thoughts, counts.total - input), MAX_COUNT),
     modalities: firstIn(usages, modalitiesIn),
     by: 'provider',
   };
@@ -158,7 +170,7 @@ export function readEmbeddingsTokens(
   // LangChain sends Vertex AI one text per request, so only the first prediction is read.
   const [prediction] = listIn(body.predictions);
   const counts = [
-    ...usages.flatMap((usage) => [countOf(usage, INPUT), countOf(usage, TOTAL)]),
+    ...usages.flatMap((usage) => [countOf(usage, FIELDS.input), countOf(usage, FIELDS.total)]),
     fieldsIn(fieldsIn(body.meta).billedUnits).inputTokens,
     fieldsIn(fieldsIn(prediction?.embeddings).statistics).token_count,
     body.inputTextTokenCount,
@@ -166,7 +178,9 @@ export function readEmbeddingsTokens(
   ];
   // Some servers report 0 when they do not know the usage.
   const input = firstIn(counts, (count) => countIn(count) || undefined);
-  return readReportedTokens([{ input_tokens: input, output_tokens: 0 }, ...(input ? usages : [])]);
+  if (input === undefined) return undefined;
+  const [own, ...others] = usages;
+  return readReportedTokens([{ ...own, input_tokens: input, output_tokens: 0 }, ...others]);
 }
 
 /**
@@ -197,10 +211,10 @@ const detailsOf = (usage: Fields, names: readonly string[]): Fields[] =>
   names.filter((name) => usage[name]).map((name) => fieldsIn(usage[name]));
 
 function readCounts(usage: Fields): { input: number; output: number; total: number } | undefined {
-  const [input, total] = [countOf(usage, INPUT), countOf(usage, TOTAL)];
+  const [input, total] = [countOf(usage, FIELDS.input), countOf(usage, FIELDS.total)];
   // If there is a total but no output count, assume 0. Embeddings have no output, and Gemini omits the count if the
   // model produced only reasoning tokens.
-  const output = countOf(usage, OUTPUT) ?? (total === undefined ? undefined : 0);
+  const output = countOf(usage, FIELDS.output) ?? (total === undefined ? undefined : 0);
   // Some servers report zeros when they do not know the usage.
   if (input === undefined || output === undefined || input + output === 0) return undefined;
   return { input, output, total: total ?? 0 };
@@ -216,21 +230,26 @@ function writtenForHourIn(usage: Fields): number | undefined {
 
 function modalitiesIn(usage: Fields): CallUsage['modalities'] {
   const found: Partial<Record<Modality, ModalityTokens>> = {};
-  const [ofInput, ofOutput] = [detailsOf(usage, INPUT_DETAILS), detailsOf(usage, OUTPUT_DETAILS)];
+  const [ofInput, ofOutput] = [
+    detailsOf(usage, FIELDS.inputDetails),
+    detailsOf(usage, FIELDS.outputDetails),
+  ];
   if (ofInput.length + ofOutput.length === 0) return undefined;
   const ofCache = ofInput.map((each) => each.cached_tokens_details);
   for (const modality of ['audio', 'image', 'video'] as const) {
     // Gemini reports tokens per modality (such as audio) as a list. OpenAI uses one field per modality.
     const tokensIn = (details: readonly unknown[]) =>
-      firstIn(details, (each) =>
-        countIn(
-          listIn(each).find((entry) => entry.modality === modality.toUpperCase())?.tokenCount ??
-            fieldsIn(each)[`${modality}_tokens`],
-        ),
-      ) || undefined;
+      firstIn(details, (each) => {
+        const listed = listIn(each).find(
+          (entry) => textIn(entry.modality)?.toLowerCase() === modality,
+        );
+        return (
+          countOf(listed ?? {}, FIELDS.ofModality) ?? countIn(fieldsIn(each)[`${modality}_tokens`])
+        );
+      }) || undefined;
     const tokens = {
       input: tokensIn(ofInput),
-      cached: tokensIn([usage.cacheTokensDetails, ...ofCache]),
+      cached: tokensIn([...detailsOf(usage, FIELDS.cacheDetails), ...ofCache]),
       output: tokensIn(ofOutput),
     };
     if (tokens.input ?? tokens.output) found[modality] = tokens;

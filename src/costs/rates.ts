@@ -17,6 +17,8 @@ export interface RateConditions {
   readonly serviceTier?: string | undefined;
   /** The time of the request, as Unix time in ms. */
   readonly at: number;
+  /** The model must have one of these rates. Defaults to the rate of input tokens. */
+  readonly baseRates?: readonly string[];
 }
 
 /** Normalises a service tier's name. Returns undefined for the standard tier. */
@@ -52,15 +54,15 @@ const CORRECTIONS = [
  */
 const INEXACT_KEYS = ['requests_kcount', 'output_reasoning_mtok', 'output_citation_mtok'];
 
-/** @returns undefined for a model that is not billed by tokens */
+/** @returns undefined for a model that has none of the `baseRates` */
 export function listedRates(
   { model, isGuess, isBorrowed }: ListEntry,
-  { input, serviceTier, at }: RateConditions,
+  { input, serviceTier, at, baseRates = ['input_mtok'] }: RateConditions,
 ): AppliedRates | undefined {
   const listed = ratesAt(standardPrices(model, at), input);
   const isFree = Object.keys(listed).length === 0;
   if (isFree) return { rates: { input_mtok: 0, output_mtok: 0 }, isEstimate: isGuess };
-  if (listed.input_mtok === undefined) return undefined;
+  if (!baseRates.some((key) => key in listed)) return undefined;
   const correction = CORRECTIONS.find(
     (each) =>
       each.model.test(model.id) && at >= each.from && listed.input_mtok === each.outdatedInput,

@@ -4,6 +4,9 @@ export type Modality = 'audio' | 'image' | 'video';
 /** A tool that the provider runs itself and bills per call. */
 export type HostedTool = 'webSearch' | 'fileSearch' | 'codeExecution' | 'imageGeneration';
 
+/** A measure other than tokens by which some models are billed. */
+export type Unit = 'audioSeconds' | 'pages' | 'annotatedPages';
+
 /** The options of a request that affect its cost. */
 export interface BilledOptions {
   /** The requested service tier, such as `flex` or `priority`. */
@@ -63,6 +66,14 @@ export interface CallUsage {
   readonly output?: number;
   readonly modalities?: Readonly<Partial<Record<Modality, ModalityTokens>>> | undefined;
   readonly toolCalls?: Readonly<Partial<Record<HostedTool, number>>> | undefined;
+  readonly units?: Readonly<Partial<Record<Unit, number>>> | undefined;
+  /**
+   * The separately billed steps that the token counts add up, such as a compaction or the turn of an advisor model. The
+   * first step is the response itself. Undefined if there is only that step.
+   */
+  readonly steps?: readonly (CallUsage & { readonly model?: string | undefined })[] | undefined;
+  /** Whether the provider may bill more or less than these counts, for example because it reported an unknown count. */
+  readonly isUncertain?: boolean | undefined;
   /** The tier that served the request, which may differ from the requested one. */
   readonly serviceTier?: string | undefined;
   /** The cost in dollars, if the provider reports it. */

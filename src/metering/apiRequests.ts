@@ -76,6 +76,7 @@ export const flatOptionsOf = (body: Fields): Fields => ({
  */
 const STATEFUL_FIELDS = [
   ...['conversation', 'previous_response_id', 'background', 'cachedContent', 'cached_content'],
+  ...['previous_interaction_id', 'preset'],
   ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],
   ...['web_search_options', 'search_parameters', 'enable_search'],
 ];

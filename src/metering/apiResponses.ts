@@ -64,8 +64,19 @@ export function usageOfBody(
       ? readEmbeddingsTokens(usages, last, headers)
       : readReportedTokens(usages);
   const charges = readCharges({ usages: [usage], response, headers });
-  return { tokens, charges, model };
+  const pages = tokens?.units?.pages;
+  const isAnnotated = tokens && pages && hasAnnotations(last);
+  return {
+    tokens: isAnnotated ? { ...tokens, units: { annotatedPages: pages } } : tokens,
+    charges,
+    model,
+  };
 }
+
+/** Mistral's OCR bills all pages at a higher rate if it annotates the document or its images. */
+const hasAnnotations = ({ document_annotation: ofDocument, pages }: Fields): boolean =>
+  Boolean(ofDocument) ||
+  listIn(pages).some(({ images }) => listIn(images).some((image) => image.image_annotation));
 
 /** Adds the count that an image API leaves implicit: its output is image tokens. */
 const completed = (kind: ApiKind, usage: Fields): Fields =>

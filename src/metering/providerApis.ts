@@ -5,7 +5,7 @@ import { providerAtHost } from '../domain/providers/lookup';
  *
  * | kind | examples | estimate |
  * |---|---|---|
- * | text | Chat Completions, Responses, Messages, generateContent | from the prompt |
+ * | text | Chat Completions, Responses, Messages, generateContent, Interactions | from the prompt |
  * | embeddings | embeddings, embedContent | from the input |
  * | images | image generation and editing | none |
  * | other | audio, video, rerank, OCR, batches, runs of threads, proprietary APIs | none |
@@ -31,14 +31,15 @@ const OPERATIONS: readonly (readonly [RegExp, ApiKind | 'free' | 'unknown'])[] =
   [/\/(?:agents|fim)\/completions$/, 'other'],
   // File search uploads cannot be metered: Gemini bills the indexing later, and one upload takes several requests.
   [/:(?:uploadToFileSearchStore|importFile)$/, 'unknown'],
-  [/\/(?:chat\/)?completions$|\/(?:responses|messages)$/, 'text'],
+  [/\/(?:chat\/)?completions$|\/(?:responses|messages|interactions)$/, 'text'],
+  [/(?<=\/v1)\/agent$/, 'text'],
   [/\/api\/(?:chat|generate)$|\/v2\/chat$|:(?:generateContent|streamGenerateContent)$/, 'text'],
   [/\/(?:api\/)?embed(?:dings)?$|:(?:embedContent|batchEmbedContents)$/, 'embeddings'],
   [/\/images\/(?:generations|edits|variations)$/, 'images'],
   [/\/audio\/(?:speech|transcriptions|translations)$/, 'other'],
   [/\/videos(?:\/generations|\/[^/]+\/remix)?$|:predict(?:LongRunning)?$/, 'other'],
   [/\/batch(?:es|\/jobs)$|:(?:batchGenerateContent|asyncBatchEmbedContent)$/, 'other'],
-  [/\/(?:rerank|ocr|interactions|responses\/compact|v1\/chat)$|:(?:streamR|r)awPredict$/, 'other'],
+  [/\/(?:rerank|ocr|responses\/compact|v1\/chat)$|:(?:streamR|r)awPredict$/, 'other'],
   // Endpoints of Anthropic's prompt tools, MiniMax and Alibaba.
   [/\/(?:experimental\/[a-z]+_prompt|image_generation|video_generation|t2a_v2)$/, 'other'],
   [/\/services\/aigc\/[^/]+\/[^/]+$/, 'other'],

@@ -35,6 +35,8 @@ export interface Provider {
   readonly isLocal?: true;
   /** The provider's ID in price lists, or false if the bundled list has no prices for it. */
   readonly priceList: string | false;
+  /** Suffixes that model names have in the price list, but may lack in a request. */
+  readonly omittedSuffixes?: readonly string[];
   /** The hosts whose requests have a surcharge that is not in the price list. */
   readonly surchargedHosts?: readonly string[];
   /** Whether every response states its cost, so that a request needs no price in advance. */

@@ -67,7 +67,11 @@ export const PROVIDERS: readonly Provider[] = [
   },
   {
     name: 'gcp.vertex_ai',
-    hosts: ['aiplatform.googleapis.com', '*-aiplatform.googleapis.com'],
+    hosts: [
+      'aiplatform.googleapis.com',
+      '*-aiplatform.googleapis.com',
+      'aiplatform.*.rep.googleapis.com',
+    ],
     // Not in `credentials`, because all of Google's services accept it.
     clientCredential: 'googleApi',
     langChainTypes: ['google', 'BaseGoogleEmbeddings'],
@@ -94,10 +98,16 @@ export const PROVIDERS: readonly Provider[] = [
   },
   {
     name: 'aws.bedrock',
-    hosts: ['bedrock-runtime.*.amazonaws.com', 'bedrock-runtime-fips.*.amazonaws.com'],
+    hosts: [
+      'bedrock-runtime.*.amazonaws.com',
+      'bedrock-runtime-fips.*.amazonaws.com',
+      'bedrock-mantle.*.api.aws',
+    ],
     langChainTypes: ['chat_bedrock_converse', 'BedrockEmbeddings', 'BedrockInvokeModelEmbeddings'],
     hasAccountPerEndpoint: true,
     priceList: 'aws',
+    // The model IDs at `bedrock-mantle` have no version.
+    omittedSuffixes: ['-1:0', '-v1:0'],
     proprietaryPaths: /^\/model\/([^/]+)\/(?:converse|invoke)/,
   },
   {
@@ -166,8 +176,7 @@ export const PROVIDERS: readonly Provider[] = [
   },
   {
     name: 'openrouter',
-    hosts: ['openrouter.ai'],
-    otherHosts: ['*.openrouter.ai'],
+    hosts: ['openrouter.ai', '*.openrouter.ai'],
     credentials: ['openRouterApi'],
     nodes: [`${AI}.lmChatOpenRouter`],
     priceList: 'openrouter',
@@ -184,6 +193,7 @@ export const PROVIDERS: readonly Provider[] = [
     credentials: ['perplexityApi'],
     nodes: [`${BASE}.perplexity`],
     priceList: 'perplexity',
+    statesCosts: true,
   },
   {
     name: 'alibaba',
@@ -230,6 +240,13 @@ export const PROVIDERS: readonly Provider[] = [
     name: 'hf',
     credentials: ['huggingFaceApi'],
     langChainTypes: ['HuggingFaceInferenceEmbeddings'],
+    priceList: false,
+  },
+  {
+    // Any gateway that speaks OpenAI's API.
+    name: 'custom_endpoint',
+    credentials: ['customModelEndpointApi'],
+    meteredNodes: [`${AI}.customModelEndpoint`],
     priceList: false,
   },
   { name: 'ai21', hosts: ['api.ai21.com'], priceList: false },
