@@ -167,6 +167,7 @@ export {
   type MeterOptions,
   RateLimitRefusal,
 } from './metering/meteredRequest';
+export { errorOfBody, FoldedResponse } from './metering/foldedResponse';
 export { ParsedResponses } from './metering/parsedResponses';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
 export { type PaidApi, recognizeApi } from './metering/providerApis';

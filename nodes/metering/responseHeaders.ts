@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 
-import { currentTime, LITELLM_COST_HEADER, ResponseUsage } from '../../src/internal';
+import { currentTime, FoldedResponse, LITELLM_COST_HEADER } from '../../src/internal';
 
 /*
  * Captures the rate limit and cost headers of provider responses, which LangChain and n8n's request helpers often drop.
@@ -23,8 +23,8 @@ export interface ObservedCall {
   readonly id: string;
   /** The most recent response that had rate limit or cost headers. */
   response?: ProviderResponse | undefined;
-  /** The billing details from the last raw response, including those that LangChain drops. */
-  raw?: ResponseUsage | undefined;
+  /** The billing details and the error of the last raw response, including those that LangChain drops. */
+  raw?: FoldedResponse | undefined;
   /**
    * Set when the LLM call has ended, so that later HTTP requests are not attributed to it. Needed because in Node 20
    * the call's async context leaks into the rest of the n8n node's run.
@@ -75,7 +75,7 @@ export function observedCall(): ObservedCall | undefined {
 export function observeResponse(): ((bodyOrEvent: unknown) => void) | undefined {
   const call = observedCall();
   if (!call) return undefined;
-  const raw = (call.raw = new ResponseUsage());
+  const raw = (call.raw = new FoldedResponse());
   return (bodyOrEvent) => void raw.add(bodyOrEvent);
 }
 

@@ -39,7 +39,8 @@ export interface ModelRequest extends BilledOptions {
   readonly maxOutput?: number | undefined;
   /**
    * Whether the request may run under a budget even if it has no known price, in which case it is recorded as unpriced.
-   * Used for image and audio requests, most of which are not billed by tokens.
+   * Used for image and audio requests, most of which are not billed by tokens, and for a background request whose
+   * usage will not be seen.
    */
   readonly mayBeUnpriced?: boolean | undefined;
 }

@@ -1,12 +1,8 @@
 import { isObject } from '../core/json';
 import { type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
-import {
-  readCharges,
-  readEmbeddingsTokens,
-  readReportedTokens,
-  ResponseUsage,
-} from '../costs/providerUsage';
+import { readCharges, readEmbeddingsTokens, readReportedTokens } from '../costs/providerUsage';
 import type { CallUsage } from '../domain/llmRequest';
+import { FoldedResponse } from './foldedResponse';
 import type { ApiKind } from './providerApis';
 import type { PlainResponse, ResponseFacts } from './storedResponses';
 
@@ -37,10 +33,12 @@ export interface ReportedUsage {
   readonly tokens: CallUsage | undefined;
   readonly charges: ReturnType<typeof readCharges>;
   readonly model: string | undefined;
+  /** The error that the body or one of its events reports. */
+  readonly error?: unknown;
 }
 
 /**
- * Extracts the token counts, charges and model name from a provider's response.
+ * Extracts the token counts, charges, model name and error from a provider's response.
  *
  * @param body the result of `parseResponseBody`
  */
@@ -50,9 +48,9 @@ export function usageOfBody(
   headers?: ReadonlyMap<string, string>,
 ): ReportedUsage {
   const events = listIn([body].flat());
-  const response = new ResponseUsage();
+  const response = new FoldedResponse();
   for (const event of events) response.add(event);
-  const { usage, model } = response;
+  const { usage, model, error } = response;
   const last = events.at(-1) ?? {};
   // Also look in Cohere's `billed_units`, and at the top level of the body, where Ollama puts its counts.
   const billed = [usage, last.meta, fieldsIn(last.delta).usage].map(
@@ -70,6 +68,7 @@ export function usageOfBody(
     tokens: isAnnotated ? { ...tokens, units: { annotatedPages: pages } } : tokens,
     charges,
     model,
+    error,
   };
 }
 

@@ -89,7 +89,7 @@ const RECORD_WAIT_MS = 2000;
 /** Extra backoff from the second consecutive 429 onwards, for providers whose requested retry delay is too short. */
 const BACKOFF = { baseMs: 500, capMs: 10_000 } as const;
 
-/** The cost of a request that the provider rejected, which is never billed. */
+/** The cost of a request that the provider rejected, and for which it reported no usage. */
 const FREE: Booking = { used: {}, price: { cost: 0, isEstimate: false } };
 const UNPRICED: Booking = { used: {}, price: undefined };
 
@@ -291,18 +291,26 @@ export class MeteredRequest {
       booking,
       recorded: recorded(ended, booking ? charge.book(booking) : charge.release()),
     });
+    // A response that failed halfway may not have reported all of its usage, or may not be billed at all.
+    const reported = used && charge.bookingOf({ ...used, isUncertain: true });
     switch (failure.kind) {
       case 'not_sent':
         return ending(call.notSent(), undefined);
       case 'refused':
-        return ending(call.refused(failure.ms, { ...failure.why, provider: limits }), FREE);
+        return ending(
+          call.refused(failure.ms, { ...failure.why, provider: limits }),
+          reported ?? FREE,
+        );
       case 'rejected':
-        return ending(call.end({ input: 0, output: 0, ok: false, provider: limits }), FREE);
+        return ending(
+          call.end({ input: 0, output: 0, ok: false, provider: limits }),
+          reported ?? FREE,
+        );
       case 'unknown': {
         const unreported = failure.mayBeBilled ? charge.estimate : UNPRICED;
         return ending(
           call.end({ input: used?.input, output: used?.output, ok: false, provider: limits }),
-          used ? charge.bookingOf(used) : unreported,
+          reported ?? unreported,
         );
       }
     }

@@ -19,7 +19,7 @@ import { node24 } from '../support/programs';
  * A child process that builds chat models with n8n's own nodes. The expected costs in this file are derived from the
  * published prices, independently of the pricing code.
  */
-let host: Forked<Question, Priced | ModelRequest>;
+let host: Forked<Question, Priced | ModelRequest | unknown[]>;
 beforeAll(async () => {
   host = await startForked(
     join(__dirname, '../support/pricedModelsHost.ts'),
@@ -109,6 +109,7 @@ const EXACT: Row[] = [
   ['cache writes for 1 hour', claude(SONNET, HOUR), messages(SONNET, { long: 50_000 }), 0.20502],
   ['both kinds of cache writes, and searches', claude(SONNET, HOUR), messages(SONNET, { long: 10_000, short: 10_000, searches: 2 }), 0.09002],
   ['cache writes at a custom price', { ...claude(SONNET, HOUR), prices: { ...OWN, writtenForHour: 3 } }, messages(SONNET, { long: 50_000 }), 0.15502],
+  ['a compaction', claude(SONNET), messages(SONNET, {}, { iterations: [{ type: 'compaction', input_tokens: 50_000, output_tokens: 100 }, { type: 'message', input_tokens: 10, output_tokens: 500 }] }), 0.10602],
   ["Gemini's thinking", google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, candidatesTokenCount: 100, thoughtsTokenCount: 400 }), 0.00425],
   ['audio input', google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 10_000) }), 0.01125],
   ['cached audio', google(FLASH), gemini(FLASH, { ...GEMINI_USAGE, promptTokensDetails: tokens('AUDIO', 8000), cachedContentTokenCount: 6000, cacheTokensDetails: tokens('AUDIO', 5000) }), 0.00508],
@@ -134,6 +135,7 @@ const ESTIMATED: Row[] = [
   ['cache writes that the custom prices omit', { ...claude(SONNET, HOUR), prices: OWN }, messages(SONNET, { long: 50_000 }), 0.20502],
   ['searches that the custom prices omit', { ...openAi(MINI, SEARCH), prices: OWN }, responsesApi(MINI, { items: toolCalls(3) }), 0.055],
   ['Code Interpreter', openAi(MINI), responsesApi(MINI, { items: toolCalls(2, 'code_interpreter_call') }), 0.0335],
+  ['an unknown count', openAiChat(MINI), chat(MINI, { hologram_tokens: 9 }), 0.0035],
   ['a search model', openAiChat('gpt-4o-search-preview'), chat('gpt-4o-search-preview'), 0.04],
   ['Mistral Large 4, whose promotion has ended', compatible('mistral-large-4', 'https://api.mistral.ai/v1'), chat('mistral-large-4'), 0.01569],
 ];
@@ -145,6 +147,21 @@ test.each(ESTIMATED)('the cost of an LLM request is marked as an estimate for %s
 test('the cost of a response without usage is an estimate', async () => {
   const priced = await host.ask({ price: { ...openAiChat(MINI), responses: [chat(MINI, null)] } });
   expect(priced).toEqual(inEveryWay([[expect.any(Number), expect.any(Number), true]]));
+});
+
+const OVERLOADED = { type: 'overloaded_error', code: 'overloaded', message: 'Overloaded' };
+const USED = { input_tokens: 10_000, output_tokens: 500 };
+const FAILED = { status: 'failed', model: MINI, output: [], usage: USED, error: OVERLOADED };
+
+// prettier-ignore
+test.each<[api: string, model: Model, events: object[], dollars: number]>([
+  ['Responses', openAi(MINI), [{ type: 'response.created', response: { ...FAILED, usage: null, error: null } }, { type: 'response.failed', response: FAILED }], 0.0035],
+  ['Chat Completions', openAiChat(MINI), [...chat(MINI).events, { error: OVERLOADED }], 0.0035],
+  ['Messages', claude(SONNET), [...messages(SONNET, {}).events.slice(0, 2), { type: 'error', error: OVERLOADED }], 0.00003],
+])('an overload inside a stream of %s blocks the rate limit, and the reported usage is charged', async (_api, model, events, dollars) => {
+  expect(await host.ask({ fail: { ...model, responses: [{ body: {}, events }] } })).toMatchObject([
+    { failed: 'refused', used: { cost_usd: expect.closeTo(dollars, 8) as number, is_estimated: true } },
+  ]);
 });
 
 test('a LiteLLM alias is priced from the cost header, and a stream without that header is unpriced rather than free', async () => {

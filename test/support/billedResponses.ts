@@ -86,8 +86,16 @@ export const liteLlm = (model: string, cost: string): BilledResponse => ({
   },
 });
 
-/** Builds a response of Anthropic's Messages API, with 10 uncached input and 500 output tokens. */
-export function messages(model: string, { short = 0, long = 0, read = 0, searches = 0 }) {
+/**
+ * Builds a response of Anthropic's Messages API, with 10 uncached input and 500 output tokens.
+ *
+ * @param more extra `usage` fields
+ */
+export function messages(
+  model: string,
+  { short = 0, long = 0, read = 0, searches = 0 },
+  more = {},
+) {
   const atStart = {
     input_tokens: 10,
     cache_read_input_tokens: read,
@@ -96,7 +104,7 @@ export function messages(model: string, { short = 0, long = 0, read = 0, searche
     output_tokens: 1,
     service_tier: 'standard',
   };
-  const atEnd = { output_tokens: 500, server_tool_use: { web_search_requests: searches } };
+  const atEnd = { output_tokens: 500, server_tool_use: { web_search_requests: searches }, ...more };
   const block = { type: 'text', text: 'Yes' };
   const head = { id: 'm', type: 'message', role: 'assistant', model };
   return {

@@ -43,7 +43,25 @@ interface Shown {
   readonly used: { input_tokens: number; cost_usd: number | null; is_estimated?: true };
 }
 
-async function price({ responses, endpoint, prices, ...made }: PriceCase): Promise<Priced> {
+async function metered({ endpoint, prices, ...made }: Omit<PriceCase, 'responses'>, url: string) {
+  const model = await makeChatModel(made.name, url, made);
+  const costs = costsWith({ prices, model: endpoint ?? { provider: providerOf(model) } });
+  const { attach, shown } = newCallback({ costs });
+  attach(model);
+  intercept(model, { onBypass() {}, shouldResend: async () => false, observeResponse });
+  return { model, shown };
+}
+
+/** Streams the first response, which fails, and returns what the execution view shows. */
+async function fail({ responses, ...made }: PriceCase): Promise<unknown[]> {
+  const server = await startBillingServer(() => responses[0] as BilledResponse);
+  const { model, shown } = await metered(made, server.url);
+  await WAYS.streamed(model)().catch(() => undefined);
+  await server.stop();
+  return shown;
+}
+
+async function price({ responses, ...made }: PriceCase): Promise<Priced> {
   let waiting: (() => void)[] = [];
   const server = await startBillingServer(async () => {
     const response = responses[waiting.length] as BilledResponse;
@@ -57,11 +75,7 @@ async function price({ responses, endpoint, prices, ...made }: PriceCase): Promi
   try {
     const priced: Priced = {};
     for (const [name, way] of Object.entries(WAYS)) {
-      const model = await makeChatModel(made.name, server.url, made);
-      const costs = costsWith({ prices, model: endpoint ?? { provider: providerOf(model) } });
-      const { attach, shown } = newCallback({ costs });
-      attach(model);
-      intercept(model, { onBypass() {}, shouldResend: async () => false, observeResponse });
+      const { model, shown } = await metered(made, server.url);
       const send = way(model);
       await Promise.all(responses.map(() => send()));
       priced[name] = (shown as Shown[])
@@ -103,11 +117,14 @@ async function read(made: ModelCase): Promise<ModelRequest> {
   return request;
 }
 
-export type Question = { readonly price: PriceCase } | { readonly read: ModelCase };
+export type Question =
+  { readonly price: PriceCase } | { readonly fail: PriceCase } | { readonly read: ModelCase };
 
 void serve(async () => {
   // Silence the console, because LangChain logs every error that a callback throws.
   console.warn = console.error = () => undefined;
-  return (question: Question) =>
-    'price' in question ? price(question.price) : read(question.read);
+  return (question: Question) => {
+    if ('fail' in question) return fail(question.fail);
+    return 'price' in question ? price(question.price) : read(question.read);
+  };
 });

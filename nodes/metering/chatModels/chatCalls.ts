@@ -9,7 +9,7 @@ import {
   observedCall,
   type ProviderResponse,
 } from '../responseHeaders';
-import { readUsage, respondingModel, usageOfError } from './usage';
+import { readFailure, readUsage, respondingModel } from './usage';
 
 /** A LangChain call that is waiting or in flight. */
 interface Call {
@@ -78,6 +78,7 @@ export class ChatCalls {
     if (!call) return;
     const { request, observed, params, wasReused } = call;
     if (wasReused?.()) return await request.endReused();
+    if (observed.raw?.error) return await request.end(failureOf(call, undefined));
     // Read the result before the first `await`. After that, n8n's own callback removes the model's message from it.
     const read = request.isCached ? readResponse(result, params) : undefined;
     const success = {
@@ -158,8 +159,7 @@ export class ChatCalls {
 }
 
 const failureOf = (call: Call, error: unknown): Failure => ({
-  error,
-  used: usageOfError(error),
+  ...readFailure(error, call.observed.raw),
   response: responseTo(call),
   isRecorded: isRepeated(call, error),
 });

@@ -1,5 +1,8 @@
 import {
   type CallUsage,
+  errorOfBody,
+  type FoldedResponse,
+  messageOf,
   type ModelRequest,
   readCharges,
   readReportedTokens,
@@ -7,6 +10,7 @@ import {
 } from '../../../src/internal';
 import { type Fields, fieldsOf, type Generation, type LlmResult } from '../../internals/langchain';
 import { firstOf } from '../../shared/errors';
+import type { Failure } from '../llmRequest';
 import { charsOf, modelNameIn, tokensOf } from '../measure';
 import type { ObservedCall } from '../responseHeaders';
 
@@ -48,19 +52,32 @@ function estimate(result: LlmResult, request: ModelRequest, charsPerToken: numbe
 }
 
 /**
- * Returns any usage that the provider reported for a failed request, for example when a structured response hit the
- * token limit.
+ * Returns the error and the reported usage of a failed request.
+ *
+ * @param thrown what the model has thrown, if anything. LangChain ignores the `response.failed` event of a stream
  */
-export function usageOfError(error: unknown): CallUsage | undefined {
-  const outer = fieldsOf(error);
-  const { response, completion, error: inner, cause } = outer;
+export function readFailure(
+  thrown: unknown,
+  raw: FoldedResponse | undefined,
+): Pick<Failure, 'error' | 'used'> {
+  const outer = fieldsOf(thrown);
+  const { response, completion, error: inner, cause, status, headers } = outer;
+  // The SDKs of OpenAI and Anthropic throw a stream's error event instead of passing it on. That error has
+  // the headers of the response, but no status.
+  const inBody = raw?.error ?? (status === undefined && headers ? inner : undefined);
+  if (raw && inBody) {
+    const message = thrown === undefined ? undefined : messageOf(thrown);
+    return { error: errorOfBody(inBody, message), used: usageIn(raw) };
+  }
+  // An error can carry usage, for example when a structured response hit the token limit.
   const bodies = [outer, response, fieldsOf(response).data, completion, inner, cause];
-  return firstOf(bodies, (body) => {
-    const reported = new ResponseUsage().add(body);
-    const usages = [reported.usage];
-    const tokens = readReportedTokens(usages);
-    return tokens && { ...tokens, ...readCharges({ usages, response: reported }) };
-  });
+  return { error: thrown, used: firstOf(bodies, (body) => usageIn(new ResponseUsage().add(body))) };
+}
+
+function usageIn(response: ResponseUsage): CallUsage | undefined {
+  const usages = [response.usage];
+  const tokens = readReportedTokens(usages);
+  return tokens && { ...tokens, ...readCharges({ usages, response }) };
 }
 
 /** Returns the model name reported in the response. */

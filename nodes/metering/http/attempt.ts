@@ -1,7 +1,13 @@
 import { ClientRequest, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 
-import { factsOfBody, parseResponseBody, storedBody, usageOfBody } from '../../../src/internal';
+import {
+  errorOfBody,
+  factsOfBody,
+  parseResponseBody,
+  storedBody,
+  usageOfBody,
+} from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
 import { wantsFullResponse } from '../../internals/requestHelpers';
 import type { Outcome } from '../llmRequest';
@@ -141,11 +147,9 @@ function parsed(body: unknown): unknown {
 
 /** The outcome of a response with a 2xx status, whose body may still report an error. */
 export function outcomeOf(sent: ApiRequest, body: unknown, response?: ProviderResponse): Outcome {
-  const { tokens, charges, model } = usageOfBody(sent.api.kind, body, response?.headers);
-  const { error } = fieldsOf(body);
-  // OpenRouter sends 200 before the model has responded, and reports a later failure in the body. That counts as a 502,
-  // unless the error has a status code of its own.
-  if (error && !tokens) return { error: { message: 'HTTP 502', error }, response };
+  const { tokens, charges, model, error } = usageOfBody(sent.api.kind, body, response?.headers);
+  if (error)
+    return { error: errorOfBody(error), used: tokens && { ...tokens, ...charges }, response };
   const used = { ...(tokens ?? estimate(sent, body)), ...charges };
   return { used, model, response, stored: sent.reuse && storedBody(body, sent.body) };
 }

@@ -24,7 +24,7 @@ import { type ApiRequest, readApiRequest } from './request';
  * without a price.
  */
 const MAX_MEDIA_BYTES = 128 * 2 ** 20;
-/** In the background mode of the Responses API, a response with one of these statuses has no usage yet. */
+/** In the background mode of the Responses and Interactions APIs, a response with one of these statuses has no usage yet. */
 const UNFINISHED: readonly unknown[] = ['queued', 'in_progress'];
 
 const TOOL = /Tool$|\.tool/;
@@ -137,7 +137,7 @@ export class HttpRun {
       const { meter, requests } = await this.payerOf(call.itemIndex);
       const credential = call.credential ?? (await this.readCredential(call));
       const target = { api, url, options, credentialType, credential };
-      const sent = readApiRequest(target, meter.source.settings);
+      const sent = readApiRequest(target, meter.source.settings, this.isVendor);
       const isMedia = sent.request.mayBeUnpriced === true;
       const mayBuffer = () => !isMedia || this.mediaBytes < MAX_MEDIA_BYTES;
       const send = async (signal: AbortSignal): Promise<Attempt<unknown>> => {
@@ -204,7 +204,10 @@ export class HttpRun {
   ): Attempt<unknown>['outcome'] {
     const { id, status } = fieldsOf(body);
     const isUnfinished = sent.body.background === true && UNFINISHED.includes(status);
-    if (!this.isVendor || !isUnfinished || typeof id !== 'string') return outcome;
+    if (!isUnfinished) return outcome;
+    // HTTP Request ends before a later node polls for the result, so the request is recorded as unpriced.
+    if (!this.isVendor || typeof id !== 'string')
+      return outcomeOf(sent, undefined, outcome.response);
     return new Promise<Outcome>((resolve) => {
       const end = (polled: unknown) => {
         this.background = undefined;

@@ -27,7 +27,12 @@ export interface ApiRequest extends Target {
 
 const MEDIA_MODELS = /-(?:image|tts)\b/;
 
-export function readApiRequest(target: Target, estimating: Estimating): ApiRequest {
+/** @param isPolled whether the node polls for the result of a background request, whose usage arrives only then */
+export function readApiRequest(
+  target: Target,
+  estimating: Estimating,
+  isPolled = false,
+): ApiRequest {
   const { api, options } = target;
   const body = bodyOf(options);
   const named = api.model ?? (typeof body.model === 'string' ? body.model : '');
@@ -44,7 +49,7 @@ export function readApiRequest(target: Target, estimating: Estimating): ApiReque
     // Estimate at least one token, because even an exhausted budget admits a request with an estimated cost of zero.
     ...(api.kind === 'embeddings' && { input: estimated.input || 1, output: 0, maxOutput: 0 }),
     // Users enter prices by model name, so do not require a price for a request that has no model name.
-    mayBeUnpriced: isMedia || named === '',
+    mayBeUnpriced: isMedia || named === '' || (body.background === true && !isPolled),
   };
   const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);
   const reuse: PlainReuse<unknown> = {
@@ -63,7 +68,7 @@ function estimate(messages: PromptMessage[], options: Fields, how: Estimating): 
   return readRequest(given, { invocation_params: options }, undefined, how);
 }
 
-function bodyOf({ body, formData, form }: Fields): Fields {
+export function bodyOf({ body, formData, form }: Fields): Fields {
   const given = body ?? formData ?? form;
   // Skip buffers that are not JSON. Decoding a file would copy it, and would throw if it exceeds the maximum string
   // length.

@@ -192,6 +192,59 @@ test('an OpenAI request in background mode is billed with the usage from its fin
   expect(await task.usage()).toMatchObject({ calls: 1, cost_usd: 0.00225 });
 });
 
+test('a background request of HTTP Request is recorded as unpriced instead of at its reservation', async () => {
+  const task = await startTask();
+  await task.run(
+    () => ({ id: 'r', status: 'in_progress', usage: { input_tokens: 5, output_tokens: 0 } }),
+    (request) => request(post('/responses', { model: 'gpt-5', input: 'Hi', background: true })),
+    { perTask: 5 },
+  );
+  expect(await task.usage()).toMatchObject({ calls: 1, unpriced_calls: 1, cost_usd: null });
+});
+
+const sse = (...events: object[]) =>
+  events.map((one) => `data: ${JSON.stringify(one)}\n\n`).join('');
+const LIMITED = { code: 'rate_limit_exceeded', message: 'Please try again in 20ms.' };
+
+test.each([
+  ['a single body', JSON.stringify({ status: 'failed', error: LIMITED })],
+  ['a failed response', sse({ type: 'response.failed', response: { error: LIMITED } })],
+  ['an error event of Responses', sse({ type: 'error', ...LIMITED })],
+  ['an error event of Messages', sse({ type: 'error', error: LIMITED })],
+  ['an error event of Interactions', sse({ event_type: 'error', error: LIMITED })],
+  ['a choice of a chunk', sse({ choices: [{ error: { ...LIMITED, code: 429 } }] })],
+  ["Gemini's array", JSON.stringify([{ candidates: [] }, { error: { ...LIMITED, code: 429 } }])],
+])(
+  'a rate limit error with the status 200 in %s is free, and the request is resent',
+  async (_where, failed) => {
+    const task = await startTask();
+    const response = await task.run(
+      (nth) => (nth === 1 ? failed : { ...CHAT, error: {} }),
+      (request) => request(post()),
+      { perTask: 5 },
+    );
+    expect(response).toMatchObject(CHAT);
+    expect(await task.usage()).toMatchObject({ calls: 2, cost_usd: 0.00225 });
+  },
+);
+
+test('a stream that ends with an overload is charged the usage that it has reported, and blocks the rate limit', async () => {
+  const task = await startTask();
+  const stream = sse(
+    { type: 'message_start', message: { usage: CHAT.usage } },
+    { type: 'error', error: { type: 'overloaded_error', message: 'Try again in 50s.' } },
+  );
+  const send = () =>
+    task.run(
+      () => stream,
+      (request) => request(post()),
+      { plan: { maxMs: 5000 } },
+    );
+  expect(await send()).toBe(stream);
+  await expect(send()).rejects.toThrow(/try again in \d+ s/);
+  expect(await task.usage()).toMatchObject({ calls: 1, cost_usd: 0.00225, is_estimated: true });
+});
+
 test('a node run is marked as metered only if all of its potentially paid requests were counted', async () => {
   const task = await startTask();
   const isMarked = async (act: (request: Request) => Promise<unknown>, setup?: Setup) => {

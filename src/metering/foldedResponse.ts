@@ -1,0 +1,33 @@
+import { type Fields, fieldsIn, listIn } from '../costs/fields';
+import { ResponseUsage, unwrapped } from '../costs/providerUsage';
+
+/**
+ * Folds a response body, or the events of its stream, into one final response. Providers send the status 200 before the
+ * model has finished, so a later failure is reported in the body or in an event.
+ */
+export class FoldedResponse extends ResponseUsage {
+  /** The first error that the response reports. */
+  error: unknown;
+
+  override add(bodyOrEvent: unknown): this {
+    this.error ??= errorIn(unwrapped(bodyOrEvent));
+    return super.add(bodyOrEvent);
+  }
+}
+
+function errorIn(body: Fields): unknown {
+  // In the Responses API, the `error` event has the code and the message at its top level.
+  const ofEvent = body.type === 'error' ? { code: body.code, message: body.message } : undefined;
+  const errors = [body.error, listIn(body.choices)[0]?.error, ofEvent];
+  // Some servers send an empty error with every response.
+  return errors.find((error) =>
+    typeof error === 'string' ? error : Object.values(fieldsIn(error)).some(Boolean),
+  );
+}
+
+/** Describes an error inside a 200 response as an HTTP error. It counts as a 502, unless it has a status of its own. */
+export const errorOfBody = (error: unknown, message = 'HTTP 502'): object => ({
+  message,
+  error,
+  response: { status: 502 },
+});
