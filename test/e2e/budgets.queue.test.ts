@@ -4,14 +4,7 @@ import { attemptsOf as earlierAttempts } from '../../src/domain/task';
 import { reportUsageIn } from '../../src/domain/usage';
 import { atVersion } from '../support/nodeParameters';
 import { until } from '../support/until';
-import {
-  atVersion,
-  draft,
-  inTurn,
-  type Link,
-  type NodeDraft,
-  publish,
-} from '../support/workflowNodes';
+import { draft, inTurn, type Link, type NodeDraft, publish } from '../support/workflowNodes';
 import {
   agentRoot,
   calculator,
