@@ -58,8 +58,7 @@ local function increase()
   if requests and accepted_requests() >= requests * 0.9 then
     requests = requests + 0.01 * speed
     if requests >= limits.minute.requests then
-      redis.call('HDEL', KEY.limiter, 'rate')
-      limiter.rate = nil
+      clear_state('rate')
     else
       set_state('rate', string.format('%.3f', requests))
     end

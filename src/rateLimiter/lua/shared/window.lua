@@ -38,7 +38,7 @@
 -- - while waiting, `a`: the time of the first poll; `b`: true if its execution has already made a request
 --
 -- A request reported without its own reservation also gets a record, so that it is counted only once.
--- include redis/clock
+-- include rateLimiter/limiter
 local SPANS = {m = {ms = 60000, cell_ms = 250, name = 'minute'}, d = {ms = 86400000, cell_ms = 60000, name = 'day'}}
 -- Minimum TTL of the counters. It covers the longest lease, the one-minute window and the largest safety margin.
 local KEEP_MS = 720000
@@ -46,19 +46,9 @@ local KEEP_MS = 720000
 -- is allowed after `FIRST_TRY_MS`, and further trials every `TRY_EVERY_MS`. See blockRateLimit.lua.
 local FIRST_TRY_MS, TRY_EVERY_MS = 60000, 600000
 
-local limiter, limits = {}, nil
-do
-  local all = redis.call('HGETALL', KEY.limiter)
-  for k = 1, #all, 2 do limiter[all[k]] = all[k + 1] end
-  limits = limiter.limits and cjson.decode(limiter.limits)
-end
+local limits = limiter.limits and cjson.decode(limiter.limits)
 local margin = limits and limits.guardMs or 0
 local has_day_limits = limits and next(limits.day) ~= nil
-local function state(field) return tonumber(limiter[field]) or 0 end
-local function set_state(field, value)
-  limiter[field] = value
-  redis.call('HSET', KEY.limiter, field, value)
-end
 
 -- Returns the time in ms until a blocked rate limit allows the next request. That can be before the block ends, because
 -- occasional trial requests test whether the provider has recovered.
@@ -67,12 +57,7 @@ local function blocked_ms()
   if next_try > 0 and next_try < until_ms then until_ms = next_try end
   return math.max(0, until_ms - now_ms)
 end
-local function unblock()
-  for _, field in ipairs({'blocked', 'blocked_reason', 'next_try', 'refusals'}) do
-    if limiter[field] then redis.call('HDEL', KEY.limiter, field) end
-    limiter[field] = nil
-  end
-end
+local function unblock() clear_state('blocked', 'blocked_reason', 'next_try', 'refusals') end
 
 local counters, changed = {}, {}
 local function counter(field)
