@@ -58,6 +58,7 @@ function prepareConsumer(context: ITriggerFunctions): OpenTrigger {
     host: n8nRuns(context),
     workflow: { name: workflow.name ?? '', id: workflow.id },
     trigger: triggerIdOf(context),
+    node: context.getNode().name,
     instance: context.getInstanceId(),
     callbacks: callbackSettings(context),
   };

@@ -42,7 +42,7 @@ const rateLimitedChatModelForm = {
   ),
   limits: limitsField(
     'Limits',
-    'Only needed to stay below the limits that the provider reports, or if it reports none. They replace the stored limits for all nodes that use this rate limit.',
+    'Only needed to stay below the limits that the provider reports, or if it reports none. They apply to all nodes that use this rate limit, until this node runs without them or has not run for eight days.',
   ),
   budget: budgetField(
     'Spending limits, checked before each request. Other Rate-Limited Chat Model nodes in this workflow inherit them if their Budget is empty. Otherwise they inherit the limits that they do not set: daily and monthly ones only with the same Budget Name.',

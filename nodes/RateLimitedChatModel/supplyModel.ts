@@ -12,6 +12,7 @@ import { takeOver } from '../metering/chatModels/adapter';
 import { meterModel } from '../metering/chatModels/meterModel';
 import { executionView } from '../metering/executionView';
 import { continueMetering, meterOf } from '../metering/meterExecution';
+import { modelOwnerOf } from '../metering/modelOwner';
 import { NodeMeter, traceOfRun } from '../metering/nodeMeter';
 import { readGateSettings, readPrices } from '../metering/settings';
 import { tasksOfCall } from '../metering/tasksOfCall';
@@ -79,6 +80,7 @@ async function openMeter(
     : context.getNodeParameter('reuseAnswers', itemIndex, false);
   return await NodeMeter.open({
     ...{ context, itemIndex, redis, settings, tasks },
+    owner: modelOwnerOf(context, settings.maxMs),
     tenants: readTenants(context, itemIndex, itemsOf(context), tasks),
     queueId: ofTrigger?.queueId ?? queueIdOf(context),
     reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Responses'),

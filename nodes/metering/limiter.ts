@@ -1,8 +1,7 @@
-import type { INode } from 'n8n-workflow';
-
 import {
   beginCall,
   type MeterOptions,
+  type ModelOwner,
   rateLimiterFor,
   type RateLimitLimits,
   type RedisSettings,
@@ -14,6 +13,8 @@ export interface LimiterSource {
   readonly context: MeteredContext;
   readonly redis: RedisSettings;
   readonly settings: GateSettings;
+  /** Set for Rate-Limited Chat Model, the only metered node that has limits of its own. */
+  readonly owner?: ModelOwner;
   /**
    * The ID of the task's queue. It links the queue to the rate limits that its tasks use, so that the queue's prefetch
    * can adapt to them.
@@ -29,24 +30,26 @@ export interface CallLimiter {
 }
 
 /** Returns the rate limiter for a node. Before each request, it stores the node's limits and who uses the rate limit. */
-export function limiterOf(
-  { context, redis, settings, queueId }: LimiterSource,
-  node: INode,
-): CallLimiter {
+export function limiterOf({
+  context,
+  redis,
+  settings,
+  queueId,
+  owner,
+}: LimiterSource): CallLimiter {
   const rateLimiter = rateLimiterFor(redis);
   const { rateLimits } = rateLimiter;
   const { id: workflowId = '' } = context.getWorkflow();
   const register = async (rateLimit: string) => {
+    if (owner) await rateLimits.declare(rateLimit, settings.limits, owner);
     await rateLimits.addToWorkflow(workflowId, rateLimit);
     if (queueId !== undefined) await rateLimits.addToQueue(queueId, rateLimit);
-    if (!settings.limits) return;
-    await rateLimits.apply(rateLimit, settings.limits, `${workflowId}:${node.id}`);
   };
   return {
     async begin(options) {
       // Ignore errors here. If Redis is unavailable, `beginCall` waits for it to recover.
       await register(options.rateLimit).catch(() => undefined);
-      return await beginCall(rateLimiter, { ...options, queueId });
+      return await beginCall(rateLimiter, { ...options, queueId, owner });
     },
     limitsOf: async (name) => (await rateLimits.state(name))?.limits,
   };

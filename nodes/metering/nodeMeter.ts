@@ -47,7 +47,7 @@ export class NodeMeter implements Meter {
     const { context, redis, tasks } = source;
     this.node = context.getNode();
     this.view = source.view;
-    this.limiter = limiterOf(source, this.node);
+    this.limiter = limiterOf(source);
     this.cancelled = context.getExecutionCancelSignal?.();
     const [token, ...others] = tasks.tasks;
     if (!token || context.getMode() === 'retry') return;

@@ -1,7 +1,8 @@
-import type { ILoadOptionsFunctions, INodeListSearchResult } from 'n8n-workflow';
+import type { IExecuteFunctions, ILoadOptionsFunctions, INodeListSearchResult } from 'n8n-workflow';
 
 import {
   isBlank,
+  type LimitsOwner,
   rateLimiterFor,
   type RateLimitLimits,
   rateLimitSchema,
@@ -138,6 +139,15 @@ export function readLimits(given: unknown): RateLimitLimits | undefined {
       ),
     };
   });
+}
+
+/** Returns the running node as the owner of the limits that it sets. */
+export function limitsOwnerOf(
+  context: Pick<IExecuteFunctions, 'getWorkflow' | 'getNode'>,
+  via: LimitsOwner['via'],
+): LimitsOwner {
+  const { id, name = '' } = context.getWorkflow();
+  return { via, workflow: { id, name }, node: context.getNode().name };
 }
 
 /** Reads the name in a `rateLimitField`, and throws if it is empty. */

@@ -20,10 +20,14 @@ interface Flags extends ServerFlags {
   readonly ignoreWait?: boolean;
 }
 
-/** Registers `agent-swarm rate-limit pause | resume`. */
+type Action = 'pause' | 'resume' | 'remove-limits';
+
+/** Registers `agent-swarm rate-limit pause | resume | remove-limits`. */
 export function addRateLimitCommand(program: Command, terminal: Terminal): void {
-  const parent = program.command('rate-limit').description('Pause or resume a rate limit.');
-  const add = (action: 'pause' | 'resume', description: string) =>
+  const parent = program
+    .command('rate-limit')
+    .description('Pause or resume a rate limit, or remove its limits.');
+  const add = (action: Action, description: string) =>
     withRedisFlags(
       parent
         .command(action)
@@ -37,10 +41,14 @@ export function addRateLimitCommand(program: Command, terminal: Terminal): void 
     '--ignore-wait',
     'also lift a block that the provider requested (Retry-After)',
   );
+  add(
+    'remove-limits',
+    'Remove the limits that users have set. A model node that still has Limits sets them again with its next request.',
+  );
 }
 
 async function change(
-  action: 'pause' | 'resume',
+  action: Action,
   given: string,
   flags: Flags,
   { env, out }: Terminal,
@@ -48,15 +56,22 @@ async function change(
   await withRedis(redisSettings(flags, env), async (redis) => {
     const rateLimits = new RateLimits(redis);
     const name = resolveName(given, await rateLimits.names());
-    if (!(await rateLimits.setPaused(name, action))) {
+    const removes = action === 'remove-limits';
+    if (!(await (removes ? rateLimits.removeLimits(name) : rateLimits.setPaused(name, action)))) {
       const hint = 'Check the name, --redis and --prefix. agent-swarm top lists the rate limits.';
       throw new ValidationError('Rate limit', `"${given}" does not exist`, hint);
     }
     if (flags.ignoreWait) await rateLimits.setPaused(name, 'unblock');
     const by = operatorOf(flags, env);
-    await logAct(redis, { act: `${action} rate limit`, by, queue: '', rate_limit: name });
-    const json = { rate_limit: name, paused: action === 'pause' };
-    out(flags.json ? formatJson(json, 2) : `Rate limit "${name}" ${action}d.\n`);
+    const [act, result, text] = removes
+      ? ['remove limits', { limits_removed: true }, `Limits of "${name}" removed.`]
+      : [
+          `${action} rate limit`,
+          { paused: action === 'pause' },
+          `Rate limit "${name}" ${action}d.`,
+        ];
+    await logAct(redis, { act, by, queue: '', rate_limit: name });
+    out(flags.json ? formatJson({ rate_limit: name, ...result }, 2) : `${text}\n`);
   });
 }
 

@@ -59,6 +59,8 @@ export interface ConsumerStart {
    * share one list of bindings.
    */
   readonly trigger?: string;
+  /** The name of the trigger's node. */
+  readonly node?: string;
   /** ID of the n8n installation. Needed because the same workflow may be published in several installations. */
   readonly instance?: string;
   readonly emit: EmitEvent;
@@ -165,6 +167,7 @@ export function createConsumerContext(options: ConsumerContextOptions): Consumer
     groupProgress,
     outageGate,
     rateLimits,
+    owner: { via: 'initial_limits', workflow, node: options.node ?? '' },
     instance: options.instance,
     backlogCapacity: options.backlogCapacity,
     tenantWindowMs: options.tenantWindowMs,

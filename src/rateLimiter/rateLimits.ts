@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import type { LimitsOwner, ModelNode, ModelOwner, OwnedLimits } from '../domain/limitOwners';
 import {
   type Amount,
   type Ask,
@@ -31,9 +32,11 @@ import {
   createRateLimitScript,
   extendReservationScript,
   pauseRateLimitScript,
+  readOwnersScript,
   readRateLimitScript,
   reconcileReservationScript,
   releaseReservationScript,
+  removeLimitsScript,
   reportUsageScript,
   type ReserveReply,
   reserveScript,
@@ -127,6 +130,24 @@ export interface BlockReason {
   readonly provider?: ProviderLimits | undefined;
 }
 
+export interface CreateOptions {
+  /** Whether to `keep` or `update` the limits of an existing rate limit. Its usage is always kept. */
+  readonly ifThere: 'keep' | 'update';
+  /** Grants requests immediately. Safe only if no request was made in the last minute. */
+  readonly skipWarmUp?: boolean;
+  readonly owner?: LimitsOwner | undefined;
+  /** Whether a new rate limit starts paused. */
+  readonly paused?: boolean;
+}
+
+/** The limits with which a model node has made a request, as JSON, or undefined if it has none. */
+interface Declaration {
+  readonly limits: string | undefined;
+  readonly owner: ModelOwner;
+}
+
+/** How often a process looks for limits that a model node set before it was edited, in ms. */
+const SETUP_CHECK_INTERVAL_MS = 60_000;
 const MONTH_MS = 30 * 24 * 3_600_000;
 /** How often this process records in Redis that a queue or workflow uses a rate limit, in ms. */
 const USE_RECORD_INTERVAL_MS = 3_600_000;
@@ -146,8 +167,9 @@ const MAX_PER_SCRIPT = 50;
 export class RateLimits {
   /** Names of the rate limits that this process has used. If such a rate limit goes missing, Redis has lost data. */
   private readonly seen = new Set<string>();
-  /** The limits that `apply` last wrote, as JSON, keyed by rate limit name and node ID. */
-  private readonly applied = new Map<string, string>();
+  /** The declarations that have not reached Redis yet, by rate limit name and node ID. */
+  private readonly declared = new Map<string, Map<string, Declaration>>();
+  private readonly limitsSince = new Map<string, number>();
   private readonly recordedAt = new Map<string, number>();
   private readonly batchers = new Map<string, Batcher<Ask, ReserveResult>>();
 
@@ -157,14 +179,11 @@ export class RateLimits {
    * Creates a rate limit. If Redis may have lost an earlier rate limit with this name, the provider may still be
    * counting its requests. The new rate limit then starts with a warm-up: it grants nothing until those requests have
    * left the provider's window.
-   *
-   * @param options.ifThere whether to `keep` or `update` the limits of an existing rate limit. Its usage is always kept
-   * @param options.skipWarmUp grants requests immediately. Safe only if no request was made in the last minute
    */
   async create(
     name: string,
     limits: RateLimitOptions,
-    options: { readonly ifThere: 'keep' | 'update'; readonly skipWarmUp?: boolean },
+    { ifThere, skipWarmUp, owner, paused = false }: CreateOptions,
   ): Promise<CreateResult> {
     const { keys } = this.redis;
     readSettings(rateLimitNameSchema, name);
@@ -173,8 +192,8 @@ export class RateLimits {
     // Cluster, the set of names can survive such a loss, because it may be on another node.
     const known = await this.redis.ask((client) => client.sismember(keys.rateLimits(), name));
     const lost = this.seen.has(name) || known === 1;
-    const knowledge = options.skipWarmUp ? 'new' : lost ? 'lost' : 'unsure';
-    const args = { limits: text, ifThere: options.ifThere, knowledge } as const;
+    const knowledge = skipWarmUp ? 'new' : lost ? 'lost' : 'unsure';
+    const args = { limits: text, owner, paused, ifThere, knowledge } as const;
     const [kind, warmUpMs] = await createRateLimitScript.run(this.redis, this.keysOf(name), args);
     await openCounts(this.redis, keys.rateLimitCounts(name));
     if (known === 0) await this.redis.ask((client) => client.sadd(keys.rateLimits(), name));
@@ -211,16 +230,40 @@ export class RateLimits {
   }
 
   /**
-   * Writes a node's configured limits to Redis, on first use in this process and whenever the node's configuration
-   * changes.
-   *
-   * @param node the node's ID
+   * Sets or ends a model node's limits. Call it before each of the node's requests. The declaration is sent with this
+   * process's next reservation in that rate limit, even that of an earlier request which is still waiting, so it needs
+   * no round trip of its own. Also ends the limits that the node set on other rate limits before it was edited.
    */
-  async apply(name: string, limits: RateLimitLimits, node: string): Promise<void> {
-    const [key, text] = [`${name}\n${node}`, JSON.stringify(limits)];
-    if (this.applied.get(key) === text) return;
-    await this.create(name, limits, { ifThere: 'update' });
-    this.applied.set(key, text);
+  async declare(
+    name: string,
+    limits: RateLimitLimits | undefined,
+    owner: ModelOwner,
+  ): Promise<void> {
+    const { id, setup } = owner.model;
+    const declared = this.declared.get(name) ?? new Map<string, Declaration>();
+    this.declared.set(name, declared.set(id, { limits: limits && JSON.stringify(limits), owner }));
+    // The check is repeated, because executions that began before the edit can set the old limits again.
+    await this.atMostEvery(SETUP_CHECK_INTERVAL_MS, `${id}\n${setup}`, () =>
+      this.endEarlierSetups(owner.model, name),
+    );
+  }
+
+  /** Returns who set which limits, oldest first. The last entry applies. */
+  async owners(name: string): Promise<OwnedLimits[]> {
+    const reply = await readOwnersScript.run(this.redis, this.keysOf(name), {});
+    return (JSON.parse(reply) as OwnedLimits<string>[]).map((entry) => ({
+      ...entry,
+      limits: rateLimitSchema.parse(JSON.parse(entry.limits)),
+    }));
+  }
+
+  /**
+   * Removes the limits of all owners. A model node that still has limits sets them again with its next request.
+   *
+   * @returns whether the rate limit exists
+   */
+  async removeLimits(name: string): Promise<boolean> {
+    return (await removeLimitsScript.run(this.redis, this.keysOf(name), {})) === 1;
   }
 
   /** Records that a queue's tasks use a rate limit, so that the trigger can adapt its prefetch to that limit. */
@@ -273,10 +316,11 @@ export class RateLimits {
     name: string,
     ask: AskOptions,
     limits: RateLimitOptions,
+    owner?: LimitsOwner,
   ): Promise<ReserveResult> {
     const result = await this.reserve(name, ask);
     if (result.kind !== 'unknown') return result;
-    await this.create(name, limits, { ifThere: 'keep' });
+    await this.create(name, limits, { ifThere: 'keep', owner });
     return await this.reserve(name, ask);
   }
 
@@ -358,8 +402,35 @@ export class RateLimits {
     return reply.length === 0 ? undefined : parseState(reply);
   }
 
-  private async addTo(key: string, name: string): Promise<void> {
-    await this.atMostEvery(USE_RECORD_INTERVAL_MS, `${key}\n${name}`, async () => {
+  /** @param current the rate limit that the node uses now, where its declaration replaces its earlier limits */
+  private async endEarlierSetups({ id, setup }: ModelNode, current: string): Promise<void> {
+    const key = this.redis.keys.nodeRateLimits(id);
+    for (const member of await this.redis.ask((client) => client.smembers(key))) {
+      const [earlier, name] = JSON.parse(member) as [setup: string, name: string];
+      if (earlier === setup) continue;
+      // Remove the member first. In the other order, limits that are set again in between would be missing from the set.
+      await this.redis.ask((client) => client.srem(key, member));
+      if (name === current) continue;
+      await removeLimitsScript.run(this.redis, this.keysOf(name), { node: id, setup: earlier });
+    }
+  }
+
+  /**
+   * Records where a model node has set limits, for `endEarlierSetups`. If that fails, the limits still expire.
+   *
+   * @param since when the limits were set. A new value means that they had ended, so their record may be gone
+   */
+  private async addToNode({ id, setup }: ModelNode, name: string, since = 0): Promise<void> {
+    const [key, member] = [this.redis.keys.nodeRateLimits(id), JSON.stringify([setup, name])];
+    const isNew = this.limitsSince.get(key + member) !== since;
+    await this.addTo(key, member, isNew ? 0 : USE_RECORD_INTERVAL_MS).then(
+      () => this.limitsSince.set(key + member, since),
+      () => undefined,
+    );
+  }
+
+  private async addTo(key: string, name: string, everyMs = USE_RECORD_INTERVAL_MS): Promise<void> {
+    await this.atMostEvery(everyMs, `${key}\n${name}`, async () => {
       await this.redis.ask((client) =>
         client.multi().sadd(key, name).pexpire(key, MONTH_MS).exec(),
       );
@@ -386,11 +457,22 @@ export class RateLimits {
 
   private async reserveAll(name: string, asks: readonly Ask[]): Promise<ReserveResult[]> {
     const learned = asks.map(({ learn }) => this.learnedKey(name, learn));
-    const replies = await reserveScript.run(
+    const pending = this.declared.get(name);
+    const declared = [...(pending?.values() ?? [])];
+    const [since, replies] = await reserveScript.run(
       this.redis,
       { ...this.keysOf(name), learned },
-      { asks: asks.map((ask) => ({ ...ask, outputOnArrival: ask.outputOnArrival ?? ask.output })) },
+      {
+        asks: asks.map((ask) => ({ ...ask, outputOnArrival: ask.outputOnArrival ?? ask.output })),
+        declared,
+      },
     );
+    // A missing rate limit has stored no declaration, so keep them for the attempt that follows its creation.
+    for (const [at, sent] of replies[0]?.[0] === 'unknown' ? [] : declared.entries()) {
+      const { model } = sent.owner;
+      if (pending?.get(model.id) === sent) pending.delete(model.id);
+      if (sent.limits) await this.addToNode(model, name, since[at]);
+    }
     return asks.map(({ id }, index) => parseReserveResult(id, replies[index]));
   }
 

@@ -1,3 +1,4 @@
+import { type LimitsOwner, type ModelOwner, NO_LIMITS } from '../domain/limitOwners';
 import type { Constraint, EndResult, ExtendResult, ReportResult } from '../domain/rateLimits';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
@@ -13,6 +14,9 @@ const RATE_LIMIT_KEYS = {
   waiters: lua.key,
   minutes: lua.key,
 };
+
+/** The constants of the scripts that include `lua/shared/owners.lua`. */
+const constants = { NO_LIMITS };
 
 /** A number of requests, input tokens and output tokens. */
 const AMOUNT = { requests: lua.number, input: lua.number, output: lua.number };
@@ -66,8 +70,10 @@ export const reserveScript = luaScript(__dirname, 'reserve', {
       most: lua.number,
       behind: lua.number,
     }),
+    declared: lua.list({ limits: lua.optional(lua.text), owner: lua.json<ModelOwner>() }),
   },
-  reply: lua.reply<ReserveReply[]>(),
+  constants,
+  reply: lua.reply<[since: number[], results: ReserveReply[]]>(),
 });
 
 export const extendReservationScript = luaScript(__dirname, 'extendReservation', {
@@ -111,9 +117,12 @@ export const createRateLimitScript = luaScript(__dirname, 'createRateLimit', {
   keys: RATE_LIMIT_KEYS,
   args: {
     limits: lua.text,
+    owner: lua.optional(lua.json<LimitsOwner>()),
+    paused: lua.flag,
     ifThere: lua.choice<'keep' | 'update'>(),
     knowledge: lua.choice<'new' | 'lost' | 'unsure'>(),
   },
+  constants,
   reply: lua.reply<[kind: 'created', warmUpMs: string] | [kind: 'updated' | 'exists']>(),
 });
 
@@ -131,5 +140,19 @@ export const pauseRateLimitScript = luaScript(__dirname, 'pauseRateLimit', {
 
 export const readRateLimitScript = luaScript(__dirname, 'readRateLimit', {
   keys: RATE_LIMIT_KEYS,
+  constants,
   reply: lua.reply<StateReply | []>(),
+});
+
+export const readOwnersScript = luaScript(__dirname, 'readOwners', {
+  keys: RATE_LIMIT_KEYS,
+  constants,
+  reply: lua.reply<string>(),
+});
+
+export const removeLimitsScript = luaScript(__dirname, 'removeLimits', {
+  keys: RATE_LIMIT_KEYS,
+  args: { node: lua.optional(lua.text), setup: lua.optional(lua.text) },
+  constants,
+  reply: lua.reply<0 | 1>(),
 });

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import type { LimitsOwner } from '../domain/limitOwners';
 import {
   type Ask,
   type AskOptions,
@@ -76,6 +77,8 @@ export interface WaitForReservationOptions {
   readonly signal?: AbortSignal | undefined;
   /** Creates the rate limit with these limits when it does not exist. */
   readonly initialLimits?: RateLimitOptions | undefined;
+  /** Who sets `initialLimits`. */
+  readonly owner?: LimitsOwner | undefined;
   /** Called with the reason whenever the request has to wait. */
   onWait?(result: Waits): void;
 }
@@ -182,7 +185,7 @@ export async function waitForReservation(
   asked: AskOptions,
   options: WaitForReservationOptions,
 ): Promise<WaitForReservationResult> {
-  const { maxMs, signal, initialLimits, onWait } = options;
+  const { maxMs, signal, initialLimits, owner, onWait } = options;
   const ask = readSettings(askSchema, asked);
   const startedAt = performance.now();
   const waited = () => performance.now() - startedAt;
@@ -194,7 +197,7 @@ export async function waitForReservation(
   const reserve = () => {
     const now = { ...ask, behind: queue.length - 1 };
     return initialLimits
-      ? rateLimits.reserveOrCreate(rateLimit, now, initialLimits)
+      ? rateLimits.reserveOrCreate(rateLimit, now, initialLimits, owner)
       : rateLimits.reserve(rateLimit, now);
   };
   // Errors can be ignored, because the reservation or wait queue entry expires by itself.

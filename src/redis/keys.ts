@@ -282,6 +282,8 @@ export class Keys {
 
   /** Hash: the statistics counters of a rate limit. The Lua scripts derive this name too. */
   readonly rateLimitCounts = (name: string) => `${this.ofRateLimit(name)}:counts`;
+  /** String: a hash that identifies the gateway which first used an automatic rate limit. See `gateways.ts`. */
+  readonly rateLimitGateway = (name: string) => `${this.ofRateLimit(name)}:gateway`;
   /** Hash: per-minute request and token counters of a rate limit, with one key per hour. */
   readonly rateLimitMinutes = (name: string, now = currentTime()) =>
     `${this.ofRateLimit(name)}:minutes:${Math.floor(now / HOUR_MS)}`;
@@ -302,6 +304,8 @@ export class Keys {
    */
   readonly workflowRateLimits = (workflowId: string) =>
     `${this.base}:{workflow|${short(workflowId)}}:rate-limits`;
+  /** Set: the rate limits on which a model node has set limits, each as JSON with the node's setup at that time. */
+  readonly nodeRateLimits = (nodeId: string) => `${this.base}:{node|${short(nodeId)}}:rate-limits`;
 
   /** Hash: all queues, keyed by `queueId`. */
   readonly queues = () => `${this.base}:queues`;

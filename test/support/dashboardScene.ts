@@ -286,6 +286,7 @@ export async function startScene(servers: Servers, { paceMs = 0, text = '' } = {
       replay: 'act?queue=documents&kind=replay',
       'replay-too-late': 'act?queue=market-research&kind=replay',
       'rate-limits': 'rate-limits',
+      'remove-limits': `remove-limits?rate_limit=${RATE_LIMITS[0]}`,
       costs: 'costs',
       'costs-by-model': 'costs?by=model',
       log: 'log',
@@ -354,8 +355,15 @@ async function writeMonth(servers: Servers, text: string): Promise<void> {
 async function writeHour(redis: RedisClient): Promise<void> {
   const { keys, client } = redis;
   const limits = { minute: { requests: 500, total: 200_000 } };
-  for (const name of RATE_LIMITS)
-    await new RateLimits(redis).create(name, limits, { ifThere: 'update', skipWarmUp: true });
+  const workflow = { id: 'setup', name: 'Set up rate limits' };
+  for (const name of RATE_LIMITS) {
+    const owner = { via: 'create_or_update', workflow, node: 'Set Limits' } as const;
+    await new RateLimits(redis).create(name, limits, {
+      ifThere: 'update',
+      skipWarmUp: true,
+      owner,
+    });
+  }
   const [support = '', documents = '', research = ''] = await Promise.all(
     QUEUES.map((queue) => queueIdOfQueue(redis, queue)),
   );

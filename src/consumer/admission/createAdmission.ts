@@ -1,4 +1,5 @@
 import type { Job } from '../../core/jobs';
+import type { LimitsOwner } from '../../domain/limitOwners';
 import { declaredDelayMs } from '../../domain/settings';
 import type { Lease } from '../../domain/task';
 import type { GroupProgress } from '../../groups/progress';
@@ -30,6 +31,8 @@ export interface AdmissionOptions extends Omit<
   readonly ids: IdWriter;
   readonly outageGate: OutageGate;
   readonly rateLimits: RateLimits;
+  /** The trigger, as the owner of its rate limit's initial limits. */
+  readonly owner: LimitsOwner;
   /**
    * How many deliveries may wait in this process for a tenant limit, or for an earlier task with the same idempotency
    * key. The default is derived from the prefetch.
@@ -110,6 +113,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const rateLimitGate = new RateLimitGate({
       settings,
       rateLimit,
+      owner: options.owner,
       rateLimiter: { rateLimits, reservations },
       queueId,
       waits: (key, why) => emit('waiting_for_rate_limit', { key, rateLimit: rateLimit.name, why }),

@@ -1,4 +1,5 @@
 import { RejectedError, UnavailableError } from '../../core/errors';
+import type { LimitsOwner } from '../../domain/limitOwners';
 import type { TaskRateLimit } from '../../domain/rateLimits';
 import { ClosedError, retryWhileUnavailable, sleep } from '../../core/retryWhileUnavailable';
 import type { Lease } from '../../domain/task';
@@ -19,6 +20,8 @@ const STATE_AGE_MS = 200;
 export interface RateLimitGateOptions {
   readonly settings: HoldSettings;
   readonly rateLimit: TaskRateLimit;
+  /** Who sets the rate limit's `initialLimits`. */
+  readonly owner: LimitsOwner;
   readonly rateLimiter: Reserver;
   readonly queueId: string;
   /**
@@ -86,12 +89,13 @@ export class RateLimitGate {
   }
 
   private async closedFor(): Promise<Closed> {
-    const { rateLimiter, rateLimit } = this.options;
+    const { rateLimiter, rateLimit, owner } = this.options;
     const state = await rateLimiter.rateLimits.state(rateLimit.name);
     if (!state) {
       if (!rateLimit.initialLimits) return { ms: REQUEUE.delayMs, why: 'unknown' };
       await rateLimiter.rateLimits.create(rateLimit.name, rateLimit.initialLimits, {
         ifThere: 'keep',
+        owner,
       });
       return { ms: 1, why: 'warming_up' };
     }
@@ -103,7 +107,7 @@ export class RateLimitGate {
   }
 
   private async reserve(ticket: Ticket, lease: Lease, maxMs: number): Promise<RateLimitVerdict> {
-    const { rateLimiter, rateLimit, queueId } = this.options;
+    const { rateLimiter, rateLimit, queueId, owner } = this.options;
     const { task, signal } = ticket;
     const { estimate, tenant } = task.reference;
     const { requests, input, output } = rateLimit.estimate;
@@ -121,6 +125,7 @@ export class RateLimitGate {
       maxMs,
       signal,
       initialLimits: rateLimit.initialLimits,
+      owner,
       onWait: (why) => this.waits(ticket, why.kind === 'wait' ? why.constraint : why.kind),
     });
     switch (result.kind) {

@@ -8,16 +8,17 @@
 -- Redis restarted 40 s ago, any lost requests are at least 40 s old, so the warm-up takes about 20 s.
 --
 -- ARG.limits: JSON.
+-- ARG.owner: a `LimitsOwner`, or nil if unknown.
+-- ARG.paused: whether a new rate limit starts paused.
 -- ARG.ifThere: what to do if the rate limit exists.
 -- ARG.knowledge: whether an earlier rate limit with this name was lost.
 -- Reply: {'created', warm-up in ms}, {'updated'} or {'exists'}.
+-- include rateLimiter/owners
 -- include rateLimiter/window
 if limits then
   write()
   if ARG.ifThere ~= 'update' then return {'exists'} end
-  -- Reset the adaptive limits, because they were learned under the old configuration.
-  if limiter.limits ~= ARG.limits then redis.call('HDEL', KEY.limiter, 'rate', 'window') end
-  redis.call('HSET', KEY.limiter, 'limits', ARG.limits)
+  set_limits(ARG.limits, ARG.owner)
   return {'updated'}
 end
 margin = cjson.decode(ARG.limits).guardMs
@@ -32,5 +33,7 @@ elseif ARG.knowledge == 'unsure' then
   warm_up_ms = math.max(0, warm_up_ms - (uptime or 0) * 1000)
 end
 redis.call('DEL', KEY.limiter, KEY.counters, KEY.window, KEY.expiries, KEY.waiters)
-redis.call('HSET', KEY.limiter, 'limits', ARG.limits, 'created', int(now_ms), 'warm_until', int(now_ms + warm_up_ms))
+redis.call('HSET', KEY.limiter, 'created', int(now_ms), 'warm_until', int(now_ms + warm_up_ms))
+set_limits(ARG.limits, ARG.owner)
+if ARG.paused then set_state('paused', 1) end
 return {'created', int(warm_up_ms)}

@@ -1,6 +1,7 @@
 -- Reads a rate limit's configuration and current usage.
 --
 -- Reply: an empty list if the rate limit does not exist, otherwise a `StateReply` (see scripts.ts).
+-- include rateLimiter/owners
 -- include rateLimiter/window
 -- include rateLimiter/aimd
 if not limits then return {} end

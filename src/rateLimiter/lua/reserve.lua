@@ -7,7 +7,8 @@
 --
 -- KEY.learned: per request, its response length histogram (see shared/estimate.lua), or `KEY.limiter` as a placeholder.
 -- ARG.asks: the requests. `askSchema` in domain/rateLimits.ts describes their fields.
--- Reply: one list per request.
+-- ARG.declared: the limits of the model nodes that have made a request since the last call. See shared/owners.lua.
+-- Reply: for each of `declared`, the result of `declare` or 0; then for each request, one of these lists.
 --
 -- | reply | meaning |
 -- |---|---|
@@ -18,6 +19,9 @@
 -- | warming_up ms | Redis may have lost recent usage |
 -- | paused | an operator has paused the rate limit |
 -- | unknown | the rate limit does not exist |
+-- include rateLimiter/owners
+local since = {}
+for k, it in ipairs(ARG.declared) do since[k] = limiter.limits and declare(it.limits, it.owner) or 0 end
 -- include rateLimiter/window
 -- include rateLimiter/providerLimits
 -- include rateLimiter/aimd
@@ -185,4 +189,4 @@ for k, ask in ipairs(ARG.asks) do replies[k] = limits and reserve(ask, KEY.learn
 write()
 write_provider()
 write_counts()
-return replies
+return {since, replies}

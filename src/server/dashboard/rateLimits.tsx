@@ -2,6 +2,7 @@ import type { FC, PropsWithChildren } from 'hono/jsx';
 
 import { BUDGET_SHARE, type RateLimitSnapshot, usedLimits } from '../../monitoring/snapshot';
 import type { App, Dashboard } from './dashboard';
+import { LimitsCard, readOwners, removeLimitsRoutes, UNITS } from './limitOwners';
 import { type RateLimitMinutes, readRateLimitMinutes } from './minutes';
 import { HourPicker, hoursOf, refreshFor, UsageChart } from './overview/charts';
 import { Problems } from './overview/problemList';
@@ -16,6 +17,7 @@ import { Table } from './ui/table';
 import { useView } from './ui/view';
 
 export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
+  removeLimitsRoutes(app, dashboard);
   app.get('/rate-limits', async (context) => {
     const query = context.req.query();
     const hours = hoursOf(query);
@@ -33,6 +35,7 @@ export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
     const minutes = await dashboard.withRedis((redis) =>
       readRateLimitMinutes(redis, chosen.name, hours * 60),
     );
+    const owned = await readOwners(dashboard, rateLimits);
     const content = (
       <>
         <Problems status={status} only={({ of }) => of === 'rate_limit'} />
@@ -50,6 +53,7 @@ export function rateLimitRoutes(app: App, dashboard: Dashboard): void {
           Select a rate limit to chart it. Pausing one makes its LLM requests wait in every
           workflow, until their Max Wait ends.
         </Note>
+        <LimitsCard owned={owned} />
       </>
     );
     return await dashboard.render(context, {
@@ -122,13 +126,6 @@ function lookOf(rateLimit: RateLimitSnapshot): Look {
   const { kind, label } = rateLimitStatus(rateLimit);
   return { ...LOOKS[kind], label };
 }
-
-const UNITS = {
-  requests: 'requests',
-  input: 'input tokens',
-  output: 'output tokens',
-  total: 'tokens',
-};
 
 const FullestLimit: FC<RateLimitSnapshot> = ({ state }) => {
   const [fullest] = (['minute', 'day'] as const)

@@ -95,6 +95,28 @@ test.each([
   },
 );
 
+test('rate-limit remove-limits removes the limits and keeps the usage, the pause and the block', async () => {
+  await withRedis(world.redis, async (redis) => {
+    const rateLimits = new RateLimits(redis);
+    await rateLimits.create(
+      'gpt',
+      { minute: { requests: 60 } },
+      { ifThere: 'keep', skipWarmUp: true },
+    );
+    await rateLimits.reserve('gpt', { id: 'a' });
+    await rateLimits.block('gpt', 3_600_000);
+    await rateLimits.setPaused('gpt', 'pause');
+    await program('rate-limit', 'remove-limits', 'gpt');
+    const state = await rateLimits.state('gpt');
+    expect(state).toMatchObject({ minute: { requests: 1 }, calls: 1, paused: true });
+    expect([state?.limits.minute, state?.blockedReason]).toEqual([{}, expect.any(String)]);
+    expect((await program('rate-limit', 'remove-limits', 'typo')).error).toContain(
+      'does not exist',
+    );
+    expect(await acts()).toMatchObject([{ act: 'remove limits', by: 'ops', rate_limit: 'gpt' }]);
+  });
+});
+
 test('rate-limit pause and resume accept a model name, unless it matches several rate limits', async () => {
   await withRedis(world.redis, async (redis) => {
     const rateLimits = new RateLimits(redis);

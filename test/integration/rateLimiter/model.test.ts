@@ -9,6 +9,7 @@ import {
   type RateLimitOptions,
 } from '../../../src/domain/rateLimits';
 import { SimulatedTime } from '../../support/simulatedTime';
+import { OwnersScenario, ownerSteps } from './ownersModel';
 
 /**
  * Model-based test of the rate limiter. Several simulated processes perform random operations. The test logs every
@@ -315,4 +316,11 @@ test(`requests and tokens never exceed the limit in any 60 s, and free capacity 
     { numRuns: RUNS, seed: SEED },
   );
   expect(granted).toBeGreaterThan(100);
+});
+
+test(`the limits that were set last apply, and end with their owner (${RUNS} cases, seed ${SEED})`, async () => {
+  await fc.assert(
+    fc.asyncProperty(ownerSteps, (all) => new OwnersScenario(time).run(all)),
+    { numRuns: RUNS, seed: SEED },
+  );
 });

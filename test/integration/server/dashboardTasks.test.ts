@@ -1,5 +1,6 @@
 import type { DeliveryItem } from '../../../src/domain/host';
 import type { RunEnd } from '../../../src/domain/outcome';
+import { rateLimitSchema } from '../../../src/domain/rateLimits';
 import { readPause } from '../../../src/queues/controls';
 import { queueIdOfQueue } from '../../../src/queues/queues';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
@@ -348,6 +349,30 @@ describe('dashboard actions', () => {
     expect(log).not.toContain('typo');
   });
 
+  test("a rate limit's limits are shown with their owners, and are removed after a confirmation", async () => {
+    await consume();
+    const workflow = { id: 'w7', name: 'Support bot' };
+    const model = { id: 'n', setup: 's', isTest: false, keepMs: 3_600_000 };
+    await withRedis(world.redis, async (redis) => {
+      const rateLimits = new RateLimits(redis);
+      await rateLimits.create('gpt', { day: { total: 5000 } }, { ifThere: 'keep' });
+      const limits = rateLimitSchema.parse({ minute: { requests: 60 } });
+      await rateLimits.declare('gpt', limits, { via: 'model', workflow, node: 'Limiter', model });
+      await rateLimits.reserve('gpt', { id: 'a' });
+    });
+    const { read, sees, send: post, refused } = await open();
+    const rows =
+      /60 requests per minute Support bot Limiter · Limits .*unless it runs .*Overridden: 5,000 tokens per day Not recorded/;
+    await sees('rate-limits', rows);
+    expect(await read('remove-limits?rate_limit=gpt')).toMatch(rows);
+    const form = { rate_limit: 'gpt' };
+    expect(await read(await post('remove-limits', form))).not.toContain('Support bot');
+    expect((await refused('remove-limits', form))[0]).toBe(404);
+    expect(await read('log')).toMatch(
+      /ada remove limits .*gpt, limits: 60 requests per minute; 5,000/,
+    );
+  });
+
   test('a task that was requeued because its queue was paused is shown as queued', async () => {
     await world.consume({ prefetch: 20, batchSize: 10, batchWaitMs: 60_000 });
     await send('a', 'x');
@@ -381,6 +406,7 @@ describe('dashboard actions', () => {
         'cancel-tasks',
         'resume',
         'unblock',
+        'remove-limits',
         'pause',
       ]) {
         expect([path, (await refused(path, form))[0]]).toEqual([path, status]);

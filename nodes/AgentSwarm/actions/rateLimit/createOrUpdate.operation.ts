@@ -1,6 +1,11 @@
 import { ValidationError } from '../../../../src/internal';
 import { field, readFields } from '../../../shared/fields';
-import { limitsField, rateLimitField, readLimits } from '../../../shared/rateLimitFields';
+import {
+  limitsField,
+  limitsOwnerOf,
+  rateLimitField,
+  readLimits,
+} from '../../../shared/rateLimitFields';
 import { rateLimitOperation } from './rateLimitOperation';
 
 const options = {
@@ -50,6 +55,7 @@ export const createOrUpdateOperation = rateLimitOperation({
       const result = await rateLimits.create(rateLimit, limits, {
         ifThere: ifExists === 'keep' ? 'keep' : 'update',
         skipWarmUp,
+        owner: limitsOwnerOf(context, 'create_or_update'),
       });
       const seconds = result.kind === 'created' ? result.warmUpMs / 1000 : 0;
       return {

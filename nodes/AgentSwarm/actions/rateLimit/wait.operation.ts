@@ -12,6 +12,7 @@ import { DAY_MS, MINUTE_MS, toMs, toTime } from '../../../shared/parameters';
 import { refusalError } from '../../../shared/rateLimitErrors';
 import {
   limitsIfNewField,
+  limitsOwnerOf,
   MAX_WAIT_MINUTES,
   rateLimitField,
   readLimits,
@@ -82,6 +83,7 @@ export const waitForCapacityOperation = rateLimitOperation({
         maxMs: toTime(maxWait.displayName, minutes, MINUTE_MS, DAY_MS),
         signal: context.getExecutionCancelSignal(),
         initialLimits: readLimits(context.getNodeParameter('options.initialLimits', index, {})),
+        owner: limitsOwnerOf(context, 'initial_limits'),
       });
       if (result.kind !== 'acquired') {
         const limits = (await rateLimits.state(name))?.limits;

@@ -5,6 +5,7 @@
 --
 -- Fields of `KEY.limiter`:
 -- - `limits` (JSON), `created` (timestamp), `paused` (1 if paused)
+-- - `owners`: see shared/owners
 -- - `blocked`, `blocked_reason`, `next_try`: the end of a block, the provider's error, and the time of the next probe
 -- - `refused_at`, `refusals`: the time of the provider's last rejection, and the number of consecutive rejections
 -- - `warm_until`: nothing is granted before this time
