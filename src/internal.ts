@@ -3,6 +3,7 @@
  *
  * This is not a public API: any name here can change or disappear in any release.
  */
+export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
 export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
 export { Consumer, registerTrigger } from './consumer/consumer';

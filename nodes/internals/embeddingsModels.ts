@@ -215,7 +215,12 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
     // Prefer Azure's deployment name: in the Azure class, `model` only holds OpenAI's default.
     model: first('azureOpenAIApiDeploymentName', 'model'),
     apiKey: first('apiKey', 'client._options.token'),
-    baseUrl: first('baseUrl', 'azureOpenAIBasePath', 'endpointUrl'),
+    baseUrl: first(
+      'baseUrl',
+      'azureOpenAIBasePath',
+      'endpointUrl',
+      'client._requestOptions.baseUrl',
+    ),
     location: at('connection.location'),
     projectId: at('connection.client.gauth._cachedProjectId'),
     region: typeof region === 'function' ? await (region as () => unknown)() : region,

@@ -1,5 +1,6 @@
 import {
   compatibleNameAt,
+  gatewayAt,
   providerNamed,
   providerOfLangChainType,
   sha256,
@@ -78,8 +79,12 @@ export function limitNameOf(
   modelName: string,
   provider = providerOf(model),
 ): string {
-  return limitName(provider, modelName, keyOf(model), urlOf(model));
+  return limitName(provider, modelName, keyOf(model), endpointPartsOf(model).join(' '));
 }
+
+/** Identifies a model's server, if the name of its rate limit does not. See `gatewayFor`. */
+export const gatewayOf = (model: unknown, provider = providerOf(model)): string | undefined =>
+  gatewayFor(provider, keyOf(model), endpointPartsOf(model)[0]);
 
 /**
  * Builds the name of an automatic rate limit: `<provider>:<model>:<hash of the account>`.
@@ -92,9 +97,18 @@ export function limitName(
   key: string | undefined,
   url: string,
 ): string {
-  const account = (providerNamed(provider)?.hasAccountPerEndpoint ? undefined : key) ?? url;
-  return `${provider}:${modelName}:${sha256(account).slice(0, 12)}`;
+  return `${provider}:${modelName}:${sha256(accountKeyOf(provider, key) ?? url).slice(0, 12)}`;
 }
+
+/** Identifies the server at a custom base URL, unless `limitName` already derives the name from the URL. */
+export const gatewayFor = (
+  provider: string,
+  key: string | undefined,
+  baseUrl: string | undefined,
+) => (accountKeyOf(provider, key) === undefined ? undefined : gatewayAt(baseUrl));
+
+const accountKeyOf = (provider: string, key: string | undefined) =>
+  providerNamed(provider)?.hasAccountPerEndpoint ? undefined : key;
 
 function keyOf(model: unknown): string | undefined {
   const fields = fieldsOf(model);
@@ -104,10 +118,10 @@ function keyOf(model: unknown): string | undefined {
   });
 }
 
-function urlOf(model: unknown): string {
+function endpointPartsOf(model: unknown): string[] {
   const own = fieldsOf(model);
   const given = fieldsOf(own.lc_kwargs);
   const sources = [own, fieldsOf(own.clientConfig), given, fieldsOf(given.authOptions)];
   const parts = URL_FIELDS.map((name) => firstOf(sources, ({ [name]: part }) => part || undefined));
-  return parts.filter((part) => typeof part === 'string').join(' ');
+  return parts.filter((part) => typeof part === 'string');
 }

@@ -50,6 +50,8 @@ export interface Endpoint {
    * limit.
    */
   rateLimitOf(modelName: string): string;
+  /** Identifies the server if it is not the provider's own. See `gatewayFor`. */
+  readonly gateway?: string | undefined;
 }
 
 /** What a request needs from the node that sends it. `NodeMeter` implements it. */
@@ -61,7 +63,7 @@ export interface Meter {
   readonly task: TaskRequests | undefined;
   /** Aborts when n8n cancels the execution. */
   readonly cancelled: AbortSignal | undefined;
-  optionsAt(endpoint: Endpoint, model: string): Omit<MeterOptions, 'beginCall' | 'signal'>;
+  optionsAt(endpoint: Endpoint, model: string): Promise<Omit<MeterOptions, 'beginCall' | 'signal'>>;
   /** Fails the execution after a budget has rejected a request. */
   endExecution(error: NodeOperationError): Promise<void>;
   /** Returns the fatal error if the execution has already been marked to fail. */
@@ -155,7 +157,7 @@ export class LlmRequest {
     const fatal = meter.fatalError();
     if (fatal) throw this.abandon(fatal);
     const { endpoint, request } = this.described;
-    const options = meter.optionsAt(endpoint, request.model);
+    const options = await meter.optionsAt(endpoint, request.model);
     const { rateLimit } = options;
     const signal = AbortSignal.any([this.stopped, this.closing]);
     this.accounting = {

@@ -1,6 +1,6 @@
 import type { INode, NodeOperationError } from 'n8n-workflow';
 
-import { withRedisOf } from '../../src/internal';
+import { nameAtGateway, withRedisOf } from '../../src/internal';
 import { DeliveryFinder } from '../executions/deliveryFinder';
 import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';
@@ -62,11 +62,13 @@ export class NodeMeter implements Meter {
     return new NodeMeter(source, await readMoney(source, withRedisOf(source.redis)));
   }
 
-  optionsAt(endpoint: Endpoint, model: string): ReturnType<Meter['optionsAt']> {
-    const { context, settings, tenants, traceparent } = this.source;
+  async optionsAt(endpoint: Endpoint, model: string): ReturnType<Meter['optionsAt']> {
+    const { context, redis, settings, tenants, traceparent } = this.source;
     const parent = context.getExecutionContext?.()?.parentExecutionId;
     return {
-      rateLimit: settings.rateLimit ?? endpoint.rateLimitOf(model),
+      rateLimit:
+        settings.rateLimit ??
+        (await nameAtGateway(redis, endpoint.rateLimitOf(model), endpoint.gateway)),
       initialLimits: settings.limits,
       maxMs: settings.maxMs,
       executions: [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : [])),

@@ -87,7 +87,7 @@ export function newCallback(
       },
       limitsOf: async () => undefined,
     },
-    optionsAt: () => ({
+    optionsAt: async () => ({
       ...{ rateLimit: 'b', initialLimits: undefined, maxMs: 1000, tenant: '', learn: 'w:Model' },
       ...{ executions, traced, costs: costsWith({}) },
       ...options,

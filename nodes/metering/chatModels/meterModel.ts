@@ -9,6 +9,7 @@ import {
 import { addCallback } from '../../internals/modelCallbacks';
 import {
   baseUrlOf,
+  gatewayOf,
   hasIdentity,
   limitNameOf,
   providerOf,
@@ -51,6 +52,7 @@ export function meterModel(
     address: router?.address ?? baseUrlOf(model),
     isIdentified: hasIdentity(model),
     rateLimitOf: (modelName) => limitNameOf(model, modelName),
+    gateway: gatewayOf(model),
   };
   const calls = new ChatCalls(meter, {
     model: model as object,

@@ -7,7 +7,7 @@ import type {
   SendRequest,
 } from '../../internals/embeddingsModels';
 import { fieldsOf } from '../../internals/langchain';
-import { baseUrlOf, limitNameOf } from '../../internals/modelIdentity';
+import { baseUrlOf, gatewayOf, limitNameOf } from '../../internals/modelIdentity';
 import { modelNameIn, tokensOf } from '../measure';
 import type { Endpoint } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
@@ -56,6 +56,7 @@ export class EmbeddingsRequests {
       address: baseUrlOf(fields),
       isIdentified: true,
       rateLimitOf: (name) => limitNameOf(fields, name, provider),
+      gateway: gatewayOf(fields, provider),
     };
   }
 

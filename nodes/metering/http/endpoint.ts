@@ -1,6 +1,6 @@
 import { nameOfRequest, type PaidApi } from '../../../src/internal';
 import { type Fields, fieldsOf } from '../../internals/langchain';
-import { limitName } from '../../internals/modelIdentity';
+import { gatewayFor, limitName } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../llmRequest';
 
@@ -36,6 +36,7 @@ export function endpointOf(target: Target): Endpoint {
     address: target.api.baseUrl,
     isIdentified: true,
     rateLimitOf: (model) => limitName(provider, model, key, account),
+    gateway: gatewayFor(provider, key, target.api.baseUrl),
   };
 }
 

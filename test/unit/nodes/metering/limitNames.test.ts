@@ -1,5 +1,5 @@
 import { identifyEmbeddings } from '../../../../nodes/internals/embeddingsModels';
-import { limitNameOf } from '../../../../nodes/internals/modelIdentity';
+import { gatewayOf, limitNameOf } from '../../../../nodes/internals/modelIdentity';
 import { endpointOf } from '../../../../nodes/metering/http/endpoint';
 import { sha256 } from '../../../../src/internal';
 import { type PaidApi, recognizeApi } from '../../../../src/metering/providerApis';
@@ -103,4 +103,61 @@ test.each([
   const prototype = { constructor: { name } };
   const model = Object.assign(Object.create(prototype) as object, { clientConfig: {} });
   expect(await identifyEmbeddings(model)).toMatchObject({ provider });
+});
+
+describe('a gateway', () => {
+  const ofChat = (type: string, baseURL?: string) =>
+    gatewayOf({ _llmType: () => type, apiKey: KEY, clientConfig: { baseURL } });
+  function ofRequest(address: string, credentialType: string) {
+    const url = new URL(address);
+    const api = recognizeApi('POST', url) as PaidApi;
+    return endpointOf({ api, url, options: {}, credentialType, credential: { apiKey: KEY } })
+      .gateway;
+  }
+  async function ofEmbeddings(name: string, fields: object) {
+    const model = Object.assign(Object.create({ constructor: { name } }) as object, fields, {
+      apiKey: KEY,
+    });
+    const identity = await identifyEmbeddings(model);
+    return gatewayOf(identity.fields, identity.provider);
+  }
+
+  test('is the same for chat models, embeddings and HTTP requests, however its URL is spelt', async () => {
+    const root = 'https://proxy.example/team';
+    const spellings = [root, `${root}/`, `${root}/v1/`, 'https://PROXY.example:443/team/v1'];
+    const all = [
+      ...spellings.map((url) => ofChat('openai', url)),
+      ofChat('anthropic', root),
+      await ofEmbeddings('OpenAIEmbeddings', { clientConfig: { baseURL: `${root}/v1` } }),
+      await ofEmbeddings('GoogleGenerativeAIEmbeddings', {
+        client: { _requestOptions: { baseUrl: root } },
+      }),
+      ofRequest(`${root}/chat/completions`, 'openAiApi'),
+      ofRequest(`${root}/v1/embeddings`, 'openAiApi'),
+      ofRequest(`${root}/v1/messages`, 'anthropicApi'),
+      ofRequest(`${root}/v1beta/models/m:generateContent`, 'googlePalmApi'),
+    ];
+    expect(all).toEqual(all.map(() => 'proxy.example/team'));
+  });
+
+  test('differs by host, port and path', () => {
+    const urls = [
+      'http://a/v1',
+      'http://b/v1',
+      'http://a:4000/v1',
+      'http://a/4000/v1',
+      'http://a/x/v1',
+    ];
+    expect(new Set(urls.map((url) => ofChat('openai', url))).size).toBe(urls.length);
+  });
+
+  test("is not a provider's own host, nor a server whose URL is part of the name already", () => {
+    expect([
+      ofChat('openai'),
+      ofChat('openai', 'https://openrouter.ai/api/v1'),
+      ofChat('anthropic', 'https://api.anthropic.com'),
+      ofChat('azure_openai', PROXY),
+      ofRequest(`${PROXY}/api/chat`, 'ollamaApi'),
+    ]).toEqual(Array(5).fill(undefined));
+  });
 });
