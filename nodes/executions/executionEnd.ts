@@ -44,7 +44,7 @@ import {
 export function endOf(run: IRun | undefined): RunEnd {
   // n8n resolves with undefined if it could not even save the failed execution.
   if (!run) return endBy('n8n ended the execution without a result');
-  const { error, runData } = run.data.resultData;
+  const { error, runData, lastNodeExecuted } = run.data.resultData;
   switch (run.status) {
     case 'success':
       return { kind: 'succeeded' };
@@ -60,7 +60,8 @@ export function endOf(run: IRun | undefined): RunEnd {
       const originals = Object.values(runData)
         .flat()
         .flatMap((task) => (task.error && task.error.message === error?.message ? task.error : []));
-      return endBy(error, originals);
+      // Some errors do not name their node, for example those of the Code node.
+      return endBy(error, [...originals, { node: lastNodeExecuted }]);
     }
   }
 }

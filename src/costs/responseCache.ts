@@ -13,6 +13,9 @@ import { lua } from '../redis/scriptTypes';
  * |---|---|
  * | an `exact` key (see `CallNames`) | `<fence> <failed attempts> <response>`. A compact response omits the second space |
  * | a `similar` key | the `exact` key under which the response is stored |
+ * | `until:<exact key>` | until when a `similar` key with `TIMED_PREFIX` finds the response, as Unix time in ms |
+ * | `reused:<exact key>` | `1` if the current attempt has reused the response |
+ * | `failed_in` | the node in which the previous attempt failed: see `evictRejected.lua` |
  * | `turn:<key>` | JSON records of the requests that produced a chat memory turn, each followed by a comma |
  * | `bytes` | the number of bytes written to the hash |
  *
@@ -30,6 +33,13 @@ const MAX_TASK_BYTES = 8 * 1024 * 1024;
 
 /** Prefix of a cached response in the compact format. In the stored format, it takes the place of the second space. */
 export const COMPACT_PREFIX = '#';
+
+/**
+ * Prefix of a `similar` key that ignores the current time in the prompt. Such a key matches only for `TIMED_MS` after
+ * the response was stored. That covers the first three retries of the default backoff.
+ */
+export const TIMED_PREFIX = 'timed:';
+const TIMED_MS = 5 * 60_000;
 
 /** The two cache keys of an LLM request, scoped to its task. */
 export interface CallNames {
@@ -176,6 +186,7 @@ const CACHE_KEYS = { task: lua.key, cache: lua.key };
 const readResponseScript = luaScript(__dirname, 'readResponse', {
   keys: CACHE_KEYS,
   args: { fence: lua.numeral, isLast: lua.flag, exact: lua.optional(lua.text), similar: lua.text },
+  constants: { TIMED_PREFIX },
   reply: lua.reply<[isStopped: 0 | 1, response: string]>(),
 });
 
@@ -190,5 +201,5 @@ const storeResponseScript = luaScript(__dirname, 'storeResponse', {
     value: lua.text,
     similar: lua.text,
   },
-  constants: { COMPACT_PREFIX },
+  constants: { COMPACT_PREFIX, TIMED_PREFIX, TIMED_MS },
 });

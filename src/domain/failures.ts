@@ -99,6 +99,10 @@ export function classifyError(
   }
 }
 
+/** Whether an LLM response could have caused this error: no server was unavailable, and none refused a request. */
+export const mayRejectResponse = (error: RunError): boolean =>
+  !isServerUnavailable(error) && (error.refusal ?? refusalOf(error)) === undefined;
+
 /**
  * Checks whether an error means that the provider refused the request, for example because of a rate limit. This is
  * needed for errors that arrive unclassified, as they do when a workflow reports them.

@@ -1,3 +1,4 @@
+import { DAY_MS } from '../core/time';
 import type { LiveToken } from '../domain/task';
 import { WIRE_VERSION } from '../domain/names';
 import { encodeToken } from '../messages/signature';
@@ -56,10 +57,12 @@ const TIME =
 /** Masks the attempt-specific values in the strings of one LLM request. */
 export class AttemptValues {
   /**
-   * Values in the prompt that could identify this attempt: delivery tokens and Unix timestamps. A response that quotes
-   * any of them must not be reused by another attempt.
+   * Values in the prompt that could identify this attempt: delivery tokens, the traceparent and Unix timestamps. A
+   * response that quotes any of them must not be reused by another attempt.
    */
   readonly identifiers = new Set<string>();
+  /** Whether `maskWithTime` has masked a time. */
+  hasMaskedTime = false;
   /** The prefix shared by the delivery tokens of all attempts of this task. */
   private readonly tokenPrefix: string;
   private readonly startedAt: number;
@@ -100,12 +103,14 @@ export class AttemptValues {
       )
       .join(`${MARK}d`);
     const { traceparent } = this.attempt;
-    return traceparent ? masked.replaceAll(traceparent, `${MARK}v`) : masked;
+    if (!traceparent || !escaped.includes(traceparent)) return masked;
+    this.identifiers.add(traceparent);
+    return masked.replaceAll(traceparent, `${MARK}v`);
   }
 
   /**
    * Like `mask`, but also masks timestamps between the start of this attempt and now. Other timestamps are treated as
-   * user data.
+   * user data. The date stays, so that "today" in a response is still the same day.
    */
   maskWithTime(text: string): string {
     return this.mask(text).replace(TIME, (time: string, ...groups: (string | undefined)[]) => {
@@ -116,7 +121,8 @@ export class AttemptValues {
       const precisionMs = !date || fraction ? 1 : seconds ? 1000 : 60_000;
       if (!(at + precisionMs > this.startedAt && at <= this.now)) return time;
       if (!date) this.identifiers.add(time);
-      return `${MARK}t`;
+      this.hasMaskedTime = true;
+      return `${MARK}t${date ?? Math.floor(at / DAY_MS)}`;
     });
   }
 

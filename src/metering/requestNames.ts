@@ -1,14 +1,15 @@
 import { sha256 } from '../core/json';
-import type { CallNames } from '../costs/responseCache';
+import { type CallNames, TIMED_PREFIX } from '../costs/responseCache';
 import type { LiveToken } from '../domain/task';
 import { AttemptValues, type CurrentAttempt } from './attemptValues';
 import { type Conversation, conversationOf } from './memoryTurns';
 import type { PromptMessage } from './promptMessages';
+import { refersToRemoteContent } from './remoteContent';
 
 /** Everything that determines the response to an LLM request. */
 export interface RequestContent {
   readonly model: string;
-  /** Tools, temperature, response format and so on, excluding values that merely identify the execution. */
+  /** Everything else that is sent or selects the responder, such as tools, options, the URL and the credential. */
   readonly settings: object;
   readonly messages: readonly PromptMessage[];
 }
@@ -18,7 +19,10 @@ export interface RequestContent {
  * sent, including any turns that earlier attempts added.
  */
 export interface NamedRequest extends CallNames {
-  /** The hash of the request without its chat history, with attempt-specific values masked. */
+  /**
+   * The hash of the request without its chat history, with attempt-specific values masked. It starts with
+   * `TIMED_PREFIX` if a time was masked.
+   */
   readonly withoutHistory: string;
   readonly conversation: Conversation;
   /**
@@ -29,21 +33,12 @@ export interface NamedRequest extends CallNames {
 }
 
 /**
- * The role names hashed into the `exact` cache key. They must not change, or responses cached by earlier releases would
- * be missed.
- */
-const STORED_ROLES: ReadonlyMap<string, string> = new Map([
-  ['user', 'human'],
-  ['assistant', 'ai'],
-]);
-
-/**
  * Computes an LLM request's response cache keys, in linear time. Identical requests within a task attempt are numbered,
  * and the number is part of the key. If a task sends the same prompt twice, its retry therefore gets both responses in
  * order.
  *
  * @param now the current Unix time in ms
- * @returns undefined if the request cannot be serialised as JSON
+ * @returns undefined if the request refers to remote content, or cannot be serialised as JSON
  */
 export function nameRequest(
   attempt: CurrentAttempt,
@@ -52,13 +47,19 @@ export function nameRequest(
 ): NamedRequest | undefined {
   const { token } = attempt;
   try {
-    const about = JSON.stringify([token.fingerprint, model, settings]);
+    if (refersToRemoteContent(messages)) return undefined;
+    const about = [token.fingerprint, model, settings];
     const values = new AttemptValues(attempt, now);
-    const hashes = messages.map((message) => maskedHash(message, values));
+    const hashes = messages.map((message) =>
+      maskedHash(partsOf(message), (text) =>
+        message.role === 'system' ? values.maskWithTime(text) : values.mask(text),
+      ),
+    );
     const { conversation, others } = conversationOf(messages, hashes);
-    const withoutHistory = sha256(about + others);
+    const hash = maskedHash([about, others], (text) => values.mask(text));
+    const withoutHistory = values.hasMaskedTime ? TIMED_PREFIX + hash : hash;
     return {
-      exact: numbered(token, about + JSON.stringify(messages.map(partsOf))),
+      exact: numbered(token, JSON.stringify([about, messages.map(partsOf)])),
       similar: similarName(token, withoutHistory, conversation.historyId),
       withoutHistory,
       conversation,
@@ -74,18 +75,17 @@ export function nameRequest(
  * counter that each call increments, so call this only once per request and chat history.
  */
 export function similarName(token: LiveToken, withoutHistory: string, historyId: string): string {
-  return numbered(token, `${withoutHistory} ${historyId}`);
+  const prefix = withoutHistory.startsWith(TIMED_PREFIX) ? TIMED_PREFIX : '';
+  return prefix + numbered(token, `${withoutHistory} ${historyId}`);
 }
 
 function partsOf({ role, content, toolCalls, toolCallId, name }: PromptMessage): unknown[] {
-  return [STORED_ROLES.get(role) ?? role, content, toolCalls, toolCallId, name];
+  return [role, content, toolCalls, toolCallId, name];
 }
 
-function maskedHash(message: PromptMessage, values: AttemptValues): string {
-  const mask = (text: string) =>
-    message.role === 'system' ? values.maskWithTime(text) : values.mask(text);
+function maskedHash(data: unknown, mask: (text: string) => string): string {
   return sha256(
-    JSON.stringify(partsOf(message), (_name, value: unknown) =>
+    JSON.stringify(data, (_name, value: unknown) =>
       typeof value === 'string' ? mask(value) : value,
     ),
   );

@@ -4,6 +4,7 @@ import {
   readTurnRecords,
   storeAnswer,
   storeTurnRecord,
+  TIMED_PREFIX,
 } from '../costs/responseCache';
 import type { LiveToken } from '../domain/task';
 import { type WithRedis, withRedisIfFast } from '../redis/client';
@@ -17,6 +18,7 @@ import {
   type ResponseFacts,
   serializeResponse,
 } from './storedResponses';
+import { containsTime } from './timesInResponses';
 
 /*
  * Adds response caching and cancellation to a task's LLM requests. Both are best effort: while Redis is unavailable,
@@ -135,7 +137,9 @@ async function storeResponse(
   const { identifiers } = request;
   const quotesIdentifier =
     identifiers.length > MAX_IDENTIFIERS || identifiers.some((value) => stored.includes(value));
-  await storeAnswer(withRedis, token, quotesIdentifier ? { ...names, similar: '' } : names, stored);
+  const dependsOnTime = names.similar.startsWith(TIMED_PREFIX) && containsTime(response);
+  const similar = quotesIdentifier || dependsOnTime ? '' : names.similar;
+  await storeAnswer(withRedis, token, { ...names, similar }, stored);
 }
 
 async function recordTurn(

@@ -1,4 +1,10 @@
-import { parseOutcome, type TaskOutcome, type TaskOutcomeKind } from '../domain/outcome';
+import { mayRejectResponse } from '../domain/failures';
+import {
+  parseOutcome,
+  type RunError,
+  type TaskOutcome,
+  type TaskOutcomeKind,
+} from '../domain/outcome';
 import { omitted } from '../domain/result';
 import { serializeWaitingTask } from './pendingOutcomes';
 import { retryWhileUnavailable } from '../core/retryWhileUnavailable';
@@ -77,6 +83,8 @@ export const scheduleRetryScript = luaScript(__dirname, 'scheduleRetry', {
     taskKey: lua.text,
     copyStatus: lua.choice<RetryCopy['status']>(),
     releaseMs: lua.optional(lua.number),
+    failedIn: lua.text,
+    mayRejectResponse: lua.flag,
     by: lua.choice<TaskOutcomeKind>(),
   },
   reply: lua.reply<'retry_scheduled' | NotRecorded>(),
@@ -126,6 +134,8 @@ export interface RetryRequest {
    * retry must wait its full delay.
    */
   readonly releaseMs?: number | undefined;
+  /** Why the attempt failed. Undefined for a task that waits. */
+  readonly error?: RunError | undefined;
   readonly by: TaskOutcomeKind;
 }
 
@@ -173,7 +183,7 @@ export class TaskStateStore {
   async scheduleRetry(
     task: Task,
     lease: Lease,
-    { to, retry, entry, releaseMs, by }: RetryRequest,
+    { to, retry, entry, releaseMs, error, by }: RetryRequest,
   ): Promise<RecordResult> {
     const { redis, queueId, waitForRedis } = this.options;
     const copy =
@@ -200,6 +210,8 @@ export class TaskStateStore {
       taskKey: task.key,
       copyStatus: copy.status,
       releaseMs,
+      failedIn: error?.node ?? '',
+      mayRejectResponse: error !== undefined && mayRejectResponse(error),
       by,
     };
     await waitForRedis(() => this.options.ids.extend(task, retry.delayMs));

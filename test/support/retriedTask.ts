@@ -1,4 +1,5 @@
 import type { DeliveryItem } from '../../src/domain/host';
+import type { RunError } from '../../src/domain/outcome';
 import type { LiveToken } from '../../src/domain/task';
 import type { ParsedResponses } from '../../src/metering/parsedResponses';
 import { type PromptMessage, textOfContent } from '../../src/metering/promptMessages';
@@ -21,7 +22,7 @@ export interface RetriedTask {
     parsed?: ParsedResponses,
   ): Promise<string>;
   /** Fails the current attempt, and waits for the next. */
-  retry(): Promise<void>;
+  retry(error?: Partial<RunError>): Promise<void>;
 }
 
 /** A mock response whose text starts with this prefix counts as a tool call. */
@@ -73,9 +74,9 @@ async function consume(world: World): Promise<RetriedTasks['start']> {
       await open.complete(response, factsOf(response));
       return text;
     },
-    async retry() {
+    async retry(error) {
       const count = host.runs.length;
-      host.runs.at(-1)?.end(failure());
+      host.runs.at(-1)?.end(failure(error));
       await host.started(count + 1);
     },
   };

@@ -310,7 +310,7 @@ export class Settlement {
         const entry = attemptEntry(error, delayMs, counts);
         const result = { kind: 'retried', retry, counts } as const;
         const releaseMs = outageReleaseMs(next, releaseOf(task)?.cause === 'outage_ended');
-        const request = { to: 'retrying', retry, entry, releaseMs, by } as const;
+        const request = { to: 'retrying', retry, entry, releaseMs, error, by } as const;
         return await this.scheduleRetry(leased, request, result);
       }
       case 'waiting': {

@@ -7,6 +7,7 @@
 -- KEY.cache: the task's response cache (see responseCache.ts).
 -- ARG.exact, ARG.similar: the request's cache keys. Without `exact`, the lookup is skipped.
 -- Reply: {1 if the task has been stopped, else 0; the cached response or ''}.
+-- include redis/clock
 -- include redis/fields
 local task = read_fields(KEY.task, 'stop', 'answers', 'attempts')
 if task.stop then return {1, ''} end
@@ -14,9 +15,15 @@ if not task.answers or not ARG.exact then return {0, ''} end
 local function cached_response(name)
   local fence, attempts, response = string.match(redis.call('HGET', KEY.cache, name) or '', '^(%d+) (%d+) ?(.*)$')
   local counts = fence and fence ~= ARG.fence and (not ARG.isLast or attempts == task.attempts)
-  return counts and response
+  if not counts then return nil end
+  -- Use `pcall`, because a full Redis rejects this write, and the response is still worth returning.
+  redis.pcall('HSET', KEY.cache, 'reused:' .. name, 1)
+  return response
 end
 local exact = cached_response(ARG.exact)
 if exact then return {0, exact} end
 local similar = redis.call('HGET', KEY.cache, ARG.similar)
+if similar and string.sub(ARG.similar, 1, #TIMED_PREFIX) == TIMED_PREFIX then
+  if now_ms >= tonumber(redis.call('HGET', KEY.cache, 'until:' .. similar) or 0) then return {0, ''} end
+end
 return {0, similar and cached_response(similar) or ''}

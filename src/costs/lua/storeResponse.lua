@@ -5,6 +5,7 @@
 -- ARG.maxBytes: the maximum number of bytes that a task may write.
 -- ARG.similar: the response's `similar` cache key, or ''.
 -- Reply: 1, or 0 if the attempt has lost its lease or the entry would exceed a size limit.
+-- include redis/clock
 -- include redis/fields
 -- Size limit for the data stored about one chat memory turn (a user message and its reply). It is small because every
 -- LLM request with that turn in its history reads the data.
@@ -28,5 +29,11 @@ else
 end
 redis.call('HSET', KEY.cache, ARG.field, value, 'bytes', bytes)
 if ARG.similar ~= '' then redis.call('HSET', KEY.cache, ARG.similar, ARG.field) end
+if string.sub(ARG.similar, 1, #TIMED_PREFIX) == TIMED_PREFIX then
+  redis.call('HSET', KEY.cache, 'until:' .. ARG.field, int(now_ms + TIMED_MS))
+elseif ARG.kind == 'response' then
+  -- The `similar` key of an evicted response may still point to this field.
+  redis.call('HDEL', KEY.cache, 'until:' .. ARG.field)
+end
 redis.call('PEXPIRE', KEY.cache, ARG.ttlMs)
 return 1

@@ -7,7 +7,9 @@
 -- ARG.envelope, ARG.copyStatus: a copy of the task's message (JSON, or ''), and the status of that copy
 -- ARG.releaseMs: the time after which the retry may run early if an outage ends; nil for never
 -- ARG.by: the run's outcome (`ended` if the execution just finished)
+-- ARG.failedIn, ARG.mayRejectResponse: see `costs/lua/shared/evictRejected.lua`
 -- Reply: `retry_scheduled`, or a result of `end_run` (see `shared/endRun.lua`)
+-- include costs/evictRejected
 -- include tasks/endRun
 -- include redis/fingerprint
 -- include tasks/history
@@ -38,6 +40,7 @@ local ids = (task.ids or name_of(ARG.messageId, ARG.fingerprint)) .. '\n' .. nam
 if #ids <= 4000 or ARG.to == 'waiting' then redis.call('HSET', KEY.task, 'ids', ids) end
 add_to_history(KEY.task, ARG.entry)
 if ARG.to == 'retrying' then
+  evict_rejected(task.answers, ARG.failedIn, ARG.mayRejectResponse)
   for set, member in pairs({[KEY.retriesByKey] = ARG.taskKey, [KEY.retriesById] = ARG.retryId}) do
     redis.call('ZREMRANGEBYSCORE', set, '-inf', int(now_ms))
     redis.call('ZADD', set, int(now_ms + ARG.delayMs), member)

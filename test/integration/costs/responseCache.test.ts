@@ -9,6 +9,7 @@ import {
   forgetSimilarPrompts,
   readAnswer,
   storeAnswer,
+  TIMED_PREFIX,
 } from '../../../src/costs/responseCache';
 import { failure, SOON } from '../../support/failingRuns';
 import { until } from '../../support/until';
@@ -99,6 +100,16 @@ test('a cached response can be evicted using a similar prompt instead of the exa
   await storeAnswer(inRedis, tokenOf(consumer, 0), named('at 8:00', 'now'), 'not JSON');
   await forgetAnswers(inRedis, await failOnce(consumer), [named('at 8:01', 'now')]);
   expect(await read(await failOnce(consumer), named('at 8:02', 'now'))).toBeUndefined();
+});
+
+test('a key that ignores the time does not find a response that replaced its own', async () => {
+  const consumer = await running();
+  const names = named('at 8:00', `${TIMED_PREFIX}now`);
+  await storeAnswer(inRedis, tokenOf(consumer, 0), names, 'Soon');
+  const second = await failOnce(consumer);
+  expect(await read(second, { ...names, exact: 'at 8:01' })).toBe('Soon');
+  await storeAnswer(inRedis, second, { ...names, similar: '' }, 'At 8:05');
+  expect(await read(await failOnce(consumer), { ...names, exact: 'at 8:01' })).toBeUndefined();
 });
 
 const failing = (error: object = {}): NodeOutcome => ({

@@ -1,3 +1,4 @@
+import type { RunError } from '../../../src/domain/outcome';
 import { ParsedResponses } from '../../../src/metering/parsedResponses';
 import type { PromptMessage } from '../../../src/metering/promptMessages';
 import { type RetriedTask, retriedTasksForEachTest } from '../../support/retriedTask';
@@ -184,4 +185,88 @@ test('a response that quotes the delivery token is not reused by a retry, which 
   await ask();
   await task.retry();
   expect(await ask()).toBe(`Use ${task.item().swarm.delivery}`);
+});
+
+describe('with the current time in the system message', () => {
+  const system = (): PromptMessage => ({
+    role: 'system',
+    content: `It is ${new Date().toISOString()}`,
+  });
+  const ask = (response: string) =>
+    task.request([system(), user('Remind me in one minute')], () => `${response} #${(paid += 1)}`);
+
+  test('a response that contains a time is requested again, because it may be derived from the earlier time', async () => {
+    await ask(`{"at":"${new Date(Date.now() + 60_000).toISOString()}"}`);
+    await task.retry();
+    expect(await ask('Later')).toBe('Later #2');
+  });
+
+  test('a response without a time is reused for five minutes, and a reuse does not extend them', async () => {
+    const { client, prefix } = tasks.world.keys;
+    const letPass = async (ms: number) => {
+      const [cache = ''] = await client.keys(`${prefix}:*:answers:*`);
+      const deadlines = (await client.hkeys(cache)).filter((name) => name.startsWith('until:'));
+      for (const name of deadlines) await client.hincrby(cache, name, -ms);
+      await task.retry();
+    };
+    await ask('Done');
+    await letPass(4 * 60_000);
+    expect(await ask('Done')).toBe('Done #1');
+    await letPass(60_000);
+    expect(await ask('Done')).toBe('Done #2');
+  });
+});
+
+test('a response that contains a time is reused if the request differs only in the delivery token', async () => {
+  const ask = () => task.request([user(task.item().swarm.delivery)], () => `9:30 #${(paid += 1)}`);
+  await ask();
+  await task.retry();
+  expect(await ask()).toBe('9:30 #1');
+});
+
+test('a request is sent again if the picture behind its URL may have changed', async () => {
+  const content = [{ type: 'image_url', image_url: { url: 'https://example.com/chart.png' } }];
+  const ask = () => task.request([{ role: 'user', content }], () => `#${(paid += 1)}`);
+  await ask();
+  await task.retry();
+  expect(await ask()).toBe('#2');
+});
+
+describe('when a later node keeps failing', () => {
+  const ask = (prompt = 'Extract') => task.request([user(prompt)], () => `#${(paid += 1)}`);
+  const PARSE = { node: 'Parse' };
+
+  test.each<[string, string[], Partial<RunError>[]]>([
+    ['in the same node', ['#1', '#1', '#2', '#2', '#3'], [PARSE, PARSE, PARSE, PARSE]],
+    ['in different nodes', ['#1', '#1', '#1', '#1'], [PARSE, { node: 'Save' }, PARSE]],
+    ['in no particular node', ['#1', '#1', '#1'], [{}, {}]],
+    ...[
+      { httpStatus: 503 },
+      { code: 'ECONNREFUSED' },
+      { httpStatus: 429, retryAfterMs: 1 },
+      { refusal: 'overloaded' as const, retryAfterMs: 1 },
+    ].map((error): [string, string[], Partial<RunError>[]] => [
+      `with ${JSON.stringify(error)}`,
+      ['#1', '#1', '#1'],
+      [PARSE, { ...PARSE, ...error }],
+    ]),
+  ])('%s, the attempts get the responses %j', async (_what, expected, errors) => {
+    const responses = [await ask()];
+    for (const error of errors) {
+      await task.retry(error);
+      responses.push(await ask());
+    }
+    expect(responses).toEqual(expected);
+  });
+
+  test('only the responses that the failed attempt reused are evicted, also those of similar requests', async () => {
+    const withToken = () => ask(task.item().swarm.delivery);
+    for (const request of [withToken, () => ask('Earlier')]) await request();
+    await task.retry({ node: 'Save' });
+    await ask('Earlier');
+    await task.retry(PARSE);
+    for (const request of [withToken, () => ask('New')]) await request();
+    await task.retry(PARSE);
+    expect([await withToken(), await ask('Earlier'), await ask('New')]).toEqual(['#4', '#2', '#3']);
+  });
 });

@@ -19,7 +19,7 @@ const isoOf = (attempt: number) => new Date(timeOf(attempt)).toISOString();
 
 function deliveryOf(attempt: number, key = 'a'): string {
   const lease = { key, fence: (timeOf(attempt) - 10_000) * 1000, since: SINCE };
-  return `${writeToken('queue', lease, 'f')}.key.${String(attempt).repeat(43)}`;
+  return `${writeToken('queue', lease, 'f')}.key.${String(attempt % 10).repeat(43)}`;
 }
 const traceOf = (attempt: number) => `00-${'a'.repeat(32)}-${String(attempt).repeat(16)}-01`;
 
@@ -36,13 +36,19 @@ const system = (content: unknown): PromptMessage => ({ role: 'system', content }
 const image = (url: string) => user([{ type: 'image_url', image_url: { url } }]);
 const json = (value: unknown) => [user(JSON.stringify(value))];
 
-function nameOf(attempt: number, messages: PromptMessage[], more: Partial<CurrentAttempt> = {}) {
+function nameOf(
+  attempt: number,
+  messages: PromptMessage[],
+  more: Partial<CurrentAttempt> = {},
+  settings = {},
+) {
   const token = readToken(deliveryOf(attempt)) as LiveToken;
-  const content = { model: 'm', settings: {}, messages };
+  const content = { model: 'm', settings, messages };
   return nameRequest({ token, timeZone: 'Asia/Kolkata', ...more }, content, timeOf(attempt));
 }
 /** Returns the hash in a request's cache key, without the counter that distinguishes identical requests. */
-const hashOf = (...given: Parameters<typeof nameOf>) => nameOf(...given)?.similar.split(':')[0];
+const hashOf = (...given: Parameters<typeof nameOf>) =>
+  nameOf(...given)?.similar.replace(/:\d+$/, '');
 
 type Case = [string, (attempt: number) => PromptMessage[]];
 
@@ -68,6 +74,58 @@ test.each<Case>([
 test('a retried request keeps its cache key when the prompt text contains a new traceparent', () => {
   const hash = (n: number) => hashOf(n, [user(`a\n${traceOf(n)}`)], { traceparent: traceOf(n) });
   expect(hash(2)).toBe(hash(1));
+});
+
+test("the cache key ignores the task's own token and traceparent in the settings, but not the time", () => {
+  const hash = (n: number, headers: object) =>
+    hashOf(n, [user('Add.')], { traceparent: traceOf(n) }, { headers });
+  const own = (n: number) => hash(n, { task: deliveryOf(n), traceparent: traceOf(n) });
+  expect(own(2)).toBe(own(1));
+  expect(hash(2, { task: deliveryOf(2, 'b') })).not.toBe(hash(1, { task: deliveryOf(1, 'b') }));
+  expect(hash(2, { date: isoOf(2) })).not.toBe(hash(1, { date: isoOf(1) }));
+});
+
+test.each<[string, (time: number) => unknown]>([
+  ['an ISO time', (time) => new Date(time).toISOString()],
+  ['a Unix time', String],
+])('the cache key ignores %s in the system message only within a day', (_what, write) => {
+  const hash = (n: number) => hashOf(n, [system(write(timeOf(n)))]);
+  expect(hash(719)).toBe(hash(718));
+  expect(hash(720)).not.toBe(hash(719));
+});
+
+const LINK = 'https://example.com/a';
+
+test.each<[string, unknown]>([
+  ['an image URL', { type: 'image_url', image_url: { url: LINK } }],
+  ['an image URL of the Responses API', { type: 'input_image', image_url: LINK }],
+  ['a file URL', { type: 'input_file', file_url: LINK }],
+  ['a file ID', { type: 'file', file: { file_id: 'file-1' } }],
+  ['a file ID of LangChain', { type: 'file', source_type: 'id', id: 'file-1' }],
+  ['a document URL of Anthropic', { type: 'document', source: { type: 'url', url: LINK } }],
+  ['a document URL of Mistral', { type: 'document_url', document_url: LINK }],
+  ['a file of Gemini', { fileData: { fileUri: 'files/1' } }],
+  ['a video in Cloud Storage', { type: 'video_url', video_url: 'gs://bucket/a' }],
+  ['a document in S3', { document: { source: { s3Location: { uri: 's3://bucket/a' } } } }],
+  ['a stored item', { type: 'item_reference', id: 'msg_1' }],
+  ['an image in a tool result', { type: 'tool_result', content: [{ source: { url: LINK } }] }],
+])('a request with %s has no cache key', (_what, part) => {
+  expect(nameOf(1, [user([{ type: 'text', text: 'Describe it.' }, part])])).toBeUndefined();
+});
+
+test.each<[string, PromptMessage]>([
+  ['a URL as its text', user(LINK)],
+  ['a URL in a text part', user([{ type: 'text', text: LINK }])],
+  ['an inline image', image('data:image/png;base64,AAAA')],
+  [
+    'a URL in a tool call',
+    { role: 'assistant', content: '', toolCalls: [{ args: { url: LINK } }] },
+  ],
+  ['a file ID in a tool call', user([{ type: 'tool_use', input: { file_id: 'a' } }])],
+  ['a URL in a tool result', user([{ functionResponse: { response: { url: LINK } } }])],
+  ['a URL as a tool result', user({ type: 'function_call_output', output: LINK })],
+])('a request with %s has a cache key', (_what, message) => {
+  expect(nameOf(1, [message])).toBeDefined();
 });
 
 test('the cache key ignores the current time in a system message, even if the Redis clock is ahead of the local clock', () => {
