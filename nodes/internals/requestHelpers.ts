@@ -4,6 +4,7 @@ import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
 import { isProviderCredential } from '../../src/internal';
 import { type Fields, fieldsOf } from './langchain';
+import { wrapMethod } from './wrapMethod';
 
 /*
  * Intercepts a node's HTTP requests by wrapping n8n's request helpers. n8n creates new helpers for each node run, and
@@ -12,7 +13,6 @@ import { type Fields, fieldsOf } from './langchain';
  */
 
 type Context = IExecuteFunctions | ISupplyDataFunctions;
-type Method = (this: unknown, ...given: unknown[]) => unknown;
 
 /** An intercepted call to an n8n request helper, before the request is sent. */
 export interface HelperCall {
@@ -36,19 +36,6 @@ const HELPERS = {
   requestOAuth1: true,
   requestOAuth2: true,
 };
-
-/** Replaces a method of one object with a wrapper that calls `around`. @returns false if the property is read-only */
-function wrapMethod(
-  owner: object,
-  name: string,
-  around: (given: unknown[], original: () => unknown) => unknown,
-): boolean {
-  const original = fieldsOf(owner)[name];
-  if (typeof original !== 'function') return true;
-  return Reflect.set(owner, name, function (this: unknown, ...given: unknown[]) {
-    return around(given, () => (original as Method).apply(this, given));
-  });
-}
 
 /**
  * Calls `intercept` for every HTTP request that the running node makes through n8n's request helpers. Returns false if
