@@ -11,7 +11,7 @@ import { readBudgets } from '../metering/budgetFields';
 import { takeOver } from '../metering/chatModels/adapter';
 import { meterModel } from '../metering/chatModels/meterModel';
 import { executionView } from '../metering/executionView';
-import { continueMetering, meterOf } from '../metering/meterExecution';
+import { adaptNodeTypes, continueMetering, meterOf } from '../metering/meterExecution';
 import { modelOwnerOf } from '../metering/modelOwner';
 import { NodeMeter, traceOfRun } from '../metering/nodeMeter';
 import { readGateSettings, readPrices } from '../metering/settings';
@@ -33,6 +33,8 @@ export async function supplyModel(
   itemIndex: number,
 ): Promise<SupplyData> {
   const node = context.getNode();
+  // Do this before the model node runs. The response cache needs its responder, even if no trigger meters it.
+  adaptNodeTypes(context);
   const model: unknown = await context.getInputConnectionData('ai_languageModel', itemIndex);
   try {
     checkSubNode(context);

@@ -104,7 +104,7 @@ export const INTERNALS = {
   node_types: {
     problem: 'workflow.nodeTypes is missing or cannot be replaced',
     effect:
-      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered.',
+      'Agent Swarm Trigger does not meter LLM requests: they bypass its budget and rate limits, and usage lists their nodes as unmetered. Reuse Responses is off.',
   },
   request_helpers: {
     problem: 'the request helpers of a node cannot be replaced',

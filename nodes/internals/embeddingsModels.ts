@@ -184,21 +184,6 @@ export interface EmbeddingsIdentity {
   readonly provider: string;
   /** The model's properties. Common settings are also copied to the names that chat models use, such as `apiKey`. */
   readonly fields: Fields;
-  /**
-   * All settings that could affect the returned vectors, such as the server and the dimensions. They include the API
-   * key, so store only a hash.
-   */
-  readonly settings: unknown;
-}
-
-/** The primitive values in an object and in the plain objects within it. Clients and other instances are left out. */
-function primitivesIn(fields: Fields, depth = 3): Fields {
-  const entries = Object.entries(fields).flatMap(([name, value]): [string, unknown][] => {
-    if (['string', 'number', 'boolean'].includes(typeof value)) return [[name, value]];
-    const isPlain = Array.isArray(value) || (value && value.constructor?.name === 'Object');
-    return isPlain && depth > 1 ? [[name, primitivesIn(fieldsOf(value), depth - 1)]] : [];
-  });
-  return Object.fromEntries(entries);
 }
 
 /** @throws TypeError for an invalid base URL */
@@ -229,8 +214,6 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
   return {
     provider: provider ?? (isOpenAi ? compatibleNameAt(baseUrlOf(model)) : 'unknown'),
     fields,
-    // Gemini keeps its base URL only on the client object, which `primitivesIn` skips.
-    settings: [primitivesIn(fields), at('client._requestOptions.baseUrl')],
   };
 }
 

@@ -2,7 +2,6 @@ import { Readable } from 'node:stream';
 
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { isProviderCredential } from '../../src/internal';
 import { type Fields, fieldsOf } from './langchain';
 import { wrapMethod } from './wrapMethod';
 
@@ -19,10 +18,13 @@ export interface HelperCall {
   /** The request options, in the format of n8n's `request` or `httpRequest` helper. Must not be modified. */
   readonly options: Fields;
   readonly credentialType: string | undefined;
-  /** A provider's credential, if the node has read it for this request. */
-  readonly credential: Fields | undefined;
   /** The index of the input item that the request is for, if known. */
   readonly itemIndex: number | undefined;
+  /**
+   * Returns the credential that the helper will add to the request: empty if it adds none, and undefined if it cannot
+   * be read. n8n reports that error when it sends the request.
+   */
+  readCredential(): Promise<Fields | undefined>;
   /** Calls n8n's helper with the node's arguments. */
   send(): Promise<unknown>;
 }
@@ -48,7 +50,8 @@ export function interceptRequests(
   // Do not modify helpers that are inherited from a prototype, because other runs could share them.
   if (!Object.hasOwn(context, 'helpers')) return false;
   const { helpers } = context;
-  const credentials = new Map<unknown, Fields>();
+  const credentials = new Map<string, unknown>();
+  const keyOf = (type: unknown, index: unknown) => JSON.stringify([type, index ?? 0]);
   let highestIndex: number | undefined;
   let paginates = false;
 
@@ -58,14 +61,21 @@ export function interceptRequests(
     if (typeof index === 'number') highestIndex = Math.max(index, highestIndex ?? 0);
     return original();
   });
-  // Keep the credentials that the node reads, because reading them again would query n8n's database.
-  wrapMethod(context, 'getCredentials', ([type], original) => {
-    if (!isProviderCredential(String(type))) return original();
-    return Promise.resolve(original()).then((credential) => {
-      credentials.set(type, fieldsOf(credential));
-      return credential;
-    });
+  // Keep the credentials that the node reads, because reading them again would query n8n's database. Their fields may
+  // be expressions, so keep them per item.
+  wrapMethod(context, 'getCredentials', ([type, index], original) => {
+    const reading = original();
+    credentials.set(keyOf(type, index), reading);
+    return reading;
   });
+  const read = async (type: unknown, index: unknown) => {
+    try {
+      const known = credentials.get(keyOf(type, index));
+      return fieldsOf(await (known ?? context.getCredentials(String(type), index as number)));
+    } catch {
+      return undefined;
+    }
+  };
   // With pagination the requests of several items interleave, so the current item is unknown.
   wrapMethod(helpers, 'requestWithAuthenticationPaginated', (_given, original) => {
     paginates = true;
@@ -77,8 +87,9 @@ export function interceptRequests(
       return intercept({
         options: typeof first === 'string' ? { uri: first, ...fieldsOf(second) } : fieldsOf(first),
         credentialType: hasCredential ? String(given[0]) : undefined,
-        credential: credentials.get(given[0]),
         itemIndex: paginates ? undefined : highestIndex,
+        // Only `requestWithAuthentication` takes an item index. The other helpers read the credential for item 0.
+        readCredential: async () => (hasCredential ? await read(given[0], given[3]) : {}),
         send: original as HelperCall['send'],
       });
     }),

@@ -16,6 +16,8 @@ import type { ExecutionMeter } from './executionMeter';
 export interface Adapter {
   /** Returns whether this adapter handles a node type. Called once per type and version. */
   matches(name: string, type: INodeType): boolean;
+  /** Whether these nodes supply a model, whose `Responder` must be recorded. */
+  readonly suppliesModel?: boolean;
   /**
    * Wraps the node's `execute` method.
    *

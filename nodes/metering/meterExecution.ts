@@ -13,6 +13,8 @@ import { outputParserAdapter } from './chatModels/outputParsers';
 import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
 import { httpAdapter } from './http/adapter';
+import { recordResponder } from './responders';
+import type { MeteredContext } from './tasksOfCall';
 
 /*
  * Agent Swarm Trigger meters an execution by wrapping the execution's node types in metering adapters. In a
@@ -41,6 +43,9 @@ const running = new Map<string, ExecutionMeter>();
  */
 const searches = new WeakMap<object, Promise<void>>();
 
+/** The executions whose node types are wrapped, by `executionKey`. */
+const adapted = new WeakSet<object>();
+
 /** The meter of the execution, if a trigger meters it. */
 export const meterOf = (context: object): ExecutionMeter | undefined =>
   meters.get(executionKey(context) ?? {});
@@ -58,6 +63,17 @@ export function startMetering(context: IExecuteFunctions, meter: ExecutionMeter)
     // registered a new meter under the same ID.
     if (running.get(id) === meter) running.delete(id);
   });
+  adaptNodeTypes(context);
+}
+
+/**
+ * Wraps this execution's node types in the adapters. Without a meter, the adapters do nothing, but the responder of each
+ * model is still recorded.
+ */
+export function adaptNodeTypes(context: MeteredContext): void {
+  const key = executionKey(context);
+  if (!key || adapted.has(key)) return;
+  adapted.add(key);
   if (!replaceNodeTypes(context, metered)) reportMissing(context, 'node_types');
 }
 
@@ -135,7 +151,10 @@ function metered(type: INodeType, name: string): INodeType {
   return wrapped;
 }
 
-function wrap(type: INodeType, { execute: around, supplied: after }: Adapter): INodeType {
+function wrap(
+  type: INodeType,
+  { execute: around, supplied: after, suppliesModel }: Adapter,
+): INodeType {
   const wrapped = Object.create(type) as INodeType;
   if (type.execute && around) {
     wrapped.execute = function (this: IExecuteFunctions, ...given) {
@@ -146,7 +165,8 @@ function wrap(type: INodeType, { execute: around, supplied: after }: Adapter): I
   }
   if (type.supplyData && after) {
     wrapped.supplyData = async function (this: ISupplyDataFunctions, ...given) {
-      const supplied = await (type.supplyData as SupplyData).apply(this, given);
+      const supply = () => (type.supplyData as SupplyData).apply(this, given);
+      const supplied = await (suppliesModel ? recordResponder(this, supply) : supply());
       const meter = meterOf(this);
       return meter ? await after(meter, this, supplied) : supplied;
     };

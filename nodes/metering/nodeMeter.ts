@@ -53,7 +53,7 @@ export class NodeMeter implements Meter {
     if (!token || context.getMode() === 'retry') return;
     const { isAlone, batch } = tasks;
     const reusesResponses = source.reusesResponses && others.length === 0;
-    const options = { token, isAlone, batch, reusesResponses };
+    const options = { token, isAlone, batch, reusesResponses, traceparent: source.traceparent };
     this.task = new TaskRequests(context, withRedisOf(redis), options);
   }
 

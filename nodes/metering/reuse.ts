@@ -12,16 +12,26 @@ import {
   type ResponseFacts,
   type WithRedis,
 } from '../../src/internal';
+import { type Fields, fieldsOf } from '../internals/langchain';
 import { parentContext } from '../internals/subNode';
 import { runningNode } from '../internals/workflowNodes';
 import { FinalResponses } from './finalResponses';
 import { rememberRequest } from './reports/bookedRequests';
-import { attemptOf, stopExecution } from './taskScope';
+import type { Responder } from './responders';
+import { stopExecution } from './taskScope';
 import type { MeteredContext } from './tasksOfCall';
+
+/*
+ * The one rule of the response cache, for every adapter: a response is reused only if the same node sends the same
+ * content to the same responder. `nameRequest` defines which values of an attempt may differ. A miss costs one request,
+ * whereas a false hit is a wrong result, so whatever is unknown counts as different.
+ */
 
 /** How a request and its response are cached for later attempts of the task. */
 export interface Reuse {
   readonly content: RequestContent;
+  /** If it is unknown, the response is not cached. */
+  readonly responder: Responder | undefined;
   /**
    * Whether to keep the cached response even if the node fails. For example, embeddings stay valid when the vector
    * database is unavailable.
@@ -39,6 +49,8 @@ export interface TaskOptions {
   /** All tasks of a batch execution, if known. The execution is ended only when all of them are stopped. */
   readonly batch?: readonly LiveToken[] | undefined;
   readonly reusesResponses: boolean;
+  /** The `swarm.traceparent` of the task's current attempt. */
+  readonly traceparent?: string | undefined;
 }
 
 /** One request of a task, from its lookup in the response cache until it ends. */
@@ -117,10 +129,35 @@ export class TaskRequests {
   }
 
   private nameOf(reuse: Reuse): NamedRequest | undefined {
-    const { token, reusesResponses } = this.options;
-    if (reusesResponses && !this.names.has(reuse)) {
-      this.names.set(reuse, nameRequest(attemptOf(this.context, token), reuse.content));
+    if (this.options.reusesResponses && !this.names.has(reuse)) {
+      this.names.set(reuse, cacheKeysOf(this.context, this.options, reuse));
     }
     return this.names.get(reuse);
   }
+}
+
+/** Returns undefined if the request must not be cached. */
+export function cacheKeysOf(
+  context: MeteredContext,
+  { token, traceparent }: Pick<TaskOptions, 'token' | 'traceparent'>,
+  { content, responder }: Pick<Reuse, 'content' | 'responder'>,
+): NamedRequest | undefined {
+  if (!responder) return undefined;
+  const settings = {
+    node: [context.getWorkflow().id, context.getNode().name],
+    responder: [responder.settings, responder.credentials.map(withoutAccessToken)],
+    request: content.settings,
+  };
+  const startedAt = context.getExecutionContext?.()?.establishedAt;
+  const attempt = { token, traceparent, startedAt, timeZone: context.getTimezone?.() };
+  return nameRequest(attempt, { ...content, settings });
+}
+
+/**
+ * Leaves out an OAuth access token, which n8n renews, if something else identifies the account: the client's own
+ * credentials, or the refresh token.
+ */
+function withoutAccessToken({ oauthTokenData, ...fields }: Fields): Fields {
+  if (fields.grantType === 'clientCredentials') return fields;
+  return { ...fields, grant: fieldsOf(oauthTokenData).refresh_token ?? oauthTokenData };
 }

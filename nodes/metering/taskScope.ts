@@ -1,40 +1,9 @@
 import { NodeOperationError } from 'n8n-workflow';
 
-import type { CurrentAttempt, LiveToken } from '../../src/internal';
-import { deliveryOf, liveTokenOf } from '../executions/deliveryFinder';
-import { fieldsOf } from '../internals/langchain';
+import type { LiveToken } from '../../src/internal';
 import { parentContext } from '../internals/subNode';
 import { endWithError } from '../internals/workflowNodes';
 import type { MeteredContext } from './tasksOfCall';
-
-/* Helpers for task cancellation and response caching, shared by the metering adapters. */
-
-/**
- * Returns the attempt-specific values, such as the start time, that may appear in prompts and must not affect response
- * cache keys.
- */
-export function attemptOf(context: MeteredContext, token: LiveToken): CurrentAttempt {
-  return {
-    token,
-    startedAt: context.getExecutionContext?.()?.establishedAt,
-    timeZone: context.getTimezone?.(),
-    traceparent: traceparentOf(context, token),
-  };
-}
-
-/** Returns the task's traceparent, if the calling node's first input item is that task's trigger item. */
-function traceparentOf(context: MeteredContext, token: LiveToken): string | undefined {
-  try {
-    const { json } = parentContext(context).getInputData()[0] ?? {};
-    const { traceparent } = fieldsOf(json?.swarm);
-    if (typeof traceparent !== 'string') return undefined;
-    const { key, fence } = liveTokenOf(deliveryOf(json) ?? '') ?? {};
-    return key === token.key && fence === token.fence ? traceparent : undefined;
-  } catch {
-    // The node has no input, or the item's `swarm` field is user data rather than trigger metadata.
-    return undefined;
-  }
-}
 
 /**
  * Returns the error for a stopped task, and ensures that throwing it ends the execution.

@@ -95,8 +95,6 @@ const SINCE = {
 
   /** Rate-Limited Chat Model rejects a request whose task or tenant a budget cannot tell, instead of warning. */
   rejectsUnclearPayer: 3,
-  /** Rate-Limited Chat Model does not cache a request that depends on the provider's state, such as a web search. */
-  reusesOnlyStatelessResponses: 3,
 
   /** The trigger's Test Data has the choice Automatic, which is the default and prefers samples. */
   testsWithSamples: 4,

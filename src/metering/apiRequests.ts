@@ -16,9 +16,7 @@ const PROMPT_FIELDS = [
   'requests',
   'texts',
 ];
-/** Fields that identify the caller and do not affect the response. */
-const LABEL_FIELDS = ['user', 'safety_identifier', 'prompt_cache_key', 'metadata'];
-const NOT_SETTINGS = new Set([...SYSTEM_FIELDS, ...PROMPT_FIELDS, ...LABEL_FIELDS]);
+const NOT_SETTINGS = new Set([...SYSTEM_FIELDS, ...PROMPT_FIELDS]);
 
 const ROLES: ReadonlyMap<unknown, string> = new Map([
   ['developer', 'system'],
@@ -60,7 +58,7 @@ function typed(part: unknown): unknown {
   return file ? { ...fieldsIn(file), part, data: undefined, type: 'media' } : part;
 }
 
-/** Returns the request fields, other than the prompt, that affect the response. */
+/** Returns the request fields other than the prompt. */
 export const settingsOfBody = (body: Fields): Fields =>
   Object.fromEntries(Object.entries(body).filter(([name]) => !NOT_SETTINGS.has(name)));
 
@@ -77,6 +75,7 @@ export const flatOptionsOf = (body: Fields): Fields => ({
 const STATEFUL_FIELDS = [
   ...['conversation', 'previous_response_id', 'background', 'cachedContent', 'cached_content'],
   ...['previous_interaction_id', 'preset'],
+  ...['conversation_id', 'previous_interaction_id', 'session_id', 'connectors'],
   ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],
   ...['web_search_options', 'search_parameters', 'enable_search'],
 ];

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 
 import { listenOnLoopback, readBody, sendJson } from './loopback';
+import { suppliedByNode } from './modelNode';
 import { n8nFolder } from './programs';
 import { Watchers } from './watchers';
 
@@ -127,13 +128,13 @@ export async function makeEmbeddings(
         return (await this.embedDocuments([text]))[0];
       }
     }
-    return logWrapper(new Unknown(), context);
+    return await suppliedByNode(logWrapper(new Unknown(), context));
   }
   type Node = new () => { supplyData(this: object, item: number): Promise<{ response: never }> };
   const classes = n8n(`./dist/nodes/embeddings/${node}.node.js`) as Record<string, Node>;
   const { response } = await new (classes[basename(node)] as Node)().supplyData.call(context, 0);
   adjust?.(response);
-  return response;
+  return await suppliedByNode(response);
 }
 
 export const TOKENS_PER_TEXT = 1000;

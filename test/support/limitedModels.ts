@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
 
 import { listenOnLoopback, readBody, sendJson } from './loopback';
+import { suppliedByNode } from './modelNode';
 import { n8nFolder } from './programs';
 import { chatBody } from './provider/chatShape';
 import { messagesBody, messagesEvents } from './provider/messagesShape';
@@ -121,7 +122,7 @@ export async function makeChatModel(
   prepare?.();
   const { response } = await new Node().supplyData.call(context, 0);
   adjust?.(response);
-  return response;
+  return await suppliedByNode(response);
 }
 
 export interface LimitedServer {

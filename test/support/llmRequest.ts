@@ -4,6 +4,7 @@ import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import type { DeliveryItem, RedisSettings } from '../../src';
 import type { ChatModel } from './limitedModels';
+import { suppliedByNode } from './modelNode';
 import { redisForm } from './redisAddress';
 import type { Build } from './release';
 
@@ -67,9 +68,10 @@ function contextOf(item: DeliveryItem, redis: RedisSettings, request: LlmRequest
   return {
     parentNode: { name: 'Agent', type: 'agent', typeVersion: 1 },
     additionalData: { hooks: { addHandler: () => undefined } },
+    workflow: { nodeTypes: { getByNameAndVersion: () => undefined } },
     runExecutionData: { resultData: { runData: {} } },
     getNode: () => ({ id: 'model', name: 'Limited Model', type: 'model', typeVersion: 2 }),
-    getInputConnectionData: async () => chatModel(request),
+    getInputConnectionData: () => suppliedByNode(chatModel(request)),
     getNodeParameter: (name: string, _item: number, otherwise: unknown) =>
       parameters[name] ?? otherwise,
     evaluateExpression: () => item.tenant,

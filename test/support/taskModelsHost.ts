@@ -65,6 +65,7 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
   };
   const context = {
     parentNode: { name: 'Agent', type: 'agent', typeVersion: 1 },
+    workflow: { nodeTypes: { getByNameAndVersion: () => undefined } },
     runExecutionData: { resultData: { runData: {} } },
     logger: { error: (text: string) => missing.push(text) },
     additionalData: { hooks: { addHandler: (_at: string, end: never) => ends.push(end) } },

@@ -20,6 +20,7 @@ export function takeOver(model: unknown): void {
 /** Meters every chat model sub-node, regardless of which agent or chain uses it. */
 export const chatModelAdapter: Adapter = {
   matches: (_name, type) => isSourceOf('ai_languageModel', type),
+  suppliesModel: true,
   async supplied(meter, context, supplied) {
     if (isLimiter(parentContext(context).getNode())) return supplied;
     const model = supplied.response as object;

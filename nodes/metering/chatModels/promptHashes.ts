@@ -1,10 +1,9 @@
-import { isStateless, type PromptMessage, type RequestContent } from '../../../src/internal';
-import { isLimiter } from '../../executions/unmetered/paidNodes';
+import { isStateless, type PromptMessage } from '../../../src/internal';
 import { canIntercept } from '../../internals/interceptModel';
-import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
+import { fieldsOf, type Message, type StartParams } from '../../internals/langchain';
 import { factsOf } from '../../internals/modelResponses';
-import { behaviourOf } from '../../shared/versions';
 import type { NodeMeter } from '../nodeMeter';
+import { responderOf } from '../responders';
 import type { Reuse } from '../reuse';
 import { parsedResponsesOf } from './outputParsers';
 
@@ -19,7 +18,7 @@ const ROLES: ReadonlyMap<unknown, string> = new Map([
  * @param given the chat messages, or the prompts of a text completion model, which are never cached
  */
 export function reuseOf(
-  { node, task, source }: NodeMeter,
+  { task, source }: NodeMeter,
   llm: unknown,
   model: string,
   given: readonly (Message | string)[],
@@ -27,31 +26,17 @@ export function reuseOf(
 ): Reuse | undefined {
   if (!task?.options.reusesResponses || !canIntercept(llm)) return undefined;
   if (!given.every((message) => typeof message !== 'string')) return undefined;
-  const reusesAll = isLimiter(node) && !behaviourOf(node).reusesOnlyStatelessResponses;
-  if (!reusesAll && !isStatelessCall(model, params)) return undefined;
+  if (!isStatelessCall(model, params)) return undefined;
   return {
-    content: contentOfCall(model, given, params, llm),
+    content: {
+      model,
+      settings: fieldsOf(params?.invocation_params),
+      messages: given.map(messageOf),
+    },
+    responder: responderOf(llm),
     factsOf,
     onResponse: (request, facts) => parsedResponsesOf(source.context)?.add(request, facts),
   };
-}
-
-/**
- * Returns everything that determines the response to a request of a LangChain chat model.
- *
- * @param llm the model object
- */
-export function contentOfCall(
-  model: string,
-  messages: readonly Message[],
-  params: StartParams | undefined,
-  llm?: unknown,
-): RequestContent {
-  // Exclude `metadata` and `user` from the cache key, because they may contain the execution ID. All other parameters
-  // affect the response.
-  const { metadata: _metadata, user: _user, ...stated } = fieldsOf(params?.invocation_params);
-  const settings = { ...geminiSettings(fieldsOf(llm)), ...stated };
-  return { model, settings, messages: messages.map(messageOf) };
 }
 
 /** Returns false if the request makes the provider store the conversation or run a tool, such as web search. */
@@ -63,12 +48,6 @@ export function isStatelessCall(model: string, params: StartParams | undefined):
     .flat()
     .filter((tool) => fieldsOf(tool).type !== undefined || fieldsOf(tool).name === undefined);
   return isStateless(model, { ...stated, tools });
-}
-
-/** Gemini's model leaves its sampling settings out of the parameters that it passes to callbacks. */
-function geminiSettings(llm: Fields): Fields {
-  const { maxOutputTokens, temperature, topP, topK } = llm;
-  return 'maxOutputTokens' in llm ? { maxOutputTokens, temperature, topP, topK } : {};
 }
 
 function messageOf(message: Message): PromptMessage {

@@ -8,6 +8,7 @@ import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
+import { responderOf } from '../responders';
 import { EmbeddingsRequests } from './requests';
 
 /**
@@ -26,11 +27,17 @@ function modelsByStore(context: object): Map<string, object> {
 /** Meters every embeddings sub-node, regardless of which vector store uses it. */
 export const embeddingsAdapter: Adapter = {
   matches: (_name, type) => isSourceOf('ai_embedding', type),
+  suppliesModel: true,
   async supplied(meter, context, supplied) {
     const model = fieldsOf(supplied.response);
     const identity = await identifyEmbeddings(model).catch(() => undefined);
     if (!identity) return supplied;
-    const requests = new EmbeddingsRequests(await meter.open(context), identity, meter);
+    const requests = new EmbeddingsRequests(
+      await meter.open(context),
+      identity,
+      responderOf(model),
+      meter,
+    );
     let openCalls = 0;
     let isClosed = false;
     // Stop metering once this node has ended and its calls in progress have finished. Later calls must pass through

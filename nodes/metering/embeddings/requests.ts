@@ -12,6 +12,7 @@ import { modelNameIn, tokensOf } from '../measure';
 import type { Endpoint } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
 import { type Attempt, type PlainRequest, NodeRequests } from '../nodeRequests';
+import type { Responder } from '../responders';
 import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
 
@@ -40,17 +41,16 @@ export class EmbeddingsRequests {
   private readonly requests: NodeRequests;
   private readonly model: string;
   private readonly endpoint: Endpoint;
-  private readonly modelSettings: unknown;
 
   /** @param execution any object that is the same for all nodes of the execution */
   constructor(
     private readonly meter: NodeMeter,
-    { provider, fields, settings }: EmbeddingsIdentity,
+    { provider, fields }: EmbeddingsIdentity,
+    private readonly responder: Responder | undefined,
     private readonly execution: object,
   ) {
     this.requests = new NodeRequests(meter);
     this.model = modelNameIn(fields) ?? 'unknown';
-    this.modelSettings = settings;
     this.endpoint = {
       provider,
       address: baseUrlOf(fields),
@@ -87,9 +87,10 @@ export class EmbeddingsRequests {
       request: { model, input, output: 0, maxOutput: 0 },
       canResend: true,
       reuse: {
+        responder: this.responder,
         content: {
           model,
-          settings: [this.meter.node.name, this.modelSettings, request.method],
+          settings: [request.method],
           messages: [{ role: 'user', content: JSON.stringify(request.input) }],
         },
         isNeverAtFault: true,

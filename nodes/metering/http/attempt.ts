@@ -115,7 +115,10 @@ async function read(
   const full = wantsFullResponse(sent.options) ? fieldsOf(result) : undefined;
   const { statusCode = 200, headers }: Fields = full ?? wire.head ?? {};
   const hasFailed = Number(statusCode) >= 300;
-  const isBinary = /^(?:audio|image|video)\//.test(String(fieldsOf(headers)['content-type']));
+  const contentType = String(fieldsOf(headers)['content-type']);
+  const isBinary = /^(?:audio|image|video)\//.test(contentType);
+  // A cached response is served as JSON, and a node that reads the headers would treat another type differently.
+  const reuse = full && !contentType.includes('application/json') ? undefined : sent.reuse;
   const given = full ? full.body : result;
   const peeked =
     given instanceof Readable && !isBinary && (hasFailed || mayBuffer())
@@ -127,7 +130,7 @@ async function read(
     ? { message: `HTTP ${Number(statusCode)}`, statusCode, headers, body }
     : peeked?.error;
   return {
-    outcome: error ? { error, response } : outcomeOf(sent, body, response),
+    outcome: error ? { error, response } : outcomeOf({ ...sent, reuse }, body, response),
     body,
     bufferedBytes: peeked?.stream.readableLength,
     deliver() {

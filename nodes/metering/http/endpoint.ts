@@ -4,7 +4,7 @@ import { gatewayFor, limitName } from '../../internals/modelIdentity';
 import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../llmRequest';
 
-export const KEY_HEADERS = [
+const KEY_HEADERS = [
   'x-api-key',
   'x-goog-api-key',
   'xi-api-key',
@@ -57,7 +57,7 @@ function azureResourceOf({ api, url, credential }: Target): string | undefined {
 }
 
 /** The request headers, with their names in lower case. */
-export function headersOf({ headers }: Fields): Fields {
+function headersOf({ headers }: Fields): Fields {
   const entries = Object.entries(fieldsOf(headers));
   return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]));
 }

@@ -6,7 +6,7 @@ import {
 } from '../../../src/internal';
 import { fatalErrorOf } from '../../executions/failExecution';
 import { isPaid } from '../../executions/unmetered/paidNodes';
-import { type Fields, fieldsOf } from '../../internals/langchain';
+import { fieldsOf } from '../../internals/langchain';
 import { canSendAgain, type HelperCall, urlOf } from '../../internals/requestHelpers';
 import { firstOf } from '../../shared/errors';
 import type { ExecutionMeter } from '../executionMeter';
@@ -51,7 +51,6 @@ export class HttpRun {
   private readonly payers = new Map<number | undefined, Promise<Payer>>();
   private readonly opened: Payer[] = [];
   private readonly pending = new Set<Promise<unknown>>();
-  private readonly credentials = new Map<string, Promise<Fields>>();
   /**
    * The asynchronous OpenAI request (Responses API background mode) that the node is polling. Call `end` with the body
    * of the final poll to record the request's usage.
@@ -135,9 +134,11 @@ export class HttpRun {
     let isDelivered = false;
     try {
       const { meter, requests } = await this.payerOf(call.itemIndex);
-      const credential = call.credential ?? (await this.readCredential(call));
-      const target = { api, url, options, credentialType, credential };
-      const sent = readApiRequest(target, meter.source.settings, this.isVendor);
+      const credential = await call.readCredential();
+      const ofProvider = isProviderCredential(credentialType ?? '') ? credential : undefined;
+      const target = { api, url, options, credentialType, credential: ofProvider ?? {} };
+      const sender = { node: meter.node, credential, isPolled: this.isVendor };
+      const sent = readApiRequest(target, meter.source.settings, sender);
       const isMedia = sent.request.mayBeUnpriced === true;
       const mayBuffer = () => !isMedia || this.mediaBytes < MAX_MEDIA_BYTES;
       const send = async (signal: AbortSignal): Promise<Attempt<unknown>> => {
@@ -179,19 +180,6 @@ export class HttpRun {
       });
     this.payers.set(index, payer);
     return payer;
-  }
-
-  /**
-   * Reads a provider's credential to get its API key. A failure is ignored here, because n8n reads the credential again
-   * when it sends the request, and reports the error then.
-   */
-  private async readCredential({ credentialType: type, itemIndex }: HelperCall): Promise<Fields> {
-    if (type === undefined || !isProviderCredential(type)) return {};
-    const reading =
-      this.credentials.get(type) ??
-      this.context.getCredentials<Fields>(type, itemIndex).catch(() => ({}));
-    this.credentials.set(type, reading);
-    return await reading;
   }
 
   /**

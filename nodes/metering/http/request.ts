@@ -1,3 +1,5 @@
+import type { INode } from 'n8n-workflow';
+
 import {
   factsOfStored,
   flatOptionsOf,
@@ -15,7 +17,8 @@ import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
 import type { PlainReuse } from '../nodeRequests';
-import { headersOf, KEY_HEADERS, type Target } from './endpoint';
+import type { Target } from './endpoint';
+import { exposesMoreThanContent } from './nodeOutputs';
 
 /** An HTTP request to a paid API, before it is sent. */
 export interface ApiRequest extends Target {
@@ -25,13 +28,20 @@ export interface ApiRequest extends Target {
   readonly reuse: PlainReuse<unknown> | undefined;
 }
 
+interface Sender {
+  readonly node: INode;
+  /** The result of `HelperCall.readCredential`. */
+  readonly credential: Fields | undefined;
+  /** Whether the node polls for the result of a background request, whose usage arrives only then. */
+  readonly isPolled?: boolean;
+}
+
 const MEDIA_MODELS = /-(?:image|tts)\b/;
 
-/** @param isPolled whether the node polls for the result of a background request, whose usage arrives only then */
 export function readApiRequest(
   target: Target,
   estimating: Estimating,
-  isPolled = false,
+  { node, credential, isPolled }: Sender,
 ): ApiRequest {
   const { api, options } = target;
   const body = bodyOf(options);
@@ -51,9 +61,16 @@ export function readApiRequest(
     // Users enter prices by model name, so do not require a price for a request that has no model name.
     mayBeUnpriced: isMedia || named === '' || (body.background === true && !isPolled),
   };
-  const isReusable = !isMedia && messages.length > 0 && !body.stream && isStateless(model, body);
+  const isReusable =
+    !isMedia &&
+    messages.length > 0 &&
+    !body.stream &&
+    isStateless(model, body) &&
+    !exposesMoreThanContent(node, target, body);
+  const { body: _body, form: _form, formData: _formData, ...transport } = options;
   const reuse: PlainReuse<unknown> = {
-    content: { model, messages, settings: [envelopeOf(target), settingsOfBody(body)] },
+    content: { model, messages, settings: settingsOfBody(body) },
+    responder: credential && { settings: [target.url.href, transport], credentials: [credential] },
     isNeverAtFault: api.kind === 'embeddings',
     factsOf: (stored) => factsOfStored(api.kind, stored),
     restore: (stored) => helperResult(options, restoredBody(stored, body)),
@@ -79,16 +96,4 @@ export function bodyOf({ body, formData, form }: Fields): Fields {
   const parsed = isText ? jsonIn(given.toString()) : given;
   if (!isObject(parsed)) return {};
   return isStream(parsed) ? { model: modelInForm(parsed) } : parsed;
-}
-
-/** Headers that may change between the attempts of a task without affecting the response. */
-const INCIDENTAL_HEADERS = new Set([...KEY_HEADERS, 'traceparent', 'tracestate', 'x-request-id']);
-
-/**
- * Returns the URL, query and headers that affect the response, for the cache key. They may contain an API key, so store
- * only their hash.
- */
-function envelopeOf({ url, options }: Target): object {
-  const headers = Object.entries(headersOf(options));
-  return [url.href, options.qs, headers.filter(([name]) => !INCIDENTAL_HEADERS.has(name))];
 }

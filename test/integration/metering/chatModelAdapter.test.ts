@@ -8,6 +8,7 @@ import type { DeliveryItem } from '../../../src/domain/host';
 import { reportUsageIn } from '../../../src/domain/usage';
 import { Keys } from '../../../src/redis/keys';
 import { liveToken } from '../../support/groupWorld';
+import { suppliedByNode } from '../../support/modelNode';
 import { TestHost, worldForEachTest } from '../../support/world';
 
 const world = worldForEachTest();
@@ -76,15 +77,16 @@ test('a chat model is passed through unchanged if its callbacks property has an 
   expect(await task.supply(model)).toEqual({ response: { callbacks: { handlers: [] } } });
 });
 
-test('a response is not cached if web search is enabled, unless the Rate-Limited Chat Model node is older than version 3', async () => {
+test('in any node version, a response is not cached if web search is enabled or the node of its model is unknown', async () => {
   const task = await startTask();
-  const isStored = async (node: object) => {
-    const model = new Model();
+  const isStored = async (model: Model, node: object, tools = [{ type: 'web_search' }]) => {
     await task.supply(model, node);
-    await task.request(model, { tools: [{ type: 'web_search' }] });
+    await task.request(model, { tools });
     return await task.hasResponses();
   };
-  expect(await isStored({})).toBe(false);
-  expect(await isStored({ type: LIMITER, typeVersion: 3 })).toBe(false);
-  expect(await isStored({ type: LIMITER, typeVersion: 2.1 })).toBe(true);
+  const known = () => suppliedByNode(new Model());
+  expect(await isStored(await known(), {})).toBe(false);
+  expect(await isStored(await known(), { type: LIMITER, typeVersion: 2.1 })).toBe(false);
+  expect(await isStored(new Model(), {}, [])).toBe(false);
+  expect(await isStored(await known(), {}, [])).toBe(true);
 });

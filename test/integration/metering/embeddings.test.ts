@@ -1,6 +1,7 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import { embeddingsAdapter, sharedStoreAdapter } from '../../../nodes/metering/embeddings/adapter';
+import { recordResponder } from '../../../nodes/metering/responders';
 import { startMeteredTask } from '../../support/meteredTask';
 import { worldForEachTest } from '../../support/world';
 
@@ -38,9 +39,6 @@ class OpenAIEmbeddings extends Embeddings {
   }
 }
 
-class AzureOpenAIEmbeddings extends OpenAIEmbeddings {}
-class MistralAIEmbeddings extends OpenAIEmbeddings {}
-
 async function startTask() {
   const task = await startMeteredTask(world);
   function begin() {
@@ -52,8 +50,15 @@ async function startTask() {
         getNode: () => ({ id: name, name, type: name, typeVersion: 1, parameters: {} }),
       }) as unknown as ISupplyDataFunctions;
     return {
-      async supplyModel(response: Embeddings, store = 'Store') {
-        await embeddingsAdapter.supplied?.(meter, contextOf('Node', store), { response });
+      async supplyModel(response: Embeddings, store = 'Store', apiKey = '') {
+        const context = Object.assign(contextOf('Node', store), {
+          getCredentials: () => Promise.resolve({ apiKey }),
+        });
+        const supplied = await recordResponder(context, async () => {
+          await context.getCredentials('openAiApi');
+          return { response };
+        });
+        await embeddingsAdapter.supplied?.(meter, context, supplied);
         return response;
       },
       async supplyStore(name: string, response: { embeddings: object }) {
@@ -66,29 +71,13 @@ async function startTask() {
   return { ...task, begin };
 }
 
-test('a retry reuses a cached embedding only if the model has the same server, API key and settings', async () => {
-  const changes: [new () => Embeddings, (value: string) => object][] = [
-    [AzureOpenAIEmbeddings, (value) => ({ azureOpenAIApiInstanceName: value })],
-    [MistralAIEmbeddings, (value) => ({ serverURL: `https://${value}.invalid` })],
-    [OpenAIEmbeddings, (value) => ({ apiKey: value })],
-    [Embeddings, (value) => ({ endpointUrl: `https://${value}.invalid` })],
-    [Embeddings, (value) => ({ dimensions: value.length })],
-    [Embeddings, (value) => ({ options: { taskType: value } })],
-  ];
+test('a retry reuses a cached embedding only if its node has read the same credential', async () => {
   const task = await startTask();
-  const embedWith = async (value: string) => {
-    const { supplyModel } = task.begin();
-    const vectors = [];
-    for (const [at, [Model, fieldsWith]] of changes.entries()) {
-      const model = await supplyModel(Object.assign(new Model(), fieldsWith(value)));
-      vectors.push(await model.embedQuery(`text ${at}`));
-    }
-    return vectors;
-  };
+  const embedWith = async (apiKey: string) =>
+    await (await task.begin().supplyModel(new OpenAIEmbeddings(), 'Store', apiKey)).embedQuery('a');
   const first = await embedWith('one');
   await task.retry();
-  await embedWith('another');
-  expect(sent).toBe(2 * changes.length);
+  expect(await embedWith('another')).not.toEqual(first);
   await task.retry();
   expect(await embedWith('one')).toEqual(first);
 });

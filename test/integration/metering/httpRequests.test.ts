@@ -27,7 +27,7 @@ const post = (path = '/chat/completions', body: object = BODY, more = {}) => ({
 });
 const STREAMED = { useStream: true, resolveWithFullResponse: true, simple: false };
 const streamed = (body: object, statusCode = 200, headers = {}) => ({
-  ...{ statusCode, headers },
+  ...{ statusCode, headers: { 'content-type': 'application/json', ...headers } },
   body: Readable.from([Buffer.from(JSON.stringify(body))], { objectMode: false }),
 });
 
@@ -35,10 +35,17 @@ type Request = (options: object) => Promise<unknown>;
 interface Helpers {
   request: Request;
   requestOAuth2(type: string, options: object): Promise<unknown>;
+  requestWithAuthentication(
+    type: string,
+    options: object,
+    more: undefined,
+    item: number,
+  ): Promise<unknown>;
 }
 interface Setup extends MeterSetup {
   readonly type?: string;
   readonly parameters?: object;
+  readonly credentialOf?: (item: number) => object;
 }
 
 async function startTask() {
@@ -52,17 +59,19 @@ async function startTask() {
   async function run(
     respond: (nth: number) => unknown,
     act: (request: Request, helpers: Helpers) => Promise<unknown>,
-    { type = HTTP, parameters = {}, ...setup }: Setup = {},
+    { type = HTTP, parameters = {}, credentialOf = () => ({}), ...setup }: Setup = {},
   ) {
     const node = { id: 'n', name: 'Node', type, typeVersion: 1, parameters };
     const helpers: Helpers = {
       request: async (options) => await respond(sent.push(options)),
       requestOAuth2: (_type, options) => request(options),
+      requestWithAuthentication: async (_type, options) => await respond(sent.push(options)),
     };
     const context = {
       ...task.execution(),
       helpers,
       getNode: () => node,
+      getCredentials: async (_type: string, item = 0) => credentialOf(item),
     } as unknown as IExecuteFunctions;
     const request: Request = (options) => helpers.request(options);
     let result: unknown;
@@ -92,6 +101,44 @@ test('a retried task reuses cached JSON, text and streamed responses without bei
   expect(await attempt()).toEqual(first);
   expect(task.sent).toHaveLength(3);
   expect(await task.usage()).toMatchObject({ calls: 3, input_tokens: 3000, cost_usd: 0.00675 });
+});
+
+test('a retry reuses a response only for the credential of its item, and only if that can be read', async () => {
+  const task = await startTask();
+  const attempt = async (...customers: string[]) => {
+    const credentialOf = (item: number) => {
+      if (!customers[item]) throw new Error('The database is unavailable');
+      return { apiKey: 'k', headerValue: customers[item] };
+    };
+    const responses = await task.run(
+      (id) => ({ ...CHAT, id }),
+      async (_request, helpers) => [
+        await helpers.requestWithAuthentication('openAiApi', post(), undefined, 0),
+        await helpers.requestWithAuthentication('openAiApi', post(), undefined, 1),
+      ],
+      { credentialOf },
+    );
+    await task.retry();
+    return (responses as { id: number }[]).map(({ id }) => id);
+  };
+  expect(await attempt('Alice', 'Bob')).toEqual([1, 2]);
+  expect(await attempt('Bob', 'Carol')).toEqual([2, 3]);
+  expect([await attempt('Alice'), await attempt('Alice')]).toEqual([
+    [1, 4],
+    [1, 5],
+  ]);
+});
+
+test('a JSON response with another content type is requested again, because the node would parse a cached one', async () => {
+  const task = await startTask();
+  const attempt = () =>
+    task.run(
+      () => streamed(CHAT, 200, { 'content-type': 'text/plain' }),
+      (request) => request(post(undefined, BODY, STREAMED)),
+    );
+  await attempt();
+  await task.retry();
+  expect(await attempt()).toMatchObject({ headers: { 'content-type': 'text/plain' } });
 });
 
 test('with Reuse Responses off, the next attempt sends its request again', async () => {

@@ -248,33 +248,18 @@ describe.each(DIRECTIONS)('a rolling deployment from $from to $to', ({ from }) =
         ...more,
       });
 
-    test('a response cached by one version is reused by a retry in the other, but only for the same prompt', async () => {
+    test('each version reuses only its own cached responses, and is not disturbed by those of the other', async () => {
       const { host } = await consume(first, { retry: { baseMs: 100 } }, manualHost());
       await clientFor(first).dispatch('work', { taskId: 'report' });
-      const attempt = await runOf(host, 'report');
-      await ask(first, attempt.item, 'Plan');
-      attempt.end(unavailable);
-      await host.started(2);
-      const retry = itemsOf(host)[1] as DeliveryItem;
-      expect(await ask(second, retry, 'Plan')).toBe('Plan, by the first');
-      expect(await ask(second, retry, 'Write')).toBe('Write, by the second');
-    });
-
-    test('a retry in another version reuses a cached response only if it is complete and the prompt is identical', async () => {
-      const { host } = await consume(first, { retry: { baseMs: 100 } }, manualHost());
-      await clientFor(first).dispatch('work', { taskId: 'report' });
-      const attempt = await runOf(host, 'report');
-      const long = 'word '.repeat(100);
-      const saying = (text: string) => ({ respond: () => text });
-      await ask(first, attempt.item, 'Write', saying(`Stored ${long}`));
-      await ask(first, attempt.item, 'Review', saying(''));
-      await ask(first, attempt.item, `Order ${Date.now()}`);
-      attempt.end(unavailable);
-      await host.started(2);
-      const retry = itemsOf(host)[1] as DeliveryItem;
-      expect(await ask(second, retry, 'Write', saying(`New ${long}`))).toBe(`Stored ${long}`);
-      expect(await ask(second, retry, 'Review')).toBe('Review, by the second');
-      expect(await ask(second, retry, `Order ${Date.now() + 1}`)).toMatch(/by the second$/);
+      const responses = [];
+      for (const [at, build] of [first, second, first, second].entries()) {
+        await host.started(at + 1);
+        const respond = () => `${'word '.repeat(100)}${at}`;
+        const response = await ask(build, itemsOf(host)[at] as DeliveryItem, 'Plan', { respond });
+        responses.push(response.at(-1));
+        host.runs[at]?.end(unavailable);
+      }
+      expect(responses).toEqual(['0', '1', '0', '1']);
     });
 
     test('a budget counts what both versions have reserved and spent, and both report the same costs', async () => {

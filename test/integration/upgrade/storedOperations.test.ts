@@ -13,7 +13,6 @@ import {
   BACKLOG,
   GATEWAY_URL,
   LARGE_RESULT,
-  LONG_RESPONSE,
   OPERATIONS_SINCE,
   PRICE_LIST,
   RECEIVER_PAUSE_MS,
@@ -259,8 +258,8 @@ describe.each(releasesSince(OPERATIONS_SINCE))('after an upgrade from %s', (vers
         requestLlm({ engine, supplyModel }, scene.world.redis, task, {
           ...{ prompt, respond: () => `New: ${prompt}` },
         });
-      expect(await ask('Plan')).toBe(LONG_RESPONSE);
-      expect(await ask('Write')).toBe('New: Write');
+      // The response that the old release cached for this prompt has a key without the responder.
+      expect(await ask('Plan')).toBe('New: Plan');
       await client().complete(delivery, 'written');
       end();
 

@@ -1,11 +1,14 @@
 import { constants } from 'node:buffer';
 
+import type { INode } from 'n8n-workflow';
+
 import { limitName } from '../../../../../nodes/internals/modelIdentity';
 import { endpointOf, type Target } from '../../../../../nodes/metering/http/endpoint';
 import { readApiRequest } from '../../../../../nodes/metering/http/request';
 import { type PaidApi, recognizeApi } from '../../../../../src';
 
 const OPENAI = 'https://api.openai.com/v1/responses';
+const CHAT = 'https://api.openai.com/v1/chat/completions';
 const GEMINI = 'https://generativelanguage.googleapis.com/v1beta/models/flash:generateContent';
 
 function targetOf(address: string, options: object): Target {
@@ -14,8 +17,13 @@ function targetOf(address: string, options: object): Target {
   return { api, url, options: { ...options }, credentialType: undefined, credential: {} };
 }
 
-const read = (body: unknown, address = OPENAI, headers = {}) =>
-  readApiRequest(targetOf(address, { body, headers }), { charsPerToken: 4, maxOutputTokens: 500 });
+const HTTP = 'n8n-nodes-base.httpRequest';
+const read = (body: unknown, address = CHAT, options = {}, node = {}) =>
+  readApiRequest(
+    targetOf(address, { body, ...options }),
+    { charsPerToken: 4, maxOutputTokens: 500 },
+    { node: { type: HTTP, parameters: {}, ...node } as INode, credential: {} },
+  );
 
 test.each([
   ['openai', OPENAI, { headers: { Authorization: 'Bearer k' } }],
@@ -98,22 +106,68 @@ test.each(['batches', 'threads/t/runs', 'audio/speech', 'images/generations'])(
   },
 );
 
-test('the cache key depends on URL, headers, settings, roles and files, but not on the API key or user', () => {
+test('the cache key depends on the URL, every request option, the body, roles and files', () => {
   const message = (role: string, data = 'a') => ({ role, parts: [{ inlineData: { data } }] });
   const body = { model: 'm', contents: [message('system')] };
-  const nameOf = (...given: Parameters<typeof read>) =>
-    JSON.stringify(read(...given).reuse?.content);
+  const nameOf = (...given: Parameters<typeof read>) => {
+    const { content, responder } = read(...given).reuse ?? {};
+    return JSON.stringify([content, responder]);
+  };
   const names = [
     nameOf(body),
-    nameOf(body, 'https://api.x.ai/v1/responses'),
-    nameOf(body, OPENAI, { 'anthropic-beta': 'b' }),
-    nameOf({ ...body, temperature: 1 }),
+    nameOf(body, 'https://api.x.ai/v1/chat/completions'),
+    ...[
+      ...['anthropic-beta', 'Authorization', 'x-api-key'].map((name) => ({
+        headers: { [name]: 1 },
+      })),
+      ...[{ qs: { key: 'k' } }, { auth: { user: 'u' } }, { proxy: 'p' }, { agentOptions: {} }],
+    ].map((options) => nameOf(body, CHAT, options)),
+    ...['temperature', 'user', 'metadata', 'safety_identifier'].map((name) =>
+      nameOf({ ...body, [name]: 1 }),
+    ),
     nameOf({ ...body, contents: [message('developer')] }),
     nameOf({ ...body, contents: [message('system', 'b')] }),
   ];
   expect(new Set(names).size).toBe(names.length);
-  expect(nameOf({ ...body, user: 'u' }, OPENAI, { Authorization: 'k' })).toBe(names[0]);
 });
+
+test.each<[boolean, string, object, object]>([
+  [false, OPENAI, {}, {}],
+  [true, OPENAI, { store: false }, {}],
+  [false, CHAT, { store: true }, {}],
+  [true, OPENAI, { store: true }, { simplify: true }],
+  [false, OPENAI, { store: true }, { simplify: false }],
+  [false, OPENAI, { store: true }, { simplify: '={{ $json.simple }}' }],
+])(
+  'it is %s that a request to %s with %j is cached, if the node has the parameters %j',
+  (expected, address, body, parameters) => {
+    const { reuse } = read({ model: 'm', input: 'a', ...body }, address, {}, { parameters });
+    expect(reuse !== undefined).toBe(expected);
+  },
+);
+
+test.each<[boolean, object, string?]>([
+  [true, {}],
+  [true, {}, `${HTTP}Tool`],
+  [true, { response: { response: { neverError: true, responseFormat: 'json' } } }],
+  [true, { pagination: { pagination: { paginationMode: 'off' } } }],
+  [false, { response: { response: { fullResponse: true } } }],
+  [false, { response: { response: { fullResponse: '={{ $json.full }}' } } }],
+  [false, { response: { response: { responseFormat: 'file' } } }],
+  [false, { pagination: { pagination: {} } }],
+  [false, { fullResponse: true }],
+  [false, {}, 'another.node'],
+])(
+  'it is %s that a request for the full response is cached, if the node has the options %j',
+  (expected, options, ...[type = HTTP]) => {
+    const [body, node] = [
+      { model: 'm', input: 'a' },
+      { type, parameters: { options } },
+    ];
+    const { reuse } = read(body, CHAT, { resolveWithFullResponse: true }, node);
+    expect(reuse !== undefined).toBe(expected);
+  },
+);
 
 test('a binary request body is not decoded, because it may exceed the maximum string length', () => {
   const audio = Buffer.alloc(constants.MAX_STRING_LENGTH + 1);
