@@ -76,6 +76,7 @@ function contextOf(item: DeliveryItem, redis: RedisSettings, request: LlmRequest
       parameters[name] ?? otherwise,
     evaluateExpression: () => item.tenant,
     getCredentials: async () => redisForm(redis),
+    getInstanceId: () => 'n8n',
     getWorkflow: () => AGENT_WORKFLOW,
     getMode: () => 'trigger',
     getExecutionId: () => `${item.task_id} ${item.swarm.attempt}`,

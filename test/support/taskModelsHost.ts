@@ -74,6 +74,7 @@ function startExecution(item: DeliveryItem, redis: RedisSettings, model: ChatMod
     getNodeParameter: (name: string, _item: number, otherwise: unknown) => given[name] ?? otherwise,
     evaluateExpression: () => undefined,
     getCredentials: async () => swarmForm(redisForm(redis)),
+    getInstanceId: () => 'n8n',
     getWorkflow: () => ({ id: 'w', name: 'A test' }),
     getMode: () => 'trigger',
     getExecutionId: () => `${item.task_id} ${item.swarm.attempt}`,

@@ -143,6 +143,7 @@ test.each([
       getNodeParameter: (_name: string, _index: number, otherwise: unknown) => otherwise,
       evaluateExpression: (_text: string, index: number) => tenants[index],
       getCredentials: async () => redisForm(world.redis),
+      getInstanceId: () => 'n8n',
       getWorkflow: () => ({ id: 'w', name: 'Without a trigger' }),
       getMode: () => 'webhook',
       getExecutionId: () => '1',
