@@ -172,7 +172,7 @@ export {
 export { errorOfBody, FoldedResponse } from './metering/foldedResponse';
 export { ParsedResponses } from './metering/parsedResponses';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
-export { type PaidApi, recognizeApi } from './metering/providerApis';
+export { isLlmRequest, type PaidApi, recognizeApi } from './metering/providerApis';
 export { isProviderCredential, isProviderHost } from './metering/providerHosts';
 export type { CostReport } from './metering/reportedCosts';
 export { type Booking, reportRefusal, RequestCosts } from './metering/requestCosts';

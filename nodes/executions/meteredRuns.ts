@@ -7,6 +7,7 @@ import { runningNode } from '../internals/workflowNodes';
 /** The keys under which the run counts are stored in n8n's flow context, which survives a Wait node. */
 const METERED_RUNS = 'agentSwarmMeteredRuns';
 const REPORTED_RUNS = 'agentSwarmReportedRuns';
+const UNKNOWN_HOSTS = 'agentSwarmUnknownHosts';
 
 /** Run counts by node name. */
 type Counts = Record<string, number>;
@@ -46,6 +47,14 @@ export function markMeteredByName(context: object, node: string): void {
   // itself.
   countsOf(context, METERED_RUNS)[node] = 0;
 }
+
+/** Records that the node has sent an LLM request to a host that is not known as a provider. */
+export function markUnknownHost(context: Pick<IExecuteFunctions, 'getNode'>): void {
+  countsOf(context, UNKNOWN_HOSTS)[context.getNode().name] = 1;
+}
+
+export const hasCalledUnknownHost = (record: ExecutionRecord, node: string): boolean =>
+  Object.hasOwn(flowIn(record)[UNKNOWN_HOSTS] ?? {}, node);
 
 /**
  * Returns how many runs of a node are accounted for: the workflow reported usage for the first `reported` runs, and

@@ -74,8 +74,7 @@ export const flatOptionsOf = (body: Fields): Fields => ({
  */
 const STATEFUL_FIELDS = [
   ...['conversation', 'previous_response_id', 'background', 'cachedContent', 'cached_content'],
-  ...['previous_interaction_id', 'preset'],
-  ...['conversation_id', 'previous_interaction_id', 'session_id', 'connectors'],
+  ...['conversation_id', 'previous_interaction_id', 'session_id', 'connectors', 'preset'],
   ...['container', 'mcp_servers', 'data_sources', 'plugins', 'echo'],
   ...['web_search_options', 'search_parameters', 'enable_search'],
 ];

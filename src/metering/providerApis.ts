@@ -1,3 +1,4 @@
+import type { Fields } from '../costs/fields';
 import { providerAtHost } from '../domain/providers/lookup';
 
 /**
@@ -76,4 +77,26 @@ export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unkn
   // OpenAI's `/conversations` endpoint only stores messages, whereas Mistral's runs a model.
   const storesMessages = path.includes('/conversations') && atHost?.name !== 'mistral_ai';
   return storesMessages ? 'free' : 'unknown';
+}
+
+/** Paths that only LLM APIs have. */
+const LLM_PATH = /\/chat\/completions\/?$|(?::|%3A)(?:stream)?generateContent$/i;
+/** The fields in which a request carries the input of its model. */
+const INPUT_FIELDS = ['messages', 'input', 'inputs', 'prompt', 'texts', 'documents', 'file'];
+
+/**
+ * Whether a POST request to a host that is not known as a provider runs a model. Paths such as `/messages` and
+ * `/responses` also belong to chat and survey services, so there the body must name a model and its input.
+ *
+ * @param readBody called only if the path does not decide, because parsing a body is expensive
+ */
+export function isLlmRequest(url: URL, readBody: () => Fields): boolean {
+  if (LLM_PATH.test(url.pathname)) return true;
+  const api = recognizeApi('POST', url);
+  if (typeof api === 'string') return false;
+  const body = readBody();
+  const namesModel = (api.model ?? body.model) !== undefined;
+  // The fields of an upload cannot be listed, except for the model.
+  const isUpload = url.pathname.includes('/audio/') || api.kind === 'images';
+  return namesModel && (isUpload || INPUT_FIELDS.some((name) => name in body));
 }

@@ -103,7 +103,7 @@ function outputsOf(execution: ExecutionRecord | undefined, names: string[]) {
 }
 
 test.concurrent(
-  'metering leaves the requests and output of HTTP Request unchanged, and counts only LLM requests',
+  'metering leaves the requests and output of HTTP Request unchanged, counts only LLM requests, and lists those to an unknown host',
   async () => {
     const file = { parameterType: 'formBinaryData', name: 'file', inputDataFieldName: 'data' };
     const upload = {
@@ -129,6 +129,18 @@ test.concurrent(
       http('Error', 'invalid'),
       http('Never Error', 'invalid', { neverError: true, fullResponse: true }),
       http('Other host', 'plain', {}, { authentication: 'none' }),
+      http(
+        'Computed URL',
+        'plain',
+        {},
+        { authentication: 'none', url: `={{ '${server.url}/plain/v1/' + 'messages' }}` },
+      ),
+      http(
+        'Chat service',
+        'plain/channels/1/messages',
+        {},
+        { authentication: 'none', jsonBody: '{"content":"Hello"}' },
+      ),
       http('Token count', 'plain/v1/messages/count_tokens'),
     ];
     const names = nodes.map(({ name }) => name);
@@ -136,7 +148,12 @@ test.concurrent(
     const sent = received;
     received = [];
 
-    const { usage, execution } = await runTask('passing', nodes, inTurn('Trigger', ...names));
+    const { usage, execution } = await runTask(
+      'passing',
+      nodes,
+      inTurn('Trigger', ...names),
+      world.node.trigger('passing', { budget: { maxCostPerTask: 5 } }),
+    );
 
     expect(received).toEqual(sent);
     expect(outputsOf(execution, names)).toEqual(outputsOf(unmetered, names));
@@ -147,7 +164,11 @@ test.concurrent(
     expect(usage).toMatchObject({
       ...{ calls: 13, unpriced_calls: 2, input_tokens: 9000, output_tokens: 900 },
       cost_usd: expect.closeTo(9 * 0.00225, 9) as number,
+      unmetered_nodes: ['Computed URL', 'Other host'],
     });
+    expect(execution?.data?.resultData.runData['Computed URL']?.[0]?.hints).toMatchObject([
+      { message: expect.stringContaining('Its host is not a known provider') as string },
+    ]);
   },
   240_000,
 );

@@ -1,6 +1,7 @@
 import type { INode } from 'n8n-workflow';
 
 import {
+  isLlmRequest,
   isProviderHost,
   providerOfCredential,
   providerOfNode,
@@ -9,7 +10,7 @@ import {
 import type { WorkflowGraph } from '../../internals/nodeRuns';
 
 /*
- * Recognises paid nodes: built-in n8n nodes whose requests are billed by an AI provider. A stored workflow omits
+ * Recognises paid nodes: nodes whose requests are billed by an AI provider. A stored workflow omits
  * parameters that have their default value, so any parameter may be missing.
  */
 
@@ -22,6 +23,21 @@ const kindOf = ({ type }: INode): string => N8N_TYPE.exec(type)?.[1]?.replace(/T
 
 const MODEL = /^(?:lm|embeddings|reranker)[A-Z]/;
 
+const LANGCHAIN = '@n8n/n8n-nodes-langchain.';
+/**
+ * The kinds of node in n8n's LangChain package that call no provider themselves, but at most a connected model. Any
+ * other node in that package counts as paid, so that a node that n8n adds later cannot spend unseen.
+ */
+const WITHOUT_PROVIDER =
+  /^(?:agent|chain|chat|code$|document|guardrails|informationExtractor|mcp|memory|modelSelector|outputParser|retriever|sentimentAnalysis|text(?:Classifier|Splitter)|tool|vectorStore)|Trigger$/;
+
+const isPaidCredential = (type: string): boolean => {
+  const provider = providerOfCredential(type);
+  return provider !== undefined && !provider.isLocal;
+};
+
+const isHttp = (node: INode): boolean => ['httpRequest', 'toolHttpRequest'].includes(kindOf(node));
+
 /** Returns whether the node is a chat model, an embeddings model or a reranker. */
 export const isModel = (node: INode): boolean => MODEL.test(kindOf(node));
 
@@ -31,9 +47,11 @@ export function isPaid(node: INode): boolean {
   const provider = providerOfNode(node.type);
   if (provider?.isLocal) return false;
   if (MODEL.test(kind)) return true;
-  if (kind === 'httpRequest' || kind === 'toolHttpRequest') return postsToProvider(node);
+  if (isHttp(node)) return postsToProvider(node) || postsToUnknownHost(node);
   if (kind === 'jinaAi') return node.parameters.resource === 'research';
-  return provider !== undefined && hasPaidOperation(node);
+  if (provider) return hasPaidOperation(node);
+  const isUnknown = node.type.startsWith(LANGCHAIN) && !WITHOUT_PROVIDER.test(kind);
+  return isUnknown || Object.keys(node.credentials ?? {}).some(isPaidCredential);
 }
 
 function hasPaidOperation({ parameters: { resource, operation } }: INode): boolean {
@@ -66,20 +84,59 @@ function fixedUrlOf(parameter: string): URL | undefined {
 const isFree = (url: URL): boolean =>
   !url.pathname.endsWith(PLACEHOLDER) && recognizeApi('POST', url) === 'free';
 
-function postsToProvider({ parameters }: INode): boolean {
-  const text = (name: string) =>
-    typeof parameters[name] === 'string' ? parameters[name].trim() : '';
-  const method = text('method') || text('requestMethod');
-  // Only POST requests count as paid. A method given as an expression (`=...`) may evaluate to POST.
-  if (method !== 'POST' && !method.startsWith('=')) return false;
-  const url = fixedUrlOf(text('url'));
-  if (url && isFree(url)) return false;
+const textOf = ({ parameters }: INode, name: string): string =>
+  typeof parameters[name] === 'string' ? parameters[name].trim() : '';
+
+/** Only POST requests count as paid. A method given as an expression (`=...`) may evaluate to POST. */
+function mayPost(node: INode): boolean {
+  const method = textOf(node, 'method') || textOf(node, 'requestMethod');
+  return method === 'POST' || method.startsWith('=');
+}
+
+const credentialOf = (node: INode): string =>
+  textOf(node, 'authentication') === 'predefinedCredentialType'
+    ? textOf(node, 'nodeCredentialType')
+    : '';
+
+function postsToProvider(node: INode): boolean {
+  const url = fixedUrlOf(textOf(node, 'url'));
+  if (!mayPost(node) || (url && isFree(url))) return false;
   // The host may also be a string literal inside an expression.
-  const hosts = [url?.hostname, HOST.exec(text('url'))?.[1]];
-  if (hosts.some((host) => host && isProviderHost(host))) return true;
-  const provider = providerOfCredential(text('nodeCredentialType'));
-  const isUsed = text('authentication') === 'predefinedCredentialType';
-  return isUsed && provider !== undefined && !provider.isLocal;
+  const hosts = [url?.hostname, HOST.exec(textOf(node, 'url'))?.[1]];
+  return hosts.some((host) => host && isProviderHost(host)) || isPaidCredential(credentialOf(node));
+}
+
+/** Returns the URL of an HTTP Request node that may post without a provider's host or credential. */
+function unknownUrlOf(node: INode): URL | undefined {
+  if (node.disabled || !isHttp(node) || !mayPost(node)) return undefined;
+  if (postsToProvider(node) || providerOfCredential(credentialOf(node))) return undefined;
+  return fixedUrlOf(textOf(node, 'url'));
+}
+
+/** Whether the node's parameters show an LLM request to a host that is not known as a provider. */
+export function postsToUnknownHost(node: INode): boolean {
+  const url = unknownUrlOf(node);
+  return url !== undefined && isLlmRequest(url, () => fieldsOfBody(node));
+}
+
+/** Whether the node may turn out to send such a request, once its expressions have been evaluated. */
+export function mayPostToUnknownHost(node: INode): boolean {
+  const url = unknownUrlOf(node);
+  if (!url) return false;
+  return url.pathname.endsWith(PLACEHOLDER) || typeof recognizeApi('POST', url) !== 'string';
+}
+
+/** Matches a key in JSON, or in an object literal of an expression. */
+const KEY = /\b\w+(?=["']?\s*:)/g;
+
+/** Returns the fields that the parameters of an HTTP Request node show in its body, without their values. */
+function fieldsOfBody(node: INode): Record<string, true> {
+  const texts = ['jsonBody', 'body', 'bodyParametersJson'].map((name) => textOf(node, name));
+  const { parameters = [] } = (node.parameters.bodyParameters ?? {}) as {
+    parameters?: { name: string }[];
+  };
+  const names = [...(texts.join('\n').match(KEY) ?? []), ...parameters.map(({ name }) => name)];
+  return Object.fromEntries(names.map((name) => [name, true]));
 }
 
 /** Whether the node is an enabled Rate-Limited Chat Model. */

@@ -12,8 +12,16 @@ import {
   type WorkflowGraph,
 } from '../../internals/nodeRuns';
 import { type ObservedExecution, readExecution, readWorkflow } from '../../internals/subExecutions';
-import { coverageIn } from '../meteredRuns';
-import { callsWorkflow, isLimiter, isModel, isPaid, isSelector, reachableNodes } from './paidNodes';
+import { coverageIn, hasCalledUnknownHost } from '../meteredRuns';
+import {
+  callsWorkflow,
+  isLimiter,
+  isModel,
+  isPaid,
+  isSelector,
+  mayPostToUnknownHost,
+  reachableNodes,
+} from './paidNodes';
 
 /*
  * Finds the paid nodes (nodes that an AI provider bills) that ran unmetered. If n8n has no record of an execution,
@@ -23,6 +31,10 @@ import { callsWorkflow, isLimiter, isModel, isPaid, isSelector, reachableNodes }
 /** The nodes of a workflow that are relevant to detecting unmetered requests. */
 export interface PaidNodes {
   readonly paid: readonly INode[];
+  /** HTTP Request nodes that count as paid only once they have sent an LLM request to an unknown host. */
+  readonly possible: readonly INode[];
+  /** Names of the chat models, embeddings models and rerankers, including those of community packages. */
+  readonly models: readonly string[];
   /** Nodes that call a sub-workflow. */
   readonly callers: readonly INode[];
   /** Names of the Rate-Limited Chat Model nodes. */
@@ -31,11 +43,15 @@ export interface PaidNodes {
   readonly selectors: readonly string[];
 }
 
-export function paidNodesOf({ nodes }: WorkflowGraph): PaidNodes {
+export function paidNodesOf({ nodes, connections }: WorkflowGraph): PaidNodes {
   const names = (matches: (node: INode) => boolean) =>
     nodes.filter(matches).map(({ name }) => name);
+  const suppliesModel = ({ name }: INode) =>
+    Boolean(connections[name]?.ai_languageModel ?? connections[name]?.ai_embedding);
   return {
     paid: nodes.filter(isPaid),
+    possible: nodes.filter((node) => mayPostToUnknownHost(node) && !isPaid(node)),
+    models: names((node) => isModel(node) || suppliesModel(node)),
     callers: nodes.filter(callsWorkflow),
     limiters: names(isLimiter),
     selectors: names(isSelector),
@@ -51,15 +67,17 @@ export function unmeteredIn(record: ExecutionRecord, nodes: PaidNodes): string[]
     const { reported, metered } = coverageIn(record, node.name);
     const runs = runsIn(record, node.name);
     if (runs.length <= reported + metered) return false;
+    const isOfModel = nodes.models.includes(node.name);
     let count = 0;
     return runs.slice(reported).some((run) => {
-      if (!hasEnded(run) || (isModel(node) && !wasCalled(run))) return false;
-      const consumer = isModel(node) && consumerOf(record, run, nodes.selectors);
+      if (!hasEnded(run) || (isOfModel && !wasCalled(run))) return false;
+      const consumer = isOfModel && consumerOf(record, run, nodes.selectors);
       if (!consumer || !nodes.limiters.includes(consumer)) count += 1;
       return count > metered;
     });
   };
-  return nodes.paid.filter(ranUnmetered).map(({ name }) => name);
+  const revealed = nodes.possible.filter(({ name }) => hasCalledUnknownHost(record, name));
+  return [...nodes.paid, ...revealed].filter(ranUnmetered).map(({ name }) => name);
 }
 
 /**

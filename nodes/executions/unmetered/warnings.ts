@@ -30,9 +30,9 @@ export const declaresBudget = (nodes: readonly INode[]): boolean =>
 
 /**
  * Where an unmetered node ran: in a sub-workflow, after a Wait node, or in the main execution before any wait
- * (`observed`).
+ * (`observed`). `unknown_host` is any of these, for a request that metering would not recognise there either.
  */
-export type Place = 'sub_workflow' | 'after_wait' | 'observed';
+export type Place = 'sub_workflow' | 'after_wait' | 'observed' | 'unknown_host';
 
 /**
  * Returns advice on how to get an unmetered node's requests metered.
@@ -51,6 +51,9 @@ export function remedyFor(
       ? `Switch on Meter LLM Requests in "${trigger.name}"`
       : `Update "${trigger.name}" to version 3 or later`;
     return `${step}, or ${REPORT}.`;
+  }
+  if (place === 'unknown_host') {
+    return `Its host is not a known provider. Set Authentication to Predefined Credential Type, and select a provider's credential, such as an OpenAI credential with this server's key, or ${REPORT}.`;
   }
   if (place === 'observed') return `"${plan.trigger}" cannot meter these requests, so ${REPORT}.`;
   const where =

@@ -45,6 +45,7 @@ import { behaviourOf } from '../../shared/versions';
 import { deliveryOf, isStartedByTask, liveTokenOf, startNode } from '../deliveryFinder';
 import { beforeExecutionEnd } from '../executionEnd';
 import { fatalErrorOf } from '../failExecution';
+import { hasCalledUnknownHost } from '../meteredRuns';
 import { planOf } from '../meteringPlan';
 import {
   addNames,
@@ -57,7 +58,7 @@ import {
   namesBelow,
   readUnobserved,
 } from './findings';
-import { endsTask, isModel, isOwn, isPaid, reachableNodes } from './paidNodes';
+import { endsTask, isOwn, isPaid, postsToUnknownHost, reachableNodes } from './paidNodes';
 import { labelOf, type PaidNodes, paidNodesOf, SavedCalls, unmeteredIn } from './paidRuns';
 import {
   declaresBudget,
@@ -125,6 +126,9 @@ const tasksIn = (items: readonly INodeExecutionData[]): LiveToken[] =>
     return (delivery && liveTokenOf(delivery)) || [];
   });
 
+const watchedIn = ({ paid, possible, callers }: PaidNodes): string[] =>
+  [...paid, ...possible, ...callers].map(({ name }) => name);
+
 function startWatch(
   context: Context,
   record: ExecutionRecord,
@@ -133,8 +137,7 @@ function startWatch(
   const workflow = { ...graphOf(context), name: context.getWorkflow().name };
   const nodes = paidNodesOf(workflow);
   const flow = flowContextOf(context);
-  if (!flow || (nodes.paid.length + nodes.callers.length === 0 && !endsCaller(context)))
-    return undefined;
+  if (!flow || (watchedIn(nodes).length === 0 && !endsCaller(context))) return undefined;
   const main = parentContext(context);
   const mode = context.getMode();
   // n8n before 2.5 does not tell a sub-workflow which trigger started its caller, so assume that the caller may be
@@ -225,8 +228,7 @@ class Watch {
     // unmetered. Remove that warning: after resuming, only nodes that actually ran are reported.
     if (trigger) withdrawWarning(record, trigger.name);
     delete findings.ahead;
-    if (recorded.length > 0)
-      this.warned = [...nodes.paid, ...nodes.callers].map(({ name }) => name);
+    if (recorded.length > 0) this.warned = watchedIn(nodes);
     if (!canFollowExecution(context)) {
       const all = reachableNodes(workflow, { waiting: trigger?.name, next: [] }, false);
       this.read(async () => this.unobservable.push(...(await new SavedCalls(false).couldRun(all))));
@@ -281,7 +283,8 @@ class Watch {
     });
     if (!isWatched || planOf(context) || findings.batch) return;
     beforeNode(context, async (node) => {
-      const isPaidMain = nodes.paid.some((one) => one.name === node && !isModel(one));
+      const isPaidMain =
+        nodes.paid.some(({ name }) => name === node) && !nodes.models.includes(node);
       // After a fatal error the next node does not start.
       if (!isPaidMain || fatalErrorOf(context)) return;
       this.inProgress = node;
@@ -392,7 +395,11 @@ class Watch {
       this.warned = affected;
       const remedy = (place: Place) => remedyFor(place, planOf(this.context), trigger);
       for (const node of own) {
-        warn(record, node, undefined, remedy(this.ranBefore.includes(node) ? start : 'observed'));
+        const isUnknownHost =
+          hasCalledUnknownHost(record, node) ||
+          nodes.paid.some((one) => one.name === node && postsToUnknownHost(one));
+        const place = this.ranBefore.includes(node) ? start : 'observed';
+        warn(record, node, undefined, remedy(isUnknownHost ? 'unknown_host' : place));
       }
       for (const { node, names } of below) warn(record, node, names, remedy('sub_workflow'));
     }

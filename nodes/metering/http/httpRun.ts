@@ -1,10 +1,12 @@
 import {
+  isLlmRequest,
   isProviderCredential,
   isProviderHost,
   type PaidApi,
   recognizeApi,
 } from '../../../src/internal';
 import { fatalErrorOf } from '../../executions/failExecution';
+import { markUnknownHost } from '../../executions/meteredRuns';
 import { isPaid } from '../../executions/unmetered/paidNodes';
 import { fieldsOf } from '../../internals/langchain';
 import { canSendAgain, type HelperCall, urlOf } from '../../internals/requestHelpers';
@@ -16,7 +18,7 @@ import { type Attempt, NodeRequests } from '../nodeRequests';
 import type { MeteredContext } from '../tasksOfCall';
 import { attempt, type HttpAttempt, isWithinAttempt, outcomeOf } from './attempt';
 import { endpointOf } from './endpoint';
-import { type ApiRequest, readApiRequest } from './request';
+import { type ApiRequest, bodyOf, readApiRequest } from './request';
 
 /**
  * The limit on buffered media responses, in total for one run of a node. n8n normally streams media to files, but
@@ -24,7 +26,7 @@ import { type ApiRequest, readApiRequest } from './request';
  * without a price.
  */
 const MAX_MEDIA_BYTES = 128 * 2 ** 20;
-/** In the background mode of the Responses and Interactions APIs, a response with one of these statuses has no usage yet. */
+/** The response to a background request has no usage yet while it has one of these statuses. */
 const UNFINISHED: readonly unknown[] = ['queued', 'in_progress'];
 
 const TOOL = /Tool$|\.tool/;
@@ -39,7 +41,7 @@ interface Payer {
 export class HttpRun {
   /** Whether the node has called one of n8n's HTTP request helpers. */
   hasRequested = false;
-  /** Whether the node has sent a request that the provider may bill, but whose API is not recognized. */
+  /** Whether the node has sent a request that the provider may bill, but whose API or host is not recognized. */
   hasUnknownRequest = false;
   /** The error from the first request that metering rejected, for example because the wait would exceed Max Wait. */
   refusal: Error | undefined;
@@ -83,12 +85,20 @@ export class HttpRun {
    */
   readonly intercept = (call: HelperCall): Promise<unknown> => {
     this.hasRequested = true;
-    const { options, credentialType = '' } = call;
-    const url = urlOf(options);
-    const isForProvider =
-      url && (isProviderCredential(credentialType) || isProviderHost(url.hostname));
-    if (!isForProvider || isWithinAttempt()) return call.send();
-    const api = this.recognize(typeof options.method === 'string' ? options.method : 'GET', url);
+    const url = urlOf(call.options);
+    if (!url || isWithinAttempt()) return call.send();
+    const method = typeof call.options.method === 'string' ? call.options.method : 'GET';
+    if (!isProviderCredential(call.credentialType ?? '') && !isProviderHost(url.hostname)) {
+      const readBody = () => bodyOf(call.options);
+      if (method.toUpperCase() !== 'POST' || !isLlmRequest(url, readBody)) return call.send();
+      // A provider's node runs its model at whichever host its credential names, even if it adds the key by itself.
+      if (!this.isVendor) {
+        this.hasUnknownRequest = true;
+        markUnknownHost(this.context);
+        return call.send();
+      }
+    }
+    const api = this.recognize(method, url);
     if (api === 'unknown') this.hasUnknownRequest = true;
     if (typeof api === 'string') return this.background ? this.poll(call) : call.send();
     // A new request means that the node has stopped polling its previous background request. End the previous request

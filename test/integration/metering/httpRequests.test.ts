@@ -301,7 +301,7 @@ test('a node run is marked as metered only if all of its potentially paid reques
   };
   const fail = () => Promise.reject(new Error('A parameter is invalid'));
   const assistant = { type: VENDOR, parameters: { resource: 'assistant', operation: 'message' } };
-  const elsewhere = { ...post(), uri: 'https://example.org/v1/chat/completions' };
+  const elsewhere = { ...post(), uri: 'https://example.org/v1/orders' };
   expect(await isMarked((request) => request(elsewhere))).toBe(true);
   expect(await isMarked((request) => request(post('/files')), { type: VENDOR })).toBe(true);
   expect(await isMarked(fail, { type: VENDOR })).toBe(true);
@@ -310,6 +310,38 @@ test('a node run is marked as metered only if all of its potentially paid reques
   const tuning = { parameters: { method: 'POST', url: `${API}/fine_tuning/jobs` } };
   expect(await isMarked((request) => request(post('/fine_tuning/jobs')), tuning)).toBe(false);
   expect(await task.usage()).toBeUndefined();
+});
+
+// prettier-ignore
+test.each<[path: string, body: object, isLlm: boolean]>([
+  ['/v1/chat/completions', {}, true],
+  ['/v1/messages', BODY, true],
+  ['/v1/responses', { model: 'm', input: 'Hi' }, true],
+  ['/openai/deployments/m/embeddings', { input: 'Hi' }, true],
+  ['/v1/audio/transcriptions', { model: 'm' }, true],
+  ['/v21.0/1/messages', { messaging_product: 'whatsapp', to: '1', text: { body: 'Hi' } }, false],
+  ['/channels/1/messages', { content: 'Hi', model: 'Golf' }, false],
+  ['/sms/messages', { messages: [{ to: '1', text: 'Hi' }] }, false],
+  ['/surveys/1/responses', { input: 'Yes' }, false],
+  ['/cars', BODY, false],
+])('a POST to %s at an unknown host with the body %j is sent unchanged, and counts as unmetered: %s', async (path, body, isLlm) => {
+  const task = await startTask();
+  const options = { ...post('', body), uri: `https://example.org${path}` };
+  expect(await task.run(() => CHAT, (request) => request(options))).toBe(CHAT);
+  expect(task.sent[0]).toBe(options);
+  expect([task.marked(), await task.usage()]).toEqual([isLlm ? 0 : 1, undefined]);
+});
+
+test('the Custom Model Endpoint node is metered at any host', async () => {
+  const task = await startTask();
+  const type = '@n8n/n8n-nodes-langchain.customModelEndpoint';
+  const options = { ...post(), uri: 'https://gateway.example/v1/chat/completions' };
+  await task.run(
+    () => CHAT,
+    (request) => request(options),
+    { type },
+  );
+  expect(await task.usage()).toMatchObject({ calls: 1, cost_usd: 0.00225 });
 });
 
 test('a redirected request is billed with the usage of the final response', async () => {

@@ -26,6 +26,22 @@ test.each<[string, object?]>([
   [`${BASE}perplexityTool`],
   [`${BASE}mistralAi`],
   [`${BASE}messageAnAgent`],
+  [`${AI}customModelEndpoint`],
+  [`${AI}nextYearsVendorTool`],
+  [`${BASE}httpRequest`, post('https://gateway.example/v1/chat/completions')],
+  [`${BASE}httpRequest`, post('={{ $env.GATEWAY }}/models/m:generateContent')],
+  [
+    `${BASE}httpRequest`,
+    post('https://gateway.example/v1/messages', {
+      jsonBody: '={{ { model: "m", messages: $json.all } }}',
+    }),
+  ],
+  [
+    `${BASE}httpRequest`,
+    post('https://gateway.example/v1/responses', {
+      bodyParameters: { parameters: [{ name: 'model' }, { name: 'input' }] },
+    }),
+  ],
   [`${BASE}httpRequest`, post(CHAT)],
   [
     `${BASE}httpRequest`,
@@ -61,6 +77,16 @@ test.each<[string, object?]>([
   [`${AI}ollamaTool`],
   [`${AI}modelSelector`],
   [`${AI}agent`],
+  [`${AI}agentTool`],
+  [`${AI}textClassifier`],
+  [`${AI}vectorStoreOfNextYear`],
+  [
+    `${BASE}httpRequest`,
+    post('https://chat.example/channels/1/messages', {
+      jsonBody: '{"content":"The model needs input"}',
+    }),
+  ],
+  [`${BASE}httpRequest`, post('http://gpu:11434/v1/chat/completions', using('ollamaApi'))],
   ['n8n-nodes-other.openAi'],
   [`${AI}anthropic`, { resource: 'file' }],
   [`${AI}openAi`, { resource: 'assistant', operation: 'list' }],
@@ -89,6 +115,15 @@ test.each<[string, object?]>([
     expect(isPaid(nodeOf(type, parameters))).toBe(false);
   },
 );
+
+test.each([
+  ['openAiApi', true],
+  ['ollamaApi', false],
+  ['slackApi', false],
+])('a community node with the credential %s counts as paid: %s', (type, expected) => {
+  const credentials = { [type]: { id: '1', name: 'Key' } };
+  expect(isPaid({ ...nodeOf('n8n-nodes-other.summarise'), credentials })).toBe(expected);
+});
 
 test('reachableNodes follows connections and sub-nodes, and can stop at the first node from this package', () => {
   const nodes = Object.entries({
