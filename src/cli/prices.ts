@@ -1,4 +1,4 @@
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 
 import type { Command } from 'commander';
 
@@ -8,7 +8,8 @@ import { invalidValue } from '../core/values/text';
 import { readDate } from '../core/values/dates';
 import { BUNDLED, bundledProviders, type ListedProvider } from '../costs/priceList';
 import { isPriceListOld, oldPriceListWarning } from '../costs/priceListAge';
-import { parsePriceList, PRICE_LIST_URL } from '../costs/priceListFile';
+import { misspeltFields, parsePriceList, PRICE_LIST_URL } from '../costs/priceListFile';
+import { type Review, reviewPriceList } from '../costs/priceListReview';
 import { REFRESH_MS } from '../costs/redisCache';
 import {
   isInUse,
@@ -16,6 +17,7 @@ import {
   removePriceList,
   storePriceList,
 } from '../costs/storedPriceList';
+import { readTextFile } from '../messages/body';
 import { type RedisClient, withRedis } from '../redis/client';
 import {
   formatJson,
@@ -55,13 +57,24 @@ export function addPricesCommand(program: Command, terminal: Terminal): void {
       'date of the list, such as 2026-12-24 (default: the modification date of the file)',
     )
     .action(async (file: string, flags: ServerFlags & { readonly date?: string }) => {
-      const { providers, changed } = await readList(file);
+      const { providers, changed, changes, warnings } = await readList(file);
       const date = flags.date === undefined ? changed : readDayFlag(flags.date);
       checkDate(date, flags.date === undefined ? `The date of ${file}` : '--date');
       if (flags.date === undefined) await checkLooksNewer(providers, file);
       await using(flags, (redis) => storePriceList(redis, date, providers));
       const loaded = `Loaded the price list of ${date} with ${modelsOf(providers).size} models.`;
-      terminal.out(formatLines([`${loaded} ${TAKES_EFFECT}`, ...ageWarnings(date)]));
+      const differences =
+        changes.length > 0
+          ? ['These prices differ from the bundled list:', ...changes.map((line) => `  ${line}`)]
+          : ['No price differs from the bundled list.'];
+      terminal.out(
+        formatLines([
+          ...differences,
+          `${loaded} ${TAKES_EFFECT}`,
+          ...warnings,
+          ...ageWarnings(date),
+        ]),
+      );
     });
 
   withRedisFlags(command.command('reset'))
@@ -87,13 +100,17 @@ async function readStatus(redis: RedisClient): Promise<Status> {
   const why = stored?.providers ? 'is older than the bundled list' : 'cannot be read';
   const ignored = `The loaded list of ${stored?.date} is ignored, because it ${why}. Load a newer list, or run "agent-swarm prices reset".`;
   const loaded = isInUse(stored) ? stored : undefined;
+  const unusable = (loaded?.ignored ?? []).map(
+    (model) =>
+      `The loaded entry ${model} is ignored, because its prices are null or in LiteLLM's format. Correct the list, and load it again.`,
+  );
   const date = loaded?.date ?? BUNDLED.date;
   return {
     source: loaded ? 'loaded' : 'bundled',
     date,
     models: modelsOf(loaded?.providers ?? (await bundledProviders())).size,
     bundled_date: BUNDLED.date,
-    warnings: [...(stored && !loaded ? [ignored] : []), ...ageWarnings(date)],
+    warnings: [...(stored && !loaded ? [ignored] : unusable), ...ageWarnings(date)],
   };
 }
 
@@ -111,16 +128,30 @@ const ageWarnings = (date: string) => (isPriceListOld(date) ? [oldPriceListWarni
 const modelsOf = (providers: readonly ListedProvider[]) =>
   new Set(providers.flatMap(({ id, models }) => models.map((model) => `${id} ${model.id}`)));
 
-/** @throws ValidationError if the file is unreadable, too large or not a price list */
-async function readList(file: string): Promise<{ providers: ListedProvider[]; changed: string }> {
+interface ListFile extends Review {
+  readonly providers: ListedProvider[];
+  /** The modification date of the file. */
+  readonly changed: string;
+}
+
+/** @throws ValidationError if the file is unreadable, too large or not a valid price list */
+async function readList(file: string): Promise<ListFile> {
   const hint = `Download ${PRICE_LIST_URL} and pass the path of the file.`;
   const unreadable = ({ code }: NodeJS.ErrnoException) => {
     throw new ValidationError(file, `cannot be read (${code})`, hint);
   };
   const { size, mtime } = await stat(file).catch(unreadable);
   if (size > MAX_BYTES) throw new ValidationError(file, 'is too large for a price list', hint);
-  const providers = parsePriceList(await readFile(file, 'utf8').catch(unreadable), file);
-  return { providers, changed: mtime.toISOString().slice(0, 10) };
+  const json = await readTextFile(file, file);
+  const providers = parsePriceList(json, file);
+  // Parse the bundled list too, so that both lists have the same fields when they are compared.
+  const bundled = parsePriceList(JSON.stringify(await bundledProviders()), 'The bundled list');
+  const { changes, warnings } = reviewPriceList(providers, bundled, file);
+  return {
+    ...{ providers, changes },
+    warnings: [...misspeltFields(json), ...warnings],
+    changed: mtime.toISOString().slice(0, 10),
+  };
 }
 
 const DATE_HINT = 'Specify the date on which the list was downloaded, as in --date 2026-12-24.';

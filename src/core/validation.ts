@@ -41,6 +41,25 @@ export function spellingsOf(known: readonly string[]): (written: string) => stri
   };
 }
 
+/** Returns the known name that is closest to `written`, if they differ in at most two characters apart from case. */
+export function likelySpelling(written: string, known: readonly string[]): string | undefined {
+  const isWithin = (edits: number, one: string, other: string): boolean => {
+    if (edits < 0 || Math.abs(one.length - other.length) > edits) return false;
+    if (one === '' || other === '') return true;
+    const [rest, otherRest] = [one.slice(1), other.slice(1)];
+    if (one[0] === other[0]) return isWithin(edits, rest, otherRest);
+    const pairs = [
+      [rest, other],
+      [one, otherRest],
+      [rest, otherRest],
+    ] as const;
+    return pairs.some(([left, right]) => isWithin(edits - 1, left, right));
+  };
+  const within = (edits: number) =>
+    known.find((name) => isWithin(edits, written.toLowerCase(), name));
+  return within(1) ?? within(2);
+}
+
 const TYPES: Readonly<Record<string, string>> = {
   string: 'a string',
   number: 'a number',

@@ -54,6 +54,18 @@ export function baseRatesOf(used: Billed): string[] {
 
 const MODALITIES: readonly Modality[] = ['audio', 'image', 'video'];
 
+/** The keys of all rates that `billOf` reads. */
+export const RATE_KEYS: readonly string[] = [
+  ...['input_mtok', 'output_mtok', 'cache_read_mtok', 'cache_write_mtok', 'cache_write_1h_mtok'],
+  ...MODALITIES.flatMap((one) => [
+    `input_${one}_mtok`,
+    `output_${one}_mtok`,
+    `cache_${one}_read_mtok`,
+  ]),
+  ...[...Object.values(TOOL_RATES), ...Object.values(UNIT_RATES)].map(([key]) => key),
+  'requests_kcount',
+];
+
 /**
  * Calculates the cost of an LLM request.
  *

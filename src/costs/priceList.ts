@@ -246,7 +246,7 @@ function entryOf(list: PriceList, provider: ListedProvider, name: string): ListE
  * Returns the rest of a lower-case `name` after the part that the rule matches, or undefined if the rule does not
  * match.
  */
-function remainderAfter(match: Match, name: string): string | undefined {
+export function remainderAfter(match: Match, name: string): string | undefined {
   if ('equals' in match) return name === match.equals.toLowerCase() ? '' : undefined;
   if ('ends_with' in match) return name.endsWith(match.ends_with.toLowerCase()) ? '' : undefined;
   if ('or' in match || 'and' in match) {

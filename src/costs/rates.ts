@@ -59,9 +59,8 @@ export function listedRates(
   { model, isGuess, isBorrowed }: ListEntry,
   { input, serviceTier, at, baseRates = ['input_mtok'] }: RateConditions,
 ): AppliedRates | undefined {
-  const listed = ratesAt(standardPrices(model, at), input);
-  const isFree = Object.keys(listed).length === 0;
-  if (isFree) return { rates: { input_mtok: 0, output_mtok: 0 }, isEstimate: isGuess };
+  const listed = standardRates(model, at, input);
+  if (listed === FREE) return { rates: listed, isEstimate: isGuess };
   if (!baseRates.some((key) => key in listed)) return undefined;
   const correction = CORRECTIONS.find(
     (each) =>
@@ -94,6 +93,14 @@ export function scaleTokenRates(rates: Rates, factorOf: (key: string) => number)
     ([key, rate]) => [key, rate && key.endsWith('_mtok') ? rate * factorOf(key) : rate] as const,
   );
   return Object.fromEntries(scaled);
+}
+
+const FREE: Rates = { input_mtok: 0, output_mtok: 0 };
+
+/** Returns the rates of the standard tier for a prompt of `input` tokens. A list marks a free model with empty prices. */
+export function standardRates(model: ListedModel, at: number, input = 0): Rates {
+  const prices = standardPrices(model, at);
+  return Object.keys(prices).length === 0 ? FREE : ratesAt(prices, input);
 }
 
 function standardPrices({ prices }: ListedModel, at: number): ListedPrices {

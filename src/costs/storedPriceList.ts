@@ -3,11 +3,12 @@ import type { RedisClient } from '../redis/client';
 import {
   BUNDLED,
   bundledList,
+  type ListedModel,
   type ListedProvider,
   type PriceList,
   priceListOf,
 } from './priceList';
-import { parsePriceList } from './priceListFile';
+import { parsePriceList, pricesOf } from './priceListFile';
 import { RedisCache } from './redisCache';
 
 /*
@@ -20,6 +21,8 @@ export interface StoredPriceList {
   readonly digest: string;
   /** Undefined if this release cannot parse the stored list. */
   readonly providers: readonly ListedProvider[] | undefined;
+  /** The models that are left out of `providers`, because their prices are null or in LiteLLM's format. */
+  readonly ignored: readonly string[];
 }
 
 export async function storePriceList(
@@ -45,11 +48,32 @@ export async function readStoredPriceList(
   );
   if (!date || !digest) return undefined;
   try {
-    return { date, digest, providers: parsePriceList(providers ?? '', 'The stored price list') };
+    const parsed = parsePriceList(providers ?? '', 'The stored price list');
+    return {
+      ...{ date, digest },
+      providers: parsed.map((one) => ({ ...one, models: one.models.filter(isUsable) })),
+      ignored: parsed.flatMap(({ id, models }) =>
+        models.filter((model) => !isUsable(model)).map((model) => `${id} ${model.id}`),
+      ),
+    };
   } catch {
-    return { date, digest, providers: undefined };
+    return { date, digest, providers: undefined, ignored: [] };
   }
 }
+
+/**
+ * Whether a stored entry may override the bundled prices. Earlier releases also stored entries with null prices, and with
+ * LiteLLM's keys.
+ *
+ * @compat 1.2.0 data
+ */
+const isUsable = (model: ListedModel): boolean =>
+  pricesOf(model).every(
+    (prices) =>
+      prices.input_mtok !== null &&
+      prices.output_mtok !== null &&
+      !Object.keys(prices).some((key) => key.includes('cost_per')),
+  );
 
 /** Whether the stored list is valid and at least as recent as the bundled list, which may be newer after an upgrade. */
 export const isInUse = (

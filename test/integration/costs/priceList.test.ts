@@ -2,7 +2,7 @@ import { mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { BUNDLED, bundledProviders } from '../../../src/costs/priceList';
+import { BUNDLED, bundledProviders, type ListedPrices } from '../../../src/costs/priceList';
 import { loadPricing } from '../../../src/costs/pricing';
 import { storePriceList } from '../../../src/costs/storedPriceList';
 import type { CallUsage, ModelRequest } from '../../../src/domain/llmRequest';
@@ -64,6 +64,9 @@ const NEW_MODEL = {
 const SMALL_LIST = [
   { id: 'openai', api_pattern: 'https://api\\.openai\\.com', models: [NEW_MODEL] },
 ];
+const listWith = (prices: ListedPrices, id = 'gpt-5-mini') => [
+  { id: 'openai', api_pattern: 'https://', models: [{ id, match: { equals: id }, prices }] },
+];
 const TODAY = new Date().toISOString().slice(0, 10);
 
 const prices = (...args: string[]) => runCli(['prices', ...args, ...redisOf(world)]);
@@ -110,6 +113,7 @@ test("a price list that includes every bundled model takes its date from the fil
 
 test.each<[problem: string, content: unknown, changed: string, ...flags: string[]]>([
   ['is not a list of providers', {}, TODAY],
+  ['has null as the price "input_mtok"', listWith({ input_mtok: null }), TODAY, '--date', TODAY],
   ['so it may be older', SMALL_LIST, TODAY],
   ['before the date of the bundled price list', SMALL_LIST, '2026-01-01'],
   ['before the date of the bundled price list', SMALL_LIST, TODAY, '--date', '2026-01-01'],
@@ -128,6 +132,31 @@ test('the "prices load" command reports the name of a missing file', async () =>
   expect((await prices('load', join(folder, 'none.json'))).error).toContain(
     'none.json cannot be read',
   );
+});
+
+test('the "prices load" command reads UTF-16, and prints the changed prices and the warnings', async () => {
+  const file = join(folder, 'windows.json');
+  const list = listWith({ input_mtok: 1, output_mtok: 2, cache_red_mtok: 0.1 });
+  await writeFile(file, `\uFEFF${JSON.stringify(list)}`, 'utf16le');
+  const { out } = await prices('load', file, '--date', TODAY);
+  expect(out).toContain('openai gpt-5-mini: input_mtok $1 (was $0.25), output_mtok $2,');
+  expect(out).toContain('Did you mean "cache_read_mtok"?');
+});
+
+test.each([{ input_mtok: null, output_mtok: null }, { input_cost_per_token: 1e-6 }])(
+  'a stored entry with the prices %j leaves the bundled price in place, and the CLI says so',
+  async (stored) => {
+    const { redis, price } = await newProcess();
+    await storePriceList(redis, TODAY, listWith(stored));
+    expect(await price('gpt-5-mini')).toMatchObject({ cost: 450_000, listDate: BUNDLED.date });
+    expect((await prices()).out).toContain('The loaded entry openai gpt-5-mini is ignored');
+  },
+);
+
+test('a stored entry whose only price is null is unpriced rather than free', async () => {
+  const { redis, price } = await newProcess();
+  await storePriceList(redis, TODAY, listWith({ cache_read_mtok: null }, 'gpt-9'));
+  expect(await price('gpt-9')).toBeUndefined();
 });
 
 test('a loaded price list that is older than the bundled list is ignored, and the CLI says so', async () => {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 
 import { calcPrice } from '@pydantic/genai-prices';
 
+import { formatError } from '../../../src/core/errors';
 import { DAY_MS } from '../../../src/core/time';
 import {
   BUNDLED,
@@ -107,7 +108,9 @@ test("a price is marked as a guess if the price lists match only a prefix of the
 });
 
 test.each([
-  ['<html>', 'is not valid JSON'],
+  ['<html>', 'is not JSON'],
+  ['[\n{"id":1,}]', 'is not JSON: see line 2'],
+  ['{"gpt-5":{"input_cost_per_token":1}}', "This is LiteLLM's format"],
   ['{"gpt-5":{}}', 'is not a list of providers'],
   ['[]', 'has no models'],
   ['[1]', 'invalid value at 0'],
@@ -115,7 +118,18 @@ test.each([
     listOf({ ...OPUS, prices: { input_mtok: -1 } }),
     'at anthropic > models > claude-opus-5 > prices',
   ],
-  [listOf({ ...OPUS, prices: { input_mtok: '5' } }), 'claude-opus-5 > prices'],
+  [
+    listOf({ ...OPUS, prices: { input_mtok: '5' } }),
+    'prices > input_mtok. Write the price as a number, without quotes',
+  ],
+  [
+    listOf({ ...OPUS, prices: [{ prices: { input_mtok: '5' } }] }),
+    'prices > 0 > prices > input_mtok. Write',
+  ],
+  [
+    listOf({ ...OPUS, match: { equal: 'a' } }),
+    'claude-opus-5 > match. A match has one of the keys equals',
+  ],
   [
     listOf({ ...OPUS, prices: [{ constraint: { weekday: 1 }, prices: {} }] }),
     'claude-opus-5 > prices',
@@ -123,6 +137,8 @@ test.each([
   [listOf({ ...OPUS, prices: { input: 5, output: 25 } }), 'claude-opus-5 > prices'],
   [listOf({ ...OPUS, prices: undefined }), 'claude-opus-5 > prices'],
   [listOf({ ...OPUS, match: { regex: '(' } }), 'claude-opus-5 > match'],
-])('the price list file %s is rejected: %s', (json, problem) => {
-  expect(() => parsePriceList(json, 'file')).toThrow(problem);
+])('the price list file %s is rejected: %s', async (json, problem) => {
+  const parse = async () => parsePriceList(json, 'file');
+  const error = await parse().catch(formatError);
+  expect(error).toContain(problem);
 });
