@@ -29,9 +29,10 @@ export interface ApiRequest extends Target {
 }
 
 interface Sender {
-  readonly node: INode;
+  /** The response is reused only if the node is known, because its settings determine what it exposes. */
+  readonly node?: INode;
   /** The result of `HelperCall.readCredential`. */
-  readonly credential: Fields | undefined;
+  readonly credential?: Fields | undefined;
   /** Whether the node polls for the result of a background request, whose usage arrives only then. */
   readonly isPolled?: boolean;
 }
@@ -41,7 +42,7 @@ const MEDIA_MODELS = /-(?:image|tts)\b/;
 export function readApiRequest(
   target: Target,
   estimating: Estimating,
-  { node, credential, isPolled }: Sender,
+  { node, credential, isPolled }: Sender = {},
 ): ApiRequest {
   const { api, options } = target;
   const body = bodyOf(options);
@@ -66,6 +67,7 @@ export function readApiRequest(
     messages.length > 0 &&
     !body.stream &&
     isStateless(model, body) &&
+    node !== undefined &&
     !exposesMoreThanContent(node, target, body);
   const { body: _body, form: _form, formData: _formData, ...transport } = options;
   const reuse: PlainReuse<unknown> = {

@@ -1,5 +1,3 @@
-import type { INode } from 'n8n-workflow';
-
 import { outcomeOf } from '../../../../../nodes/metering/http/attempt';
 import { endpointOf } from '../../../../../nodes/metering/http/endpoint';
 import { readApiRequest } from '../../../../../nodes/metering/http/request';
@@ -19,10 +17,7 @@ async function meter(address: string, model: string, response: object, ownPrices
   const api = recognizeApi('POST', url) as PaidApi;
   const options = { body: { model, input: 'Hi' } };
   const target = { api, url, options, credentialType: undefined, credential: {} };
-  const sent = readApiRequest(target, DEFAULTS, {
-    node: { parameters: {} } as INode,
-    credential: {},
-  });
+  const sent = readApiRequest(target, DEFAULTS);
   const withRedis = () => Promise.reject(new Error('no Redis'));
   const pricing = await loadPricing({ model: endpointOf(target), ownPrices, withRedis });
   const { used } = outcomeOf(sent, response);
