@@ -50,7 +50,7 @@ export function interceptRequests(
   // Do not modify helpers that are inherited from a prototype, because other runs could share them.
   if (!Object.hasOwn(context, 'helpers')) return false;
   const { helpers } = context;
-  const credentials = new Map<string, unknown>();
+  const credentials = new Map<string, Promise<unknown>>();
   const keyOf = (type: unknown, index: unknown) => JSON.stringify([type, index ?? 0]);
   let highestIndex: number | undefined;
   let paginates = false;
@@ -64,7 +64,7 @@ export function interceptRequests(
   // Keep the credentials that the node reads, because reading them again would query n8n's database. Their fields may
   // be expressions, so keep them per item.
   wrapMethod(context, 'getCredentials', ([type, index], original) => {
-    const reading = original();
+    const reading = original() as Promise<unknown>;
     credentials.set(keyOf(type, index), reading);
     return reading;
   });

@@ -6,6 +6,7 @@ import {
   aiNode,
   calculator,
   CALLS_OF_AN_AGENT,
+  chainRoot,
   MODEL_LINKS,
   openAiModel,
   startAgentWorld,
@@ -21,10 +22,11 @@ const FAILS_ONCE: NonNullable<WitnessOptions['answer']> = (_key, count) => (coun
 /** Defines the tests of agents and chains whose tasks are retried or stopped, for regular or queue mode. */
 export function testRepeatedAgents(mode: 'single' | 'queue'): void {
   let world: AgentWorld;
-  let parsed = 0;
+  /** The models whose next response is not JSON. */
+  const unparsable = new Set(['parsed', 'rejected']);
   beforeAll(async () => {
     const answer = ({ model }: { model: string }) =>
-      model !== 'parsed' || (parsed += 1) > 1 ? '{"output": {"sum": 4}}' : 'four';
+      unparsable.delete(model) ? 'four' : '{"output": {"sum": 4}}';
     world = await startAgentWorld(
       mode,
       { toolCalls: TWO_TOOL_CALLS, answer },
@@ -84,6 +86,22 @@ export function testRepeatedAgents(mode: 'single' | 'queue'): void {
     await send('parsed', 'a');
     expect(await world.tasks.inState('parsed', 'done')).toMatchObject({ attempts: '2' });
     expect(callsOf('parsed')).toHaveLength(2);
+  });
+
+  test("a sub-workflow's response is requested again after its caller has failed on it twice", async () => {
+    const { node, n8n } = world;
+    const models = [node.limitedModel('rejected'), openAiModel(world, 'rejected')];
+    const links = [...inTurn('Called', 'Root'), ...MODEL_LINKS];
+    const { id } = await publish(
+      n8n,
+      draft('asks', [node.called(), chainRoot(), ...models], links),
+    );
+    const parameters = { mode: 'raw', jsonOutput: '={{ $json.text }}' };
+    const path = [node.trigger('rejected', SOON), node.call(id), { ...node.forget(), parameters }];
+    await publish(n8n, draft('rejected', path, inTurn(...path.map(({ name }) => name))));
+    await send('rejected', 'a');
+    expect(await world.tasks.inState('rejected', 'done')).toMatchObject({ attempts: '2' });
+    expect(callsOf('rejected')).toHaveLength(2);
   });
 
   test('stopping a task aborts its running LLM request, and no later node runs', async () => {

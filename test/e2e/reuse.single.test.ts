@@ -50,13 +50,15 @@ interface Workflow {
   readonly others?: readonly NodeDraft[];
   readonly links?: readonly Link[];
   readonly model?: object;
+  readonly openAi?: AgentWorld['openAi'];
 }
 
 /** Runs one task until it is done, and returns its record. */
-async function runTask(queue: string, { path, others = [], links = [], model }: Workflow) {
+async function runTask(queue: string, workflow: Workflow) {
+  const { path, others = [], links = [], model, openAi = world.openAi } = workflow;
   const { node, n8n } = world;
   const trigger = node.trigger(queue, { initialBackoffSeconds: 0.05, maxSnoozes: 3 });
-  const models = [node.limitedModel(queue), openAiModel(world, queue, 1.3, model)];
+  const models = [node.limitedModel(queue), openAiModel({ ...world, openAi }, queue, 1.3, model)];
   const all = [...inTurn('Trigger', ...path.map(({ name }) => name)), ...MODEL_LINKS, ...links];
   await publish(n8n, draft(queue, [trigger, ...path, ...others, ...models], all));
   await world.plain.publish(queue, { task_id: queue, intent: 'ask', data: { text: 'A text.' } });
@@ -95,11 +97,17 @@ test('a retry does not reuse a response if the document in Chat Messages has cha
   expect(await secondOutput('documents', { path: [root] })).toBe('BOB 2');
 });
 
-test('a retry does not reuse a response if the first of two images has changed', async () => {
-  const messageValues = [`=https://example.com/${CUSTOMER}.png`, 'https://example.com/a.png'].map(
-    (imageUrl) => ({ type: 'HumanMessagePromptTemplate', messageType: 'imageUrl', imageUrl }),
-  );
-  await secondOutput('images', { path: [chain('Compare.', { messages: { messageValues } })] });
+test("a retry does not reuse a response if an expression in the model's credential selects another customer", async () => {
+  const header = { header: true, headerName: 'x-customer', headerValue: `=${CUSTOMER}` };
+  const data = { apiKey: 'any', url: world.provider.url, ...header };
+  const openAi = await world.n8n.api.createCredential({ name: 'header', type: 'openAiApi', data });
+  expect(await secondOutput('header', { path: [chain('Report.')], openAi })).toBe('nobody 2');
+});
+
+test('a retry does not reuse a response about an image URL, because the image may have changed', async () => {
+  const imageUrl = 'https://example.com/a.png';
+  const messageValues = [{ type: 'HumanMessagePromptTemplate', messageType: 'imageUrl', imageUrl }];
+  await secondOutput('images', { path: [chain('Describe.', { messages: { messageValues } })] });
   expect(requestsOf('images')).toHaveLength(2);
 });
 

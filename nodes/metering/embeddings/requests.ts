@@ -11,7 +11,7 @@ import { baseUrlOf, gatewayOf, limitNameOf } from '../../internals/modelIdentity
 import { modelNameIn, tokensOf } from '../measure';
 import type { Endpoint } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
-import { type Attempt, type PlainRequest, NodeRequests } from '../nodeRequests';
+import { type Attempt, type PlainRequest, type PlainReuse, NodeRequests } from '../nodeRequests';
 import type { Responder } from '../responders';
 import { observeCall } from '../responseHeaders';
 import { factsOfVectors, packVectors, unpackVectors } from './storedVectors';
@@ -35,6 +35,22 @@ function charsIn(input: unknown): number {
     0,
   );
 }
+
+export const reuseOfEmbeddings = (
+  model: string,
+  responder: Responder | undefined,
+  request: EmbeddingsRequest,
+): PlainReuse<unknown> => ({
+  responder,
+  content: {
+    model,
+    settings: [request.method],
+    messages: [{ role: 'user', content: JSON.stringify(request.input) }],
+  },
+  isNeverAtFault: true,
+  factsOf: factsOfVectors,
+  restore: (stored) => request.responseOf(unpackVectors(stored)),
+});
 
 /** Meters the requests of one embeddings model. */
 export class EmbeddingsRequests {
@@ -86,17 +102,7 @@ export class EmbeddingsRequests {
       endpoint,
       request: { model, input, output: 0, maxOutput: 0 },
       canResend: true,
-      reuse: {
-        responder: this.responder,
-        content: {
-          model,
-          settings: [request.method],
-          messages: [{ role: 'user', content: JSON.stringify(request.input) }],
-        },
-        isNeverAtFault: true,
-        factsOf: factsOfVectors,
-        restore: (stored) => request.responseOf(unpackVectors(stored)),
-      },
+      reuse: reuseOfEmbeddings(model, this.responder, request),
       send: () => this.attempt(request, input, providerErrors),
     };
     const response = await request.withRetries(async () => {
