@@ -94,7 +94,8 @@ export function readMeteringPlan(
 ): MeteringPlan | undefined {
   const read = (name: string, otherwise: unknown): unknown =>
     context.getNodeParameter(name, 0, otherwise);
-  if (!behaviourOf(context.getNode()).metersRequests) return undefined;
+  const { metersRequests, passesRefusalOn } = behaviourOf(context.getNode());
+  if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   const { name: trigger } = context.getNode();
   const options = fieldsOf(read('options.llmRequests.values', {}));
@@ -113,6 +114,7 @@ export function readMeteringPlan(
     }),
     timeZone: budgetTimeZone(context),
     maxMs,
+    passesRefusalOn,
     maxOutputTokens: unboundedOutput,
     reusesResponses: readFlagField(context, options.reuseAnswers ?? true, 'Reuse Responses'),
     prices: readModelPrices(rowsOf(read('options.prices', {}))),

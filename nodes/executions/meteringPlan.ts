@@ -16,6 +16,8 @@ export interface MeteringPlan {
   /** The number of output tokens to reserve for a request that sets no maximum. */
   readonly maxOutputTokens?: number | undefined;
   readonly reusesResponses: boolean;
+  /** See the difference of the same name in `versions.ts`. */
+  readonly passesRefusalOn?: boolean | undefined;
   readonly prices: readonly (OwnPrices & { readonly model: string })[];
 }
 

@@ -36,6 +36,19 @@ export function graphOf(context: object): WorkflowGraph {
 export const isConnected = (context: Pick<IExecuteFunctions, 'getNode'>, output: number): boolean =>
   Boolean(graphOf(context).connections[context.getNode().name]?.main?.[output]?.length);
 
+/**
+ * Returns whether a model sub-node is the primary model of an agent or chain that has a fallback model. A model that is
+ * connected to both inputs is its own fallback, and so the last in line.
+ */
+export function isBeforeFallback(context: object, model: string, parent: INode): boolean {
+  if (parent.parameters.needsFallback !== true) return false;
+  const inputs = (graphOf(context).connections[model]?.ai_languageModel ?? [])
+    .flatMap((links) => links ?? [])
+    .filter(({ node }) => node === parent.name);
+  // n8n fails the parent if its Fallback Model input is empty, so the switch alone proves that there is a fallback.
+  return inputs.length > 0 && inputs.every(({ index }) => index === 0);
+}
+
 export const recordOf = (context: object): IRunExecutionData | undefined =>
   undeclared(context).runExecutionData;
 

@@ -72,6 +72,7 @@ export class ExecutionMeter {
       tenants: { first: tenant, payer: tenant, areSeveral: tasks.hasSeveralTenants === true },
       view: summaryView(context, trigger, () => meter.money.limit),
       isStrict: true,
+      passesRefusalOn: this.plan.passesRefusalOn === true,
       pricesIn: trigger,
       readBudgets: (payer) => [
         ...inheritBudgets(context, index, payer),

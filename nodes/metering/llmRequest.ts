@@ -63,6 +63,8 @@ export interface Meter {
   readonly task: TaskRequests | undefined;
   /** Aborts when n8n cancels the execution. */
   readonly cancelled: AbortSignal | undefined;
+  /** Whether the node gets the provider's last response, instead of this package's error, if resending is given up. */
+  readonly passesRefusalOn: boolean;
   optionsAt(endpoint: Endpoint, model: string): Promise<Omit<MeterOptions, 'beginCall' | 'signal'>>;
   /** Fails the execution after a budget has rejected a request. */
   endExecution(error: NodeOperationError): Promise<void>;
@@ -75,6 +77,8 @@ export interface RequestDescription {
   readonly request: ModelRequest;
   /** How to cache the response for later attempts of the task. Set only for stateless requests. */
   readonly reuse?: Reuse | undefined;
+  /** Whether the workflow has another model that takes over if this request fails. */
+  readonly hasFallback?: boolean | undefined;
 }
 
 export type Outcome = Success | Failure;
@@ -156,20 +160,25 @@ export class LlmRequest {
     const { meter } = this;
     const fatal = meter.fatalError();
     if (fatal) throw this.abandon(fatal);
-    const { endpoint, request } = this.described;
+    const { endpoint, request, hasFallback } = this.described;
     const options = await meter.optionsAt(endpoint, request.model);
     const { rateLimit } = options;
     const signal = AbortSignal.any([this.stopped, this.closing]);
     this.accounting = {
       rateLimit,
-      metered: new MeteredRequest(request, { ...options, beginCall: meter.limiter.begin, signal }),
+      metered: new MeteredRequest(request, {
+        ...options,
+        hasFallback,
+        signal,
+        beginCall: meter.limiter.begin,
+      }),
       entry: meter.view.enter({
         rate_limit: rateLimit,
         model: request.model,
         estimated: tokensShown(request),
       }),
     };
-    await this.admitted(this.accounting, this.accounting.metered.admit());
+    await this.admitted(this.accounting.metered.admit());
   }
 
   /** Whether the provider would reject the same request again. */
@@ -182,9 +191,15 @@ export class LlmRequest {
     return this.sent.metered.shouldWaitOut(this.attemptOf(failure).error);
   }
 
-  /** Records a failed attempt, and waits until the request may be sent again. Throws like `begin`. */
-  async retry(failure: Failure): Promise<void> {
-    await this.admitted(this.sent, this.sent.metered.retry(this.attemptOf(failure)));
+  /**
+   * Records a failed attempt, and waits until the request may be sent again. Throws like `begin`.
+   *
+   * @returns false if the request has ended instead, and the node must get the failed attempt's response
+   */
+  async retry(failure: Failure): Promise<boolean> {
+    const passesOn = this.meter.passesRefusalOn || this.described.hasFallback;
+    const admission = this.sent.metered.retry(this.attemptOf(failure));
+    return await this.admitted(admission, passesOn ? failure : undefined);
   }
 
   /** Records the outcome and the usage of the request, and caches a successful response. Never rejects. */
@@ -247,23 +262,34 @@ export class LlmRequest {
     return recorded;
   }
 
-  /** Waits for an attempt to be admitted. A budget's rejection also fails the execution. */
-  private async admitted(
-    { metered, rateLimit, entry }: Accounting,
-    admission: Promise<void>,
-  ): Promise<void> {
+  /**
+   * Waits for an attempt to be admitted, and returns whether to send it.
+   *
+   * @param last the failure with which the request ends, instead of throwing, if the rate limit rejects the attempt
+   */
+  private async admitted(admission: Promise<void>, last?: Failure): Promise<boolean> {
+    const { metered, rateLimit, entry } = this.sent;
     try {
       await admission;
     } catch (error) {
+      if (last && error instanceof RateLimitRefusal) {
+        this.abandon(last.error);
+        entry.ended({ ...factsOf(metered, undefined), failed: 'refused' });
+        return false;
+      }
       const shown = this.abandon(await this.errorOf(rateLimit, error));
       entry.refused(shown);
-      if (error instanceof BudgetRefusal && error.outcome) await this.meter.endExecution(shown);
+      // A fallback model would take over after any error, so end the execution even if the budget is only reserved.
+      const isFatal =
+        error instanceof BudgetRefusal && (error.outcome ?? this.described.hasFallback);
+      if (isFatal) await this.meter.endExecution(shown);
       throw shown;
     }
-    if (!this.isOver) return;
+    if (!this.isOver) return true;
     // The node gave up while the request waited, so release its reservations.
     entry.ended({ ...factsOf(metered, undefined), failed: 'not_sent' });
     await metered.withdraw();
+    return false;
   }
 
   private async errorOf(rateLimit: string, error: unknown): Promise<NodeOperationError> {

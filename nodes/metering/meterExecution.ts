@@ -8,7 +8,7 @@ import { callersOf } from '../internals/executionRecord';
 import { replaceNodeTypes } from '../internals/nodeTypes';
 import { reportMissing } from '../internals/report';
 import type { Adapter } from './adapter';
-import { chatModelAdapter } from './chatModels/adapter';
+import { chatModelAdapter, modelSelectorAdapter } from './chatModels/adapter';
 import { outputParserAdapter } from './chatModels/outputParsers';
 import { embeddingsAdapter, sharedStoreAdapter } from './embeddings/adapter';
 import { ExecutionMeter } from './executionMeter';
@@ -25,6 +25,7 @@ import type { MeteredContext } from './tasksOfCall';
 const ADAPTERS: readonly Adapter[] = [
   httpAdapter,
   chatModelAdapter,
+  modelSelectorAdapter,
   outputParserAdapter,
   embeddingsAdapter,
   sharedStoreAdapter,

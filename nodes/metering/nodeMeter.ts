@@ -16,7 +16,7 @@ import type { CallTasks, MeteredContext } from './tasksOfCall';
 import type { Tenants } from './tenant';
 
 /** The inputs for a `NodeMeter`, read from the settings of Rate-Limited Chat Model or Agent Swarm Trigger. */
-export interface MeterSource extends MoneySource, LimiterSource {
+export interface MeterSource extends MoneySource, LimiterSource, Pick<Meter, 'passesRefusalOn'> {
   readonly context: MeteredContext;
   readonly itemIndex: number;
   readonly settings: GateSettings;
@@ -39,6 +39,7 @@ export class NodeMeter implements Meter {
   /** Undefined if the execution has no task, such as a test run or a chat. Also undefined in a manual retry. */
   readonly task: TaskRequests | undefined;
   readonly cancelled: AbortSignal | undefined;
+  readonly passesRefusalOn: boolean;
 
   private constructor(
     readonly source: MeterSource,
@@ -47,6 +48,7 @@ export class NodeMeter implements Meter {
     const { context, redis, tasks } = source;
     this.node = context.getNode();
     this.view = source.view;
+    this.passesRefusalOn = source.passesRefusalOn;
     this.limiter = limiterOf(source);
     this.cancelled = context.getExecutionCancelSignal?.();
     const [token, ...others] = tasks.tasks;

@@ -78,8 +78,7 @@ export class NodeRequests {
         const cutOff = () => request.cutOff();
         this.recordings.push(ended.then((late) => request.end(late), cutOff));
       } else if ('error' in outcome && plain.canResend && request.shouldWaitOut(outcome)) {
-        await request.retry(outcome);
-        continue;
+        if (await request.retry(outcome)) continue;
       } else {
         await request.end(outcome);
       }

@@ -109,6 +109,8 @@ const SINCE = {
   leavesShareOfSlots: 4,
   /** The trigger never puts tasks of different tenants into one batch. */
   batchesPerTenant: 4,
+  /** If a request gives up waiting after a 429, its node gets that response, instead of an error of the rate limit. */
+  passesRefusalOn: 4,
 } as const;
 
 export type Difference = keyof typeof SINCE;

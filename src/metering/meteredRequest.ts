@@ -36,6 +36,11 @@ export interface MeterOptions {
   readonly tenant: string;
   /** Maximum total wait in ms. With 0, the request fails instead of waiting. */
   readonly maxMs: number;
+  /**
+   * Whether another model takes over if this request fails. The request then neither waits for the end of a block nor
+   * is resent after a 429. It still waits for capacity, for a pause and for the budgets.
+   */
+  readonly hasFallback?: boolean | undefined;
   /** The ID of the current execution, followed by its parent's ID if it is a sub-workflow. */
   readonly executions: readonly string[];
   /** The prefix of the key under which typical response lengths are tracked. The model name is appended. */
@@ -180,7 +185,12 @@ export class MeteredRequest {
   /** Whether to wait and resend the request: the error is a temporary rate limit, and Max Wait has not run out. */
   shouldWaitOut(error: RunError): boolean {
     const failure = failureOf(error);
-    return failure.kind === 'refused' && failure.isRateLimit && this.leftMs > 0;
+    return (
+      failure.kind === 'refused' &&
+      failure.isRateLimit &&
+      this.leftMs > 0 &&
+      !this.options.hasFallback
+    );
   }
 
   /** Records the failed attempt and waits until the next attempt may be sent. Throws the same errors as `admit`. */
@@ -262,6 +272,7 @@ export class MeteredRequest {
         learn: `${learn}:${model}`.slice(0, 1000),
       },
       maxMs: this.leftMs,
+      skipsBlock: this.options.hasFallback,
       initialLimits: initialLimits ?? {},
       signal,
       onWait: (why: Waits) => (reason = why.kind === 'wait' ? why.constraint : why.kind),

@@ -79,6 +79,8 @@ export interface WaitForReservationOptions {
   readonly initialLimits?: RateLimitOptions | undefined;
   /** Who sets `initialLimits`. */
   readonly owner?: LimitsOwner | undefined;
+  /** Gives up at once while the provider has blocked the rate limit. The request still waits for anything else. */
+  readonly skipsBlock?: boolean | undefined;
   /** Called with the reason whenever the request has to wait. */
   onWait?(result: Waits): void;
 }
@@ -103,7 +105,8 @@ const BEHIND_OTHERS: Waits = { kind: 'wait', constraint: 'line', ms: 1, askAgain
 interface Waiter {
   readonly tenant: string;
   readonly begun: boolean;
-  /** Called when this waiter may have become the head of the queue. */
+  readonly skipsBlock: boolean;
+  /** Called when it may have become this waiter's turn. */
   wake?(): void;
 }
 
@@ -122,8 +125,8 @@ class WaitQueue {
     return this.waiters.length;
   }
 
-  enter({ tenant, begun }: Pick<Ask, 'tenant' | 'begun'>): Waiter {
-    const waiter: Waiter = { tenant, begun };
+  enter({ tenant, begun }: Pick<Ask, 'tenant' | 'begun'>, skipsBlock: boolean): Waiter {
+    const waiter: Waiter = { tenant, begun, skipsBlock };
     const at = begun ? this.waiters.findIndex((other) => !other.begun) : -1;
     this.waiters.splice(at < 0 ? this.waiters.length : at, 0, waiter);
     return waiter;
@@ -134,13 +137,21 @@ class WaitQueue {
     this.first()?.wake?.();
   }
 
-  isFirst(waiter: Waiter): boolean {
-    return this.first() === waiter;
+  /** Records the latest reply from Redis. A block wakes the requests that do not wait for its end. */
+  heard(result: Waits): void {
+    const isNewBlock = result.kind === 'blocked' && this.last.kind !== 'blocked';
+    this.last = result;
+    if (isNewBlock) for (const waiter of this.waiters) if (waiter.skipsBlock) waiter.wake?.();
   }
 
-  /** Waits until `waiter` is first in the queue. Gives up after `ms`, or when the signal aborts. */
-  async untilFirst(waiter: Waiter, ms: number, signal: AbortSignal | undefined): Promise<void> {
-    if (this.isFirst(waiter)) return;
+  /** Whether `waiter` should ask Redis now. A request that skips a block must not queue behind one that waits it out. */
+  isTurnOf(waiter: Waiter): boolean {
+    return this.first() === waiter || (waiter.skipsBlock && this.last.kind === 'blocked');
+  }
+
+  /** Waits for the turn of `waiter`. Gives up after `ms`, or when the signal aborts. */
+  async untilTurnOf(waiter: Waiter, ms: number, signal: AbortSignal | undefined): Promise<void> {
+    if (this.isTurnOf(waiter)) return;
     const woken = new AbortController();
     waiter.wake = () => woken.abort();
     signal?.addEventListener('abort', waiter.wake, { once: true });
@@ -185,15 +196,15 @@ export async function waitForReservation(
   asked: AskOptions,
   options: WaitForReservationOptions,
 ): Promise<WaitForReservationResult> {
-  const { maxMs, signal, initialLimits, owner, onWait } = options;
+  const { maxMs, signal, initialLimits, owner, skipsBlock = false, onWait } = options;
   const ask = readSettings(askSchema, asked);
   const startedAt = performance.now();
   const waited = () => performance.now() - startedAt;
   const left = () => Math.max(0, maxMs - waited());
   const queue = waitQueueOf(rateLimits, rateLimit);
-  const waiter = queue.enter(ask);
+  const waiter = queue.enter(ask, skipsBlock);
   // A request that cannot wait skips the local queue, because it may fit even if larger requests ahead of it do not.
-  const isNext = () => maxMs === 0 || queue.isFirst(waiter);
+  const isNext = () => maxMs === 0 || queue.isTurnOf(waiter);
   const reserve = () => {
     const now = { ...ask, behind: queue.length - 1 };
     return initialLimits
@@ -207,7 +218,7 @@ export async function waitForReservation(
     for (;;) {
       if (!isNext()) {
         onWait?.(queue.last);
-        await queue.untilFirst(waiter, left(), signal);
+        await queue.untilTurnOf(waiter, left(), signal);
       }
       if (signal?.aborted) throw new ClosedError('closed');
       if (!isNext()) return { kind: 'timed_out', last: queue.last, waitedMs: waited() };
@@ -226,9 +237,10 @@ export async function waitForReservation(
         case 'blocked':
         case 'warming_up':
         case 'paused': {
-          onWait?.(result);
-          queue.last = result;
-          if (left() === 0 || minWait(result) > left()) {
+          const skips = skipsBlock && result.kind === 'blocked';
+          if (!skips) onWait?.(result);
+          queue.heard(result);
+          if (skips || left() === 0 || minWait(result) > left()) {
             await release();
             return { kind: 'timed_out', last: result, waitedMs: waited() };
           }

@@ -52,7 +52,12 @@ type Answer = (
  * - `shown`: the output for n8n's execution view
  */
 export function newCallback(
-  { cancelled, task, ...options }: Partial<MeterOptions & Pick<Meter, 'cancelled' | 'task'>> = {},
+  {
+    cancelled,
+    task,
+    passesRefusalOn = false,
+    ...options
+  }: Partial<MeterOptions & Pick<Meter, 'cancelled' | 'task' | 'passesRefusalOn'>> = {},
   answer: Answer = (_options, _nth, grant) => grant(),
 ) {
   const asked: CallOptions[] = [];
@@ -79,7 +84,7 @@ export function newCallback(
   const executions = [`execution-${Math.random()}`];
   const traced = options.traced ?? { provider: 'openai', traceparent: undefined };
   const meter: Meter = {
-    ...{ node, cancelled, task },
+    ...{ node, cancelled, task, passesRefusalOn },
     limiter: {
       begin: async (one) => {
         const nth = asked.push(one);
@@ -106,7 +111,8 @@ export function newCallback(
   const callback = new ChatCalls(meter, { ...DEFAULTS, model: {}, onCacheIgnored() {} });
   return {
     ...{ callback, asked, reported, shown },
-    enter: (id: string, one: ModelRequest) => callback.enter(id, { endpoint, request: one }),
+    enter: (id: string, one: ModelRequest) =>
+      callback.enter(id, { endpoint, request: one, hasFallback: options.hasFallback }),
     attach: (model: unknown, name = node.name) =>
       attachToModel(model, name, callback, (given, params) => ({
         endpoint,

@@ -1,7 +1,10 @@
-import { ValidationError } from '../../../src/internal';
+import type { ISupplyDataFunctions } from 'n8n-workflow';
+
+import { isObject, ValidationError } from '../../../src/internal';
 import { markMetered } from '../../executions/meteredRuns';
 import { isLimiter } from '../../executions/unmetered/paidNodes';
 import type { BlockingCallback } from '../../internals/langchain';
+import { isBeforeFallback } from '../../internals/nodeRuns';
 import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
 import { meterModel } from './meterModel';
@@ -17,6 +20,23 @@ export function takeOver(model: unknown): void {
   if (typeof model === 'object' && model !== null) takenOver.add(model);
 }
 
+/** The models that have a fallback model behind them. */
+const primaries = new WeakSet<object>();
+
+function notePrimary(context: ISupplyDataFunctions, name: string, model: unknown): void {
+  const parent = parentContext(context).getNode();
+  if (isObject(model) && isBeforeFallback(context, name, parent)) primaries.add(model);
+}
+
+/** Finds the primary model if it reaches its agent or chain through Model Selector. */
+export const modelSelectorAdapter: Adapter = {
+  matches: (name) => name.endsWith('.modelSelector'),
+  supplied(_meter, context, supplied) {
+    notePrimary(context, context.getNode().name, supplied.response);
+    return Promise.resolve(supplied);
+  },
+};
+
 /** Meters every chat model sub-node, regardless of which agent or chain uses it. */
 export const chatModelAdapter: Adapter = {
   matches: (_name, type) => isSourceOf('ai_languageModel', type),
@@ -28,9 +48,11 @@ export const chatModelAdapter: Adapter = {
     // the execution must fail instead.
     const nodeMeter = await meter.open(context);
     const { name, type } = nodeMeter.node;
+    notePrimary(context, name, model);
     try {
       const close = meterModel(nodeMeter, model, {
         nodeTypes: [type],
+        hasFallback: () => primaries.has(model),
         around: (callback) => unlessTakenOver(model, callback, () => markMetered(context, name)),
       });
       return closingWith(supplied, close);

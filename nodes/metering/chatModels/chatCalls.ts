@@ -115,9 +115,8 @@ export class ChatCalls {
       [...this.calls.values()].find(({ request }) => request.isInFlight);
     if (!call?.request.isInFlight || call.ownRetries >= maxRetries) return;
     const failure = failureOf(call, error);
-    // If the error is permanent, throw to stop the model's retries.
-    if (call.request.isRejected(failure)) throw error;
-    await call.request.retry(failure);
+    // Throwing stops the model's retries.
+    if (call.request.isRejected(failure) || !(await call.request.retry(failure))) throw error;
     call.before = { error, response: call.observed.response };
     call.ownRetries += 1;
   }
@@ -127,7 +126,7 @@ export class ChatCalls {
    * again.
    *
    * @returns whether to resend the request
-   * @throws NodeOperationError if Max Wait elapses or a budget rejects the request
+   * @throws NodeOperationError like `LlmRequest.retry`
    */
   async waitOut(id: string, error: unknown): Promise<boolean> {
     const call = this.calls.get(id);
@@ -135,7 +134,7 @@ export class ChatCalls {
     const failure = failureOf(call, error);
     if (!call.request.shouldWaitOut(failure)) return false;
     // If `repeat` has already handled this error, it has also waited for the rate limit, so do not wait again.
-    if (!failure.isRecorded) await call.request.retry(failure);
+    if (!failure.isRecorded && !(await call.request.retry(failure))) return false;
     call.before = { error: undefined, response: call.observed.response };
     call.ownRetries = 0;
     return true;

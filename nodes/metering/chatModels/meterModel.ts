@@ -28,6 +28,8 @@ import { reuseOf } from './promptHashes';
 export interface ModelOptions {
   /** The n8n types of the nodes that may have supplied the model. */
   readonly nodeTypes: readonly string[];
+  /** Returns whether a fallback model takes over if a request fails. */
+  readonly hasFallback?: (() => boolean) | undefined;
   /** Wraps the callback that LangChain calls for each request. */
   readonly around?: ((callback: BlockingCallback) => BlockingCallback) | undefined;
 }
@@ -41,7 +43,7 @@ export interface ModelOptions {
 export function meterModel(
   meter: NodeMeter,
   model: unknown,
-  { nodeTypes, around }: ModelOptions,
+  { nodeTypes, hasFallback, around }: ModelOptions,
 ): () => void {
   const { context, settings } = meter.source;
   // Prices are looked up by base URL. For the node of a router such as OpenRouter, always pass the router's own URL, so
@@ -61,7 +63,12 @@ export function meterModel(
   });
   const describe: Describe = (given, params) => {
     const request = readRequest(given, params, model, settings);
-    return { endpoint, request, reuse: reuseOf(meter, model, request.model, given, params) };
+    return {
+      endpoint,
+      request,
+      hasFallback: hasFallback?.(),
+      reuse: reuseOf(meter, model, request.model, given, params),
+    };
   };
   attachToModel(model, meter.node.name, calls, describe, around);
   intercept(model, {

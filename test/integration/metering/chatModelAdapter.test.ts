@@ -37,7 +37,7 @@ async function startTask() {
   return {
     async supply(model: object, { parent = 'agent', type = 'model', typeVersion = 1 } = {}) {
       const context = {
-        parentNode: { name: 'Parent', type: parent },
+        parentNode: { name: 'Parent', type: parent, parameters: {} },
         getNode: () => ({ id: 'm', name: 'Model', type, typeVersion }),
         getWorkflow: () => ({ id: 'w' }),
         getMode: () => 'trigger',
