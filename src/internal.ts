@@ -63,7 +63,7 @@ export {
   ResponseUsage,
 } from './costs/providerUsage';
 export { type RangeReport, readCostRange, warningsAbout } from './costs/rangeReport';
-export { type PaidCall, withoutGrants } from './costs/recordCosts';
+export { type Amounts, type PaidCall, withoutGrants } from './costs/recordCosts';
 export { type CallNames, forgetAnswers } from './costs/responseCache';
 export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';

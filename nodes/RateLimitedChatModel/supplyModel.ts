@@ -87,6 +87,7 @@ async function openMeter(
     queueId: ofTrigger?.queueId ?? queueIdOf(context),
     reusesResponses: tasks.tasks.length > 0 && readFlagField(context, reuse, 'Reuse Responses'),
     traceparent: traceOfRun(context, itemIndex),
+    hints: ofTrigger?.hints,
     view: executionView(context),
     timeZone: ofTrigger?.plan.timeZone ?? budgetTimeZone(context),
     isStrict: rejectsUnclearPayer || ofTrigger !== undefined,

@@ -19,7 +19,15 @@ export interface MeteringPlan {
   /** See the difference of the same name in `versions.ts`. */
   readonly passesRefusalOn?: boolean | undefined;
   readonly prices: readonly (OwnPrices & { readonly model: string })[];
+  /** The LLM requests of the execution and its sub-workflows so far. */
+  counts?: RequestCounts;
 }
+
+/** What hints say about LLM requests. `calls`, `cost`, `unpriced` and `estimated` are as in `StoredUsage`. */
+export type RequestCounts = Record<
+  'calls' | 'cost' | 'unpriced' | 'estimated' | 'failed' | 'reused' | 'unsent' | 'waitedMs',
+  number
+>;
 
 export interface PlannedTask {
   readonly delivery: string;

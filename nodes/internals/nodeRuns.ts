@@ -5,6 +5,7 @@ import {
   type IRunExecutionData,
   type ITaskData,
   type ITaskMetadata,
+  type NodeExecutionHint,
   type RelatedExecution,
 } from 'n8n-workflow';
 
@@ -130,4 +131,27 @@ export function setWarning(
     if (message)
       run.hints.push({ message: prefix + message, type: 'warning', location: 'outputPane' });
   }
+}
+
+/** The run that shows each hint of `moveHint`. */
+const holders = new WeakMap<NodeExecutionHint, ITaskData>();
+
+/**
+ * Shows a hint above the output of a node's last run, and removes it from the run that showed it before.
+ *
+ * @param replaces the start of an outdated hint of that run, from before the execution was resumed
+ */
+export function moveHint(
+  record: IRunExecutionData,
+  hint: NodeExecutionHint,
+  node: string,
+  replaces?: string,
+): void {
+  const [from, to] = [holders.get(hint), runsIn(record, node).findLast(hasEnded)];
+  if (!to) return;
+  const isOther = (one: NodeExecutionHint) =>
+    one !== hint && !(replaces !== undefined && one.message.startsWith(replaces));
+  if (from?.hints) from.hints = from.hints.filter(isOther);
+  to.hints = [...(to.hints ?? []).filter(isOther), hint];
+  holders.set(hint, to);
 }

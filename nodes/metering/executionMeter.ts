@@ -8,10 +8,11 @@ import {
 import { liveTokenOf } from '../executions/deliveryFinder';
 import type { MeteringPlan, PlannedTask } from '../executions/meteringPlan';
 import { inheritBudgets } from './budgetFields';
+import { RequestHints } from './hints';
 import { NodeMeter } from './nodeMeter';
 import { DEFAULTS } from './settings';
-import { summaryView } from './summaryView';
 import { type CallTasks, type MeteredContext, tasksOfCall } from './tasksOfCall';
+import { warningView } from './unpricedWarning';
 
 /** Normalises a model name for lookup in the trigger's custom price list. */
 export const priceKeyOf = (model: string): string =>
@@ -19,12 +20,14 @@ export const priceKeyOf = (model: string): string =>
 
 /** Applies Agent Swarm Trigger's metering settings to the nodes of an execution and its sub-workflows. */
 export class ExecutionMeter {
+  readonly hints: RequestHints;
   private readonly tasks: readonly (PlannedTask & { readonly token: LiveToken })[];
 
   constructor(
     readonly plan: MeteringPlan,
     readonly redis: RedisSettings,
   ) {
+    this.hints = new RequestHints(plan);
     this.tasks = plan.tasks.flatMap((task) => {
       const token = liveTokenOf(task.delivery);
       return token ? [{ ...task, token }] : [];
@@ -70,7 +73,8 @@ export class ExecutionMeter {
         unboundedOutput: maxOutputTokens,
       },
       tenants: { first: tenant, payer: tenant, areSeveral: tasks.hasSeveralTenants === true },
-      view: summaryView(context, trigger, () => meter.money.limit),
+      hints: this.hints,
+      view: warningView(context, () => meter.money.limit),
       isStrict: true,
       passesRefusalOn: this.plan.passesRefusalOn === true,
       pricesIn: trigger,

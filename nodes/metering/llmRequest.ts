@@ -19,6 +19,7 @@ import { readRunError } from '../executions/runError';
 import { nodeErrorOf } from '../shared/errors';
 import { endedBefore, refusalError } from '../shared/rateLimitErrors';
 import { type Entry, factsOf, limitsShown, tokensShown, type View } from './executionView';
+import type { Tally } from './hints';
 import type { CallLimiter } from './limiter';
 import type { ProviderResponse } from './responseHeaders';
 import type { Reuse, TaskRequest, TaskRequests } from './reuse';
@@ -58,6 +59,7 @@ export interface Endpoint {
 export interface Meter {
   readonly node: INode;
   readonly view: View;
+  readonly tally?: Tally | undefined;
   readonly limiter: CallLimiter;
   /** Undefined if the requests have no task that could be stopped or could reuse responses. */
   readonly task: TaskRequests | undefined;
@@ -229,6 +231,7 @@ export class LlmRequest {
     const { ofTask } = this;
     this.close();
     this.meter.view.enter({ model: this.described.request.model }).ended({ reused: true });
+    this.meter.tally?.add({ reused: 1 });
     if (ofTask?.reused) await ofTask.complete(ofTask.reused);
   }
 
@@ -269,9 +272,11 @@ export class LlmRequest {
    */
   private async admitted(admission: Promise<void>, last?: Failure): Promise<boolean> {
     const { metered, rateLimit, entry } = this.sent;
+    const { tally } = this.meter;
     try {
-      await admission;
+      await (tally?.timed(admission) ?? admission);
     } catch (error) {
+      if (metered.attempts === 0) tally?.add({ unsent: 1 });
       if (last && error instanceof RateLimitRefusal) {
         this.abandon(last.error);
         entry.ended({ ...factsOf(metered, undefined), failed: 'refused' });

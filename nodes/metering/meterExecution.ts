@@ -57,6 +57,7 @@ export function startMetering(context: IExecuteFunctions, meter: ExecutionMeter)
   if (!key || !canFollowExecution(context)) return;
   const id = context.getExecutionId();
   storePlan(context, meter.plan);
+  if (context.getMode() !== 'integrated') meter.hints.showTotalIn(context);
   meters.set(key, meter);
   running.set(id, meter);
   afterExecution(context, async () => {

@@ -6,6 +6,7 @@ import { fatalErrorOf } from '../executions/failExecution';
 import { traceOfDelivery } from '../executions/origin';
 import { parentContext } from '../internals/subNode';
 import type { View } from './executionView';
+import { countsOf, type RequestHints, type Tally } from './hints';
 import { type CallLimiter, limiterOf, type LimiterSource } from './limiter';
 import type { Endpoint, Meter } from './llmRequest';
 import { endAfterRefusal, type Money, type MoneySource, readMoney } from './modelCosts';
@@ -25,6 +26,8 @@ export interface MeterSource extends MoneySource, LimiterSource, Pick<Meter, 'pa
   readonly reusesResponses: boolean;
   readonly traceparent: string | undefined;
   readonly view: View;
+  /** Undefined unless Agent Swarm Trigger meters the execution. */
+  readonly hints: RequestHints | undefined;
 }
 
 /**
@@ -35,6 +38,7 @@ export class NodeMeter implements Meter {
   /** The cached result of n8n's `getNode`, which makes a deep copy on every call. */
   readonly node: INode;
   readonly view: View;
+  readonly tally: Tally | undefined;
   readonly limiter: CallLimiter;
   /** Undefined if the execution has no task, such as a test run or a chat. Also undefined in a manual retry. */
   readonly task: TaskRequests | undefined;
@@ -48,6 +52,7 @@ export class NodeMeter implements Meter {
     const { context, redis, tasks } = source;
     this.node = context.getNode();
     this.view = source.view;
+    this.tally = source.hints?.tallyOf(context, this.node.name);
     this.passesRefusalOn = source.passesRefusalOn;
     this.limiter = limiterOf(source);
     this.cancelled = context.getExecutionCancelSignal?.();
@@ -77,6 +82,8 @@ export class NodeMeter implements Meter {
       learn: `${context.getWorkflow().id ?? ''}:${this.node.name}`,
       costs: this.money.costsAt(endpoint),
       onPaid: (call) => rememberRequest(context, call),
+      onBooked: (amounts, hasFailed) =>
+        this.tally?.add({ ...countsOf(amounts), failed: Number(hasFailed) }),
       tenant: tenants.first,
       traced: { provider: endpoint.provider, traceparent },
     };

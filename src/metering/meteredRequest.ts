@@ -1,5 +1,5 @@
 import { ClosedError, sleep, withTimeout } from '../core/retryWhileUnavailable';
-import type { PaidCall } from '../costs/recordCosts';
+import { type Amounts, bookedAmounts, type PaidCall } from '../costs/recordCosts';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import { errorTypeOf, type RunError } from '../domain/outcome';
 import type { RateLimitLimits } from '../domain/rateLimits';
@@ -48,6 +48,8 @@ export interface MeterOptions {
   readonly traced: Pick<ChatCall, 'provider' | 'traceparent'>;
   /** Called with the usage and cost of a successful request. */
   readonly onPaid?: ((call: PaidCall) => void) | undefined;
+  /** Called with what each sent attempt adds to the recorded usage. */
+  readonly onBooked?: ((amounts: Amounts, hasFailed: boolean) => void) | undefined;
   /** Aborts any wait. */
   readonly signal: AbortSignal;
 }
@@ -215,7 +217,7 @@ export class MeteredRequest {
     this.options.onPaid?.(charge.callOf(booking));
     this.span.ended(used.by === 'provider' ? tokens : undefined);
     const ended = call.end({ ...tokens, ok: true, provider: limits });
-    return { booking, recorded: recorded(ended, charge.book(booking)) };
+    return { booking, recorded: recorded(ended, this.book(charge, booking, false)) };
   }
 
   /**
@@ -300,7 +302,7 @@ export class MeteredRequest {
     const { call, charge } = this.takeAttempt();
     const ending = (ended: Promise<void>, booking: Booking | undefined): Ending => ({
       booking,
-      recorded: recorded(ended, booking ? charge.book(booking) : charge.release()),
+      recorded: recorded(ended, booking ? this.book(charge, booking, true) : charge.release()),
     });
     // A response that failed halfway may not have reported all of its usage, or may not be billed at all.
     const reported = used && charge.bookingOf({ ...used, isUncertain: true });
@@ -325,6 +327,11 @@ export class MeteredRequest {
         );
       }
     }
+  }
+
+  private book(charge: Charge, booking: Booking, hasFailed: boolean): Promise<void> {
+    this.options.onBooked?.(bookedAmounts(charge.callOf(booking)), hasFailed);
+    return charge.book(booking);
   }
 
   private takeAttempt(): Attempt {

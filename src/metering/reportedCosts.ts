@@ -25,6 +25,7 @@ const amountsOf = (amount: (name: (typeof REPLACED)[number]) => number): Amounts
  *
  * @param earlier the requests to correct, or undefined to record new requests. An empty array still counts as a
  *   correction.
+ * @param onRecorded called with each change to the recorded usage, which may be negative
  * @returns the resulting cost of the requests, or undefined if it is unknown
  */
 export async function bookReport(
@@ -32,6 +33,7 @@ export async function bookReport(
   payers: Omit<PaidCall, 'used'>,
   report: CostReport,
   earlier?: readonly PaidCall[],
+  onRecorded?: (amounts: Amounts) => void,
 ): Promise<Price | undefined> {
   const olds = earlier ?? [];
   const before = amountsOf((name) => olds.reduce((sum, old) => sum + bookedAmounts(old)[name], 0));
@@ -65,9 +67,13 @@ export async function bookReport(
   });
   // Add the new costs before subtracting the costs that they replace. In the opposite order, the total would dip
   // briefly, and an exhausted budget could admit another request.
-  await recordAmounts(options.withRedis, call, { ...added, calls: earlier ? 0 : calls });
-  for (const [old, amounts] of subtracted) {
-    await recordAmounts(options.withRedis, { ...old, reservation: undefined }, amounts);
+  const changes = [
+    [call, { ...added, calls: earlier ? 0 : calls }] as const,
+    ...subtracted.map(([old, amounts]) => [{ ...old, reservation: undefined }, amounts] as const),
+  ];
+  for (const [changed, amounts] of changes) {
+    await recordAmounts(options.withRedis, changed, amounts);
+    onRecorded?.(amounts);
   }
   return price;
 }

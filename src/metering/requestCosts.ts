@@ -8,7 +8,7 @@ import {
 import { type InFlightRequest, trackRequest } from '../costs/inFlight';
 import { dayIn } from '../costs/periods';
 import { loadPricing, type Price, type Pricing, type PricingOptions } from '../costs/pricing';
-import { type PaidCall, recordNotSent } from '../costs/recordCosts';
+import { type Amounts, type PaidCall, recordNotSent } from '../costs/recordCosts';
 import { swarmOfExecution, swarmOfRootExecution, swarmOfTask } from '../costs/swarms';
 import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import type { LiveToken } from '../domain/task';
@@ -120,12 +120,17 @@ export class RequestCosts {
    *
    * @param earlier existing records of the same requests, which the report replaces
    */
-  async report(report: CostReport, earlier?: readonly PaidCall[]): Promise<Price | undefined> {
+  async report(
+    report: CostReport,
+    earlier?: readonly PaidCall[],
+    onRecorded?: (amounts: Amounts) => void,
+  ): Promise<Price | undefined> {
     return await bookReport(
       this.options,
       this.payersOf(report.model ?? 'unknown'),
       report,
       earlier,
+      onRecorded,
     );
   }
 

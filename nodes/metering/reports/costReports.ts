@@ -14,10 +14,11 @@ import { nodeErrorOf } from '../../shared/errors';
 import { hintOnce } from '../../shared/hints';
 import { budgetTimeZone } from '../../shared/timeZone';
 import { inheritBudgets } from '../budgetFields';
+import { countsOf, type Tally } from '../hints';
 import { meterOf } from '../meterExecution';
 import { endAfterRefusal, type MoneySource, readMoney } from '../modelCosts';
-import { withdrawUnpricedWarning } from '../summaryView';
 import { type CallTasks, tasksOfCall } from '../tasksOfCall';
+import { withdrawUnpricedWarning } from '../unpricedWarning';
 import { type BookedRequest, bookedRequests } from './bookedRequests';
 import { ReportOrigin } from './reportOrigin';
 
@@ -40,12 +41,14 @@ export interface BookedReport {
 export class CostReports {
   private readonly origin: ReportOrigin;
   private readonly ofAllItems: Promise<CallTasks>;
+  private readonly tally: Tally | undefined;
 
   constructor(
     private readonly context: IExecuteFunctions,
     private readonly withRedis: WithRedis,
   ) {
     this.origin = new ReportOrigin(context);
+    this.tally = meterOf(context)?.hints.tallyOf(context, context.getNode().name);
     this.ofAllItems = this.tasksOf();
   }
 
@@ -66,7 +69,9 @@ export class CostReports {
     if (earlier?.length === 0 && claimed?.length !== 0) {
       return { dollars: 0, replaced: 0, enforceBudgets: () => Promise.resolve() };
     }
-    const price = await costs.report(report, earlier);
+    const price = await costs.report(report, earlier, (amounts) =>
+      this.tally?.add(countsOf(amounts)),
+    );
     if (!claimed) origin.markReported(report);
     if (price) this.withdrawWarnings(claimed ?? []);
     else hintOnce(context, explainUnpriced(report, source.pricesIn), 'warning');
