@@ -8,7 +8,7 @@ import type { BlockReason } from '../rateLimiter/rateLimits';
  *
  * | kind | when | rate limit | cost |
  * |---|---|---|---|
- * | refused | the provider is temporarily rejecting all requests | blocked for the requested retry delay | as reported; otherwise 0 |
+ * | refused | the provider is temporarily rejecting all requests | blocked for the requested retry delay, unless only the Flex tier is full | as reported; otherwise 0 |
  * | not_sent | the provider was never reached | the reservation is released | not recorded |
  * | rejected | the provider rejected this particular request | charged one request, but no tokens | as reported; otherwise 0 |
  * | unknown | everything else | charged as reserved | as reported; otherwise see `mayBeBilled` |

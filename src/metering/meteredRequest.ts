@@ -95,6 +95,12 @@ function recordStarted(executions: readonly string[]): void {
 const RECORD_WAIT_MS = 2000;
 /** Extra backoff from the second consecutive 429 onwards, for providers whose requested retry delay is too short. */
 const BACKOFF = { baseMs: 500, capMs: 10_000 } as const;
+/** The backoff of a request whose service tier is full and that blocks no rate limit. It equals that of a block. */
+const TIER_BACKOFF = { baseMs: 1000, capMs: 60_000 } as const;
+
+/** @param step 0 for the first pause */
+const backoffMs = ({ baseMs, capMs }: { baseMs: number; capMs: number }, step: number): number =>
+  Math.min(baseMs * 2 ** step, capMs);
 
 /** The cost of a request that the provider rejected, and for which it reported no usage. */
 const FREE: Booking = { used: {}, price: { cost: 0, isEstimate: false } };
@@ -108,6 +114,8 @@ async function recorded(...recordings: Promise<void>[]): Promise<void> {
   const late = () => new Error('Redis did not respond in time');
   await withTimeout(RECORD_WAIT_MS, Promise.all(recordings), late).catch(() => undefined);
 }
+
+type Refused = Extract<Failure, { kind: 'refused' }>;
 
 interface Attempt {
   readonly call: RateLimitedCall;
@@ -187,12 +195,9 @@ export class MeteredRequest {
   /** Whether to wait and resend the request: the error is a temporary rate limit, and Max Wait has not run out. */
   shouldWaitOut(error: RunError): boolean {
     const failure = failureOf(error);
-    return (
-      failure.kind === 'refused' &&
-      failure.isRateLimit &&
-      this.leftMs > 0 &&
-      !this.options.hasFallback
-    );
+    if (failure.kind !== 'refused' || !failure.isRateLimit || this.options.hasFallback)
+      return false;
+    return this.leftMs > this.tierPauseMs(failure);
   }
 
   /** Records the failed attempt and waits until the next attempt may be sent. Throws the same errors as `admit`. */
@@ -200,10 +205,9 @@ export class MeteredRequest {
     const failure = failureOf(failed.error);
     this.span.repeats(errorTypeOf(failed.error));
     await this.endAttempt(failure, failed).recorded;
+    const pauseMs = this.options.hasFallback ? 0 : Math.min(this.pauseAfter(failure), this.leftMs);
     this.refusals = failure.kind === 'refused' ? this.refusals + 1 : 0;
-    if (this.refusals > 1) {
-      const { baseMs, capMs } = BACKOFF;
-      const pauseMs = Math.min(baseMs * 2 ** (this.refusals - 2), capMs, this.leftMs);
+    if (pauseMs > 0) {
       await sleep(pauseMs, this.options.signal);
       this.waitedMs += pauseMs;
     }
@@ -247,6 +251,25 @@ export class MeteredRequest {
 
   private get leftMs(): number {
     return Math.max(0, this.options.maxMs - this.waitedMs);
+  }
+
+  /**
+   * Whether a refusal may concern only the request's service tier. Providers refuse Flex requests whenever they lack
+   * spare capacity, with the same status as a rate limit, while standard requests still succeed.
+   */
+  private isOfTier({ isRateLimit, why }: Refused): boolean {
+    return this.request.serviceTier === 'flex' && (isRateLimit || why.overloaded === true);
+  }
+
+  /** How long the request itself must wait after a refusal of its tier, because no block will delay it. */
+  private tierPauseMs(failure: Refused): number {
+    return this.isOfTier(failure) ? (failure.ms ?? backoffMs(TIER_BACKOFF, this.refusals)) : 0;
+  }
+
+  private pauseAfter(failure: Failure): number {
+    if (failure.kind !== 'refused') return 0;
+    const extraMs = this.refusals > 0 ? backoffMs(BACKOFF, this.refusals - 1) : 0;
+    return Math.max(this.tierPauseMs(failure), extraMs);
   }
 
   private async reserveMoney(): Promise<Charge> {
@@ -306,19 +329,18 @@ export class MeteredRequest {
     });
     // A response that failed halfway may not have reported all of its usage, or may not be billed at all.
     const reported = used && charge.bookingOf({ ...used, isUncertain: true });
+    const withoutBlock = () => call.end({ input: 0, output: 0, ok: false, provider: limits });
     switch (failure.kind) {
       case 'not_sent':
         return ending(call.notSent(), undefined);
       case 'refused':
+        if (this.isOfTier(failure)) return ending(withoutBlock(), reported ?? FREE);
         return ending(
           call.refused(failure.ms, { ...failure.why, provider: limits }),
           reported ?? FREE,
         );
       case 'rejected':
-        return ending(
-          call.end({ input: 0, output: 0, ok: false, provider: limits }),
-          reported ?? FREE,
-        );
+        return ending(withoutBlock(), reported ?? FREE);
       case 'unknown': {
         const unreported = failure.mayBeBilled ? charge.estimate : UNPRICED;
         return ending(
