@@ -158,6 +158,10 @@ function interceptRequests(model: object): boolean {
   // be counted.
   if (CALLS.some((name) => methodOf(model, name) !== methodOf(known.prototype, name))) return false;
   const retry = caller.call.bind(caller) as EmbeddingsRequest['withRetries'];
+  // Unmetered calls get a caller of their own. They would otherwise queue behind requests that wait for the rate limit.
+  const Caller = caller.constructor as unknown as new (settings: object) => { call: typeof retry };
+  let apart: InstanceType<typeof Caller> | undefined;
+  const retryApart: typeof retry = (attempt) => (apart ??= new Caller(caller)).call(attempt);
   caller.call = (send, ...given) => (send as Method)(...given);
   caller.callWithOptions = (_options, send, ...given) => (send as Method)(...given);
   if (known.name === 'CohereEmbeddings' && client?.embed) {
@@ -168,11 +172,12 @@ function interceptRequests(model: object): boolean {
   for (const method of known.methods) {
     const original = holder[method] as Method;
     // Match LangChain, which does not retry a failed Gemini batch but returns empty vectors for it.
-    const withRetries = method === 'batchEmbedContents' ? AS_IS.withRetries : retry;
+    const isRetried = method !== 'batchEmbedContents';
+    const withRetries = isRetried ? retry : AS_IS.withRetries;
     holder[method] = async function (...given) {
       const send = () => original.apply(this, given);
       const call = running.getStore();
-      if (call?.model !== model || !call.send) return await withRetries(send);
+      if (call?.model !== model || !call.send) return await (isRetried ? retryApart(send) : send());
       const input = known.inputOf?.(given) ?? given;
       return await call.send({ ...AS_IS, ...known, method, input, send, withRetries });
     };
@@ -218,16 +223,40 @@ export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdent
 }
 
 /**
- * Wraps a vector store in a proxy, so that searches always use `model`. n8n's Simple Vector Store would otherwise use
- * the most recently supplied embeddings model, which may belong to another execution.
+ * Returns one execution's view of a Simple Vector Store, or of the tool that searches it. n8n would otherwise search
+ * with the most recently supplied embeddings model, which may belong to another execution.
  *
- * @param supplied the store, or `{ vectorStore, reranker }` if a reranker is connected
+ * @param supplied the store or tool, or `{ vectorStore, reranker }` if a reranker is connected
+ * @param around wraps each call of a method through the view
  */
-export function withOwnModel(supplied: unknown, model: object): unknown {
-  const store = fieldsOf(supplied);
-  if (store.vectorStore) return { ...store, vectorStore: withOwnModel(store.vectorStore, model) };
-  if (!store.embeddings) return supplied;
+export function viewOfStore(
+  supplied: unknown,
+  model: object,
+  around: (call: () => unknown) => unknown,
+): unknown {
+  const store = fieldsOf(supplied) as Record<PropertyKey, unknown>;
+  if (store.vectorStore) {
+    return { ...store, vectorStore: viewOfStore(store.vectorStore, model, around) };
+  }
+  // n8n's logging proxy searches the shared store itself, and reads its model before the first `await`.
+  const withModel = (call: () => unknown): unknown => {
+    const shared = store.embeddings;
+    if (!shared) return call();
+    store.embeddings = model;
+    try {
+      return call();
+    } finally {
+      store.embeddings = shared;
+    }
+  };
   return new Proxy(store, {
-    get: (target, name): unknown => Reflect.get(Object.assign(target, { embeddings: model }), name),
+    get(target, name): unknown {
+      const value = target[name];
+      if (name === 'embeddings') return value && model;
+      if (typeof value !== 'function' || name === 'constructor') return value;
+      return function (this: unknown, ...given: unknown[]) {
+        return around(() => withModel(() => Reflect.apply(value, this, given)));
+      };
+    },
   });
 }

@@ -1,8 +1,10 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+
 import { markMetered } from '../../executions/meteredRuns';
 import {
   identifyEmbeddings,
   interceptEmbeddings,
-  withOwnModel,
+  viewOfStore,
 } from '../../internals/embeddingsModels';
 import { executionKey } from '../../internals/execution';
 import { fieldsOf } from '../../internals/langchain';
@@ -10,6 +12,12 @@ import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
 import { responderOf } from '../responders';
 import { EmbeddingsRequests } from './requests';
+
+/** The node types of Simple Vector Store. n8n gives all stores in a process the model that any workflow supplied last. */
+const SHARED_STORE = /\.vectorStoreInMemory/;
+
+/** The `executionKey` of the execution that is calling a Simple Vector Store. */
+const callers = new AsyncLocalStorage<object | undefined>();
 
 /**
  * The metered embeddings model most recently supplied to each vector store, by execution and then by the store's node
@@ -40,11 +48,13 @@ export const embeddingsAdapter: Adapter = {
     );
     let openCalls = 0;
     let isClosed = false;
-    // Stop metering once this node has ended and its calls in progress have finished. Later calls must pass through
-    // unmetered, because n8n's Simple Vector Store keeps this model and reuses it in other executions.
+    const store = parentContext(context).getNode();
+    const isOwnCall = () =>
+      !SHARED_STORE.test(store.type) || callers.getStore() === executionKey(context);
+    // Stop metering once this node has ended and its calls in progress have finished. A store may keep the model.
     const closeIfIdle = async () => (isClosed && openCalls === 0 ? requests.close() : undefined);
     interceptEmbeddings(model, async (run) => {
-      if (isClosed) return await run();
+      if (isClosed || !isOwnCall()) return await run();
       markMetered(context);
       openCalls += 1;
       try {
@@ -54,7 +64,7 @@ export const embeddingsAdapter: Adapter = {
         await closeIfIdle();
       }
     });
-    modelsByStore(context).set(parentContext(context).getNode().name, model);
+    modelsByStore(context).set(store.name, model);
     return closingWith(supplied, () => {
       isClosed = true;
       return closeIfIdle();
@@ -63,14 +73,18 @@ export const embeddingsAdapter: Adapter = {
 };
 
 /**
- * Ensures that a search in n8n's Simple Vector Store uses the current execution's embeddings model. Executions share
- * the store, so without this adapter a task could be charged for another task's searches.
+ * Marks the calls that an execution makes to a Simple Vector Store. Only those are metered, and they use the
+ * execution's own embeddings model. Other executions may call the same model through their stores.
  */
 export const sharedStoreAdapter: Adapter = {
-  matches: (name) => /\.vectorStoreInMemory(?:Load)?$/.test(name),
+  matches: (name) => SHARED_STORE.test(name),
+  execute: (_meter, context, run) => callers.run(executionKey(context), run),
   supplied(_meter, context, supplied) {
     const model = modelsByStore(context).get(context.getNode().name);
-    const response = model ? withOwnModel(supplied.response, model) : supplied.response;
+    if (!model) return Promise.resolve(supplied);
+    const response = viewOfStore(supplied.response, model, (call) =>
+      callers.run(executionKey(context), call),
+    );
     return Promise.resolve({ ...supplied, response });
   },
 };
