@@ -36,12 +36,7 @@ export interface TaskRequestOptions {
   readonly token: LiveToken;
   /** The cache keys from `nameRequest`, or undefined to bypass the response cache. */
   readonly request: NamedRequest | undefined;
-  /**
-   * Extracts a response's finish reason and the other properties that decide whether it is reusable. Responses from the
-   * cache must be checked too, because release 1.1.0 cached some unusable responses.
-   *
-   * @compat 1.1.0 data
-   */
+  /** Extracts the finish reason and the other properties that decide whether a cached response is reusable. */
   factsOf(response: PlainResponse): ResponseFacts;
   /** Called if the task is stopped during the request. If omitted, stopping the task does not affect the request. */
   readonly onStop?: (() => void) | undefined;

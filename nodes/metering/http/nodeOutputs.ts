@@ -5,8 +5,9 @@ import { wantsFullResponse } from '../../internals/requestHelpers';
 import type { Target } from './endpoint';
 
 /*
- * The response cache holds only the JSON body of a response. Headers may contain cookies, and describe a moment that
- * has passed, such as the remaining rate limit. A parameter that is an expression counts as exposing more.
+ * The response cache holds only the JSON body of a response, because headers may contain cookies and values that go out
+ * of date, such as the remaining rate limit. This file reads a node's parameters without evaluating them, so an
+ * expression always rules out caching.
  */
 
 /** The APIs that store each response unless the request sets `store` to false. */
