@@ -24,6 +24,11 @@ const RESPONSES: Record<string, (response: ServerResponse) => void> = {
     for (let count = 0; count < 3000; count += 1) response.write(delta);
     response.end(`data: ${JSON.stringify({ usage: USAGE })}\n\ndata: [DONE]\n\n`);
   },
+  broken(response) {
+    response.writeHead(200, { 'content-type': 'text/event-stream' });
+    const events = [{ usage: USAGE }, { error: { code: 'server_error', message: 'Lost.' } }];
+    response.end(events.map((one) => `data: ${JSON.stringify(one)}\n\n`).join(''));
+  },
   named: (response) =>
     response
       .writeHead(200, { ...JSON_TYPE, 'content-disposition': 'attachment; filename="chat.json"' })
@@ -126,6 +131,7 @@ test.concurrent(
       http('File', 'named', { responseFormat: 'file' }),
       http('Speech', 'audio/v1/audio/speech', {}, { jsonBody: '{"model":"tts-1"}' }),
       http('Transcription', 'empty/v1/audio/transcriptions', {}, upload),
+      http('Broken stream', 'broken'),
       http('Error', 'invalid'),
       http('Never Error', 'invalid', { neverError: true, fullResponse: true }),
       http('Other host', 'plain', {}, { authentication: 'none' }),
@@ -162,8 +168,9 @@ test.concurrent(
       ['File', { fileName: 'chat.json' }],
     ]);
     expect(usage).toMatchObject({
-      ...{ calls: 13, unpriced_calls: 2, input_tokens: 9000, output_tokens: 900 },
-      cost_usd: expect.closeTo(9 * 0.00225, 9) as number,
+      ...{ calls: 14, unpriced_calls: 2, input_tokens: 10_000, output_tokens: 1000 },
+      cost_usd: expect.closeTo(10 * 0.00225, 9) as number,
+      is_estimated: true,
       unmetered_nodes: ['Computed URL', 'Other host'],
     });
     expect(execution?.data?.resultData.runData['Computed URL']?.[0]?.hints).toMatchObject([

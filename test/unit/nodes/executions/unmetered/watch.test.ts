@@ -30,7 +30,10 @@ async function start(nodes: INode[], hasHooks = true) {
     runExecutionData: { resultData: { runData }, executionData: { contextData: {} } },
     workflow: {
       nodes: Object.fromEntries([TRIGGER, ...nodes].map((node) => [node.name, node])),
-      connectionsBySourceNode: { Trigger: { main: [[{ node: 'Vendor' }]] } },
+      connectionsBySourceNode: {
+        Trigger: { main: [[{ node: 'Vendor' }]] },
+        Community: { ai_languageModel: [[{ node: 'Limit' }]] },
+      },
     },
     getMode: () => 'trigger',
     getWorkflow: () => ({ id: 'w', name: 'Work' }),
@@ -99,6 +102,18 @@ test('an unmetered node gets no budget warning if the budget sets no limit', asy
   add('Vendor');
   await emit('nodeExecuteAfter', 'Vendor');
   expect([changes(), hints('Vendor')]).toEqual([['+Vendor'], []]);
+});
+
+test("a community package's chat model is listed only for requests that bypass Rate-Limited Chat Model", async () => {
+  const credentials = { openAiApi: { id: '1', name: 'Key' } };
+  const model = { ...nodeOf('Community', 'n8n-nodes-other.model'), credentials };
+  const { add, emit } = await start([model, limit({})]);
+  add('Community', requestFor('Limit'));
+  await emit('nodeExecuteAfter', 'Community');
+  expect(changes()).toEqual([]);
+  add('Community', requestFor('Agent'));
+  await emit('nodeExecuteAfter', 'Community');
+  expect(changes()).toEqual(['+Community']);
 });
 
 test('retries within one metered run of a node do not mark its next run as metered', async () => {
