@@ -167,6 +167,7 @@ class ModelPricing implements Pricing {
     }
     if (used.output === undefined) return undefined;
     const calculated = this.calculate(request, used, respondingModel);
+    // A gateway's earlier costs per token say nothing about seconds or pages.
     if (calculated || used.units) return calculated;
     const cost = gateway?.estimate(model, used);
     if (cost !== undefined) return { cost, isEstimate: true };
@@ -223,7 +224,8 @@ class ModelPricing implements Pricing {
     });
     const isAssumed = used.by === 'estimate' || assumesHour || assumesSearch || assumesTier;
     const isEstimate = bill.isEstimate || isAssumed || used.isUncertain === true;
-    if (tariff.listDate === undefined) return { cost: bill.cost, isEstimate };
+    const isCustom = tariff.listDate === undefined;
+    if (isCustom) return { cost: bill.cost, isEstimate };
     return {
       cost: bill.cost + Math.round((used.fee ?? 0) * DOLLAR),
       isEstimate: isEstimate || this.mayDifferFromList(model, name, respondingModel ?? name),

@@ -1,7 +1,7 @@
 import { isHostIn, providerOfCredential } from '../domain/providers/lookup';
 import { PROVIDERS } from '../domain/providers/table';
 
-/* HTTP requests are metered if they go to an AI provider's host or use its credential type. */
+/* An HTTP request is metered if it goes to an AI provider's host or uses its credential type. */
 
 /** @param hostname without a port, as in `URL.hostname` */
 export const isProviderHost = (hostname: string): boolean =>
