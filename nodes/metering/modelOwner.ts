@@ -31,7 +31,7 @@ export function modelOwnerOf(context: ISupplyDataFunctions, maxWaitMs: number): 
   return {
     ...owner,
     model: {
-      id: hashOf([context.getInstanceId(), owner.workflow.id, id, inTest]),
+      id: hashOf([context.getInstanceId(), owner.workflow.id, id || name, inTest]),
       setup: hashOf(setup),
       isTest: inTest,
       keepMs: inTest ? KEEP_TEST_MS + maxWaitMs : KEEP_MS,

@@ -124,7 +124,7 @@ export const OPERATION_NOTES: Readonly<Record<string, OperationNotes>> = {
       '`open` is false while the rate limit is paused, blocked or warming up. `calls_under_way` counts requests in flight, and `waiting` those that wait for capacity. `limits` has the limits that you entered, and `provider` those that the provider reported. `used.day` is `null` without a daily limit. An unknown name returns `exists: false`.',
   },
   'rateLimit/createOrUpdate': {
-    usage: `An update replaces all stored limits, so a limit that you leave out is removed. A Rate-Limited Chat Model with its own **Limits** overwrites them again after n8n restarts. ${RATE_LIMITS}`,
+    usage: `An update replaces all stored limits, so a limit that you leave out is removed. The limits that were set last apply, including those of a Rate-Limited Chat Model. ${RATE_LIMITS}`,
     output:
       '`result` is `created`, `updated`, or `exists` if the limits were kept. `warm_up_seconds` is how long a new rate limit waits before it admits requests.',
   },

@@ -88,7 +88,6 @@ const Owner: FC<Row> = ({ owner }) =>
 const COLUMNS: readonly Column<Row>[] = [
   {
     title: 'Limits',
-    kind: 'long',
     cell: ({ limits, applies }) =>
       applies ? (
         describeLimits(limits)
