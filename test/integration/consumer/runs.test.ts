@@ -23,7 +23,7 @@ describe('with batches per tenant', () => {
   /** Sends one task per character, which names its tenant. A dash stands for no tenant. */
   async function batchesOf(tenants: string, more: object): Promise<string[]> {
     const { host, settled } = await world.consume({ ...options, ...more });
-    for (const [at, name] of [...tenants].entries()) {
+    for (const [at, name] of Array.from(tenants).entries()) {
       const task = { task_id: `${name}${at}`, intent: 'x', ...(name !== '-' && { tenant: name }) };
       await world.plain.publish('work', task);
     }

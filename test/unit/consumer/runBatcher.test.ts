@@ -14,7 +14,7 @@ const cases = fc.record({
   batchesPerTenant: fc.boolean(),
   arrivals: fc.array(
     fc.record({
-      tenant: fc.option(fc.constantFrom(...'aaaaaabbbcdefghijk')),
+      tenant: fc.option(fc.constantFrom(...Array.from('aaaaaabbbcdefghijk'))),
       afterMs: fc.oneof({ weight: 9, arbitrary: fc.nat(20) }, fc.nat(2 * WAIT_MS)),
     }),
     { maxLength: 100, size: 'max' },
