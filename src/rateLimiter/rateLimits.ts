@@ -169,8 +169,7 @@ export class RateLimits {
   private readonly seen = new Set<string>();
   /** The declarations that have not reached Redis yet, by rate limit name and node ID. */
   private readonly declared = new Map<string, Map<string, Declaration>>();
-  private readonly limitsSince = new Map<string, number>();
-  private readonly recordedAt = new Map<string, number>();
+  private readonly recorded = new Map<string, { at: number; version: unknown }>();
   private readonly batchers = new Map<string, Batcher<Ask, ReserveResult>>();
 
   constructor(private readonly redis: RateLimitRedis) {}
@@ -243,9 +242,8 @@ export class RateLimits {
     const declared = this.declared.get(name) ?? new Map<string, Declaration>();
     this.declared.set(name, declared.set(id, { limits: limits && JSON.stringify(limits), owner }));
     // The check is repeated, because executions that began before the edit can set the old limits again.
-    await this.atMostEvery(SETUP_CHECK_INTERVAL_MS, `${id}\n${setup}`, () =>
-      this.endEarlierSetups(owner.model, name),
-    );
+    const check = () => this.endEarlierSetups(owner.model, name);
+    await this.atMostEvery(SETUP_CHECK_INTERVAL_MS, id, check, setup);
   }
 
   /** Returns who set which limits, oldest first. The last entry applies. */
@@ -415,26 +413,13 @@ export class RateLimits {
     }
   }
 
-  /**
-   * Records where a model node has set limits, for `endEarlierSetups`. If that fails, the limits still expire.
-   *
-   * @param since when the limits were set. A new value means that they had ended, so their record may be gone
-   */
-  private async addToNode({ id, setup }: ModelNode, name: string, since = 0): Promise<void> {
-    const [key, member] = [this.redis.keys.nodeRateLimits(id), JSON.stringify([setup, name])];
-    const isNew = this.limitsSince.get(key + member) !== since;
-    await this.addTo(key, member, isNew ? 0 : USE_RECORD_INTERVAL_MS).then(
-      () => this.limitsSince.set(key + member, since),
-      () => undefined,
-    );
-  }
-
-  private async addTo(key: string, name: string, everyMs = USE_RECORD_INTERVAL_MS): Promise<void> {
-    await this.atMostEvery(everyMs, `${key}\n${name}`, async () => {
+  private async addTo(key: string, name: string, version?: unknown): Promise<void> {
+    const add = async () => {
       await this.redis.ask((client) =>
         client.multi().sadd(key, name).pexpire(key, MONTH_MS).exec(),
       );
-    });
+    };
+    await this.atMostEvery(USE_RECORD_INTERVAL_MS, `${key}\n${name}`, add, version);
   }
 
   /**
@@ -443,14 +428,21 @@ export class RateLimits {
    * @param ms the minimum time between writes
    * @param what the key by which writes are throttled
    * @param note performs the write
+   * @param version if it differs from that of the last write, the write is not throttled
    */
-  private async atMostEvery(ms: number, what: string, note: () => Promise<void>): Promise<void> {
-    if (performance.now() - (this.recordedAt.get(what) ?? -Infinity) < ms) return;
-    this.recordedAt.set(what, performance.now());
+  private async atMostEvery(
+    ms: number,
+    what: string,
+    note: () => Promise<void>,
+    version?: unknown,
+  ): Promise<void> {
+    const last = this.recorded.get(what);
+    if (last && last.version === version && performance.now() - last.at < ms) return;
+    this.recorded.set(what, { at: performance.now(), version });
     try {
       await note();
     } catch (error) {
-      this.recordedAt.delete(what);
+      this.recorded.delete(what);
       throw error;
     }
   }
@@ -469,9 +461,13 @@ export class RateLimits {
     );
     // A missing rate limit has stored no declaration, so keep them for the attempt that follows its creation.
     for (const [at, sent] of replies[0]?.[0] === 'unknown' ? [] : declared.entries()) {
-      const { model } = sent.owner;
-      if (pending?.get(model.id) === sent) pending.delete(model.id);
-      if (sent.limits) await this.addToNode(model, name, since[at]);
+      const { id, setup } = sent.owner.model;
+      if (pending?.get(id) === sent) pending.delete(id);
+      if (!sent.limits) continue;
+      // Record the name for `endEarlierSetups`, and again whenever the limits were set anew, because it may have removed
+      // the name meanwhile. If this fails, the limits still expire.
+      const key = this.redis.keys.nodeRateLimits(id);
+      await this.addTo(key, JSON.stringify([setup, name]), since[at]).catch(() => undefined);
     }
     return asks.map(({ id }, index) => parseReserveResult(id, replies[index]));
   }

@@ -52,8 +52,8 @@ export class OwnersScenario {
   private readonly processes: RateLimits[];
   /** For each rate limit, the limits in the order in which they were set. */
   private entries: Entry[][] = [[], []];
-  /** The node setups for which each process has already ended the limits of earlier setups. */
-  private readonly checked = new Set<string>();
+  /** The setup with which each node last ran in each process. */
+  private readonly lastSetups = new Map<string, string>();
   private requests = 0;
 
   constructor(private readonly time: SimulatedTime) {
@@ -103,7 +103,9 @@ export class OwnersScenario {
         return this.drop(() => true, at);
       case 'restart':
         this.processes[process] = this.time.rateLimits();
-        for (const key of this.checked) if (key.startsWith(`${process} `)) this.checked.delete(key);
+        for (const key of this.lastSetups.keys()) {
+          if (key.startsWith(`${process} `)) this.lastSetups.delete(key);
+        }
         return;
       case 'idle':
         return;
@@ -120,8 +122,8 @@ export class OwnersScenario {
     await rateLimits.reserve(name, { id });
     await rateLimits.release(name, id);
 
-    if (!this.checked.has(`${process} ${node} ${setup}`)) {
-      this.checked.add(`${process} ${node} ${setup}`);
+    if (this.lastSetups.get(`${process} ${node}`) !== setup) {
+      this.lastSetups.set(`${process} ${node}`, setup);
       this.drop((entry) => entry.by === node && entry.setup !== setup, 1 - at);
     }
     if (!limit) return this.drop(({ by }) => by === node, at);
