@@ -113,11 +113,22 @@ test.concurrent('the trigger meters the requests of every chat model in its work
       JSON.stringify(data?.resultData.runData.Trigger).includes('"both"'),
     ),
   );
-  const hints = [
-    { type: 'warning', message: expect.stringContaining('this request has no tenant') },
-    { message: expect.stringMatching(/^Metered by "Trigger": 1 LLM request, \$0\.10/) },
-  ];
-  expect(saved.data?.resultData.runData['Plain Model']).toMatchObject([{ hints }]);
+  expect(saved.data?.resultData.runData).toMatchObject({
+    'Plain Model': [
+      {
+        hints: [
+          { type: 'warning', message: expect.stringContaining('this request has no tenant') },
+        ],
+      },
+    ],
+    Plain: [
+      {
+        hints: [
+          { message: expect.stringMatching(/^Metered by "Trigger": 1 LLM request, \$0\.10/) },
+        ],
+      },
+    ],
+  });
 });
 
 test.concurrent("the trigger's budget also applies to a Rate-Limited Chat Model", async () => {

@@ -56,8 +56,11 @@ export function newCallback(
     cancelled,
     task,
     passesRefusalOn = false,
+    endExecution = async () => undefined,
     ...options
-  }: Partial<MeterOptions & Pick<Meter, 'cancelled' | 'task' | 'passesRefusalOn'>> = {},
+  }: Partial<
+    MeterOptions & Pick<Meter, 'cancelled' | 'task' | 'passesRefusalOn' | 'endExecution'>
+  > = {},
   answer: Answer = (_options, _nth, grant) => grant(),
 ) {
   const asked: CallOptions[] = [];
@@ -103,7 +106,7 @@ export function newCallback(
         refused: ({ message }) => shown.push(message),
       }),
     },
-    endExecution: async () => undefined,
+    endExecution,
     fatalError: () => undefined,
   };
   const { provider } = traced;

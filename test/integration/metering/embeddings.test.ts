@@ -1,3 +1,5 @@
+import { EventEmitter, once } from 'node:events';
+
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
 import { embeddingsAdapter, sharedStoreAdapter } from '../../../nodes/metering/embeddings/adapter';
@@ -46,7 +48,7 @@ async function startTask() {
     const contextOf = (name: string, parent: string) =>
       ({
         ...execution,
-        parentNode: { name: parent, type: 'parent', typeVersion: 1 },
+        parentNode: { name: parent, type: parent, typeVersion: 1 },
         getNode: () => ({ id: name, name, type: name, typeVersion: 1, parameters: {} }),
       }) as unknown as ISupplyDataFunctions;
     return {
@@ -108,6 +110,36 @@ test('Simple Vector Store uses the embedding model connected to it, never the mo
   // LangChain Code, or from a node that wraps another model.
   const unmetered = new Embeddings();
   expect((await supplyStore('Second', { embeddings: unmetered })).embeddings).toBe(unmetered);
+});
+
+test("another execution's call of a model in a Simple Vector Store is not metered, and does not queue behind the task's", async () => {
+  /** Runs one request at a time, like LangChain's `AsyncCaller` with `maxConcurrency`. */
+  class Caller {
+    private last: Promise<unknown> = Promise.resolve();
+    call<T>(send: () => Promise<T>) {
+      return (this.last = this.last.then(send));
+    }
+  }
+  const STORE = 'langchain.vectorStoreInMemory';
+  const task = await startTask();
+  const { supplyModel, supplyStore } = task.begin();
+  const model = Object.assign(new OpenAIEmbeddings(), { caller: new Caller() });
+  const events = new EventEmitter();
+  const busy = once(events, 'free');
+  void model.caller.call(() => busy);
+  await supplyModel(model, STORE);
+  const ofOther = new Embeddings();
+  const shared = {
+    embeddings: ofOther,
+    search: (text: string) => shared.embeddings.embedQuery(text),
+  };
+  const own = ((await supplyStore(STORE, shared)) as typeof shared).search('own');
+
+  expect(shared.embeddings).toBe(ofOther);
+  await model.embedQuery('of another execution');
+  events.emit('free');
+  await own;
+  expect([sent, (await task.usage())?.calls]).toEqual([2, 1]);
 });
 
 test('requests are counted only once if a node supplies the same embedding model twice', async () => {

@@ -1,3 +1,5 @@
+import { EventEmitter, once } from 'node:events';
+
 import { askSchema, type AskOptions, type RateLimitOptions } from '../../../src/domain/rateLimits';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { reportUsage } from '../../../src/rateLimiter/reportUsage';
@@ -332,6 +334,33 @@ describe('requests that wait for a rate limit', () => {
     expect(blocked).toMatchObject({ kind: 'timed_out', last: { kind: 'blocked' } });
     // The wait must give up immediately, because the block lasts longer than `maxMs`.
     if (blocked.kind === 'timed_out') expect(blocked.waitedMs).toBeLessThan(20_000);
+  });
+
+  test('a request that skips a block waits for capacity, but not behind a request that waits out a block', async () => {
+    const rateLimits = new RateLimits(time.redis);
+    await rateLimits.create(NAME, { calls: 1 }, { ifThere: 'keep', skipWarmUp: true });
+    const events = new EventEmitter();
+    const ending = new AbortController();
+    const wait = (id: string, skipsBlock: boolean) =>
+      waitForReservation(
+        rateLimits,
+        NAME,
+        { id },
+        {
+          ...{ maxMs: 10 * MINUTE_MS, skipsBlock, signal: ending.signal },
+          onWait: () => events.emit(id),
+        },
+      );
+    expect(await wait('running', true)).toMatchObject({ kind: 'acquired' });
+    const waiting = Promise.all([once(events, 'head'), once(events, 'before')]);
+    const [head, before] = [wait('head', false), wait('before', true)];
+    await waiting;
+    await rateLimits.block(NAME, MINUTE_MS);
+    const skipped = { kind: 'timed_out', last: { kind: 'blocked' } };
+    expect(await before).toMatchObject(skipped);
+    expect(await wait('after', true)).toMatchObject(skipped);
+    ending.abort();
+    await expect(head).rejects.toThrow('closed');
   });
 });
 

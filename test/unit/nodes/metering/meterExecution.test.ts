@@ -15,6 +15,7 @@ const contextOf = (workflow: object, more = {}) =>
     workflow,
     additionalData: { hooks: { addHandler: () => undefined } },
     getNode: () => ({ name: 'Node' }),
+    getMode: () => 'trigger',
     getExecutionId: () => '1',
     ...more,
   }) as unknown as IExecuteFunctions;

@@ -2,6 +2,7 @@ import { EventEmitter, once } from 'node:events';
 
 import { SpanKind } from '@opentelemetry/api';
 
+import { busy } from '../../../../../src/metering/budgetRules';
 import { costsWith, newCallback, request } from '../../../../support/rateLimitCallback';
 import { recordTelemetry, type RecordedTelemetry } from '../../../../support/recordTelemetry';
 
@@ -162,6 +163,69 @@ describe('after the model has stopped retrying, a failed request', () => {
       [1, 'refused', undefined],
       [2, 'notSent'],
     ]);
+  });
+});
+
+describe('if the rate limit rejects a request that is to be resent', () => {
+  const blocked = { kind: 'timed_out', last: { kind: 'blocked', ms: 9000 }, waitedMs: 0 } as const;
+  const started = async (options: Parameters<typeof newCallback>[0]) => {
+    const made = newCallback(options, (_options, nth, grant) => (nth === 1 ? grant() : blocked));
+    await made.enter('run', request);
+    return made;
+  };
+
+  test("the node gets the provider's error in version 4, and the request is recorded once", async () => {
+    const { callback, reported } = await started({ passesRefusalOn: true });
+    expect(await callback.waitOut('run', limited())).toBe(false);
+    await callback.fail('run', limited());
+    expect(reported).toEqual([[1, 'refused', undefined]]);
+  });
+
+  test("the node gets the rate limit's error in earlier versions", async () => {
+    const { callback } = await started({});
+    await expect(callback.waitOut('run', limited())).rejects.toThrow('Rate limit "b" is blocked');
+  });
+
+  test("a model with a fallback ends its own retries with the provider's error", async () => {
+    const { callback, asked } = await started({ hasFallback: true });
+    const error = errorWith({ status: 503 });
+    await expect(callback.repeat(error, 2)).rejects.toBe(error);
+    expect(asked).toMatchObject([{ skipsBlock: true }, { skipsBlock: true }]);
+  });
+});
+
+test.each([true, false])(
+  'a budget that other requests have reserved ends the execution only if a fallback model would take over: %s',
+  async (hasFallback) => {
+    const endExecution = jest.fn();
+    const costs = { reserve: () => Promise.reject(busy()) };
+    const { enter } = newCallback({ hasFallback, costs, endExecution });
+    await expect(enter('run', request)).rejects.toThrow('reserved the remaining budget');
+    expect(endExecution).toHaveBeenCalledTimes(Number(hasFallback));
+  },
+);
+
+describe('a refused Flex request', () => {
+  const flex = { ...request, serviceTier: 'flex' };
+  const NO_BLOCK = [1, 'end', { input: 0, output: 0, ok: false }];
+
+  test.each<[what: string, error: unknown, report: unknown[]]>([
+    ['no block after a 429', limited(), NO_BLOCK],
+    ['no block after a 503', errorWith({ status: 503 }), NO_BLOCK],
+    ['a block if the credits are exhausted', errorWith({ status: 402 }), [1, ...CLOSED]],
+  ])('causes %s', async (_what, error, report) => {
+    const { callback, enter, reported } = newCallback();
+    await enter('run', flex);
+    await callback.fail('run', error);
+    expect(reported).toEqual([report]);
+  });
+
+  test('waits out the retry delay by itself, and is given up if the delay exceeds Max Wait', async () => {
+    const { callback, enter, asked } = newCallback();
+    await enter('run', flex);
+    expect(await callback.waitOut('run', limited({ 'retry-after-ms': '200' }))).toBe(true);
+    expect(await callback.waitOut('run', limited({ 'retry-after-ms': '800' }))).toBe(false);
+    expect(asked.map(({ maxMs }) => maxMs)).toEqual([1000, 795]);
   });
 });
 
