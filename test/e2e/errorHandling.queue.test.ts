@@ -40,6 +40,7 @@ test.concurrent('the last model in line waits out its own 429', () =>
         /^Root: Metered by "Trigger": 3 LLM requests \(2 failed\), .*waited \d+ s$/,
       ),
     ]);
+    scene.provider.script = () => ({});
     expect(hintsOf((await run('b')).execution)[1]).toMatch(
       /1 LLM request, .*1 held back and not sent/,
     );
@@ -203,8 +204,8 @@ test.concurrent(
       scene.provider.script = ({ text }) => ({ resetsConnection: text.includes('Attempt') });
       await scene.send('a');
       expect(withoutWaits(hintsOf(await execution(1)))).toEqual([
-        'Trigger: LLM requests of this execution: 1 sent, $0.01',
-        'Root: Metered by "Trigger": 1 LLM request, $0.01',
+        'Trigger: LLM requests of this execution: 1 sent, $0.010',
+        'Root: Metered by "Trigger": 1 LLM request, $0.010',
       ]);
       expect(withoutWaits(hintsOf(await execution(2)))).toEqual([
         'Trigger: LLM requests of this execution: 3 sent (1 failed), about $0.61, 1 estimated, 1 reused from an earlier attempt',
@@ -214,7 +215,7 @@ test.concurrent(
         'Report: Metered by "Trigger": corrects the cost of earlier LLM requests by $0.50',
       ]);
       expect(withoutWaits(hintsOf(await sub.execution(1)))).toEqual([
-        'Root: Metered by "Trigger": 1 LLM request, $0.01',
+        'Root: Metered by "Trigger": 1 LLM request, $0.010',
       ]);
       expect((await scene.ended('a')).usage).toMatchObject({
         calls: 4,

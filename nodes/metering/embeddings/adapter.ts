@@ -54,8 +54,10 @@ export const embeddingsAdapter: Adapter = {
     // Stop metering once this node has ended and its calls in progress have finished. A store may keep the model.
     const closeIfIdle = async () => (isClosed && openCalls === 0 ? requests.close() : undefined);
     interceptEmbeddings(model, async (run) => {
-      if (isClosed || !isOwnCall()) return await run();
-      markMetered(context);
+      const isOwn = isOwnCall();
+      // n8n records another execution's call as a run of this node. It must not be listed as an unmetered request.
+      if (!isClosed || !isOwn) markMetered(context);
+      if (isClosed || !isOwn) return await run();
       openCalls += 1;
       try {
         return await requests.call(run);

@@ -183,7 +183,7 @@ export async function startRecordingProvider() {
 export const REFUSALS = {
   429: {
     status: 429,
-    headers: { 'retry-after': '50' },
+    headers: { 'retry-after': '60' },
     error: { message: 'Rate limit reached', type: 'requests', code: 'rate_limit_exceeded' },
   },
   503: {

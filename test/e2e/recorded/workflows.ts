@@ -137,7 +137,7 @@ export const fallback = (root: Node, model: Model, reply: Reply, trigger = {}): 
   trigger,
 });
 const FALLS_BACK = { needsFallback: true };
-const blocking = (reply: Reply): Reply => ({ ...reply, headers: { 'retry-after': '50' } });
+const blocking = (reply: Reply): Reply => ({ ...reply, headers: { 'retry-after': '60' } });
 
 /** Workflows whose primary model is refused for so long that the next task finds its rate limit blocked. */
 export const BLOCKED_PRIMARIES: Record<string, Workflow> = {
@@ -158,8 +158,19 @@ export const BLOCKED_PRIMARIES: Record<string, Workflow> = {
       const rule = [{ modelIndex: 1, conditions }];
       const selector = aiNode('Selector', 'modelSelector', 1, { rules: { rule } });
       return [
-        [agent(FALLS_BACK), selector, s.openAi(), s.openAi({}, 'Fallback', FALLBACK_MODEL)],
-        [asModel('Model', 'Selector'), asModel('Selector'), asModel('Fallback', 'Root', 1)],
+        [
+          agent(FALLS_BACK),
+          selector,
+          s.openAi(),
+          s.openAi({}, 'Other'),
+          s.openAi({}, 'Fallback', FALLBACK_MODEL),
+        ],
+        [
+          asModel('Model', 'Selector'),
+          asModel('Other', 'Selector', 1),
+          asModel('Selector'),
+          asModel('Fallback', 'Root', 1),
+        ],
       ];
     },
   },
