@@ -1,4 +1,4 @@
-import type { ExecutionError } from 'n8n-workflow';
+import type { ITaskData } from 'n8n-workflow';
 
 import type { ExecutionRecord } from '../support/n8nRecords';
 import { hintsOf, sumOfHints } from './recorded/hints';
@@ -34,13 +34,9 @@ const VOLATILE = [
   'executionIndex',
 ];
 
-const errorOf = (error: ExecutionError | undefined) =>
-  error && [
-    error.name,
-    error.message,
-    error.description,
-    (error as { httpCode?: string }).httpCode,
-  ];
+const errorOf = (
+  error: Partial<Record<'name' | 'message' | 'description' | 'httpCode', unknown>> | undefined,
+) => error && [error.name, error.message, error.description, error.httpCode];
 
 function comparable(name: string, value: unknown): unknown {
   if (VOLATILE.includes(name) || (name === 'id' && String(value).includes('/binary_data/')))
@@ -59,7 +55,11 @@ function behaviourOf(
   const nodes = Object.entries(runData)
     .filter(([name]) => !STARTS.includes(name))
     .map(([name, runs]) => {
-      const results = runs.map((run) => [run?.executionStatus, errorOf(run?.error), run?.data]);
+      const results = (runs as (ITaskData | null)[]).map((run) => [
+        run?.executionStatus,
+        errorOf(run?.error),
+        run?.data,
+      ]);
       return [name, inOrder(results.map((one) => withoutRandom(JSON.stringify(one, comparable))))];
     });
   return {
