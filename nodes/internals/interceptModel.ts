@@ -224,6 +224,8 @@ async function* reopening(open: () => AsyncGenerator, shouldResend: ShouldResend
 /**
  * Calls `onBypass` if the request skipped LangChain's start callback. Returns the abort signal and cached response
  * registered for the request, if any.
+ *
+ * @throws the abort reason, if the signal has already aborted
  */
 function admit(
   messages: unknown,
@@ -236,6 +238,7 @@ function admit(
   for (const part of parts) admitted.add(part);
   const plan = plans.get(id);
   if (plan) followedPlans.add(plan);
+  plan?.signal.throwIfAborted();
   return plan;
 }
 

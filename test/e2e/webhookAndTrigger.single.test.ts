@@ -110,6 +110,12 @@ test.concurrent.each(Object.entries(BLOCKED_PRIMARIES))(
           .filter(({ body }) => body.model === FALLBACK_MODEL)
           .map(({ wire }) => wire),
       );
+      expect(next.execution.data?.resultData.runData.Model).toMatchObject([
+        {
+          executionStatus: 'error',
+          error: { message: expect.stringMatching(/^Rate limit .* is (blocked|closed)/) },
+        },
+      ]);
       await expectHintsToAddUp(scene, 'next', next.execution);
     }),
 );

@@ -111,7 +111,7 @@ export function newCallback(
   };
   const { provider } = traced;
   const endpoint = { provider, address: undefined, isIdentified: true, rateLimitOf: () => 'b' };
-  const callback = new ChatCalls(meter, { ...DEFAULTS, model: {}, onCacheIgnored() {} });
+  const callback = new ChatCalls(meter, { ...DEFAULTS, model: {}, onPlanIgnored() {} });
   return {
     ...{ callback, asked, reported, shown },
     enter: (id: string, one: ModelRequest) =>

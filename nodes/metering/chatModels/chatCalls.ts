@@ -1,4 +1,4 @@
-import { planCall, wasFollowed } from '../../internals/interceptModel';
+import { type CallPlan, canIntercept, planCall, wasFollowed } from '../../internals/interceptModel';
 import type { LlmResult, StartParams } from '../../internals/langchain';
 import { readResponse } from '../../internals/modelResponses';
 import type { Failure, LlmRequest, Meter, RequestDescription } from '../llmRequest';
@@ -20,16 +20,16 @@ interface Call {
   ownRetries: number;
   /** The error and HTTP response of this request's previous attempt. */
   before?: { readonly error: unknown; readonly response: ProviderResponse | undefined };
-  /** Defined only on a cache hit. Returns false if the model ignored the cached response and called the provider. */
-  wasReused?(): boolean;
+  /** Defined only if the request must not be sent. Returns false if the model called the provider anyway. */
+  wasFollowed?(): boolean;
   forgetPlan?(): void;
 }
 
 export interface ChatOptions {
   readonly model: object;
   readonly charsPerToken: number;
-  /** Called if the model has sent a request although a cached response was offered. */
-  onCacheIgnored(): void;
+  /** Called if the model has sent a request that it was told not to send. */
+  onPlanIgnored(): void;
 }
 
 /**
@@ -42,7 +42,7 @@ export class ChatCalls {
   private readonly requests: NodeRequests;
 
   constructor(
-    meter: Meter,
+    private readonly meter: Meter,
     private readonly options: ChatOptions,
   ) {
     this.requests = new NodeRequests(meter);
@@ -62,22 +62,22 @@ export class ChatCalls {
     const request = this.requests.open(described);
     const call: Call = { request, params, observed: observeCall(id), ownRetries: 0 };
     this.calls.set(id, call);
-    const response = await request.begin().catch((error: unknown) => {
-      // LangChain does not report the end of a call that failed to start.
-      this.take(id);
-      throw error;
-    });
-    if (!this.calls.has(id)) return;
-    const plan = { response, signal: request.stopped };
+    const plan = await request.begin().then(
+      (response): CallPlan => ({ response, signal: request.stopped }),
+      (error: unknown) => this.refused(id, request, error),
+    );
+    if (!this.calls.has(id)) throw new Error('The node finished before this LLM request was sent');
     call.forgetPlan = planCall(id, plan);
-    if (response) call.wasReused = () => wasFollowed(plan, this.options.model);
+    if (plan.response ?? plan.signal.aborted) {
+      call.wasFollowed = () => wasFollowed(plan, this.options.model);
+    }
   }
 
   async end(id: string, result: LlmResult): Promise<void> {
     const call = this.take(id);
     if (!call) return;
-    const { request, observed, params, wasReused } = call;
-    if (wasReused?.()) return await request.endReused();
+    const { request, observed, params } = call;
+    if (call.wasFollowed?.()) return await request.endReused();
     if (observed.raw?.error) return await request.end(failureOf(call, undefined));
     // Read the result before the first `await`. After that, n8n's own callback removes the model's message from it.
     const read = request.isCached ? readResponse(result, params) : undefined;
@@ -87,9 +87,9 @@ export class ChatCalls {
       response: responseTo(call),
       ...(read && { stored: read.response, facts: read.facts }),
     };
-    if (wasReused) {
+    if (call.wasFollowed) {
       // The request was billed, so it must count towards the rate limit and the budgets.
-      this.options.onCacheIgnored();
+      this.options.onPlanIgnored();
       await request.admit();
     }
     await request.end(success);
@@ -144,6 +144,17 @@ export class ChatCalls {
   close(): void {
     void this.requests.close();
     for (const id of this.calls.keys()) this.take(id);
+  }
+
+  /**
+   * LangChain reports no end for a call that fails to start, so n8n would show the model as running for ever. If the
+   * execution goes on with a fallback model, the call therefore starts, and fails in the wrapper before it is sent.
+   */
+  private refused(id: string, request: LlmRequest, error: unknown): CallPlan {
+    const goesOn = request.described.hasFallback && !this.meter.fatalError();
+    if (goesOn && canIntercept(this.options.model)) return { signal: AbortSignal.abort(error) };
+    this.take(id);
+    throw error;
   }
 
   private take(id: string): Call | undefined {

@@ -59,7 +59,7 @@ export function meterModel(
   const calls = new ChatCalls(meter, {
     model: model as object,
     charsPerToken: settings.charsPerToken,
-    onCacheIgnored: () => reportMissing(context, 'model_methods'),
+    onPlanIgnored: () => reportMissing(context, 'model_methods'),
   });
   const describe: Describe = (given, params) => {
     const request = readRequest(given, params, model, settings);
