@@ -169,7 +169,7 @@ export {
   type MeterOptions,
   RateLimitRefusal,
 } from './metering/meteredRequest';
-export { errorOfBody, FoldedResponse } from './metering/foldedResponse';
+export { failureInBody, FoldedResponse } from './metering/foldedResponse';
 export { ParsedResponses } from './metering/parsedResponses';
 export { type PromptMessage, textOfContent } from './metering/promptMessages';
 export { isLlmRequest, type PaidApi, recognizeApi } from './metering/providerApis';

@@ -1,5 +1,6 @@
 import { type Fields, fieldsIn, listIn } from '../costs/fields';
 import { ResponseUsage, unwrapped } from '../costs/providerUsage';
+import type { CallUsage } from '../domain/llmRequest';
 
 /**
  * Folds a response body, or the events of its stream, into one final response. Providers send the status 200 before the
@@ -25,9 +26,16 @@ function errorIn(body: Fields): unknown {
   );
 }
 
-/** Describes an error inside a 200 response as an HTTP error. It counts as a 502, unless it has a status of its own. */
-export const errorOfBody = (error: unknown, message = 'HTTP 502'): object => ({
-  message,
-  error,
-  response: { status: 502 },
+/**
+ * Describes an error inside a 200 response as a failed request. It counts as a 502, unless it has a status of its own.
+ *
+ * @param used the usage up to the error. It may be incomplete, or may not be billed at all
+ */
+export const failureInBody = (
+  error: unknown,
+  used: CallUsage | undefined,
+  message = 'HTTP 502',
+) => ({
+  error: { message, error, response: { status: 502 } },
+  used: used && { ...used, isUncertain: true },
 });

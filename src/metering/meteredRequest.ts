@@ -327,8 +327,7 @@ export class MeteredRequest {
       booking,
       recorded: recorded(ended, booking ? this.book(charge, booking, true) : charge.release()),
     });
-    // A response that failed halfway may not have reported all of its usage, or may not be billed at all.
-    const reported = used && charge.bookingOf({ ...used, isUncertain: true });
+    const reported = used && charge.bookingOf(used);
     const withoutBlock = () => call.end({ input: 0, output: 0, ok: false, provider: limits });
     switch (failure.kind) {
       case 'not_sent':

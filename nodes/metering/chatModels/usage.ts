@@ -1,6 +1,6 @@
 import {
   type CallUsage,
-  errorOfBody,
+  failureInBody,
   type FoldedResponse,
   messageOf,
   type ModelRequest,
@@ -67,7 +67,7 @@ export function readFailure(
   const inBody = raw?.error ?? (status === undefined && headers ? inner : undefined);
   if (raw && inBody) {
     const message = thrown === undefined ? undefined : messageOf(thrown);
-    return { error: errorOfBody(inBody, message), used: usageIn(raw) };
+    return failureInBody(inBody, usageIn(raw), message);
   }
   // An error can carry usage, for example when a structured response hit the token limit.
   const bodies = [outer, response, fieldsOf(response).data, completion, inner, cause];

@@ -2,8 +2,8 @@ import { ClientRequest, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 
 import {
-  errorOfBody,
   factsOfBody,
+  failureInBody,
   parseResponseBody,
   storedBody,
   usageOfBody,
@@ -151,8 +151,7 @@ function parsed(body: unknown): unknown {
 /** The outcome of a response with a 2xx status, whose body may still report an error. */
 export function outcomeOf(sent: ApiRequest, body: unknown, response?: ProviderResponse): Outcome {
   const { tokens, charges, model, error } = usageOfBody(sent.api.kind, body, response?.headers);
-  if (error)
-    return { error: errorOfBody(error), used: tokens && { ...tokens, ...charges }, response };
+  if (error) return { ...failureInBody(error, tokens && { ...tokens, ...charges }), response };
   const used = { ...(tokens ?? estimate(sent, body)), ...charges };
   return { used, model, response, stored: sent.reuse && storedBody(body, sent.body) };
 }
