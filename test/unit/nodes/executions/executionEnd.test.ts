@@ -74,6 +74,11 @@ test("a chain's error inherits the HTTP status and Retry-After of its model's er
   });
 });
 
+test('an error that names no node is attributed to the last node that ran', () => {
+  const failed = run('error', { error: { message: 'Unexpected token' }, lastNodeExecuted: 'Code' });
+  expect(endOf(failed)).toMatchObject({ error: { message: 'Unexpected token', node: 'Code' } });
+});
+
 test.each<[by: string, error: Error, kind: string]>([
   ['a user', new ManualExecutionCancelledError('7'), 'stopped'],
   ['its timeout', new TimeoutExecutionCancelledError('7'), 'RunTimeout'],
