@@ -147,7 +147,7 @@ export class HttpRun {
       const credential = await call.readCredential();
       const ofProvider = isProviderCredential(credentialType ?? '') ? credential : undefined;
       const target = { api, url, options, credentialType, credential: ofProvider ?? {} };
-      const sender = { node: meter.node, credential, isPolled: this.isVendor };
+      const sender = { node: meter.node, credential };
       const sent = readApiRequest(target, meter.source.settings, sender);
       const isMedia = sent.request.mayBeUnpriced === true;
       const mayBuffer = () => !isMedia || this.mediaBytes < MAX_MEDIA_BYTES;

@@ -33,8 +33,6 @@ interface Sender {
   readonly node?: INode;
   /** The result of `HelperCall.readCredential`. */
   readonly credential?: Fields | undefined;
-  /** Whether the node polls for the result of a background request, whose usage arrives only then. */
-  readonly isPolled?: boolean;
 }
 
 const MEDIA_MODELS = /-(?:image|tts)\b/;
@@ -42,7 +40,7 @@ const MEDIA_MODELS = /-(?:image|tts)\b/;
 export function readApiRequest(
   target: Target,
   estimating: Estimating,
-  { node, credential, isPolled }: Sender = {},
+  { node, credential }: Sender = {},
 ): ApiRequest {
   const { api, options } = target;
   const body = bodyOf(options);
@@ -60,7 +58,7 @@ export function readApiRequest(
     // Estimate at least one token, because even an exhausted budget admits a request with an estimated cost of zero.
     ...(api.kind === 'embeddings' && { input: estimated.input || 1, output: 0, maxOutput: 0 }),
     // Users enter prices by model name, so do not require a price for a request that has no model name.
-    mayBeUnpriced: isMedia || named === '' || (body.background === true && !isPolled),
+    mayBeUnpriced: isMedia || named === '',
   };
   const isReusable =
     !isMedia &&

@@ -239,14 +239,18 @@ test('an OpenAI request in background mode is billed with the usage from its fin
   expect(await task.usage()).toMatchObject({ calls: 1, cost_usd: 0.00225 });
 });
 
-test('a background request of HTTP Request is recorded as unpriced instead of at its reservation', async () => {
+test('a background request of HTTP Request fills a budget with its reservation, which is marked as an estimate', async () => {
   const task = await startTask();
   await task.run(
     () => ({ id: 'r', status: 'in_progress', usage: { input_tokens: 5, output_tokens: 0 } }),
     (request) => request(post('/responses', { model: 'gpt-5', input: 'Hi', background: true })),
     { perTask: 5 },
   );
-  expect(await task.usage()).toMatchObject({ calls: 1, unpriced_calls: 1, cost_usd: null });
+  expect(await task.usage()).toMatchObject({
+    calls: 1,
+    is_estimated: true,
+    cost_usd: expect.closeTo(0.164, 3),
+  });
 });
 
 const sse = (...events: object[]) =>
