@@ -1,10 +1,9 @@
 import type { IExecuteFunctions, INodeExecutionData, ITriggerFunctions } from 'n8n-workflow';
 
-import { readDollars, textIn, ValidationError } from '../../src/internal';
+import { type Fields, fieldsIn, readDollars, textIn, ValidationError } from '../../src/internal';
 import { deliveryOf } from '../executions/deliveryFinder';
 import type { MeteringPlan } from '../executions/meteringPlan';
 import { traceOfDelivery } from '../executions/origin';
-import { type Fields, fieldsOf } from '../internals/langchain';
 import { budgetField, checkFixedBudget, readOwnBudget } from '../metering/budgetFields';
 import { priceKeyOf } from '../metering/executionMeter';
 import { priceFields, pricesField } from '../metering/priceFields';
@@ -98,7 +97,7 @@ export function readMeteringPlan(
   if (!metersRequests) return undefined;
   if (!readFlagField(context, read('meterRequests', true), 'Meter LLM Requests')) return undefined;
   const { name: trigger } = context.getNode();
-  const options = fieldsOf(read('options.llmRequests.values', {}));
+  const options = fieldsIn(read('options.llmRequests.values', {}));
   const { maxMs, unboundedOutput } = readWaitAndOutput(options);
   return {
     trigger,
@@ -129,17 +128,17 @@ export function readMeteringPlan(
  */
 export function checkMeteringForm(context: Pick<ITriggerFunctions, 'getNode'>): void {
   const { meterRequests, budget, options } = context.getNode().parameters;
-  const { llmRequests, prices } = fieldsOf(options);
+  const { llmRequests, prices } = fieldsIn(options);
   if (!behaviourOf(context.getNode()).metersRequests || meterRequests === false) return;
   checkFixedBudget(budget);
-  readWaitAndOutput(withoutExpressions(fieldsOf(llmRequests).values));
+  readWaitAndOutput(withoutExpressions(fieldsIn(llmRequests).values));
   const isFixed = (row: Fields) =>
     Object.keys(withoutExpressions(row)).length === Object.keys(row).length;
   readModelPrices(rowsOf(prices).filter(isFixed));
 }
 
 /** Returns the rows of Prices as an array. n8n stores an array, but an expression may return a single row. */
-const rowsOf = (prices: unknown): Fields[] => [fieldsOf(prices).models ?? []].flat().map(fieldsOf);
+const rowsOf = (prices: unknown): Fields[] => [fieldsIn(prices).models ?? []].flat().map(fieldsIn);
 
 function readModelPrices(rows: readonly Fields[]): MeteringPlan['prices'] {
   const prices = rows.map((row) => {

@@ -1,6 +1,7 @@
 import type { INode, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type BlockingCallback, fieldsOf, type Message } from '../internals/langchain';
+import { fieldsIn } from '../../src/internal';
+import type { BlockingCallback, Message } from '../internals/langchain';
 import { parentContext } from '../internals/subNode';
 import { runningNode } from '../internals/workflowNodes';
 import { nodeError } from '../shared/errors';
@@ -42,7 +43,7 @@ export function refuseFixedPrompts(
   if (found.length === 0) return callback;
   const check = (prompts: readonly (Message | string)[]) => {
     for (const prompt of prompts) {
-      const { type, content } = typeof prompt === 'string' ? { content: prompt } : fieldsOf(prompt);
+      const { type, content } = typeof prompt === 'string' ? { content: prompt } : fieldsIn(prompt);
       const texts = textsIn(content);
       const fixed = found.find(
         ({ text, hasValue }) =>

@@ -1,5 +1,6 @@
 import {
   currentTime,
+  firstIn,
   mask,
   providerOfNode,
   readRefusal,
@@ -9,7 +10,6 @@ import {
   waitInHeaders,
   waitInText,
 } from '../../src/internal';
-import { firstOf } from '../shared/errors';
 
 const MAX_MESSAGE = 2000;
 const MAX_STACK = 4000;
@@ -47,11 +47,11 @@ export function readRunError(
   const httpStatus = readStatus(layers, texts);
   const headers = layers.flatMap((layer) => headersOf(layer.headers) ?? []);
   const retryAfterMs =
-    firstOf(headers, (each) =>
+    firstIn(headers, (each) =>
       waitInHeaders(new Map([...each, [':status', String(httpStatus)]]), now),
     ) ??
-    firstOf(layers, (layer) => waitInFields(layer, now)) ??
-    firstOf(texts, (text) => waitInText(text, now));
+    firstIn(layers, (layer) => waitInFields(layer, now)) ??
+    firstIn(texts, (text) => waitInText(text, now));
   const codes = [...layers.flatMap(codesOf), ...texts.filter((text) => CODE_AS_TEXT.test(text))];
   const response = {
     status: httpStatus,
@@ -60,13 +60,13 @@ export function readRunError(
     hasWait: retryAfterMs !== undefined,
     isModel: isModel ?? layers.some(({ node }) => callsModel(textOf(fieldsOf(node)?.type))),
   };
-  const stack = firstOf(outer, (layer) => textOf(layer.stack));
+  const stack = firstIn(outer, (layer) => textOf(layer.stack));
   return {
-    name: firstOf(outer, ({ name }) => textOf(name)) ?? 'Error',
+    name: firstIn(outer, ({ name }) => textOf(name)) ?? 'Error',
     message: readMessage(layers),
     httpStatus,
     stack: stack && cut(stack, MAX_STACK),
-    node: firstOf(outer, ({ node }) =>
+    node: firstIn(outer, ({ node }) =>
       textOf(typeof node === 'object' ? (node as Fields | null)?.name : node),
     ),
     code: readCode(layers),
@@ -161,7 +161,7 @@ function readMessage(layers: readonly Fields[]): string {
   // A message this long leaves no room to append details from nested errors. Returning early also avoids the substring
   // searches below, which can take quadratic time.
   if (message.length >= MAX_MESSAGE) return cut(message, MAX_MESSAGE);
-  const description = firstOf(layers, (layer) => textOf(layer.description));
+  const description = firstIn(layers, (layer) => textOf(layer.description));
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;
   return cut(whole, MAX_MESSAGE);
@@ -194,10 +194,10 @@ const SENTENCES: readonly (readonly [string, number])[] = [
 
 function readStatus(layers: readonly Fields[], texts: readonly string[]): number | undefined {
   return (
-    firstOf(layers, (layer) => firstOf(STATUS_FIELDS, (field) => toStatus(layer[field]))) ??
-    firstOf(layers.flatMap(originalMessages), (each) => toStatus(STATUS_FIRST.exec(each)?.[1])) ??
-    firstOf(texts, (each) => toStatus(STATUS_IN_TEXT.exec(each)?.[1])) ??
-    firstOf(texts, (each) => SENTENCES.find(([sentence]) => each.startsWith(sentence))?.[1])
+    firstIn(layers, (layer) => firstIn(STATUS_FIELDS, (field) => toStatus(layer[field]))) ??
+    firstIn(layers.flatMap(originalMessages), (each) => toStatus(STATUS_FIRST.exec(each)?.[1])) ??
+    firstIn(texts, (each) => toStatus(STATUS_IN_TEXT.exec(each)?.[1])) ??
+    firstIn(texts, (each) => SENTENCES.find(([sentence]) => each.startsWith(sentence))?.[1])
   );
 }
 

@@ -1,8 +1,12 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-import { compatibleNameAt, providerOfLangChainType } from '../../src/internal';
-import { firstOf } from '../shared/errors';
-import { type Fields, fieldsOf } from './langchain';
+import {
+  compatibleNameAt,
+  type Fields,
+  fieldsIn,
+  firstIn,
+  providerOfLangChainType,
+} from '../../src/internal';
 import { baseUrlOf } from './modelIdentity';
 
 /*
@@ -44,9 +48,9 @@ const WITH_RETRY = ['embeddingWithRetry'];
 const BEDROCK: ModelClass = {
   holder: 'client',
   methods: ['send'],
-  inputOf: ([command]) => JSON.parse(String(fieldsOf(fieldsOf(command).input).body)) as unknown,
+  inputOf: ([command]) => JSON.parse(String(fieldsIn(fieldsIn(command).input).body)) as unknown,
   bodyOf: (response) =>
-    JSON.parse(Buffer.from(fieldsOf(response).body as Uint8Array).toString()) as unknown,
+    JSON.parse(Buffer.from(fieldsIn(response).body as Uint8Array).toString()) as unknown,
   responseOf: (body) => ({ body: Buffer.from(JSON.stringify(body)) }),
 };
 
@@ -59,7 +63,7 @@ const CLASSES: Readonly<Record<string, ModelClass>> = {
   CohereEmbeddings: {
     methods: WITH_RETRY,
     // The response repeats the input texts, which must not be stored.
-    bodyOf: (response) => ({ ...fieldsOf(response), texts: undefined }),
+    bodyOf: (response) => ({ ...fieldsIn(response), texts: undefined }),
   },
   GoogleGenerativeAIEmbeddings: {
     holder: 'client',
@@ -68,7 +72,7 @@ const CLASSES: Readonly<Record<string, ModelClass>> = {
   BaseGoogleEmbeddings: {
     holder: 'connection',
     methods: ['request'],
-    bodyOf: (response) => fieldsOf(response).data,
+    bodyOf: (response) => fieldsIn(response).data,
     responseOf: (data) => ({ data }),
   },
   OllamaEmbeddings: { holder: 'client', methods: ['embed'] },
@@ -88,10 +92,10 @@ type Methods = Record<string, Method>;
  */
 const methodOf = (holder: object, name: string): unknown =>
   Object.getOwnPropertyDescriptor(holder, name)?.value ??
-  fieldsOf(Object.getPrototypeOf(holder))[name];
+  fieldsIn(Object.getPrototypeOf(holder))[name];
 
 const hasMethods = (holder: unknown, names: readonly string[]): boolean =>
-  names.every((name) => typeof methodOf(fieldsOf(holder), name) === 'function');
+  names.every((name) => typeof methodOf(fieldsIn(holder), name) === 'function');
 
 /** Returns the `CLASSES` entry for a model's class, or for its nearest listed superclass. */
 function classOf(
@@ -152,7 +156,7 @@ const AS_IS: Pick<EmbeddingsRequest, 'bodyOf' | 'responseOf' | 'withRetries'> = 
 function interceptRequests(model: object): boolean {
   const known = classOf(model);
   const { caller, client } = model as Record<string, Methods>;
-  const holder = (known?.holder ? fieldsOf(model)[known.holder] : model) as Methods;
+  const holder = (known?.holder ? fieldsIn(model)[known.holder] : model) as Methods;
   if (!known || !caller?.call || !hasMethods(holder, known.methods)) return false;
   // A subclass that overrides `embedDocuments` or `embedQuery` may bypass the wrapped method, so its requests would not
   // be counted.
@@ -194,10 +198,10 @@ export interface EmbeddingsIdentity {
 /** @throws TypeError for an invalid base URL */
 export async function identifyEmbeddings(model: object): Promise<EmbeddingsIdentity> {
   const known = classOf(model);
-  const own = fieldsOf(model);
+  const own = fieldsIn(model);
   const at = (path: string) =>
-    path.split('.').reduce<unknown>((of, name) => fieldsOf(of)[name], own);
-  const first = (...paths: string[]) => firstOf(paths, (path) => at(path) ?? undefined);
+    path.split('.').reduce<unknown>((of, name) => fieldsIn(of)[name], own);
+  const first = (...paths: string[]) => firstIn(paths, (path) => at(path) ?? undefined);
   const region = at('client.config.region');
   const isOpenAi = known && own.clientConfig;
   const fields = {
@@ -234,7 +238,7 @@ export function viewOfStore(
   model: object,
   around: (call: () => unknown) => unknown,
 ): unknown {
-  const store = fieldsOf(supplied) as Record<PropertyKey, unknown>;
+  const store = fieldsIn(supplied) as Record<PropertyKey, unknown>;
   if (store.vectorStore) {
     return { ...store, vectorStore: viewOfStore(store.vectorStore, model, around) };
   }

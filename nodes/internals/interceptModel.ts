@@ -1,4 +1,5 @@
-import { type BlockingCallback, fieldsOf } from './langchain';
+import { fieldsIn } from '../../src/internal';
+import type { BlockingCallback } from './langchain';
 import { type ResponseObserver, tapResponses } from './rawResponses';
 
 /*
@@ -58,7 +59,7 @@ export function wasFollowed(plan: CallPlan, model: object): boolean {
 
 /** Returns whether the wrapper can serve a cached response in place of this model's request. */
 export function canIntercept(model: unknown): boolean {
-  const { _generate: generate, constructor } = fieldsOf(model);
+  const { _generate: generate, constructor } = fieldsIn(model);
   const { _convertInputToPromptValue: convert } = (constructor ?? {}) as Partial<ModelClass>;
   return (
     typeof generate === 'function' && typeof convert === 'function' && !bypassing.has(constructor)
@@ -134,7 +135,7 @@ const interceptors = new WeakMap<object, Interceptor>();
  * not support streaming and derives its key from all model settings, including the API key.
  */
 export function intercept(model: unknown, interceptor: Interceptor): void {
-  if (typeof fieldsOf(model)._generate !== 'function') return;
+  if (typeof fieldsIn(model)._generate !== 'function') return;
   const isWrapped = interceptors.has(model as object);
   interceptors.set(model as object, interceptor);
   if (isWrapped) return;
@@ -179,7 +180,7 @@ export function intercept(model: unknown, interceptor: Interceptor): void {
   };
 }
 
-const runIdOf = (runManager: unknown): string => String(fieldsOf(runManager).runId);
+const runIdOf = (runManager: unknown): string => String(fieldsIn(runManager).runId);
 
 /**
  * Returns whether to resend a failed request. Never resends after an abort, because some models do not check the signal
@@ -255,7 +256,7 @@ function isOfBaseClass(model: object, method: unknown): boolean {
   const above = Object.getPrototypeOf(model) as object | null;
   if (above === null) return false;
   return Object.hasOwn(above, '_generateUncached')
-    ? fieldsOf(above)._streamResponseChunks === method
+    ? fieldsIn(above)._streamResponseChunks === method
     : isOfBaseClass(above, method);
 }
 

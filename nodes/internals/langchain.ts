@@ -1,3 +1,5 @@
+import type { Fields } from '../../src/internal';
+
 /*
  * Types for the parts of LangChain's objects that this package reads. n8n determines the LangChain version, so any
  * field may be missing.
@@ -27,8 +29,6 @@ export interface StartParams {
   readonly invocation_params?: Fields;
 }
 
-export type Fields = Readonly<Record<string, unknown>>;
-
 /** Called before each LLM request, with its messages or prompts. */
 type StartHandler<T> = (
   llm: unknown,
@@ -50,8 +50,4 @@ export interface BlockingCallback {
   readonly handleLLMStart: StartHandler<string>;
   handleLLMEnd(result: LlmResult, runId: string): Promise<void>;
   handleLLMError(error: unknown, runId: string): Promise<void>;
-}
-
-export function fieldsOf(value: unknown): Fields {
-  return typeof value === 'object' && value !== null ? (value as Fields) : {};
 }

@@ -1,5 +1,5 @@
-import { ValidationError } from '../../src/internal';
-import { type BlockingCallback, fieldsOf } from './langchain';
+import { fieldsIn, ValidationError } from '../../src/internal';
+import type { BlockingCallback } from './langchain';
 
 /**
  * The callback that each node has added to a model's callback list. If a node supplies the same model again, this
@@ -42,7 +42,7 @@ function callbackLists(model: unknown): Set<unknown[]> {
   const { callbacks } = holder;
   if (!Array.isArray(callbacks)) throw notLimited('stores its callbacks in an unsupported format');
   const lists = new Set<unknown[]>([callbacks as unknown[]]);
-  for (const fields of [fieldsOf(model).fields, fieldsOf(model).lc_kwargs]) {
+  for (const fields of [fieldsIn(model).fields, fieldsIn(model).lc_kwargs]) {
     if (typeof fields !== 'object' || fields === null) continue;
     const source = fields as { callbacks?: unknown };
     source.callbacks ??= callbacks;

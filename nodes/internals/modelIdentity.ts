@@ -1,12 +1,12 @@
 import {
   compatibleNameAt,
+  fieldsIn,
+  firstIn,
   gatewayAt,
   providerNamed,
   providerOfLangChainType,
   sha256,
 } from '../../src/internal';
-import { firstOf } from '../shared/errors';
-import { fieldsOf } from './langchain';
 
 /* Determines which provider, endpoint and API key a LangChain model uses. */
 
@@ -18,7 +18,7 @@ const NAME = /^[a-z0-9._-]{1,40}$/;
 
 /** Returns a model's provider name, which is used for traces, prices and rate limit names. */
 export function providerOf(model: unknown): string {
-  const { _llmType: type } = fieldsOf(model);
+  const { _llmType: type } = fieldsIn(model);
   if (typeof type !== 'function') return 'unknown';
   try {
     const named: unknown = (type as () => unknown).call(model);
@@ -34,7 +34,7 @@ export function providerOf(model: unknown): string {
 
 /** Returns the base URL of an OpenAI-compatible model. The URL may be private, so never display it. */
 export function baseUrlOf(model: unknown): string | undefined {
-  const { baseURL } = fieldsOf(fieldsOf(model).clientConfig);
+  const { baseURL } = fieldsIn(fieldsIn(model).clientConfig);
   return typeof baseURL === 'string' && baseURL !== '' ? baseURL : undefined;
 }
 
@@ -43,13 +43,13 @@ export function baseUrlOf(model: unknown): string | undefined {
  * `clientConfig`, which holds its base URL, any compatible server would be mistaken for OpenAI.
  */
 export function hasIdentity(model: unknown): boolean {
-  const { _llmType: type, clientConfig } = fieldsOf(model);
+  const { _llmType: type, clientConfig } = fieldsIn(model);
   return typeof type === 'function' && (providerOf(model) !== 'openai' || clientConfig != null);
 }
 
 /** Whether an OpenAI model sends its requests to the Responses API instead of Chat Completions. */
 export const usesResponsesApi = (model: unknown): boolean =>
-  fieldsOf(model).useResponsesApi === true;
+  fieldsIn(model).useResponsesApi === true;
 
 /** The properties in which n8n's chat models store their API key. */
 const KEYS = ['apiKey', 'azureOpenAIApiKey', 'anthropicApiKey'];
@@ -111,17 +111,17 @@ const accountKeyOf = (provider: string, key: string | undefined) =>
   providerNamed(provider)?.hasAccountPerEndpoint ? undefined : key;
 
 function keyOf(model: unknown): string | undefined {
-  const fields = fieldsOf(model);
-  return firstOf(KEYS, (name) => {
+  const fields = fieldsIn(model);
+  return firstIn(KEYS, (name) => {
     const key = fields[name];
     return typeof key === 'string' && key !== '' && !PLACEHOLDERS.includes(key) ? key : undefined;
   });
 }
 
 function endpointPartsOf(model: unknown): string[] {
-  const own = fieldsOf(model);
-  const given = fieldsOf(own.lc_kwargs);
-  const sources = [own, fieldsOf(own.clientConfig), given, fieldsOf(given.authOptions)];
-  const parts = URL_FIELDS.map((name) => firstOf(sources, ({ [name]: part }) => part || undefined));
+  const own = fieldsIn(model);
+  const given = fieldsIn(own.lc_kwargs);
+  const sources = [own, fieldsIn(own.clientConfig), given, fieldsIn(given.authOptions)];
+  const parts = URL_FIELDS.map((name) => firstIn(sources, ({ [name]: part }) => part || undefined));
   return parts.filter((part) => typeof part === 'string');
 }

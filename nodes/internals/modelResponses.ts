@@ -1,6 +1,6 @@
-import { type ResponseFacts, textOfContent } from '../../src/internal';
+import { type Fields, fieldsIn, type ResponseFacts, textOfContent } from '../../src/internal';
 import type { StoredResponse } from './interceptModel';
-import { type Fields, fieldsOf, type LlmResult, type StartParams } from './langchain';
+import type { LlmResult, StartParams } from './langchain';
 
 /* Reads the responses of LangChain's chat models. Each provider's package reports the end of a response differently. */
 
@@ -40,13 +40,13 @@ export function readResponse(
   params: StartParams | undefined,
 ): ReadResponse | undefined {
   const [generation, ...others] = generations.flat();
-  const { toDict, concat } = fieldsOf(generation?.message);
+  const { toDict, concat } = fieldsIn(generation?.message);
   if (!generation || others.length > 0 || typeof toDict !== 'function') return undefined;
-  const data = fieldsOf(fieldsOf((toDict as () => unknown).call(generation.message)).data);
-  const metadata = { ...fieldsOf(generation.generationInfo), ...fieldsOf(data.response_metadata) };
+  const data = fieldsIn(fieldsIn((toDict as () => unknown).call(generation.message)).data);
+  const metadata = { ...fieldsIn(generation.generationInfo), ...fieldsIn(data.response_metadata) };
   const message = {
     ...data,
-    additional_kwargs: withoutPrompt(fieldsOf(data.additional_kwargs)),
+    additional_kwargs: withoutPrompt(fieldsIn(data.additional_kwargs)),
     response_metadata: withoutPrompt(metadata),
   };
   const response = { text: generation.text ?? '', message };
@@ -61,8 +61,8 @@ export function readResponse(
 }
 
 export function factsOf({ text: generated, message }: StoredResponse): ResponseFacts {
-  const metadata = fieldsOf(message.response_metadata);
-  const extra = fieldsOf(message.additional_kwargs);
+  const metadata = fieldsIn(message.response_metadata);
+  const extra = fieldsIn(message.additional_kwargs);
   const toolCalls = listOf(message.tool_calls);
   const callsTools = toolCalls.length > 0 || Boolean(extra.function_call);
   const finalCall = toolCalls.find(({ name }) => name === FINAL_TOOL);
@@ -70,7 +70,7 @@ export function factsOf({ text: generated, message }: StoredResponse): ResponseF
   return {
     text,
     callsTools,
-    finishReasons: [metadata, fieldsOf(metadata.messageStop), extra]
+    finishReasons: [metadata, fieldsIn(metadata.messageStop), extra]
       .flatMap((fields) => FINISH_REASON_FIELDS.map((name) => fields[name]))
       .filter((reason): reason is string => typeof reason === 'string' && reason !== ''),
     isFaulty:
@@ -86,13 +86,13 @@ export function factsOf({ text: generated, message }: StoredResponse): ResponseF
  * the finish reason.
  */
 function mayHaveReachedMaximum(message: Fields, params: StartParams | undefined): boolean {
-  const { maxTokens, max_tokens } = fieldsOf(params?.invocation_params);
+  const { maxTokens, max_tokens } = fieldsIn(params?.invocation_params);
   const maximum = Number(maxTokens ?? max_tokens);
-  const { output_tokens: output = Infinity } = fieldsOf(message.usage_metadata);
+  const { output_tokens: output = Infinity } = fieldsIn(message.usage_metadata);
   return maximum > 0 && Number(output) >= maximum;
 }
 
 const withoutPrompt = (fields: Fields): Fields =>
   Object.fromEntries(Object.entries(fields).filter(([name]) => !PROMPT_FIELDS.includes(name)));
 
-const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsOf) : []);
+const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsIn) : []);

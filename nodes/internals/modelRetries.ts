@@ -1,4 +1,4 @@
-import { fieldsOf } from './langchain';
+import { fieldsIn } from '../../src/internal';
 
 interface RetryGate {
   /** Resolves when the failed request may be sent again. */
@@ -25,8 +25,8 @@ interface Retrying {
  * @returns whether the model's retries can be rate-limited
  */
 export function gateOwnRetries(model: unknown, gate: RetryGate): boolean {
-  const own = fieldsOf(model);
-  const callers = [own, fieldsOf(own.completions), fieldsOf(own.responses)].map(
+  const own = fieldsIn(model);
+  const callers = [own, fieldsIn(own.completions), fieldsIn(own.responses)].map(
     ({ caller }) => caller as Retrying | undefined,
   );
   const first = callers.find((caller) => typeof caller?.onFailedAttempt === 'function');

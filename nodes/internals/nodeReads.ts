@@ -1,5 +1,4 @@
-import { isObject } from '../../src/internal';
-import { type Fields, fieldsOf } from './langchain';
+import { type Fields, fieldsIn, isObject } from '../../src/internal';
 import { wrapMethod } from './wrapMethod';
 
 /** What a node has read from its form, with all expressions evaluated. */
@@ -19,7 +18,7 @@ export function recordReads(context: object): NodeReads {
   });
   wrapMethod(context, 'getCredentials', async (_given, original) => {
     const credential = await original();
-    reads.credentials.push({ ...fieldsOf(credential) });
+    reads.credentials.push({ ...fieldsIn(credential) });
     return credential;
   });
   return reads;

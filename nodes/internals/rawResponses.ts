@@ -1,4 +1,4 @@
-import { fieldsOf } from './langchain';
+import { fieldsIn } from '../../src/internal';
 
 /*
  * Captures raw provider responses, because LangChain drops details that affect the cost, such as OpenRouter's `cost`,
@@ -20,9 +20,9 @@ const tapped = new WeakSet<object>();
 
 /** Passes a model's raw responses to `observe`. Has no effect on a model without a `caller` property. */
 export function tapResponses(model: unknown, observe: ResponseObserver): void {
-  const own = fieldsOf(model);
+  const own = fieldsIn(model);
   for (const holder of [own, own.completions, own.responses]) {
-    const { caller } = fieldsOf(holder);
+    const { caller } = fieldsIn(holder);
     if (typeof caller !== 'object' || caller === null || tapped.has(caller)) continue;
     tapped.add(caller);
     for (const name of ['call', 'callWithOptions']) {
@@ -38,8 +38,8 @@ export function tapResponses(model: unknown, observe: ResponseObserver): void {
 
 function tap(result: unknown, read: Read): void {
   // The Gemini SDK wraps the body in `response`, and the Vertex AI SDK wraps it in `data`.
-  const { response, data } = fieldsOf(result);
-  const body = fieldsOf(response ?? data ?? result);
+  const { response, data } = fieldsIn(result);
+  const body = fieldsIn(response ?? data ?? result);
   if (Symbol.asyncIterator in body) {
     replace(
       body,

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 
 import type { IExecuteFunctions, ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type Fields, fieldsOf } from './langchain';
+import { type Fields, fieldsIn } from '../../src/internal';
 import { wrapMethod } from './wrapMethod';
 
 /*
@@ -71,7 +71,7 @@ export function interceptRequests(
   const read = async (type: unknown, index: unknown) => {
     try {
       const known = credentials.get(keyOf(type, index));
-      return fieldsOf(await (known ?? context.getCredentials(String(type), index as number)));
+      return fieldsIn(await (known ?? context.getCredentials(String(type), index as number)));
     } catch {
       return undefined;
     }
@@ -85,7 +85,7 @@ export function interceptRequests(
     wrapMethod(helpers, name, (given, original) => {
       const [first, second] = hasCredential ? given.slice(1) : given;
       return intercept({
-        options: typeof first === 'string' ? { uri: first, ...fieldsOf(second) } : fieldsOf(first),
+        options: typeof first === 'string' ? { uri: first, ...fieldsIn(second) } : fieldsIn(first),
         credentialType: hasCredential ? String(given[0]) : undefined,
         itemIndex: paginates ? undefined : highestIndex,
         // Only `requestWithAuthentication` takes an item index. The other helpers read the credential for item 0.
@@ -117,7 +117,7 @@ export function urlOf({ uri, url, baseURL }: Fields): URL | undefined {
   return URL.canParse(whole) ? new URL(whole) : undefined;
 }
 
-export const isStream = (value: unknown): boolean => typeof fieldsOf(value).pipe === 'function';
+export const isStream = (value: unknown): boolean => typeof fieldsIn(value).pipe === 'function';
 
 /**
  * Returns the `model` field of a multipart body. The `form-data` package stores each field's header directly before its
@@ -134,8 +134,8 @@ export function modelInForm({ _streams: parts }: Fields): unknown {
  * counts as a stream.
  */
 export function canSendAgain({ body, formData }: Fields): boolean {
-  const files = Object.values(fieldsOf(formData)).flat();
-  return ![body, formData, ...files, ...files.map((file) => fieldsOf(file).value)].some(isStream);
+  const files = Object.values(fieldsIn(formData)).flat();
+  return ![body, formData, ...files, ...files.map((file) => fieldsIn(file).value)].some(isStream);
 }
 
 /** Whether the helper returns `{ body, headers, statusCode }` instead of the body. */

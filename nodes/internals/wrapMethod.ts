@@ -1,4 +1,4 @@
-import { fieldsOf } from './langchain';
+import { fieldsIn } from '../../src/internal';
 
 type Method = (this: unknown, ...given: unknown[]) => unknown;
 
@@ -8,7 +8,7 @@ export function wrapMethod(
   name: string,
   around: (given: unknown[], original: () => unknown) => unknown,
 ): boolean {
-  const original = fieldsOf(owner)[name];
+  const original = fieldsIn(owner)[name];
   if (typeof original !== 'function') return true;
   return Reflect.set(owner, name, function (this: unknown, ...given: unknown[]) {
     return around(given, () => (original as Method).apply(this, given));

@@ -6,6 +6,8 @@ import {
   type BudgetField,
   type BudgetSettings,
   DOLLAR,
+  type Fields,
+  fieldsIn,
   labelIn,
   messageOf,
   readDollars,
@@ -14,7 +16,6 @@ import {
 } from '../../src/internal';
 import { isLimiter } from '../executions/unmetered/paidNodes';
 import { executionKey } from '../internals/execution';
-import { type Fields, fieldsOf } from '../internals/langchain';
 import { nodesOfWorkflow } from '../internals/workflowNodes';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
@@ -191,8 +192,8 @@ function inherit(
  * field is treated as coming from that expression.
  */
 function declarationOf(raw: unknown, value: unknown, node?: string): Declaration {
-  if (typeof raw !== 'string') return { raw: fieldsOf(raw), values: fieldsOf(value), node };
-  const values = fieldsOf(checked(raw, value, labelIn('Budget', node)));
+  if (typeof raw !== 'string') return { raw: fieldsIn(raw), values: fieldsIn(value), node };
+  const values = fieldsIn(checked(raw, value, labelIn('Budget', node)));
   return { raw: Object.fromEntries(Object.keys(values).map((name) => [name, raw])), values, node };
 }
 

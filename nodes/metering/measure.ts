@@ -1,5 +1,4 @@
-import { type Fields, fieldsOf } from '../internals/langchain';
-import { firstOf } from '../shared/errors';
+import { type Fields, fieldsIn, firstIn } from '../../src/internal';
 
 /* Helpers for estimating the token counts of requests and responses. */
 
@@ -9,7 +8,7 @@ export function tokensOf(chars: number, charsPerToken: number): number {
 
 /** Returns the length of a text part, or the JSON length of any other value. */
 export function charsOf(part: unknown): number {
-  const text = typeof part === 'string' ? part : fieldsOf(part).text;
+  const text = typeof part === 'string' ? part : fieldsIn(part).text;
   if (typeof text === 'string') return text.length;
   try {
     return part == null ? 0 : (JSON.stringify(part)?.length ?? 0);
@@ -20,7 +19,7 @@ export function charsOf(part: unknown): number {
 }
 
 export function modelNameIn(fields: Fields): string | undefined {
-  return firstOf(['model', 'modelName', 'model_name', 'modelId'], (key) => {
+  return firstIn(['model', 'modelName', 'model_name', 'modelId'], (key) => {
     const name = fields[key];
     return typeof name === 'string' && name !== '' ? name : undefined;
   });

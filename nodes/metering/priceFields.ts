@@ -1,7 +1,6 @@
 import type { ISupplyDataFunctions } from 'n8n-workflow';
 
-import { type OwnPrices, readDollars, ValidationError } from '../../src/internal';
-import { fieldsOf } from '../internals/langchain';
+import { fieldsIn, type OwnPrices, readDollars, ValidationError } from '../../src/internal';
 import { field } from '../shared/fields';
 import { dollarsField, requireValue } from '../shared/dollars';
 import { behaviourOf } from '../shared/versions';
@@ -57,12 +56,12 @@ export function readPrices(
     rawExpressions: true,
   });
   const given: unknown = context.getNodeParameter(path, itemIndex, null);
-  const form = fieldsOf(requireValue(raw, given, pricesField.displayName));
+  const form = fieldsIn(requireValue(raw, given, pricesField.displayName));
   const read = (name: keyof typeof priceFields) => {
     const label = labelOf(name);
     // An expression that returns a blank price is an error, so `requireValue` needs the unevaluated text. That text is
     // normally in the price's own field, but a single expression can also set the whole Prices parameter.
-    const source = typeof raw === 'string' && name in form ? raw : fieldsOf(raw)[name];
+    const source = typeof raw === 'string' && name in form ? raw : fieldsIn(raw)[name];
     return readDollars(requireValue(source, form[name], label), label);
   };
   const prices = {

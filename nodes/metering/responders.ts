@@ -1,6 +1,6 @@
 import type { ISupplyDataFunctions, SupplyData } from 'n8n-workflow';
 
-import { type Fields, fieldsOf } from '../internals/langchain';
+import { type Fields, fieldsIn } from '../../src/internal';
 import { recordReads } from '../internals/nodeReads';
 
 /**
@@ -17,7 +17,7 @@ const responders = new WeakMap<object, Responder>();
 
 /** Returns undefined if `recordResponder` did not see the model being supplied. */
 export const responderOf = (model: unknown): Responder | undefined =>
-  responders.get(fieldsOf(model));
+  responders.get(fieldsIn(model));
 
 /**
  * Runs the `supplyData` method of a model node. Its responder is the node with all the parameters and credentials that
@@ -32,7 +32,7 @@ export async function recordResponder(
   // eslint-disable-next-line no-restricted-properties -- the version of another package's node
   const { name, type, typeVersion } = context.getNode();
   // Copy the lists, so that a later read, for example to refresh a token, does not change the cache keys.
-  responders.set(fieldsOf(supplied.response), {
+  responders.set(fieldsIn(supplied.response), {
     settings: [name, type, typeVersion, ...parameters],
     credentials: [...credentials],
   });

@@ -2,6 +2,8 @@ import type { NodeOperationError } from 'n8n-workflow';
 
 import {
   beginTaskRequest,
+  type Fields,
+  fieldsIn,
   forgetAnswers,
   type LiveToken,
   type NamedRequest,
@@ -12,7 +14,6 @@ import {
   type ResponseFacts,
   type WithRedis,
 } from '../../src/internal';
-import { type Fields, fieldsOf } from '../internals/langchain';
 import { parentContext } from '../internals/subNode';
 import { runningNode } from '../internals/workflowNodes';
 import { FinalResponses } from './finalResponses';
@@ -159,5 +160,5 @@ export function cacheKeysOf(
  */
 function withoutAccessToken({ oauthTokenData, ...fields }: Fields): Fields {
   if (fields.grantType === 'clientCredentials') return fields;
-  return { ...fields, grant: fieldsOf(oauthTokenData).refresh_token ?? oauthTokenData };
+  return { ...fields, grant: fieldsIn(oauthTokenData).refresh_token ?? oauthTokenData };
 }

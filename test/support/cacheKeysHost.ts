@@ -15,8 +15,9 @@ import {
   NodeHelpers,
 } from 'n8n-workflow';
 
+import { type Fields, fieldsIn } from '../../src/internal';
 import { interceptEmbeddings } from '../../nodes/internals/embeddingsModels';
-import { type BlockingCallback, type Fields, fieldsOf } from '../../nodes/internals/langchain';
+import type { BlockingCallback } from '../../nodes/internals/langchain';
 import { addCallback } from '../../nodes/internals/modelCallbacks';
 import { reuseOf } from '../../nodes/metering/chatModels/promptHashes';
 import { reuseOfEmbeddings } from '../../nodes/metering/embeddings/requests';
@@ -155,8 +156,8 @@ function contextOf(type: INodeType, values: Fields) {
     getCredentials: async () => structuredClone(credential),
     getNodeParameter(path: string, _item: number, otherwise: unknown, how?: Fields) {
       const value =
-        path.split('.').reduce<unknown>((of, key) => fieldsOf(of)[key], parameters) ?? otherwise;
-      return structuredClone(how?.extractValue ? (fieldsOf(value).value ?? value) : value);
+        path.split('.').reduce<unknown>((of, key) => fieldsIn(of)[key], parameters) ?? otherwise;
+      return structuredClone(how?.extractValue ? (fieldsIn(value).value ?? value) : value);
     },
     addInputData: () => ({ index: 0 }),
     addOutputData: nothing,
@@ -245,7 +246,7 @@ async function start() {
 
   return async (name: string): Promise<NodeReport> => {
     const { className = '', sourcePath = '' } = NODES[name] ?? {};
-    const Type = fieldsOf(load(`./${sourcePath}`))[className] as new () => INodeType;
+    const Type = fieldsIn(load(`./${sourcePath}`))[className] as new () => INodeType;
     const type = new Type();
     const properties = propertiesOf(type.description);
     const ofCredentials = changesOfCredentials(type.description);

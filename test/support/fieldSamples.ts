@@ -1,6 +1,6 @@
 import type { INodeProperties, INodePropertyCollection } from 'n8n-workflow';
 
-import { type Fields, fieldsOf } from '../../nodes/internals/langchain';
+import { type Fields, fieldsIn } from '../../src/internal';
 
 /* Derives values for the fields of a node or credential from its description. */
 
@@ -38,7 +38,7 @@ export function samplesOf({
 
 /** Returns a field's default, or a sample if the default is empty. */
 export const usualValueOf = (property: INodeProperties): unknown =>
-  (fieldsOf(property.default).value ?? property.default) === ''
+  (fieldsIn(property.default).value ?? property.default) === ''
     ? samplesOf(property)[0]
     : property.default;
 

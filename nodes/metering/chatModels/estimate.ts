@@ -1,6 +1,11 @@
-import { type ModelRequest, readBilledOptions } from '../../../src/internal';
-import { type Fields, fieldsOf, type Message, type StartParams } from '../../internals/langchain';
-import { firstOf } from '../../shared/errors';
+import {
+  type Fields,
+  fieldsIn,
+  firstIn,
+  type ModelRequest,
+  readBilledOptions,
+} from '../../../src/internal';
+import type { Message, StartParams } from '../../internals/langchain';
 import { charsOf, modelNameIn, tokensOf } from '../measure';
 
 export { readUsage } from './usage';
@@ -41,10 +46,10 @@ export function readRequest(
   model: unknown,
   { charsPerToken, maxOutputTokens }: Estimating,
 ): ModelRequest {
-  const settings = fieldsOf(model);
+  const settings = fieldsIn(model);
   // Merge the fields as LangChain does, so that the estimate matches the real request. A field in `invocation_params`
   // replaces the same field in the user's `modelKwargs`, even if the new value is undefined.
-  const request = { ...fieldsOf(settings.modelKwargs), ...params?.invocation_params };
+  const request = { ...fieldsIn(settings.modelKwargs), ...params?.invocation_params };
   const sources: Fields[] = [request, settings];
   const tools = [request.tools, request.functions].flatMap((each) =>
     Array.isArray(each) ? (each as unknown[]) : [],
@@ -54,13 +59,13 @@ export function readRequest(
   const texts = parts.filter((part) => !isFile(part));
   const chars = [...texts, ...tools].reduce<number>((sum, part) => sum + charsOf(part), 0);
   const messages = given.filter((message) => typeof message !== 'string');
-  const maxOutput = firstOf(sources, (source) =>
-    firstOf(OUTPUT_LIMITS, (name) => positive(source[name])),
+  const maxOutput = firstIn(sources, (source) =>
+    firstIn(OUTPUT_LIMITS, (name) => positive(source[name])),
   );
   const name = requestedModel(params, model);
   // n8n puts Anthropic's Prompt Caching setting in `invocationKwargs`. Whether it is actually sent depends on the
   // LangChain version.
-  const caching = request.cache_control ?? fieldsOf(settings.invocationKwargs).cache_control;
+  const caching = request.cache_control ?? fieldsIn(settings.invocationKwargs).cache_control;
   return {
     ...readBilledOptions(name, { ...request, cache_control: caching }, parts),
     model: name,
@@ -71,9 +76,9 @@ export function readRequest(
 }
 
 function requestedModel(params: StartParams | undefined, model: unknown): string {
-  const settings = fieldsOf(model);
-  const sources = [params?.invocation_params, settings.modelKwargs, settings].map(fieldsOf);
-  return firstOf(sources, modelNameIn) ?? 'unknown';
+  const settings = fieldsIn(model);
+  const sources = [params?.invocation_params, settings.modelKwargs, settings].map(fieldsIn);
+  return firstIn(sources, modelNameIn) ?? 'unknown';
 }
 
 /** Returns the text parts, files and tool calls in a message. */
@@ -82,7 +87,7 @@ function partsOf(message: Message | string): unknown[] {
 }
 
 function isFile(part: unknown): boolean {
-  const { text, type } = fieldsOf(part);
+  const { text, type } = fieldsIn(part);
   return typeof text !== 'string' && typeof type === 'string' && FILES.test(type);
 }
 

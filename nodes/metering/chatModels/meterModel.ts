@@ -1,11 +1,6 @@
-import { COMPATIBLE, providerOfNode } from '../../../src/internal';
+import { COMPATIBLE, fieldsIn, providerOfNode } from '../../../src/internal';
 import { announcing, canIntercept, intercept } from '../../internals/interceptModel';
-import {
-  type BlockingCallback,
-  fieldsOf,
-  type Message,
-  type StartParams,
-} from '../../internals/langchain';
+import type { BlockingCallback, Message, StartParams } from '../../internals/langchain';
 import { addCallback } from '../../internals/modelCallbacks';
 import {
   baseUrlOf,
@@ -125,6 +120,6 @@ export function attachToModel(
 function explainMissingApi(error: unknown, model: unknown): void {
   const isCompatible = providerOf(model) === COMPATIBLE;
   if (!isCompatible || !usesResponsesApi(model) || !(error instanceof Error)) return;
-  if (!(error instanceof TypeError) && fieldsOf(error).status !== 404) return;
+  if (!(error instanceof TypeError) && fieldsIn(error).status !== 404) return;
   error.message = `Switch off Use Responses API in the OpenAI node, because this server may not support it: ${error.message}`;
 }

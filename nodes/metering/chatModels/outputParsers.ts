@@ -1,6 +1,5 @@
-import { ParsedResponses, textOfContent } from '../../../src/internal';
+import { fieldsIn, ParsedResponses, textOfContent } from '../../../src/internal';
 import { executionKey } from '../../internals/execution';
-import { fieldsOf } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';
 import { runningNode } from '../../internals/workflowNodes';
 import type { Adapter } from '../adapter';
@@ -33,7 +32,7 @@ export const outputParserAdapter: Adapter = {
   matches: (name) => name.startsWith('@n8n/n8n-nodes-langchain.outputParser'),
   async supplied(meter, context, supplied) {
     const key = executionKey(context);
-    const { parse } = fieldsOf(supplied.response);
+    const { parse } = fieldsIn(supplied.response);
     if (!key || typeof parse !== 'function' || !meter.plan.reusesResponses) return supplied;
     if (!AGENT.test(parentContext(context).getNode().type)) return supplied;
     const responses = parsedResponsesOf(context) ?? new ParsedResponses();

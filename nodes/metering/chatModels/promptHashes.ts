@@ -1,6 +1,6 @@
-import { isStateless, type PromptMessage } from '../../../src/internal';
+import { fieldsIn, isStateless, type PromptMessage } from '../../../src/internal';
 import { canIntercept } from '../../internals/interceptModel';
-import { fieldsOf, type Message, type StartParams } from '../../internals/langchain';
+import type { Message, StartParams } from '../../internals/langchain';
 import { factsOf } from '../../internals/modelResponses';
 import type { NodeMeter } from '../nodeMeter';
 import { responderOf } from '../responders';
@@ -30,7 +30,7 @@ export function reuseOf(
   return {
     content: {
       model,
-      settings: fieldsOf(params?.invocation_params),
+      settings: fieldsIn(params?.invocation_params),
       messages: given.map(messageOf),
     },
     responder: responderOf(llm),
@@ -41,22 +41,22 @@ export function reuseOf(
 
 /** Returns false if the request makes the provider store the conversation or run a tool, such as web search. */
 export function isStatelessCall(model: string, params: StartParams | undefined): boolean {
-  const stated = fieldsOf(params?.invocation_params);
+  const stated = fieldsIn(params?.invocation_params);
   // Look only for tools that the provider runs. A tool with a name but no type is run by the agent; Cohere's model, for
   // example, uses that format.
   const tools = [stated.tools ?? []]
     .flat()
-    .filter((tool) => fieldsOf(tool).type !== undefined || fieldsOf(tool).name === undefined);
+    .filter((tool) => fieldsIn(tool).type !== undefined || fieldsIn(tool).name === undefined);
   return isStateless(model, { ...stated, tools });
 }
 
 function messageOf(message: Message): PromptMessage {
   const { type, role, content, tool_calls, tool_call_id, name, additional_kwargs } =
-    fieldsOf(message);
+    fieldsIn(message);
   return {
     role: ROLES.get(type) ?? String(type === 'generic' ? role : type),
     content,
-    toolCalls: fieldsOf(additional_kwargs).function_call ?? tool_calls,
+    toolCalls: fieldsIn(additional_kwargs).function_call ?? tool_calls,
     toolCallId: tool_call_id,
     name,
   };

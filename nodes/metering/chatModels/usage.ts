@@ -1,6 +1,9 @@
 import {
   type CallUsage,
   failureInBody,
+  type Fields,
+  fieldsIn,
+  firstIn,
   type FoldedResponse,
   messageOf,
   type ModelRequest,
@@ -8,8 +11,7 @@ import {
   readReportedTokens,
   ResponseUsage,
 } from '../../../src/internal';
-import { type Fields, fieldsOf, type Generation, type LlmResult } from '../../internals/langchain';
-import { firstOf } from '../../shared/errors';
+import type { Generation, LlmResult } from '../../internals/langchain';
 import type { Failure } from '../llmRequest';
 import { charsOf, modelNameIn, tokensOf } from '../measure';
 import type { ObservedCall } from '../responseHeaders';
@@ -27,7 +29,7 @@ export function readUsage(
 ): CallUsage {
   const generations = (result.generations ?? []).flat();
   const { raw, response } = observed ?? {};
-  const usages = [fieldsOf(raw?.usage), ...usagesOf(result, generations)];
+  const usages = [fieldsIn(raw?.usage), ...usagesOf(result, generations)];
   const charges = readCharges({
     usages,
     // Prefer the provider's raw response to LangChain's metadata. For a stream, LangChain corrupts the metadata by
@@ -43,7 +45,7 @@ export function readUsage(
 
 function estimate(result: LlmResult, request: ModelRequest, charsPerToken: number): CallUsage {
   const ofLangChain = readReportedTokens([
-    fieldsOf(fieldsOf(result.llmOutput).estimatedTokenUsage),
+    fieldsIn(fieldsIn(result.llmOutput).estimatedTokenUsage),
   ]);
   if (ofLangChain) return { ...ofLangChain, by: 'estimate' };
   const chars = (result.generations ?? []).flat().reduce((sum, each) => sum + lengthOf(each), 0);
@@ -60,7 +62,7 @@ export function readFailure(
   thrown: unknown,
   raw: FoldedResponse | undefined,
 ): Pick<Failure, 'error' | 'used'> {
-  const outer = fieldsOf(thrown);
+  const outer = fieldsIn(thrown);
   const { response, completion, error: inner, cause, status, headers } = outer;
   // The SDKs of OpenAI and Anthropic throw a stream's error event instead of passing it on. That error has
   // the headers of the response, but no status.
@@ -70,8 +72,8 @@ export function readFailure(
     return failureInBody(inBody, usageIn(raw), message);
   }
   // An error can carry usage, for example when a structured response hit the token limit.
-  const bodies = [outer, response, fieldsOf(response).data, completion, inner, cause];
-  return { error: thrown, used: firstOf(bodies, (body) => usageIn(new ResponseUsage().add(body))) };
+  const bodies = [outer, response, fieldsIn(response).data, completion, inner, cause];
+  return { error: thrown, used: firstIn(bodies, (body) => usageIn(new ResponseUsage().add(body))) };
 }
 
 function usageIn(response: ResponseUsage): CallUsage | undefined {
@@ -83,8 +85,8 @@ function usageIn(response: ResponseUsage): CallUsage | undefined {
 /** Returns the model name reported in the response. */
 export function respondingModel(result: LlmResult, observed?: ObservedCall): string | undefined {
   const [first] = (result.generations ?? []).flat();
-  const sources = [first?.message?.response_metadata, first?.generationInfo].map(fieldsOf);
-  return observed?.raw?.model ?? firstOf(sources, modelNameIn);
+  const sources = [first?.message?.response_metadata, first?.generationInfo].map(fieldsIn);
+  return observed?.raw?.model ?? firstIn(sources, modelNameIn);
 }
 
 /**
@@ -92,17 +94,17 @@ export function respondingModel(result: LlmResult, observed?: ObservedCall): str
  * have usage only on the message.
  */
 function usagesOf(result: LlmResult, generations: readonly Generation[]): Fields[] {
-  const output = fieldsOf(result.llmOutput);
+  const output = fieldsIn(result.llmOutput);
   return [
-    ...generations.map(({ message }) => asOpenAiUsage(fieldsOf(message?.usage_metadata))),
+    ...generations.map(({ message }) => asOpenAiUsage(fieldsIn(message?.usage_metadata))),
     output.tokenUsage,
     output.usage,
     ...generations.flatMap(({ message, generationInfo }) => {
-      const metadata = fieldsOf(message?.response_metadata);
-      const ofStream = fieldsOf(metadata.metadata).usage;
+      const metadata = fieldsIn(message?.response_metadata);
+      const ofStream = fieldsIn(metadata.metadata).usage;
       return [metadata.tokenUsage, metadata.usage, ofStream, metadata, generationInfo];
     }),
-  ].map(fieldsOf);
+  ].map(fieldsIn);
 }
 
 function asOpenAiUsage(usage: Fields): Fields {
@@ -115,8 +117,8 @@ function asOpenAiUsage(usage: Fields): Fields {
   });
   return {
     ...usage,
-    input_tokens_details: detailsOf(fieldsOf(usage.input_token_details)),
-    output_tokens_details: detailsOf(fieldsOf(usage.output_token_details)),
+    input_tokens_details: detailsOf(fieldsIn(usage.input_token_details)),
+    output_tokens_details: detailsOf(fieldsIn(usage.output_token_details)),
   };
 }
 

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 
+import { fieldsIn } from '../../../src/internal';
 import { markMetered } from '../../executions/meteredRuns';
 import {
   identifyEmbeddings,
@@ -7,7 +8,6 @@ import {
   viewOfStore,
 } from '../../internals/embeddingsModels';
 import { executionKey } from '../../internals/execution';
-import { fieldsOf } from '../../internals/langchain';
 import { parentContext } from '../../internals/subNode';
 import { type Adapter, closingWith, isSourceOf } from '../adapter';
 import { responderOf } from '../responders';
@@ -37,7 +37,7 @@ export const embeddingsAdapter: Adapter = {
   matches: (_name, type) => isSourceOf('ai_embedding', type),
   suppliesModel: true,
   async supplied(meter, context, supplied) {
-    const model = fieldsOf(supplied.response);
+    const model = fieldsIn(supplied.response);
     const identity = await identifyEmbeddings(model).catch(() => undefined);
     if (!identity) return supplied;
     const requests = new EmbeddingsRequests(

@@ -1,12 +1,11 @@
 import { randomUUID } from 'node:crypto';
 
-import { type CallUsage, type PlainResponse, usageOfBody } from '../../../src/internal';
+import { type CallUsage, fieldsIn, type PlainResponse, usageOfBody } from '../../../src/internal';
 import type {
   EmbeddingsIdentity,
   EmbeddingsRequest,
   SendRequest,
 } from '../../internals/embeddingsModels';
-import { fieldsOf } from '../../internals/langchain';
 import { baseUrlOf, gatewayOf, limitNameOf } from '../../internals/modelIdentity';
 import { modelNameIn, tokensOf } from '../measure';
 import type { Endpoint } from '../llmRequest';
@@ -30,7 +29,7 @@ const OPTION = /model|type|format|role|keep_alive|truncate/i;
 /** Counts the characters of the text to embed, in a request of any provider's format. */
 function charsIn(input: unknown): number {
   if (typeof input === 'string') return input.length;
-  return Object.entries(fieldsOf(input)).reduce(
+  return Object.entries(fieldsIn(input)).reduce(
     (sum, [name, value]) => (OPTION.test(name) ? sum : sum + charsIn(value)),
     0,
   );

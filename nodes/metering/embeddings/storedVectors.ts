@@ -1,5 +1,4 @@
-import type { PlainResponse, ResponseFacts } from '../../../src/internal';
-import { fieldsOf } from '../../internals/langchain';
+import { fieldsIn, type PlainResponse, type ResponseFacts } from '../../../src/internal';
 
 /*
  * Vectors are stored as base64: as 32-bit floats where that is lossless, otherwise as 64-bit floats. A vector of
@@ -29,7 +28,7 @@ export function packVectors(body: unknown): PlainResponse | undefined {
 
 export function unpackVectors({ message }: PlainResponse): unknown {
   return JSON.parse(String(message.packed), (_name, value: unknown) => {
-    const { $f32, $f64 } = fieldsOf(value);
+    const { $f32, $f64 } = fieldsIn(value);
     const base64 = $f32 ?? $f64;
     if (typeof base64 !== 'string') return value;
     // Copy the bytes into their own ArrayBuffer. A small Buffer is backed by Node's shared pool, which also holds

@@ -4,11 +4,12 @@ import { Readable } from 'node:stream';
 import {
   factsOfBody,
   failureInBody,
+  type Fields,
+  fieldsIn,
   parseResponseBody,
   storedBody,
   usageOfBody,
 } from '../../../src/internal';
-import { type Fields, fieldsOf } from '../../internals/langchain';
 import { wantsFullResponse } from '../../internals/requestHelpers';
 import type { Outcome } from '../llmRequest';
 import { tokensOf } from '../measure';
@@ -112,10 +113,10 @@ async function read(
   wire: Wire,
   mayBuffer: () => boolean,
 ): Promise<HttpAttempt> {
-  const full = wantsFullResponse(sent.options) ? fieldsOf(result) : undefined;
+  const full = wantsFullResponse(sent.options) ? fieldsIn(result) : undefined;
   const { statusCode = 200, headers }: Fields = full ?? wire.head ?? {};
   const hasFailed = Number(statusCode) >= 300;
-  const contentType = String(fieldsOf(headers)['content-type']);
+  const contentType = String(fieldsIn(headers)['content-type']);
   const isBinary = /^(?:audio|image|video)\//.test(contentType);
   // A cached response is served as JSON, and a node that reads the headers would treat another type differently.
   const reuse = full && !contentType.includes('application/json') ? undefined : sent.reuse;

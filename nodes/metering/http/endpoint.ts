@@ -1,7 +1,5 @@
-import { nameOfRequest, type PaidApi } from '../../../src/internal';
-import { type Fields, fieldsOf } from '../../internals/langchain';
+import { type Fields, fieldsIn, firstIn, nameOfRequest, type PaidApi } from '../../../src/internal';
 import { gatewayFor, limitName } from '../../internals/modelIdentity';
-import { firstOf } from '../../shared/errors';
 import type { Endpoint } from '../llmRequest';
 
 const KEY_HEADERS = [
@@ -43,8 +41,8 @@ export function endpointOf(target: Target): Endpoint {
 function keyOf({ url, options, credential }: Target): string | undefined {
   const headers = headersOf(options);
   const inHeaders = KEY_HEADERS.map((name) => headers[name]);
-  const inQuery = [fieldsOf(options.qs).key, url.searchParams.get('key')];
-  return firstOf([credential.apiKey, ...inHeaders, ...inQuery], (key) =>
+  const inQuery = [fieldsIn(options.qs).key, url.searchParams.get('key')];
+  return firstIn([credential.apiKey, ...inHeaders, ...inQuery], (key) =>
     typeof key === 'string' && key !== '' ? key.replace(/^bearer /i, '').trim() : undefined,
   );
 }
@@ -58,6 +56,6 @@ function azureResourceOf({ api, url, credential }: Target): string | undefined {
 
 /** The request headers, with their names in lower case. */
 function headersOf({ headers }: Fields): Fields {
-  const entries = Object.entries(fieldsOf(headers));
+  const entries = Object.entries(fieldsIn(headers));
   return Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value]));
 }

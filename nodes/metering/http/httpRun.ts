@@ -1,4 +1,6 @@
 import {
+  fieldsIn,
+  firstIn,
   isLlmRequest,
   isProviderCredential,
   isProviderHost,
@@ -8,9 +10,7 @@ import {
 import { fatalErrorOf } from '../../executions/failExecution';
 import { markUnknownHost } from '../../executions/meteredRuns';
 import { isPaid } from '../../executions/unmetered/paidNodes';
-import { fieldsOf } from '../../internals/langchain';
 import { canSendAgain, type HelperCall, urlOf } from '../../internals/requestHelpers';
-import { firstOf } from '../../shared/errors';
 import type { ExecutionMeter } from '../executionMeter';
 import type { Outcome } from '../llmRequest';
 import type { NodeMeter } from '../nodeMeter';
@@ -77,7 +77,7 @@ export class HttpRun {
    */
   get fatalError(): Error | undefined {
     if (!this.refusal) return undefined;
-    return fatalErrorOf(this.context) ?? firstOf(this.opened, ({ meter }) => meter.task?.stopError);
+    return fatalErrorOf(this.context) ?? firstIn(this.opened, ({ meter }) => meter.task?.stopError);
   }
 
   /**
@@ -200,7 +200,7 @@ export class HttpRun {
     sent: ApiRequest,
     { outcome, body }: HttpAttempt,
   ): Attempt<unknown>['outcome'] {
-    const { id, status } = fieldsOf(body);
+    const { id, status } = fieldsIn(body);
     const isUnfinished = sent.body.background === true && UNFINISHED.includes(status);
     if (!isUnfinished) return outcome;
     // HTTP Request ends before a later node polls for the result, so the request is recorded as unpriced.
@@ -217,7 +217,7 @@ export class HttpRun {
 
   private async poll(call: HelperCall): Promise<unknown> {
     const result = await call.send();
-    const { id, status } = fieldsOf(result);
+    const { id, status } = fieldsIn(result);
     if (id === this.background?.id && !UNFINISHED.includes(status)) this.background?.end(result);
     return result;
   }

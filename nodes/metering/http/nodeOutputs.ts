@@ -1,6 +1,6 @@
 import type { INode } from 'n8n-workflow';
 
-import { type Fields, fieldsOf } from '../../internals/langchain';
+import { type Fields, fieldsIn } from '../../../src/internal';
 import { wantsFullResponse } from '../../internals/requestHelpers';
 import type { Target } from './endpoint';
 
@@ -32,10 +32,10 @@ export function exposesMoreThanContent(
 /** Whether the node is known to discard the headers. HTTP Request asks its helper for them in any case. */
 function outputsOnlyBody({ type, parameters }: INode): boolean {
   if (!/\.(?:httpRequest|httpRequestTool|toolHttpRequest)$/.test(type)) return false;
-  const options = fieldsOf(parameters.options);
-  const { pagination } = fieldsOf(options.pagination);
-  if (pagination && fieldsOf(pagination).paginationMode !== 'off') return false;
+  const options = fieldsIn(parameters.options);
+  const { pagination } = fieldsIn(options.pagination);
+  if (pagination && fieldsIn(pagination).paginationMode !== 'off') return false;
   // Versions 1 and 2 of HTTP Request have `fullResponse` directly under Options.
-  const { fullResponse, responseFormat } = fieldsOf(fieldsOf(options.response).response ?? options);
+  const { fullResponse, responseFormat } = fieldsIn(fieldsIn(options.response).response ?? options);
   return !fullResponse && BODY_FORMATS.includes(responseFormat ?? 'autodetect');
 }

@@ -2,6 +2,7 @@ import type { INode } from 'n8n-workflow';
 
 import {
   factsOfStored,
+  type Fields,
   flatOptionsOf,
   isObject,
   isStateless,
@@ -13,7 +14,6 @@ import {
   settingsOfBody,
   withoutModelsPrefix,
 } from '../../../src/internal';
-import type { Fields } from '../../internals/langchain';
 import { helperResult, isStream, modelInForm } from '../../internals/requestHelpers';
 import { type Estimating, readRequest } from '../chatModels/estimate';
 import type { PlainReuse } from '../nodeRequests';
