@@ -1,3 +1,4 @@
+import type { RunError } from '../../../src/domain/outcome';
 import type { PromptMessage } from '../../../src/metering/promptMessages';
 import { seededChance } from '../../support/provider/chance';
 import { type RetriedTask, retriedTasksForEachTest, TOOL_CALL } from '../../support/retriedTask';
@@ -151,6 +152,47 @@ test(
     // Check that responses were in fact reused, because otherwise the property would hold trivially.
     expect(counts.sameHistory).toBeGreaterThan(SEEDS / 2);
     expect(counts.withOwnTurns).toBeGreaterThan(SEEDS / 2);
+  },
+  SEEDS * 3000,
+);
+
+const FAILURES: readonly (Partial<RunError> & { isOutage?: true })[] = [
+  ...[{ node: 'Parse' }, { node: 'Parse' }, { node: 'Parse' }, { node: 'Save' }, {}],
+  { node: 'Parse', httpStatus: 503, isOutage: true },
+  { node: 'Parse', httpStatus: 429, retryAfterMs: 1, isOutage: true },
+];
+
+test(
+  'for random failures, a response is evicted exactly if it was reused before a repeated failure without an outage',
+  async () => {
+    let evictions = 0;
+    for (let seed = 1; seed <= SEEDS / 3; seed += 1) {
+      const task = await tasks.start(`seed-${seed}`);
+      const chance = seededChance(seed);
+      let draws = 0;
+      const random = () => chance((draws += 1));
+      const cached = new Map<string, string>();
+      let failedIn: string | undefined;
+      for (let attempt = 1; attempt <= 8; attempt += 1) {
+        // The first attempt always makes the request that is never repeated, so that the cache is never empty.
+        const prompts = attempt === 1 ? ['once'] : ['a', 'b', 'c'].filter(() => random() < 0.7);
+        const reused = prompts.filter((prompt) => cached.has(prompt));
+        for (const content of prompts) {
+          const fresh = `${content} of attempt ${attempt}`;
+          if (!cached.has(content)) cached.set(content, fresh);
+          const response = await task.request([{ role: 'user', content }], () => fresh);
+          expect({ seed, response }).toEqual({ seed, response: cached.get(content) });
+        }
+        const { isOutage, ...error } = FAILURES[Math.floor(random() * FAILURES.length)] ?? {};
+        if (!isOutage && error.node !== undefined && error.node === failedIn) {
+          for (const prompt of reused) cached.delete(prompt);
+          evictions += reused.length;
+        }
+        failedIn = error.node;
+        await task.retry(error);
+      }
+    }
+    expect(evictions).toBeGreaterThan(SEEDS / 6);
   },
   SEEDS * 3000,
 );
