@@ -1,8 +1,9 @@
-import type { IRunExecutionData, NodeExecutionHint } from 'n8n-workflow';
+import type { NodeExecutionHint } from 'n8n-workflow';
 
 import { type Amounts, DOLLAR, formatCost, formatDollars } from '../../src/internal';
 import type { MeteringPlan, RequestCounts } from '../executions/meteringPlan';
 import { afterNode, executionKey } from '../internals/execution';
+import type { ExecutionRecord } from '../internals/executionRecord';
 import { moveHint, recordOf } from '../internals/nodeRuns';
 import { runningNode } from '../internals/workflowNodes';
 
@@ -52,7 +53,7 @@ export class RequestHints {
   private readonly runs = new WeakMap<object, Map<string, NodeRun>>();
   private readonly total = newHint();
   /** The record of the execution that has the trigger. Unknown in a sub-workflow that was resumed on its own. */
-  private record: IRunExecutionData | undefined;
+  private record: ExecutionRecord | undefined;
 
   constructor(private readonly plan: MeteringPlan) {}
 

@@ -94,7 +94,7 @@ async function expectSame(scene: Scene, workflow: Workflow) {
 }
 
 test.concurrent.each(Object.entries(WORKFLOWS))('metering does not change %s', (_name, workflow) =>
-  withScene(async (scene) => void (await expectSame(scene, workflow))),
+  withScene((scene) => expectSame(scene, workflow)),
 );
 
 test.concurrent.each(Object.entries(BLOCKED_PRIMARIES))(

@@ -6,6 +6,7 @@ const { default: Sequencer } = require('@jest/test-sequencer');
  */
 const LONGEST = [
   ...['e2e/chaos', 'e2e/demo', 'e2e/editor', 'e2e/workers', 'e2e/restart', 'e2e/outcomes'],
+  'e2e/webhookAndTrigger',
   ...['rateLimiter/providers', 'rabbitmq/cluster', 'consumer/crashes'],
 ];
 const placeOf = ({ path }) => {

@@ -154,7 +154,7 @@ export function scenesForFile(mode: SharedMode) {
     await closeIdleRedisClients();
     await world?.stop();
   });
-  return async (run: (scene: Scene, world: SwarmWorld) => Promise<void>) => {
+  return async (run: (scene: Scene, world: SwarmWorld) => Promise<unknown>) => {
     const scene = await startScene(world);
     await run(scene, world).finally(() => scene.provider.stop());
   };
