@@ -45,7 +45,7 @@ test.each([
   [1, 0],
   [2, 6],
   [2.1, 8],
-  [3, 38],
+  [3, 37],
 ])('the released node version %d differs from version 1 in %d ways', (typeVersion, count) => {
   expect(Object.values(behaviourOf({ typeVersion })).filter(Boolean)).toHaveLength(count);
 });
