@@ -390,9 +390,11 @@ describe('after a 429', () => {
     });
   });
 
-  test('an agent fails immediately if Retry-After exceeds Max Wait', async () => {
+  test('an agent fails immediately with that 429 if Retry-After exceeds Max Wait', async () => {
     const { data } = await runAgent('gives-up', 'blocked', { maxWaitMinutes: 0.5 });
-    expect(data?.resultData.error?.message).toMatch(/is blocked.*HTTP 429, try again in \d+ s/);
+    expect(data?.resultData.error?.message).toBe(
+      'The service is receiving too many requests from you',
+    );
     expect(requestsTo('gives-up')).toHaveLength(1);
   });
 });

@@ -224,3 +224,24 @@ test.concurrent(
       });
     }),
 );
+
+test.concurrent(
+  "a task whose agent fails with the provider's 429 runs again without using an attempt",
+  () =>
+    withScene(async (scene) => {
+      const trigger = {
+        ifRunFails: 'retry',
+        maxAttempts: 1,
+        initialBackoffSeconds: 1,
+        maxWaitMinutes: 0.05,
+      };
+      const run = await publishBehindBoth(scene, {
+        build: (s) => [[agent(), s.openAi()], [asModel()]],
+        script: ({ nth }) => (nth === 1 ? { status: 429, headers: { 'retry-after': '6' } } : {}),
+        trigger,
+      });
+      const { execution } = await run('a');
+      expect(execution.data?.resultData.error?.message).toContain('too many requests');
+      expect(await scene.ended('a')).toMatchObject({ state: 'done', failed_attempts: 0 });
+    }),
+);
