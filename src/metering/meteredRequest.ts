@@ -4,6 +4,7 @@ import type { CallUsage, ModelRequest } from '../domain/llmRequest';
 import { errorTypeOf, type RunError } from '../domain/outcome';
 import type { RateLimitLimits } from '../domain/rateLimits';
 import type { ProviderLimits } from '../domain/reportedLimits';
+import { maxBackoff } from '../domain/settings';
 import { outputOnArrival } from '../rateLimiter/providerHeaders';
 import type {
   CallOptions,
@@ -94,13 +95,9 @@ function recordStarted(executions: readonly string[]): void {
  */
 const RECORD_WAIT_MS = 2000;
 /** Extra backoff from the second consecutive 429 onwards, for providers whose requested retry delay is too short. */
-const BACKOFF = { baseMs: 500, capMs: 10_000 } as const;
+const BACKOFF = { baseMs: 500, factor: 2, capMs: 10_000 } as const;
 /** The backoff of a request whose service tier is full and that blocks no rate limit. It equals that of a block. */
-const TIER_BACKOFF = { baseMs: 1000, capMs: 60_000 } as const;
-
-/** @param step 0 for the first pause */
-const backoffMs = ({ baseMs, capMs }: { baseMs: number; capMs: number }, step: number): number =>
-  Math.min(baseMs * 2 ** step, capMs);
+const TIER_BACKOFF = { baseMs: 1000, factor: 2, capMs: 60_000 } as const;
 
 /** The cost of a request that the provider rejected, and for which it reported no usage. */
 const FREE: Booking = { used: {}, price: { cost: 0, isEstimate: false } };
@@ -263,12 +260,12 @@ export class MeteredRequest {
 
   /** How long the request itself must wait after a refusal of its tier, because no block will delay it. */
   private tierPauseMs(failure: Refused): number {
-    return this.isOfTier(failure) ? (failure.ms ?? backoffMs(TIER_BACKOFF, this.refusals)) : 0;
+    return this.isOfTier(failure) ? (failure.ms ?? maxBackoff(TIER_BACKOFF, this.refusals + 1)) : 0;
   }
 
   private pauseAfter(failure: Failure): number {
     if (failure.kind !== 'refused') return 0;
-    const extraMs = this.refusals > 0 ? backoffMs(BACKOFF, this.refusals - 1) : 0;
+    const extraMs = this.refusals > 0 ? maxBackoff(BACKOFF, this.refusals) : 0;
     return Math.max(this.tierPauseMs(failure), extraMs);
   }
 
