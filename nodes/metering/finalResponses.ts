@@ -1,11 +1,9 @@
 import type { IRun } from 'n8n-workflow';
 
-import { type CallNames, messageOf } from '../../src/internal';
+import { type CallNames, messageOf, type ResponseFacts } from '../../src/internal';
 import { beforeExecutionEnd } from '../executions/executionEnd';
 import { executionKey } from '../internals/execution';
 import { refusalsIn } from '../executions/refusedResults';
-import type { StoredResponse } from '../internals/interceptModel';
-import { factsOf } from '../internals/modelResponses';
 
 /** Maps each execution to the error messages of its failed LLM requests. */
 const failedCalls = new WeakMap<object, Set<string>>();
@@ -37,11 +35,8 @@ export class FinalResponses {
     private readonly forget: (names: readonly CallNames[]) => Promise<unknown>,
   ) {}
 
-  add(
-    names: CallNames,
-    response: StoredResponse,
-    isFinal = factsOf(response).finalText !== undefined,
-  ): void {
+  add(names: CallNames, { callsTools, finalText }: ResponseFacts): void {
+    const isFinal = !callsTools || finalText !== undefined;
     if (this.responses.length === 0) beforeExecutionEnd(this.context, (run) => this.ended(run));
     this.responses.push({ names, isFinal, at: Date.now() });
   }

@@ -116,8 +116,7 @@ export class TaskRequests {
       complete: async (response, facts = reuse?.factsOf(response)) => {
         if (!names || !facts) return;
         if (response === reused) rememberRequest(context, undefined);
-        const isFinal = !facts.callsTools || facts.finalText !== undefined;
-        if (!reuse?.isNeverAtFault) this.finalResponses.add(names, response, isFinal);
+        if (!reuse?.isNeverAtFault) this.finalResponses.add(names, facts);
         reuse?.onResponse?.(request, facts);
         await request.complete(response, facts);
       },

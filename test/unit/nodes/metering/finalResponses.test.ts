@@ -2,12 +2,14 @@ import type { INode, IRun } from 'n8n-workflow';
 
 import { beforeExecutionEnd, onExecutionEnd } from '../../../../nodes/executions/executionEnd';
 import { refuseResult } from '../../../../nodes/executions/refusedResults';
+import { factsOf } from '../../../../nodes/internals/modelResponses';
 import { FinalResponses } from '../../../../nodes/metering/finalResponses';
 import type { CallNames } from '../../../../src';
 
 const named = (exact: string): CallNames => ({ exact, similar: '' });
-const text = { text: 'four', message: { content: 'four' } };
-const calling = (name: string) => ({ text: '', message: { tool_calls: [{ name, args: {} }] } });
+const text = factsOf({ text: 'four', message: { content: 'four' } });
+const calling = (name: string) =>
+  factsOf({ text: '', message: { tool_calls: [{ name, args: {} }] } });
 
 /** Mocks an execution. A test calls `end` to make the execution fail at a given node. */
 function newExecution() {
