@@ -1,4 +1,5 @@
 import { sha256 } from '../core/json';
+import { currentTime } from '../core/time';
 import type { RedisClient } from '../redis/client';
 import {
   BUNDLED,
@@ -9,6 +10,7 @@ import {
   priceListOf,
 } from './priceList';
 import { parsePriceList, pricesOf } from './priceListFile';
+import { standardRates } from './rates';
 import { RedisCache } from './redisCache';
 
 /*
@@ -63,17 +65,15 @@ export async function readStoredPriceList(
 
 /**
  * Whether a stored entry may override the bundled prices. Earlier releases also stored entries with null prices, and with
- * LiteLLM's keys.
+ * LiteLLM's keys. Such an entry stays in use if it has an input price, or a budget would start to reject its model.
  *
  * @compat 1.2.0 data
  */
 const isUsable = (model: ListedModel): boolean =>
-  pricesOf(model).every(
-    (prices) =>
-      prices.input_mtok !== null &&
-      prices.output_mtok !== null &&
-      !Object.keys(prices).some((key) => key.includes('cost_per')),
-  );
+  'input_mtok' in standardRates(model, currentTime()) ||
+  pricesOf(model)
+    .flatMap((prices) => Object.entries(prices))
+    .every(([key, price]) => price !== null && !key.includes('cost_per'));
 
 /** Whether the stored list is valid and at least as recent as the bundled list, which may be newer after an upgrade. */
 export const isInUse = (

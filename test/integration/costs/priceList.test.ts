@@ -153,6 +153,20 @@ test.each([{ input_mtok: null, output_mtok: null }, { input_cost_per_token: 1e-6
   },
 );
 
+test.each([{ output_mtok: null }, { input_cost_per_token: 1e-6 }])(
+  'a stored entry with an input price and %j keeps that price, as in 1.2.0',
+  async (more) => {
+    const { redis, price } = await newProcess();
+    await storePriceList(redis, TODAY, listWith({ input_mtok: 1, ...more }, 'embedder'));
+    expect(await price('embedder', { output: 0 })).toEqual({
+      cost: 1_000_000,
+      isEstimate: false,
+      listDate: TODAY,
+    });
+    expect((await prices()).out).not.toContain('is ignored');
+  },
+);
+
 test('a stored entry whose only price is null is unpriced rather than free', async () => {
   const { redis, price } = await newProcess();
   await storePriceList(redis, TODAY, listWith({ cache_read_mtok: null }, 'gpt-9'));
