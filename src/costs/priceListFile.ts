@@ -29,15 +29,16 @@ const pattern = z.string().refine((source) => {
 
 const text = z.string().min(1);
 
+// Strict, because a rule that lost its second condition would give its prices to other models too.
 const match: z.ZodType<Match> = z.lazy(() =>
   z.union([
-    z.object({ equals: text }),
-    z.object({ starts_with: text }),
-    z.object({ ends_with: text }),
-    z.object({ contains: text }),
-    z.object({ regex: pattern }),
-    z.object({ or: z.array(match) }),
-    z.object({ and: z.array(match) }),
+    z.strictObject({ equals: text }),
+    z.strictObject({ starts_with: text }),
+    z.strictObject({ ends_with: text }),
+    z.strictObject({ contains: text }),
+    z.strictObject({ regex: pattern }),
+    z.strictObject({ or: z.array(match) }),
+    z.strictObject({ and: z.array(match) }),
   ]),
 );
 
@@ -123,7 +124,7 @@ function invalidAt(data: unknown, path: readonly PropertyKey[], source: string):
 
 function hintFor(names: readonly string[], value: unknown): string | undefined {
   if (names.some((name) => name.endsWith('match'))) {
-    return 'A match has one of the keys equals, starts_with, ends_with, contains, regex (in the syntax of RE2), or, and.';
+    return 'A match has exactly one of the keys equals, starts_with, ends_with, contains, regex (in the syntax of RE2), or, and.';
   }
   if (!names.includes('prices') || names.includes('constraint')) return undefined;
   return typeof value === 'string'
@@ -132,8 +133,8 @@ function hintFor(names: readonly string[], value: unknown): string | undefined {
 }
 
 /**
- * Returns a warning for each field that `parsePriceList` drops although it resembles a known field. Other unknown
- * fields are normal, because genai-prices also has names, comments and context windows.
+ * Returns a warning for each field that `parsePriceList` drops although it resembles a known field, or is part of a
+ * constraint. Other unknown fields are normal, because genai-prices also has names, comments and context windows.
  */
 export function misspeltFields(json: string): string[] {
   const check = (entry: Fields, { shape }: z.ZodObject, where: string) =>
@@ -142,6 +143,11 @@ export function misspeltFields(json: string): string[] {
       const meant = field in shape ? undefined : likelySpelling(field, missing);
       return meant ? [`The field "${field}" of ${where} is ignored. Did you mean "${meant}"?`] : [];
     });
+  const checkConstraint = ({ constraint: given }: Fields, where: string) =>
+    Object.keys(fieldsIn(given))
+      // In genai-prices, `type` only repeats which fields the constraint has.
+      .filter((field) => field !== 'type' && !(field in constraint.parse(given)))
+      .map((field) => `The field "${field}" in a constraint of ${where} is ignored.`);
   return listIn(JSON.parse(json)).flatMap((one) => [
     ...check(one, provider, String(one.id)),
     ...listIn(one.models).flatMap((entry) => {
@@ -150,6 +156,7 @@ export function misspeltFields(json: string): string[] {
       return [
         ...check(entry, model, where),
         ...conditions.flatMap((each) => check(each, conditional, where)),
+        ...conditions.flatMap((each) => checkConstraint(each, where)),
       ];
     }),
   ]);

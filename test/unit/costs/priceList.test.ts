@@ -128,7 +128,7 @@ test.each([
   ],
   [
     listOf({ ...OPUS, match: { equal: 'a' } }),
-    'claude-opus-5 > match. A match has one of the keys equals',
+    'claude-opus-5 > match. A match has exactly one of the keys equals',
   ],
   [
     listOf({ ...OPUS, prices: [{ constraint: { weekday: 1 }, prices: {} }] }),
@@ -137,6 +137,8 @@ test.each([
   [listOf({ ...OPUS, prices: { input: 5, output: 25 } }), 'claude-opus-5 > prices'],
   [listOf({ ...OPUS, prices: undefined }), 'claude-opus-5 > prices'],
   [listOf({ ...OPUS, match: { regex: '(' } }), 'claude-opus-5 > match'],
+  [listOf({ ...OPUS, match: { starts_with: 'a', ends_with: 'b' } }), 'A match has exactly one'],
+  [listOf({ ...OPUS, match: { or: [{ contains: 'a', not: 'b' }] } }), 'A match has exactly one'],
 ])('the price list file %s is rejected: %s', async (json, problem) => {
   const parse = async () => parsePriceList(json, 'file');
   const error = await parse().catch(formatError);

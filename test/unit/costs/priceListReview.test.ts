@@ -50,6 +50,8 @@ test.each<[list: object[], problem: string]>([
 test.each<[list: object[], warning: string]>([
   [withPrices({ ...PRICES, cache_reads_mtok: 1 }), 'Did you mean "cache_read_mtok"?'],
   [withPrices([{ constraints: { start_date: '2030-01-01' }, prices: PRICES }]), 'Did you mean "constraint"?'],
+  [withPrices([{ constraint: { start_date: '2030-01-01', end_date: '2030-02-01' }, prices: PRICES }]), 'The field "end_date" in a constraint of openai gpt-9 is ignored.'],
+  [withPrices([{ constraint: { start_date: '2030-01-01', start_time: '01:00:00Z' }, prices: PRICES }]), 'The field "start_time" in a constraint'],
   [withModels({ price_variant: [] }), 'The field "price_variant" of openai gpt-9 is ignored'],
   [[{ ...OPENAI, id: 'opnai' }], 'matches its api_pattern. Did you mean "openai"?'],
   [[{ ...OPENAI, id: 'gateway', api_pattern: 'gateway.example' }], '"gateway" is never used'],
