@@ -25,7 +25,8 @@ export function parseResponseBody(text: string): unknown {
     const json = (line.startsWith('data:') ? line.slice('data:'.length) : line).trim();
     return json.startsWith('{') ? (jsonIn(json) ?? []) : [];
   };
-  return jsonIn(text) ?? text.split('\n').flatMap(eventIn);
+  // Keep indented JSON together: that is how Gemini appends an error to a stream of events.
+  return jsonIn(text) ?? text.split(/\n(?![ }])/).flatMap(eventIn);
 }
 
 export interface ReportedUsage {

@@ -19,7 +19,9 @@ export class FoldedResponse extends ResponseUsage {
 function errorIn(body: Fields): unknown {
   // In the Responses API, the `error` event has the code and the message at its top level.
   const ofEvent = body.type === 'error' ? { code: body.code, message: body.message } : undefined;
-  const errors = [body.error, listIn(body.choices)[0]?.error, ofEvent];
+  // Groq and Cohere put the error beside the usage of their last event.
+  const holders = [body, listIn(body.choices)[0], body.x_groq, body.delta];
+  const errors = [...holders.map((holder) => fieldsIn(holder).error), ofEvent];
   // Some servers send an empty error with every response.
   return errors.find((error) =>
     typeof error === 'string' ? error : Object.values(fieldsIn(error)).some(Boolean),

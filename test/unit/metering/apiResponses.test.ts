@@ -34,6 +34,24 @@ test.each([
   });
 });
 
+const OVERLOADED = { code: 503, message: 'The model is overloaded.', details: [{}] };
+
+test.each([
+  ['Gemini', `${events(GEMINI)}${JSON.stringify({ error: OVERLOADED }, null, 2)}\n`, OVERLOADED],
+  ['Groq', events({ x_groq: { usage: USAGE, error: 'over_capacity' } }), 'over_capacity'],
+  [
+    'Cohere',
+    events({ type: 'message-end', delta: { error: 'Lost.', usage: { billed_units: USAGE } } }),
+    'Lost.',
+  ],
+  ['Ollama', `${JSON.stringify({ usage: USAGE })}\n{"error":"Lost."}\n`, 'Lost.'],
+])('the error that ends a stream of the %s API is read with the usage', (_name, text, error) => {
+  expect(usageOfBody('text', parseResponseBody(text))).toMatchObject({
+    error,
+    tokens: { input: 7, output: 3 },
+  });
+});
+
 test.each([
   { usage: { prompt_tokens: 7, total_tokens: 7 } },
   { usage: { total_tokens: 7 } },
