@@ -80,7 +80,8 @@ export function recognizeApi(method: string, url: URL): PaidApi | 'free' | 'unkn
 }
 
 /** Paths that only LLM APIs have. */
-const LLM_PATH = /\/chat\/completions\/?$|(?::|%3A)(?:stream)?generateContent$/i;
+const LLM_PATH =
+  /\/chat\/completions\/?$|(?::|%3A)(?:(?:stream)?generate|(?:batch)?embed)Contents?$/i;
 /** The fields in which a request carries the input of its model. */
 const INPUT_FIELDS = ['messages', 'input', 'inputs', 'prompt', 'texts', 'documents', 'file'];
 
