@@ -50,7 +50,7 @@ export {
   textIn,
 } from './core/values/text';
 export type { CostPeriod } from './costs/dateRange';
-export { type Fields, fieldsIn, firstIn } from './costs/fields';
+export { type Fields, fieldsIn, firstIn, listIn } from './costs/fields';
 export { formatCost, formatDollars, formatNames } from './costs/format';
 export { bookAbandonedRequests } from './costs/inFlight';
 export { dayIn, isTimeZone, UTC } from './costs/periods';

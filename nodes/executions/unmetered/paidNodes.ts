@@ -1,8 +1,10 @@
 import type { INode } from 'n8n-workflow';
 
 import {
+  fieldsIn,
   isLlmRequest,
   isProviderHost,
+  listIn,
   providerOfCredential,
   providerOfNode,
   recognizeApi,
@@ -132,10 +134,8 @@ const KEY = /\b\w+(?=["']?\s*:)/g;
 /** Returns the fields that the parameters of an HTTP Request node show in its body, without their values. */
 function fieldsOfBody(node: INode): Record<string, true> {
   const texts = ['jsonBody', 'body', 'bodyParametersJson'].map((name) => textOf(node, name));
-  const { parameters = [] } = (node.parameters.bodyParameters ?? {}) as {
-    parameters?: { name: string }[];
-  };
-  const names = [...(texts.join('\n').match(KEY) ?? []), ...parameters.map(({ name }) => name)];
+  const listed = listIn(fieldsIn(node.parameters.bodyParameters).parameters);
+  const names = [...(texts.join('\n').match(KEY) ?? []), ...listed.map(({ name }) => String(name))];
   return Object.fromEntries(names.map((name) => [name, true]));
 }
 

@@ -30,6 +30,8 @@ test.each<[string, object?]>([
   [`${AI}nextYearsVendorTool`],
   [`${BASE}httpRequest`, post('https://gateway.example/v1/chat/completions')],
   [`${BASE}httpRequest`, post('={{ $env.GATEWAY }}/models/m:generateContent')],
+  [`${BASE}httpRequest`, post('https://gateway.example/models/m:embedContent')],
+  [`${BASE}httpRequest`, post('https://gateway.example/models/m:batchEmbedContents')],
   [
     `${BASE}httpRequest`,
     post('https://gateway.example/v1/messages', {
@@ -85,6 +87,10 @@ test.each<[string, object?]>([
     post('https://chat.example/channels/1/messages', {
       jsonBody: '{"content":"The model needs input"}',
     }),
+  ],
+  [
+    `${BASE}httpRequest`,
+    post('https://chat.example/messages', { bodyParameters: { parameters: '={{ $json.all }}' } }),
   ],
   [`${BASE}httpRequest`, post('http://gpu:11434/v1/chat/completions', using('ollamaApi'))],
   ['n8n-nodes-other.openAi'],
