@@ -175,11 +175,13 @@ export function listedProviderOf(
   return atAddress ?? (providerId ? list.findProvider({ providerId }) : undefined);
 }
 
-/** Finds a provider by its name, which a user's list may use as the ID, or else by its price list ID. */
+/** Finds a provider by its name, which a user's list may use as the ID or match, or else by its price list ID. */
 function listedAs(list: PriceList, name: string): ListedProvider | undefined {
   const named = list.findProvider({ providerId: name });
   const id = providerNamed(name)?.priceList;
-  return named?.id === name || !id ? named : list.findProvider({ providerId: id });
+  // The match of a known provider can fit the name of another: OpenAI's fits `azure.ai.openai`.
+  const isCustom = named && !PROVIDERS.some(({ priceList }) => priceList === named.id);
+  return isCustom || !id ? named : list.findProvider({ providerId: id });
 }
 
 /**

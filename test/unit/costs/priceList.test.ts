@@ -9,7 +9,9 @@ import {
   BUNDLED,
   bundledList,
   bundledProviders,
+  type Endpoint,
   findEntry,
+  listedProviderOf,
   priceListOf,
 } from '../../../src/costs/priceList';
 import { isPriceListOld } from '../../../src/costs/priceListAge';
@@ -105,6 +107,21 @@ test("a price is marked as a guess if the price lists match only a prefix of the
   expect(find('claude-opus-5-20260101')).toMatchObject({ isGuess: false, listDate: '2027-01-01' });
   expect(find('claude-opus-5-9')).toMatchObject({ isGuess: true, listDate: '2027-01-01' });
   expect(find('claude-opus-5-5')).toMatchObject({ isGuess: false, listDate: BUNDLED.date });
+});
+
+const TOGETHER = { provider: 'openai_compatible', address: 'https://api.together.ai/v1' };
+
+// prettier-ignore
+test.each<[endpoint: Endpoint, providers: object[], used: string | undefined]>([
+  [{ provider: 'gcp.gemini' }, [{ id: 'google' }], 'google'],
+  [{ provider: 'gcp.gemini' }, [{ id: 'google' }, { id: 'gcp.gemini' }], 'gcp.gemini'],
+  [{ provider: 'gcp.gemini' }, [{ id: 'own', provider_match: { contains: 'gemini' } }], 'own'],
+  [{ provider: 'azure.ai.openai' }, [{ id: 'openai', provider_match: { contains: 'openai' } }], undefined],
+  [TOGETHER, [{ id: 'together' }], 'together'],
+  [TOGETHER, [{ id: 'together' }, { id: 'own', api_pattern: 'https://api.together' }], 'own'],
+])('requests to %j get, from a list of %j, the prices of %s', (endpoint, providers, used) => {
+  const list = providers.map((one) => ({ id: '', api_pattern: 'none', models: [], ...one }));
+  expect(listedProviderOf(priceListOf(BUNDLED.date, list), endpoint)?.id).toBe(used);
 });
 
 test.each([
