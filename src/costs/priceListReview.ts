@@ -40,7 +40,6 @@ export function reviewPriceList(
     const bundledModels = bundled.find(({ id }) => id === provider.id)?.models ?? [];
     for (const [index, model] of provider.models.entries()) {
       const before = bundledModels.find(({ id }) => id === model.id);
-      if (isDeepStrictEqual(model, before)) continue;
       const name = `${provider.id} ${model.id}`;
       checkPrices(model, name, knownKeys, source);
       for (const key of keysOf(model).filter((one) => !knownKeys.includes(one))) {

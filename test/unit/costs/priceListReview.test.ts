@@ -61,6 +61,9 @@ test.each<[list: object[], warning: string]>([
   [withModels({ match: { regex: '^GPT-\\d$' } }), 'its match fits no name'],
   [withModels({ match: { equals: 'models/gpt-9' } }), 'its match fits no name'],
   [withModels({ match: { or: [] } }), 'its match fits no name'],
+  [withModels({ match: { and: [{ contains: 'gpt' }, { equals: 'gpt-9 ' }] } }), 'its match fits no name'],
+  [[{ ...OPENAI, id: 'x.ai' }], 'Did you mean "x-ai"?'],
+  [[{ ...OPENAI, id: 'gateway', api_pattern: 'none', provider_match: { equals: 'own' } }], '"gateway" is unknown'],
 ])('the list %j is accepted with the warning: %s', async (list, warning) => {
   expect((await review(list)).warnings).toEqual([expect.stringContaining(warning)]);
 });
@@ -69,9 +72,20 @@ test.each<[list: object[], warning: string]>([
 test.each<[list: object[]]>([
   [withModels({ id: 'exact' }, { match: { starts_with: 'gpt-9' } })],
   [withModels({ match: { regex: '^gpt-\\D[A-Za-z]$' } })],
+  [withModels({ match: { regex: '^(GPT|gpt)-9$' } })],
+  [withModels({ id: 'exact' }, { match: { or: [{ equals: 'gpt-9' }, { equals: 'gpt-10' }] } })],
   [[{ ...OPENAI, id: 'ollama' }]],
 ])('the list %j is accepted without a warning', async (list) => {
   expect((await review(list)).warnings).toEqual([]);
+});
+
+test('an unchanged bundled entry is reported if an added entry matches first', async () => {
+  const openAi = (await bundledProviders()).find(({ id }) => id === 'openai');
+  const unchanged = openAi?.models.find(({ id }) => id === 'gpt-5-mini') ?? {};
+  const list = withModels({ match: { starts_with: 'gpt-5' } }, unchanged);
+  expect((await review(list)).warnings).toEqual([
+    'openai gpt-5-mini is never used, because the earlier entry gpt-9 matches first.',
+  ]);
 });
 
 test('an entry that lacks only the service tiers of the bundled entry is reported as such', async () => {
