@@ -218,6 +218,7 @@ describe('pricing behind an LLM gateway', () => {
       cost: 4_000_000,
       isEstimate: true,
     });
+    expect(await price('smart', { input: 0, output: 0, units: { pages: 9 } })).toBeUndefined();
     expect(await price('local')).toBeUndefined();
     expect([await quote('smart'), await quote('local')]).toEqual([
       { kind: 'stated_later' },

@@ -94,6 +94,7 @@ test.each([
   ['management.azure.com', false],
   ['s3.eu-west-1.amazonaws.com', false],
   ['notfal.run', false],
+  ['dynamodb.ap-southeast-2.amazonaws.com', false],
 ])('only the hosts of AI providers are recognised (host: %s, recognised: %s)', (host, expected) => {
   expect(isProviderHost(host)).toBe(expected);
 });

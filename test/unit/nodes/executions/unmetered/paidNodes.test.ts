@@ -81,6 +81,7 @@ test.each<[string, object?]>([
   [`${AI}agent`],
   [`${AI}agentTool`],
   [`${AI}textClassifier`],
+  [`${AI}manualChatTrigger`],
   [`${AI}vectorStoreOfNextYear`],
   [
     `${BASE}httpRequest`,

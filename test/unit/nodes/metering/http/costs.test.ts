@@ -67,6 +67,8 @@ test.each<Row>([
   ['a transcription by tokens', TRANSCRIBE, 'gpt-4o-transcribe', { usage: { ...TOKENS, input_token_details: { audio_tokens: 10_000 } } }, 0.065],
   ['OCR', OCR, 'mistral-ocr-latest', PAGES, 0.4],
   ['OCR with annotations', OCR, 'mistral-ocr-latest', { ...PAGES, document_annotation: '{}' }, 0.5],
+  ['OCR with annotated images', OCR, 'mistral-ocr-latest', { ...PAGES, pages: [{ images: [{ image_annotation: '{}' }] }] }, 0.5],
+  ['the searches of Gemini 2, which are billed once', INTERACTIONS, FLASH, { model: FLASH, ...interaction({ grounding_tool_count: [{ type: 'google_search', count: 3 }] }) }, 0.03925],
   ['a compaction', ANTHROPIC, SONNET, withStep(COMPACTION), 0.63],
   ['a compaction in a stream', ANTHROPIC, SONNET, [{ type: 'message_start', message: { usage: TOKENS } }, { type: 'message_delta', ...withStep(COMPACTION) }], 0.63],
   ['an advisor with higher prices', ANTHROPIC, SONNET, withStep(ADVISOR), 0.1],
@@ -87,6 +89,9 @@ test.each<Row>([
   ['an unknown count of embeddings', 'api.voyageai.com/v1/embeddings', 'voyage-3.5', { usage: { total_tokens: 10_000, image_pixels: 9 } }, 0.0006],
   ['an unknown hosted tool', ANTHROPIC, SONNET, { usage: { ...TOKENS, server_tool_use: { oracle_requests: 1 } } }, 0.0375],
   ['an unknown kind of step', ANTHROPIC, SONNET, withStep({ ...COMPACTION, type: 'dream' }), 0.0375],
+  ['a compaction in the priority tier', ANTHROPIC, SONNET, { usage: { ...withStep(COMPACTION).usage, service_tier: 'priority' } }, 1.26],
+  ['a duration beside tokens, if only tokens have a price', TRANSCRIBE, 'gpt-4o-transcribe', { usage: { ...TOKENS, seconds: 60 } }, 0.03],
+  ['a usage object that is nested too deeply to check', OPENAI, 'gpt-5', chat('gpt-5', { nested: JSON.parse('['.repeat(20_000) + ']'.repeat(20_000)) as unknown }).body, 0.0175],
   ['an unlisted advisor', ANTHROPIC, SONNET, withStep({ ...ADVISOR, model: 'next' }), 0.075],
   ['grounding with Maps', INTERACTIONS, FLASH, interaction({ grounding_tool_count: [{ type: 'google_maps', count: 2 }] }), 0.00425],
 ])('the cost is an estimate for %s', async (_what, address, model, response, dollars) => {
@@ -102,6 +107,17 @@ test('the tokens of a compaction and the searches of Interactions count towards 
   expect((await meter(INTERACTIONS, 'gemini-3-flash', searching)).used?.toolCalls).toEqual({
     webSearch: 3,
   });
+});
+
+test("an advisor's cost is an estimate at custom prices, which are those of the requested model", async () => {
+  const own = { input: 1, output: 10 };
+  expect((await meter(ANTHROPIC, SONNET, withStep(ADVISOR), own)).cost).toEqual([0.03, 'estimate']);
+});
+
+test("Mistral's cached tokens count towards the usage", async () => {
+  const response = { usage: { ...TOKENS, num_cached_tokens: 69 } };
+  const { used } = await meter('api.mistral.ai/v1/chat/completions', 'mistral-large', response);
+  expect(used?.cached).toBe(69);
 });
 
 test('a duration is unpriced rather than free if the model has only prices for tokens', async () => {
