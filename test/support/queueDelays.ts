@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto';
+
 import { connect, type ChannelModel } from 'amqplib';
 
 import type { Delays } from '../../src/domain/names';
@@ -46,6 +48,7 @@ export async function publishDelayed(
   for (const askedMs of delaysMs) {
     const { exchange, routingKey } = delayRoute(askedMs, queue, priority);
     channel.publish(exchange, routingKey, Buffer.from(JSON.stringify({ askedMs })), {
+      messageId: randomUUID(),
       persistent: true,
       mandatory: true,
       priority,
@@ -57,25 +60,30 @@ export async function publishDelayed(
   await channel.close();
 }
 
-/** Consumes `count` delayed messages, and returns their requested and actual delays. */
+/**
+ * Consumes `count` delayed messages, and returns their requested and actual delays. Like the trigger, it drops
+ * duplicates: RabbitMQ forwards a message again if it crashed before it had recorded the first confirm.
+ */
 export async function takeDelayed(
   connection: ChannelModel,
   queue: string,
   count: number,
 ): Promise<Delayed[]> {
   const channel = await connection.createChannel();
-  const came: Delayed[] = [];
+  const came = new Map<unknown, Delayed>();
   await new Promise<void>((resolve, reject) => {
     channel.on('close', () => reject(new Error('the channel was closed')));
     channel
       .consume(queue, (message) => {
         if (!message) return;
         const { askedMs } = JSON.parse(message.content.toString()) as { askedMs: number };
-        came.push({ askedMs, tookMs: Date.now() - Number(message.properties.headers?.['x-sent']) });
+        const { messageId, headers } = message.properties;
+        const tookMs = Date.now() - Number(headers?.['x-sent']);
+        if (!came.has(messageId)) came.set(messageId, { askedMs, tookMs });
         channel.ack(message);
-        if (came.length === count) resolve();
+        if (came.size === count) resolve();
       })
       .catch(reject);
   });
-  return came;
+  return [...came.values()];
 }
