@@ -33,25 +33,21 @@ export interface Attempt<T> {
 /** The LLM requests of one node run. It ends the requests that are still open when the node has finished. */
 export class NodeRequests {
   private readonly closing = new AbortController();
-  /** The requests whose outcome may never be reported, such as streams that the node does not read to their end. */
-  private readonly unattended = new Set<LlmRequest>();
   /** The usage that is being recorded for requests that the node no longer waits for. */
   private readonly recordings: Promise<void>[] = [];
 
-  constructor(private readonly meter: Meter) {
+  /** @param onAbort cuts off the requests from `open` when the node has finished or the execution is cancelled */
+  constructor(
+    private readonly meter: Meter,
+    private readonly onAbort?: () => void,
+  ) {
     if (meter.cancelled?.aborted) this.abort();
     meter.cancelled?.addEventListener('abort', this.abort, { once: true });
   }
 
-  /** Creates a request that another library sends. Call `forget` once it has ended, or `close` will cut it off. */
+  /** Creates a request that the caller sends and ends. */
   open(described: RequestDescription): LlmRequest {
-    const request = new LlmRequest(this.meter, described, this.closing.signal);
-    this.unattended.add(request);
-    return request;
-  }
-
-  forget(request: LlmRequest): void {
-    this.unattended.delete(request);
+    return new LlmRequest(this.meter, described, this.closing.signal);
   }
 
   /**
@@ -59,7 +55,7 @@ export class NodeRequests {
    * @throws any error that `Attempt.deliver` throws
    */
   async send<T>(plain: PlainRequest<T>): Promise<T> {
-    const request = new LlmRequest(this.meter, plain, this.closing.signal);
+    const request = this.open(plain);
     const reused = await request.begin();
     if (reused && plain.reuse) {
       await request.endReused();
@@ -97,7 +93,6 @@ export class NodeRequests {
     // Pass an abort reason. Without one, Node creates an `AbortError`, whose stack trace costs time on every agent
     // step.
     this.closing.abort('closed');
-    for (const request of this.unattended) this.recordings.push(request.cutOff());
-    this.unattended.clear();
+    this.onAbort?.();
   };
 }

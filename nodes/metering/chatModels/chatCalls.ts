@@ -45,7 +45,9 @@ export class ChatCalls {
     private readonly meter: Meter,
     private readonly options: ChatOptions,
   ) {
-    this.requests = new NodeRequests(meter);
+    this.requests = new NodeRequests(meter, () => {
+      for (const { request } of this.calls.values()) void request.cutOff();
+    });
   }
 
   /**
@@ -161,7 +163,6 @@ export class ChatCalls {
     const call = this.calls.get(id);
     if (!call) return undefined;
     this.calls.delete(id);
-    this.requests.forget(call.request);
     call.observed.ended = true;
     call.forgetPlan?.();
     return call;
