@@ -194,6 +194,22 @@ describe('if the rate limit rejects a request that is to be resent', () => {
   });
 });
 
+describe('a model with a fallback', () => {
+  test('does not resend a request after a 429', async () => {
+    const { callback, enter, asked } = newCallback({ hasFallback: true });
+    await enter('run', request);
+    expect([await callback.waitOut('run', limited()), asked.length]).toEqual([false, 1]);
+  });
+
+  test('gets no extra backoff between its own retries', async () => {
+    const { callback, enter, asked } = newCallback({ hasFallback: true });
+    await enter('run', request);
+    await callback.repeat(limited(), 2);
+    await callback.repeat(limited(), 2);
+    expect(asked.map(({ maxMs }) => maxMs)).toEqual([1000, 995, 990]);
+  });
+});
+
 test.each([true, false])(
   'a budget that other requests have reserved ends the execution only if a fallback model would take over: %s',
   async (hasFallback) => {
@@ -299,6 +315,14 @@ test('a request still in flight when its execution ends is reported once as fail
   callback.close();
   callback.close();
   await callback.end('run', answer({}));
+  expect(reported).toEqual([[1, ...FAILED]]);
+});
+
+test('a request in flight is reported as failed as soon as its execution is stopped', async () => {
+  const stop = new AbortController();
+  const { enter, reported } = newCallback({ cancelled: stop.signal });
+  await enter('run', request);
+  stop.abort();
   expect(reported).toEqual([[1, ...FAILED]]);
 });
 
