@@ -8,7 +8,9 @@ const TIMES = [
   /(?<![\w.])[12]\d{9}(?:\d{3})?(?!\d)/, // Unix time in seconds or ms
   /\d ?(?:[ap]\.?m\b|uhr\b|h ?\d\d\b|[時时点시])/i, // 9 pm, 9.30 Uhr, 9h30
   /\b(?:o['’]clock|noon|midnight)\b/i,
-  /"(?:hour|minute)\\*": ?\d/i, // {"hour": 9, "minute": 30}
+  /\b(?:half|quarter|five|ten|twenty|minutes?) (?:past|to) (?:\d|(?:one|two|three|four|five|six|seven|eight|nine|ten|eleven|twelve)\b)/i,
+  /\d \d\d? (?:\d\d? ){0,2}[*?]/, // 30 9 * * *, the minute and hour of a cron expression
+  /"(?:hour|minute)s?\\*": ?\d/i, // {"hour": 9, "minute": 30}
 ];
 
 /** The fields in which providers report when they created a response, and how long that took. */
