@@ -259,6 +259,15 @@ describe('when a later node keeps failing', () => {
     expect(responses).toEqual(expected);
   });
 
+  test('a cache that has expired is not created again', async () => {
+    const { client, prefix } = tasks.world.keys;
+    await ask();
+    const [cache = ''] = await client.keys(`${prefix}:*:answers:*`);
+    expect(await client.del(cache)).toBe(1);
+    await task.retry(PARSE);
+    expect(await client.exists(cache)).toBe(0);
+  });
+
   test('only the responses that the failed attempt reused are evicted, also those of similar requests', async () => {
     const withToken = () => ask(task.item().swarm.delivery);
     for (const request of [withToken, () => ask('Earlier')]) await request();
