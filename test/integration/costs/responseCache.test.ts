@@ -51,7 +51,7 @@ async function failOnce(
 
 const read = async (token: LiveToken, names: CallNames) =>
   (await readAnswer(inRedis, token, names)).answer;
-const answerKeys = () => world.keys.client.keys(`${world.keys.prefix}:*:answers:*`);
+const answerKeys = async () => (await world.keys.keys()).filter((key) => key.includes(':answers:'));
 
 test('a retry looks up a cached response by exact prompt first, then by similar prompt', async () => {
   const consumer = await running();

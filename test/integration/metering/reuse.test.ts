@@ -202,9 +202,9 @@ describe('with the current time in the system message', () => {
   });
 
   test('a response without a time is reused for five minutes, and a reuse does not extend them', async () => {
-    const { client, prefix } = tasks.world.keys;
+    const { client, keys } = tasks.world.keys;
     const letPass = async (ms: number) => {
-      const [cache = ''] = await client.keys(`${prefix}:*:answers:*`);
+      const cache = (await keys()).find((key) => key.includes(':answers:')) ?? '';
       const deadlines = (await client.hkeys(cache)).filter((name) => name.startsWith('until:'));
       for (const name of deadlines) await client.hincrby(cache, name, -ms);
       await task.retry();
