@@ -54,6 +54,10 @@ const scalar = <Value>(
 
 const unchanged = <Value>(value: Value): Value => value;
 
+/** Replaces unpaired surrogates, such as half an emoji in a node's name, because cjson rejects them. */
+const wellFormed = (_key: string, value: unknown): unknown =>
+  typeof value === 'string' ? value.replace(/\p{Surrogate}/gu, '�') : value;
+
 /** The types of a script's keys, arguments and reply. */
 export const lua = {
   key: scalar<string>(unchanged),
@@ -75,7 +79,7 @@ export const lua = {
   /** A value that Lua receives as a table. A `null` in it becomes `cjson.null`, not nil. */
   json: <Value>(): Scalar<Value> =>
     scalar<Value>(
-      (value) => JSON.stringify(value),
+      (value) => JSON.stringify(value, wellFormed),
       (received) => `cjson.decode(${received})`,
     ),
   /** An argument that is nil in Lua if it is undefined, an empty string or `false`. */
