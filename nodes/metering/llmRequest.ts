@@ -67,7 +67,11 @@ export interface Meter {
   readonly cancelled: AbortSignal | undefined;
   /** Whether the node gets the provider's last response, instead of this package's error, if resending is given up. */
   readonly passesRefusalOn: boolean;
-  optionsAt(endpoint: Endpoint, model: string): Promise<Omit<MeterOptions, 'beginCall' | 'signal'>>;
+  optionsAt(
+    endpoint: Endpoint,
+    model: string,
+    signal: AbortSignal,
+  ): Promise<Omit<MeterOptions, 'beginCall' | 'signal'>>;
   /** Fails the execution after a budget has rejected a request. */
   endExecution(error: NodeOperationError): Promise<void>;
   /** Returns the fatal error if the execution has already been marked to fail. */
@@ -163,9 +167,9 @@ export class LlmRequest {
     const fatal = meter.fatalError();
     if (fatal) throw this.abandon(fatal);
     const { endpoint, request, hasFallback } = this.described;
-    const options = await meter.optionsAt(endpoint, request.model);
-    const { rateLimit } = options;
     const signal = AbortSignal.any([this.stopped, this.closing]);
+    const options = await meter.optionsAt(endpoint, request.model, signal);
+    const { rateLimit } = options;
     this.accounting = {
       rateLimit,
       metered: new MeteredRequest(request, {

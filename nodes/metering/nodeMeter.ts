@@ -69,15 +69,22 @@ export class NodeMeter implements Meter {
     return new NodeMeter(source, await readMoney(source, withRedisOf(source.redis)));
   }
 
-  async optionsAt(endpoint: Endpoint, model: string): ReturnType<Meter['optionsAt']> {
+  async optionsAt(
+    endpoint: Endpoint,
+    model: string,
+    signal: AbortSignal,
+  ): ReturnType<Meter['optionsAt']> {
     const { context, redis, settings, tenants, traceparent } = this.source;
     const parent = context.getExecutionContext?.()?.parentExecutionId;
+    const startedAt = performance.now();
+    const wait = { signal, limitMs: settings.maxMs };
+    const rateLimit =
+      settings.rateLimit ??
+      (await nameAtGateway(redis, endpoint.rateLimitOf(model), endpoint.gateway, wait));
     return {
-      rateLimit:
-        settings.rateLimit ??
-        (await nameAtGateway(redis, endpoint.rateLimitOf(model), endpoint.gateway)),
+      rateLimit,
       initialLimits: settings.limits,
-      maxMs: settings.maxMs,
+      maxMs: Math.max(0, settings.maxMs - Math.floor(performance.now() - startedAt)),
       executions: [context.getExecutionId(), parent].flatMap((id) => (id ? [id] : [])),
       learn: `${context.getWorkflow().id ?? ''}:${this.node.name}`,
       costs: this.money.costsAt(endpoint),

@@ -1,4 +1,8 @@
 import { sha256 } from '../core/json';
+import {
+  retryWhileUnavailable,
+  type RetryWhileUnavailableOptions,
+} from '../core/retryWhileUnavailable';
 import { providerAtHost } from '../domain/providers/lookup';
 import type { RedisSettings } from '../domain/settings';
 import { poolNameOf, type RedisClient, withRedis } from '../redis/client';
@@ -31,8 +35,9 @@ const RECHECK_MS = 60_000;
 const known = new Map<string, { readonly name: string; readonly at: number }>();
 
 /**
- * Returns the name of a request's automatic rate limit. If Redis is unavailable, returns the last known name, so that
- * the request goes on to wait for Redis like any other.
+ * Returns the name of a request's automatic rate limit. If Redis is unavailable, returns the last known name, or else
+ * waits: a guess could block or limit another gateway. Never rejects. After a wait that is given up, the request fails
+ * at the rate limit like any other.
  *
  * @param automatic the name that is derived from the model and the API key
  * @param gateway the result of `gatewayAt`
@@ -41,6 +46,7 @@ export async function nameAtGateway(
   settings: RedisSettings,
   automatic: string,
   gateway: string | undefined,
+  wait: Pick<RetryWhileUnavailableOptions, 'signal' | 'limitMs'>,
 ): Promise<string> {
   if (gateway === undefined) return automatic;
   // Only a hash is stored, because the URL may be private.
@@ -49,7 +55,8 @@ export async function nameAtGateway(
   const last = known.get(key);
   if (last && performance.now() - last.at < RECHECK_MS) return last.name;
   try {
-    const name = await withRedis(settings, (redis) => claim(redis, automatic, hash));
+    const ask = () => withRedis(settings, (redis) => claim(redis, automatic, hash));
+    const name = await (last ? ask() : retryWhileUnavailable(ask, wait));
     known.set(key, { name, at: performance.now() });
     return name;
   } catch {

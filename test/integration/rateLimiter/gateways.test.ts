@@ -1,17 +1,22 @@
 import { rateLimitSchema } from '../../../src/domain/rateLimits';
+import { redisSchema } from '../../../src/domain/settings';
 import { nameAtGateway } from '../../../src/rateLimiter/gateways';
 import { rateLimiterFor } from '../../../src/rateLimiter/waitForCapacity';
+import { startFaultProxy } from '../../support/faultProxy';
 import { freePort } from '../../support/freePort';
+import { startRedis } from '../../support/redis';
+import { until } from '../../support/until';
 import { worldForEachTest } from '../../support/world';
 
 const world = worldForEachTest();
 const AUTOMATIC = 'openai_compatible:m:0123456789ab';
 const workflow = { id: 'w', name: 'Setup' };
 
-const nameAt = (gateway: string) => nameAtGateway(world.redis, AUTOMATIC, gateway);
+const nameAt = (gateway: string, redis = world.redis) =>
+  nameAtGateway(redis, AUTOMATIC, gateway, { limitMs: 60_000 });
 
 test('of gateways that are first used at the same time, one keeps the name and the others get their own', async () => {
-  const names = await Promise.all(['a', 'b', 'c', 'a', 'b', 'c'].map(nameAt));
+  const names = await Promise.all(['a', 'b', 'c', 'a', 'b', 'c'].map((one) => nameAt(one)));
   expect(names.slice(3)).toEqual(names.slice(0, 3));
   expect(new Set(names).size).toBe(3);
   expect(names).toContain(AUTOMATIC);
@@ -36,7 +41,38 @@ test("a further gateway starts with the pause and the lasting limits, but not wi
   ]);
 });
 
-test('while Redis is unavailable, a gateway has the automatic name', async () => {
-  const redis = { ...world.redis, port: await freePort() };
-  expect(await nameAtGateway(redis, AUTOMATIC, 'a')).toBe(AUTOMATIC);
+describe('while Redis is unavailable', () => {
+  const at = ({ port }: { port: number }) =>
+    redisSchema.parse({ kind: 'standalone', host: '127.0.0.1', port });
+
+  test("a new gateway waits for its name instead of taking another gateway's, and a known one keeps its name", async () => {
+    const server = await startRedis();
+    const proxy = await startFaultProxy(server);
+    try {
+      expect(await nameAt('first', at(server))).toBe(AUTOMATIC);
+      proxy.halfOpen();
+      const waiting = nameAt('second', at(proxy));
+      await until('a connection', async () => proxy.accepted() > 0);
+      await proxy.open();
+      proxy.cut();
+      const name = await waiting;
+      expect(name).not.toBe(AUTOMATIC);
+
+      await server.kill();
+      const now = performance.now.bind(performance);
+      jest.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000);
+      expect(await nameAt('second', at(proxy))).toBe(name);
+    } finally {
+      jest.restoreAllMocks();
+      await Promise.all([proxy.stop(), server.stop()]);
+    }
+  });
+
+  test.each([
+    ['its time is up', { limitMs: 0 }],
+    ['its request is stopped', { limitMs: Infinity, signal: AbortSignal.abort() }],
+  ])('a new gateway stops waiting when %s', async (_when, wait) => {
+    const redis = at({ port: await freePort() });
+    expect(await nameAtGateway(redis, AUTOMATIC, 'a', wait)).toBe(AUTOMATIC);
+  });
 });
