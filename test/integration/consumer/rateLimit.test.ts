@@ -46,7 +46,7 @@ test('the reservation is released when a task misses its deadline without runnin
 
 test('the trigger creates a missing rate limit only if Initial Limits is set', async () => {
   const initialLimits: RateLimitOptions = { minute: { requests: 7 } };
-  const created = await world.consume(reserving({ initialLimits }));
+  const created = await world.consume(reserving({ initialLimits }), undefined, { node: 'Trigger' });
   await send('a');
   await Promise.race([
     created.settled(1),
@@ -55,6 +55,9 @@ test('the trigger creates a missing rate limit only if Initial Limits is set', a
     created.event('waiting_for_rate_limit', ({ why }) => why === 'warming_up'),
   ]);
   expect((await state()).limits.minute).toEqual({ requests: 7 });
+  expect(await limit.rateLimits.owners(RATE_LIMIT)).toMatchObject([
+    { owner: { via: 'initial_limits', workflow: { name: 'a test' }, node: 'Trigger' } },
+  ]);
   const rateLimit = { name: 'missing', use: 'reserve' } as const;
   const other = await world.consume({ queue: 'other', holdMs: 100, rateLimit });
   await world.plain.publish('other', { task_id: 'b', intent: 'x' }, { messageId: 'b' });

@@ -123,6 +123,13 @@ describe('the Rate Limit resource', () => {
     },
   );
 
+  it('records whether Initial Limits or Create or Update set the limits', async () => {
+    await rateLimit('waitForCapacity', { options: { initialLimits: { requestsPerDay: 5 } } });
+    expect(await rateLimits.owners(NAME)).toMatchObject([{ owner: { via: 'initial_limits' } }]);
+    await create({ requestsPerDay: 6 });
+    expect(await rateLimits.owners(NAME)).toMatchObject([{ owner: { via: 'create_or_update' } }]);
+  });
+
   it('names the invalid field in each validation error', async () => {
     const problem = async (parameters: IDataObject) =>
       (await rateLimit('createOrUpdate', parameters)).error?.message;

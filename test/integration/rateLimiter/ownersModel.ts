@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import type { ModelOwner } from '../../../src/domain/limitOwners';
+import { type ModelOwner, NO_LIMITS } from '../../../src/domain/limitOwners';
 import { rateLimitSchema } from '../../../src/domain/rateLimits';
 import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import type { SimulatedTime } from '../../support/simulatedTime';
@@ -30,7 +30,13 @@ const step = fc.oneof(
     weight: 3,
     arbitrary: fc.record({ ...common, kind: kind('update', 'update in 1.2.0'), perDay }),
   },
-  fc.record({ ...common, kind: kind('remove', 'restart', 'idle') }),
+  {
+    weight: 2,
+    arbitrary: fc.record({
+      ...common,
+      kind: kind('remove', 'clear', 'clear in 1.2.0', 'restart', 'idle', 'idle'),
+    }),
+  },
 );
 export const ownerSteps = fc.array(step, { minLength: 10, maxLength: 40, size: 'max' });
 type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
@@ -92,14 +98,18 @@ export class OwnersScenario {
         await rateLimits.create(name, limitsOf(each.perDay), { ifThere: 'update', owner });
         return this.set(at, { perDay: each.perDay, by: 'update' }, ({ setup }) => !setup);
       }
-      case 'update in 1.2.0': {
-        const { limiter } = this.time.redis.keys.rateLimitKeys(name);
-        await this.time.redis.client.hset(limiter, 'limits', JSON.stringify(limitsOf(each.perDay)));
+      case 'update in 1.2.0':
+        await this.writeAsBefore(name, JSON.stringify(limitsOf(each.perDay)));
         if (this.entries[at]?.at(-1)?.perDay === each.perDay) return;
         return this.set(at, { perDay: each.perDay, by: undefined }, ({ by }) => by !== 'update');
-      }
       case 'remove':
         await rateLimits.removeLimits(name);
+        return this.drop(() => true, at);
+      case 'clear':
+        await rateLimits.create(name, {}, { ifThere: 'update' });
+        return this.drop(() => true, at);
+      case 'clear in 1.2.0':
+        await this.writeAsBefore(name, NO_LIMITS);
         return this.drop(() => true, at);
       case 'restart':
         this.processes[process] = this.time.rateLimits();
@@ -136,6 +146,12 @@ export class OwnersScenario {
       { perDay: limit, by: node, ...running },
       (old) => old.by === node || isTakenOver(old),
     );
+  }
+
+  /** Stores limits as release 1.2.0 does, which knows no owners. */
+  private async writeAsBefore(name: string, limits: string): Promise<void> {
+    const { keys, client } = this.time.redis;
+    await client.hset(keys.rateLimitKeys(name).limiter, 'limits', limits);
   }
 
   private set(at: number, entry: Entry, replaces: (old: Entry) => boolean): void {

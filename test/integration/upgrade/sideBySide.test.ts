@@ -210,4 +210,22 @@ describe(`the current build running alongside release ${LAST_RELEASE}`, () => {
       await call?.end();
     }
   });
+
+  test("an old process obeys a model node's limits, and its own stay when those end", async () => {
+    const old = release.engine.rateLimiterFor(world.redis).rateLimits;
+    const now = today.rateLimiterFor(world.redis).rateLimits;
+    const limits = today.rateLimitSchema.parse({ calls: 1 });
+    const model = { id: 'node', setup: 'first', isTest: false, keepMs: 60_000 };
+    const owner = { via: 'model', workflow: { name: 'w' }, node: 'Model', model } as const;
+    await old.create('openai', { calls: 2 }, { ifThere: 'update' });
+    await now.declare('openai', limits, owner);
+    expect(await now.reserve('openai', { id: 'a' })).toMatchObject({ kind: 'granted' });
+    expect(await old.reserve('openai', { id: 'b' })).toMatchObject({ constraint: 'calls' });
+    // The old process runs the same node, which must not make its limits permanent.
+    await old.create('openai', limits, { ifThere: 'update' });
+    await now.declare('openai', undefined, owner);
+    await now.reserve('openai', { id: 'a' });
+    expect(await old.reserve('openai', { id: 'b' })).toMatchObject({ kind: 'granted' });
+    expect((await old.state('openai'))?.limits.calls).toBe(2);
+  });
 });
