@@ -15,6 +15,12 @@ const workflow = { id: 'w', name: 'Setup' };
 const nameAt = (gateway: string, redis = world.redis) =>
   nameAtGateway(redis, AUTOMATIC, gateway, { limitMs: 60_000 });
 
+function letAnHourPass(): void {
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000);
+}
+afterEach(() => jest.restoreAllMocks());
+
 test('of gateways that are first used at the same time, one keeps the name and the others get their own', async () => {
   const names = await Promise.all(['a', 'b', 'c', 'a', 'b', 'c'].map((one) => nameAt(one)));
   expect(names.slice(3)).toEqual(names.slice(0, 3));
@@ -41,6 +47,21 @@ test("a further gateway starts with the pause and the lasting limits, but not wi
   ]);
 });
 
+test('a further gateway starts paused even if there are no limits to copy', async () => {
+  const { rateLimits } = rateLimiterFor(world.redis);
+  await rateLimits.create(AUTOMATIC, {}, { ifThere: 'keep', paused: true });
+  await nameAt('first');
+  expect(await rateLimits.state(await nameAt('second'))).toMatchObject({ paused: true });
+});
+
+test('after Redis has lost its data, a gateway gives up a name that another one has claimed', async () => {
+  expect(await nameAt('first')).toBe(AUTOMATIC);
+  await world.keys.clear();
+  expect(await nameAt('second')).toBe(AUTOMATIC);
+  letAnHourPass();
+  expect(await nameAt('first')).not.toBe(AUTOMATIC);
+});
+
 describe('while Redis is unavailable', () => {
   const at = ({ port }: { port: number }) =>
     redisSchema.parse({ kind: 'standalone', host: '127.0.0.1', port });
@@ -59,11 +80,9 @@ describe('while Redis is unavailable', () => {
       expect(name).not.toBe(AUTOMATIC);
 
       await server.kill();
-      const now = performance.now.bind(performance);
-      jest.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000);
+      letAnHourPass();
       expect(await nameAt('second', at(proxy))).toBe(name);
     } finally {
-      jest.restoreAllMocks();
       await Promise.all([proxy.stop(), server.stop()]);
     }
   });

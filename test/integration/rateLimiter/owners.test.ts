@@ -1,4 +1,6 @@
-import type { ModelOwner } from '../../../src/domain/limitOwners';
+import { setImmediate } from 'node:timers/promises';
+
+import type { ModelNode, ModelOwner } from '../../../src/domain/limitOwners';
 import { type RateLimitOptions, rateLimitSchema } from '../../../src/domain/rateLimits';
 import type { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { SimulatedTime } from '../../support/simulatedTime';
@@ -15,23 +17,40 @@ beforeEach(async () => {
 });
 afterEach(() => time.close());
 
-const ownerNamed = (node: string): ModelOwner => ({
+const ownerWith = (model: Partial<ModelNode> = {}): ModelOwner => ({
   via: 'model',
   workflow: { name: 'Support' },
-  node,
-  model: { id: 'node', setup: 'first', isTest: false, keepMs: 60_000 },
+  node: 'Model',
+  model: { id: 'node', setup: 'first', isTest: false, keepMs: 60_000, ...model },
 });
 
 /** Makes a request as a model node does. */
-async function request(id: string, limits: RateLimitOptions, owner = ownerNamed('Model')) {
+async function request(id: string, limits: RateLimitOptions, owner = ownerWith()) {
   await rateLimits.declare(NAME, rateLimitSchema.parse(limits), owner);
   return await rateLimits.reserveOrCreate(NAME, { id }, limits, owner);
 }
 
-test('the limits with which a node created a rate limit end when the node moves to another', async () => {
-  await request('a', { calls: 1 });
-  const { model, ...owner } = ownerNamed('Model');
-  await rateLimits.declare('other', undefined, { ...owner, model: { ...model, setup: 'edited' } });
+test('the limits of a node that is edited twice within seconds end when it moves to another rate limit', async () => {
+  await request('a', { calls: 5 });
+  await request('b', { calls: 5 }, ownerWith({ setup: 'second' }));
+  await rateLimits.declare('other', undefined, ownerWith({ setup: 'third' }));
+  expect(await rateLimits.owners(NAME)).toEqual([]);
+});
+
+test("a node's limits apply to its first request, even if another request creates the rate limit", async () => {
+  await rateLimits.declare(NAME, rateLimitSchema.parse({ day: { input: 10 } }), ownerWith());
+  const result = await rateLimits.reserveOrCreate(NAME, { id: 'a', input: 11 }, {});
+  expect(result).toMatchObject({ kind: 'oversized' });
+});
+
+test("a node's limits end even if it drops them while they are on their way to Redis", async () => {
+  await request('a', { calls: 5 });
+  const sent = rateLimits.declare(NAME, rateLimitSchema.parse({ calls: 6 }), ownerWith());
+  const reserved = rateLimits.reserve(NAME, { id: 'b' });
+  // Reservations are sent at the end of the event loop turn.
+  await setImmediate();
+  await Promise.all([sent, reserved, rateLimits.declare(NAME, undefined, ownerWith())]);
+  await rateLimits.reserve(NAME, { id: 'c' });
   expect(await rateLimits.owners(NAME)).toEqual([]);
 });
 
@@ -47,7 +66,7 @@ test('what was learned from a 429 is kept while the limits stay the same, and fo
 });
 
 test("a node's name may end in half an emoji, which Redis cannot parse as JSON", async () => {
-  const owner = ownerNamed(`🙂 \\ud83d ${'🙂'.slice(0, 1)}`);
+  const owner = { ...ownerWith(), node: `🙂 \\ud83d ${'🙂'.slice(0, 1)}` };
   expect(await request('a', { calls: 1 }, owner)).toMatchObject({ kind: 'granted' });
   expect(await rateLimits.owners(NAME)).toMatchObject([{ owner: { node: '🙂 \\ud83d �' } }]);
 });

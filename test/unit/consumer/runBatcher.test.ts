@@ -55,3 +55,16 @@ test('every task starts once, in order and in time, and waiting tasks never hold
     { numRuns: 200, seed: 1 },
   );
 });
+
+test("a pause gives up every tenant's open batch", async () => {
+  const start = jest.fn();
+  const settings = { batchSize: 4, batchWaitMs: WAIT_MS, batchesPerTenant: true };
+  const batcher = new RunBatcher(settings, () => 40, start);
+  const runs = ['a', 'b', null].map((tenant) => new Run({ tenant } as DeliveryItem, 1e9, 1e9));
+  for (const run of runs) batcher.add(run);
+  const abandoned = runs.map(({ result }) => expect(result).rejects.toThrow('closed'));
+  batcher.setPaused(true);
+  jest.advanceTimersByTime(WAIT_MS);
+  expect(start).not.toHaveBeenCalled();
+  await Promise.all(abandoned);
+});
