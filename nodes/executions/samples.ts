@@ -17,7 +17,7 @@ const WAIT_MS = 2000;
 
 /** Samples belong to the workflow's project. If n8n does not name the project, they belong to the workflow alone. */
 export async function sampleScopeOf(context: IExecuteFunctions): Promise<SampleScope> {
-  const project = projectOf(context);
+  const project = await projectOf(context);
   const owner = project
     ? `project ${project}`
     : `workflow ${context.getWorkflow().id ?? context.getExecutionId()}`;

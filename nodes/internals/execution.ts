@@ -7,6 +7,7 @@ import type {
 } from 'n8n-workflow';
 
 import { additionalData, undeclared } from './context';
+import { n8nService } from './services';
 
 /* Gives nodes access to the state and lifecycle hooks of the execution that they run in. */
 
@@ -59,8 +60,17 @@ export const retriedExecution = (context: object): string | undefined =>
 export const runningWorkflow = (context: object): IWorkflowBase | undefined =>
   additionalData(context).hooks?.workflowData;
 
-/** Returns the ID of the project that owns the running workflow, if n8n provides it. */
-export const projectOf = (context: object): string | undefined => additionalData(context).projectId;
+/** Returns the ID of the project that owns the running workflow, if n8n knows it. n8n 2.0 does not pass it to nodes. */
+export async function projectOf(context: IExecuteFunctions): Promise<string | undefined> {
+  const { projectId } = additionalData(context);
+  const { id } = context.getWorkflow();
+  if (projectId || !id) return projectId;
+  const ownership = n8nService<{ getWorkflowProjectCached(id: string): Promise<{ id: string }> }>(
+    '../dist/services/ownership.service',
+    'OwnershipService',
+  );
+  return (await ownership?.getWorkflowProjectCached?.(id).catch(() => undefined))?.id;
+}
 
 /** Returns the workflow's settings, with a fallback for n8n 2.0, which has no `getWorkflowSettings`. */
 export const workflowSettings = (
