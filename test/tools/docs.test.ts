@@ -102,6 +102,17 @@ describe.each(PAGES)('in the document %s', (page) => {
   });
 });
 
+// Markdown silently drops the cells that a table has no heading for.
+test('every row of a table has as many cells as its heading', () => {
+  const cellsOf = (row = '') => row.split(/(?<!\\)\|/).length;
+  const tables = PAGES.flatMap((page) => matchesIn(textOf(page), /((?:^\|.*\n)+)/gm));
+  const misfits = tables.flatMap((table) => {
+    const rows = table.trimEnd().split('\n');
+    return rows.filter((row) => cellsOf(row) !== cellsOf(rows[0]));
+  });
+  expect([tables.length > 0, misfits]).toEqual([true, []]);
+});
+
 test.each(['src', 'nodes', 'credentials', 'scripts', 'examples', 'test'])(
   'documentation references in %s point to existing pages and headings',
   (folder) => {
