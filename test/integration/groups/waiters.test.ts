@@ -64,7 +64,7 @@ test('an execution takes over its reservation although the share is used up', as
 
 test('the slot of a holder whose process has died becomes free when its entry expires', async () => {
   await ask(2, 'dead');
-  const [key = ''] = await world.keys.client.keys(`${world.keys.prefix}*:waiters`);
+  const key = (await world.keys.keys()).find((one) => one.endsWith(':waiters')) ?? '';
   await world.keys.client.hset(key, 'holder dead', `1 ${JSON.stringify(holder('dead'))}`);
   expect(await ask(2, 'next')).toBe(true);
 });

@@ -260,9 +260,9 @@ describe('when a later node keeps failing', () => {
   });
 
   test('a cache that has expired is not created again', async () => {
-    const { client, prefix } = tasks.world.keys;
+    const { client, keys } = tasks.world.keys;
     await ask();
-    const [cache = ''] = await client.keys(`${prefix}:*:answers:*`);
+    const cache = (await keys()).find((key) => key.includes(':answers:')) ?? '';
     expect(await client.del(cache)).toBe(1);
     await task.retry(PARSE);
     expect(await client.exists(cache)).toBe(0);

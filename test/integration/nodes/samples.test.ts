@@ -128,9 +128,8 @@ describe('a sample', () => {
     await keep(rows('offline'));
     const broker = { hosts: `127.0.0.1:${await freePort()}` };
     expect((await testTrigger('offline', {}, { broker })).data).toEqual([{ row: 0 }]);
-    const ttls = await withRedisOf(world.redis)(async ({ client, keys }) =>
-      Promise.all((await client.keys(keys.samples('*'))).map((key) => client.pttl(key))),
-    );
+    const stored = (await world.keys.keys()).filter((key) => key.endsWith(':samples'));
+    const ttls = await Promise.all(stored.map((key) => world.keys.client.pttl(key)));
     expect(new Set(ttls.map((ms) => Math.ceil(ms / DAY_MS)))).toEqual(new Set([1]));
   });
 
