@@ -194,7 +194,8 @@ describe("a sender's test", () => {
   });
 
   it('does not fail while Redis is unavailable', async () => {
-    expect(await keep(rows('down'), { redis: { port: await freePort() } })).toEqual([]);
+    const redis = { type: 'standalone', host: '127.0.0.1', port: await freePort() };
+    expect(await keep(rows('down'), { redis })).toEqual([]);
   });
 });
 
