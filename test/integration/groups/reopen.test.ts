@@ -8,13 +8,17 @@ import { replayChild } from '../../../src/groups/reopen';
 import { withRedis, withRedisOf } from '../../../src/redis/client';
 import { readGroupRecord } from '../../../src/redis/groupRecord';
 import { readTask } from '../../../src/redis/taskRecord';
+import { cancelGroup, cancelSwarm } from '../../../src/tasks/cancelSwarm';
 import { redisOf, runCli } from '../../support/cli';
 import { payFor } from '../../support/costs';
 import { queueOf, replayed } from '../../support/deadLetterWorld';
 import {
+  childIn,
   CHILDREN,
   childrenOf,
+  declareQueue,
   FAILED,
+  fanOutFrom,
   type FanOutPlan,
   groupIn,
   groupOf,
@@ -111,6 +115,29 @@ test('a replay does not reopen a closed group, and reports that the result comes
   await workers.end(0);
   expect(await groupOf(world, group)).toMatchObject({ state: 'closed', done: 1, dead_lettered: 1 });
 });
+
+test.each(['the replayed task', 'its group'])(
+  'canceling %s also cancels the groups that it started before each replay',
+  async (target) => {
+    const workers = await startWorkers();
+    const outer = await (await startParents(world, { count: 2 })).group;
+    await declareQueue(world, 'leaves');
+    const plan = { count: 1, request: (index: number) => childIn('leaves', index) };
+    const groups = new Set<string>();
+    for (let run = 0; run < 2; run += 1) {
+      groups.add((await fanOutFrom(world, await workers.item(0), plan)).group_id);
+      await workers.end(0, FAILED);
+      await replayAll();
+    }
+    const task = liveToken(await workers.item(0));
+    const stop = { stop: false };
+    await withRedis<unknown>(world.redis, (redis) =>
+      target === 'its group' ? cancelGroup(redis, outer, stop) : cancelSwarm(redis, task, stop),
+    );
+    const reports = await Promise.all([...groups].map((group) => groupOf(world, group)));
+    expect(reports.map(({ closed_by }) => closed_by)).toEqual(['canceled', 'canceled']);
+  },
+);
 
 test('a repeated report of the old dead letter does not end a reopened child', async () => {
   const { workers, group, failed, dead } = await startWithFailure();

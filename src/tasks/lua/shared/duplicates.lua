@@ -141,8 +141,9 @@ local function history_before_replay(key, task)
   return before.earlier and not is_cut and before.earlier .. ',' .. history or history
 end
 
--- The fields that a replayed task inherits from its dead-lettered record.
-local KEPT = {'conversation', 'answers', 'swarm', 'swarm_root_cost', unpack(USAGE_FIELDS)}
+-- The fields that a replayed task inherits from its dead-lettered record. The groups of its earlier runs may still be
+-- open, and Cancel finds them only through `child_groups`.
+local KEPT = {'conversation', 'answers', 'child_groups', 'swarm', 'swarm_root_cost', unpack(USAGE_FIELDS)}
 
 -- Sets a tombstone for each of the task's retry and timeout messages. The first entry of `ids` is the sender's own
 -- message, and is skipped.
