@@ -1,7 +1,12 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
-import { COMPATIBLE, hostOf, providerAtHost, providerNamed } from '../domain/providers/lookup';
-import { PROVIDERS } from '../domain/providers/table';
+import {
+  COMPATIBLE,
+  hostOf,
+  providerAtHost,
+  providerNamed,
+  providerOfPriceListId,
+} from '../domain/providers/lookup';
 import { firstIn } from './fields';
 import { listPattern } from './listPattern';
 
@@ -180,7 +185,7 @@ function listedAs(list: PriceList, name: string): ListedProvider | undefined {
   const named = list.findProvider({ providerId: name });
   const id = providerNamed(name)?.priceList;
   // The match of a known provider can fit the name of another: OpenAI's fits `azure.ai.openai`.
-  const isCustom = named && !PROVIDERS.some(({ priceList }) => priceList === named.id);
+  const isCustom = named && !providerOfPriceListId(named.id);
   return isCustom || !id ? named : list.findProvider({ providerId: id });
 }
 
@@ -204,7 +209,7 @@ export function endpointNamed(model: string, provider = ''): Endpoint {
     ? bundledList.findProvider({ providerId: given })
     : !name.includes('/') && makerOf(bundledList, name);
   if (listed) {
-    return { provider: PROVIDERS.find((one) => one.priceList === listed.id)?.name ?? listed.id };
+    return { provider: providerOfPriceListId(listed.id)?.name ?? listed.id };
   }
   return { provider: isClosedModel(name) ? COMPATIBLE : given || 'unknown' };
 }

@@ -57,3 +57,7 @@ export function nameOfRequest(baseUrl: string, credentialType: string | undefine
   const isOpenAiClient = providerOfCredential(credentialType ?? '')?.name === 'openai';
   return atHost?.clientCredential && !isOpenAiClient ? atHost.name : compatibleNameAt(baseUrl);
 }
+
+/** Returns the first provider whose prices are listed under this ID. */
+export const providerOfPriceListId = (id: string): Provider | undefined =>
+  PROVIDERS.find(({ priceList }) => priceList === id);
