@@ -12,6 +12,9 @@ beforeEach(async () => {
   paid = 0;
 });
 
+const cacheKey = async () =>
+  (await tasks.world.keys.keys()).find((key) => key.includes(':answers:')) ?? '';
+
 const user = (content: string): PromptMessage => ({ role: 'user', content });
 const assistant = (content: string): PromptMessage => ({ role: 'assistant', content });
 const turns = (...texts: string[]) => texts.flatMap((text) => [user(text), assistant('ok')]);
@@ -202,9 +205,9 @@ describe('with the current time in the system message', () => {
   });
 
   test('a response without a time is reused for five minutes, and a reuse does not extend them', async () => {
-    const { client, keys } = tasks.world.keys;
+    const { client } = tasks.world.keys;
     const letPass = async (ms: number) => {
-      const cache = (await keys()).find((key) => key.includes(':answers:')) ?? '';
+      const cache = await cacheKey();
       const deadlines = (await client.hkeys(cache)).filter((name) => name.startsWith('until:'));
       for (const name of deadlines) await client.hincrby(cache, name, -ms);
       await task.retry();
@@ -260,9 +263,9 @@ describe('when a later node keeps failing', () => {
   });
 
   test('a cache that has expired is not created again', async () => {
-    const { client, keys } = tasks.world.keys;
+    const { client } = tasks.world.keys;
     await ask();
-    const cache = (await keys()).find((key) => key.includes(':answers:')) ?? '';
+    const cache = await cacheKey();
     expect(await client.del(cache)).toBe(1);
     await task.retry(PARSE);
     expect(await client.exists(cache)).toBe(0);
