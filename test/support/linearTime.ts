@@ -1,16 +1,21 @@
+import { cpuMs } from './cpuTime';
+
+/** Builds an input of the given length, and returns the function to time. */
+type Prepare = (length: number) => () => unknown;
+
 /**
- * Asserts linear running time: one input of size `length` must take roughly as much CPU time as 100 inputs of size
- * `length / 100`. A quadratic algorithm would take 100 times as long.
- *
- * @param prepare builds an input of the given length, and returns the function to time
+ * Whether one input of size `length` takes roughly as much CPU time as 100 inputs of size `length / 100`. A quadratic
+ * algorithm would take 100 times as long. Choose a `length` for which that is well over 200 ms.
  */
-export function expectLinearTime(length: number, prepare: (length: number) => () => unknown): void {
-  const cpuOf = (parts: number) => {
-    const work = prepare(length / parts);
-    const began = process.cpuUsage();
-    for (let part = 0; part < parts; part += 1) work();
-    return process.cpuUsage(began).user;
-  };
-  const inParts = cpuOf(100);
-  expect(cpuOf(1)).toBeLessThan(5 * inParts + 200_000);
+export function takesLinearTime(length: number, prepare: Prepare): boolean {
+  const short = prepare(length / 100);
+  const inParts = cpuMs(() => {
+    for (let part = 0; part < 100; part += 1) short();
+  });
+  const limitMs = 5 * inParts + 200;
+  return cpuMs(prepare(length), limitMs) < limitMs;
+}
+
+export function expectLinearTime(length: number, prepare: Prepare): void {
+  expect(takesLinearTime(length, prepare)).toBe(true);
 }

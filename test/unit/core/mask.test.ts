@@ -1,4 +1,6 @@
 import { mask, MASK_RULES, maskProse } from '../../../src/core/mask';
+import { expectCpuBelow } from '../../support/cpuTime';
+import { expectLinearTime, takesLinearTime } from '../../support/linearTime';
 
 const hex = (length: number) => '0123456789abcdef'.repeat(8).slice(0, length);
 
@@ -73,24 +75,21 @@ test('a key that only starts like the task ID of a child is masked', () => {
 });
 
 test('masking strings of a million characters takes less than a second of CPU time', () => {
-  const began = process.cpuUsage();
-  for (const part of ['a', '://a:', 'eyJ', 'A1', 'token=', '@', '-----BEGIN PRIVATE KEY-----']) {
-    mask(part.repeat(1_000_000 / part.length));
-  }
-  expect(process.cpuUsage(began).user).toBeLessThan(1_000_000);
+  expectCpuBelow(1000, () => {
+    for (const part of ['a', '://a:', 'eyJ', 'A1', 'token=', '@', '-----BEGIN PRIVATE KEY-----']) {
+      mask(part.repeat(1_000_000 / part.length));
+    }
+  });
 });
 
 test.each(['a-', '1-', '://a:', 'eyJ-', 'a/', '\\', 'token ', 'cookie', 'AKIA', 'sk-'])(
   'masking repetitions of "%s" takes linear time',
   (part) => {
-    const cpuOf = (length: number) => {
-      const text = part.repeat(length / part.length);
-      const began = process.cpuUsage();
-      for (let total = 0; total < 200_000; total += length) mask(text);
-      return process.cpuUsage(began).user;
-    };
-    // With quadratic behaviour, the long strings would take 100 times as long as the short ones.
-    expect(cpuOf(20_000)).toBeLessThan(10 * cpuOf(200) + 50_000);
+    // Longer text is truncated before it is masked.
+    expectLinearTime(20_000, (length) => {
+      const texts = Array<string>(10).fill(part.repeat(length / part.length));
+      return () => texts.map(mask);
+    });
   },
 );
 
@@ -149,20 +148,18 @@ const FILLERS = ['a', 'A', '1', 'a-', 'a.', 'a/', '_', ' ', '\\', ':', '"'];
 test.each(MASK_RULES.map((rule, index) => [index, rule] as const))(
   'masking rule %i takes linear time on worst-case input',
   (_index, { pattern, decide }) => {
-    const cpuOf = (start: string, filler: string, length: number) => {
-      const text = `${start}${filler.repeat(length / filler.length)}!`;
-      const began = process.cpuUsage();
-      for (let total = 0; total < 20_000; total += length) {
-        for (const [, label = '', value = ''] of text.matchAll(pattern)) {
-          decide?.({ label, value, next: '.pdf', isProse: true });
-        }
-      }
-      return process.cpuUsage(began).user;
-    };
+    const isLinear = (start: string, filler: string) =>
+      takesLinearTime(50_000, (length) => {
+        const text = `${start}${filler.repeat(length / filler.length)}!`;
+        return () => {
+          for (const [, label = '', value = ''] of text.matchAll(pattern)) {
+            decide?.({ label, value, next: '.pdf', isProse: true });
+          }
+        };
+      });
     const slow = STARTS.flatMap((start) =>
       [...FILLERS, start || 'aA1']
-        // With quadratic behaviour, the long input would take 20 times as long, and at least 200 ms.
-        .filter((filler) => cpuOf(start, filler, 20_000) > 4 * cpuOf(start, filler, 1000) + 80_000)
+        .filter((filler) => !isLinear(start, filler))
         .map((filler) => start + filler),
     );
     expect(slow).toEqual([]);

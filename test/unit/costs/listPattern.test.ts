@@ -1,6 +1,7 @@
 import { listPattern } from '../../../src/costs/listPattern';
 import { bundledProviders, findEntry, priceListOf } from '../../../src/costs/priceList';
 import { parsePriceList } from '../../../src/costs/priceListFile';
+import { expectCpuBelow } from '../../support/cpuTime';
 
 const listWith = (apiPattern: string, regex: string) =>
   JSON.stringify([
@@ -32,12 +33,14 @@ test('price list patterns, including leading negative lookaheads, match exactly 
 });
 
 test('a price list is searched quickly even if its patterns would backtrack exponentially in JavaScript', () => {
-  const list = priceListOf('2027-01-01', parsePriceList(listWith('(a+)+$', '^(a+)+$'), 'file'));
+  const providers = parsePriceList(listWith('(a+)+$', '^(a+)+$'), 'file');
   const text = `${'a'.repeat(28)}!`;
-  const began = process.cpuUsage();
-  expect(findEntry([list], { provider: 'acme' }, text)).toBeUndefined();
-  expect(list.findProvider({ providerApiUrl: text })).toBeUndefined();
-  expect(process.cpuUsage(began).user).toBeLessThan(500_000);
+  expectCpuBelow(500, () => {
+    // A list remembers its entries, so each run needs a new one.
+    const list = priceListOf('2027-01-01', providers);
+    expect(findEntry([list], { provider: 'acme' }, text)).toBeUndefined();
+    expect(list.findProvider({ providerApiUrl: text })).toBeUndefined();
+  });
 });
 
 test.each(['a(?=b)', String.raw`(a)\1`, '^(?!a'])(

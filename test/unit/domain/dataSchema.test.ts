@@ -1,4 +1,5 @@
 import { checkData, dataSchema } from '../../../src/domain/dataSchema';
+import { expectCpuBelow } from '../../support/cpuTime';
 
 const check = (schema: object, data: unknown, clean = false) =>
   checkData(data, dataSchema.parse({ schema, clean }));
@@ -48,9 +49,9 @@ test.each([
   ['a pattern', { type: 'string', pattern: '^(a+)+$' }, `${'a'.repeat(50_000)}!`],
   ['uniqueItems', { type: 'array', uniqueItems: true }, [...Array(100_000).keys(), 7]],
 ])('worst-case input for %s is validated in under 2 s of CPU time', (_name, value, given) => {
-  const began = process.cpuUsage();
-  expect(check({ properties: { value } }, { value: given })).toMatchObject({ kind: 'invalid' });
-  expect(process.cpuUsage(began).user).toBeLessThan(2_000_000);
+  expectCpuBelow(2000, () => {
+    expect(check({ properties: { value } }, { value: given })).toMatchObject({ kind: 'invalid' });
+  });
 });
 
 test.each([

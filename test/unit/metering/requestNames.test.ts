@@ -3,6 +3,7 @@ import type { CurrentAttempt } from '../../../src/metering/attemptValues';
 import type { PromptMessage } from '../../../src/metering/promptMessages';
 import { nameRequest } from '../../../src/metering/requestNames';
 import { readToken, writeToken } from '../../../src/tasks/token';
+import { expectLinearTime } from '../../support/linearTime';
 
 /*
  * A request's name is its key in the response cache. The name must ignore values that change with every attempt, such
@@ -172,14 +173,9 @@ test.each([
   ['nested JSON', '{"a":'],
   ['spaces', ' '],
 ])('computing the cache key of a prompt made of %s takes linear time', (_what, part) => {
-  const cpuOf = (length: number) => {
+  expectLinearTime(200_000, (length) => {
     const text = part.repeat(length / part.length);
     const messages = [system(text), user(text), { role: 'assistant', content: text }, user(text)];
-    const began = process.cpuUsage();
-    for (let total = 0; total < 200_000; total += length) expect(nameOf(1, messages)).toBeDefined();
-    return process.cpuUsage(began).user;
-  };
-  // Both calls process the same amount of text, as one long prompt or as 100 short prompts. A quadratic algorithm would
-  // make the first call 100 times slower.
-  expect(cpuOf(200_000)).toBeLessThan(10 * cpuOf(2000) + 100_000);
+    return () => expect(nameOf(1, messages)).toBeDefined();
+  });
 });

@@ -1,5 +1,6 @@
 import { parseJson } from '../../../../src/messages/body';
-import { cleaned, cpuMs, EXPRESSION, nested, verdict } from './verdict';
+import { expectCpuBelow } from '../../../support/cpuTime';
+import { cleaned, EXPRESSION, nested, verdict } from './verdict';
 
 const field = (type: unknown) => ({ properties: { a: { type } }, required: ['a'] });
 const closed = (properties: object) => ({
@@ -143,9 +144,8 @@ test('each task gets its own copy of a schema default', () => {
 });
 
 test('Clean Data does not take exponential time for a recursive schema with alternatives', () => {
-  const ms = cpuMs(() => {
+  expectCpuBelow(2000, () => {
     expect(cleaned(EXPRESSION, nested(60, '1'))).toEqual(nested(60, 1));
     expect(cleaned(EXPRESSION, nested(60, 'x'))).toMatch(/must be object or number$/);
   });
-  expect(ms).toBeLessThan(2000);
 });

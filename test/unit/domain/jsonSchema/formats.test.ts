@@ -1,5 +1,6 @@
 import { ALL_FORMATS } from '../../../../src/domain/jsonSchema/formats';
-import { cpuMs, verdict } from './verdict';
+import { expectCpuBelow } from '../../../support/cpuTime';
+import { verdict } from './verdict';
 
 const isValid = (format: string, value: unknown, checksAll?: boolean) =>
   verdict({ format, 'x-assert-formats': checksAll }, value) === 'valid';
@@ -59,5 +60,5 @@ test.each(Object.keys(ALL_FORMATS))('validating the format %s takes linear time'
     ['a', 'a-', 'a.', 'a:', '/', '1'].map((unit) => `${start}${unit.repeat(30_000)}\u0000 (`),
   );
   // A quadratic check would take about a second per string.
-  expect(cpuMs(() => texts.forEach((text) => isValid(format, text, true)))).toBeLessThan(1500);
+  expectCpuBelow(1500, () => texts.forEach((text) => isValid(format, text, true)));
 });

@@ -1,4 +1,5 @@
-import { cpuMs, DRAFT_2020, DRAFT_7, EXPRESSION, nested, verdict } from './verdict';
+import { expectCpuBelow } from '../../../support/cpuTime';
+import { DRAFT_2020, DRAFT_7, EXPRESSION, nested, verdict } from './verdict';
 
 describe.each([undefined, DRAFT_7, DRAFT_2020])('with $schema %s', ($schema) => {
   const properties = { zip: { pattern: '^\\d{5}$' }, country: { pattern: '^[A-Z]{2}$' } };
@@ -68,13 +69,12 @@ test.each([
 });
 
 test('a recursive schema with alternatives takes linear time in the depth of the data', () => {
-  const ms = cpuMs(() => {
+  expectCpuBelow(2000, () => {
     expect(verdict(EXPRESSION, nested(60, 1))).toBe('valid');
     expect(verdict(EXPRESSION, nested(60, 'x'))).toBe(
       `"${Array<string>(60).fill('left').join('.')}" must be object or number`,
     );
   });
-  expect(ms).toBeLessThan(2000);
 });
 
 test('data nested deeply enough to overflow the stack is reported as invalid', () => {

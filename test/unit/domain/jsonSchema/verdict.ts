@@ -15,12 +15,6 @@ export function cleaned(schema: object, data: unknown): unknown {
   return checked.kind === 'valid' ? checked.data : checked.problem;
 }
 
-export function cpuMs(run: () => void): number {
-  const began = process.cpuUsage();
-  run();
-  return process.cpuUsage(began).user / 1000;
-}
-
 const branch = (operator: string) => ({
   type: 'object',
   properties: { left: { $ref: '#' }, operator: { const: operator } },

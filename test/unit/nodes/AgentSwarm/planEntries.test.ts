@@ -1,5 +1,6 @@
 import { entriesOf, entriesOfItem } from '../../../../nodes/AgentSwarm/actions/task/planEntries';
 import { type JsonObject, ValidationError } from '../../../../src';
+import { expectCpuBelow } from '../../../support/cpuTime';
 import { seededChance } from '../../../support/provider/chance';
 
 /*
@@ -117,9 +118,9 @@ test('an item without an "output" or "text" field is accepted as a task list onl
 test.each(['[', '[1] ', '{"', '`', '```a\n', ' ', '[ ', 'a: ["b"] ', '<think></think>', '{a'])(
   'a 300 KB response that repeats %j is scanned in under 4 s of CPU time',
   (part) => {
-    const began = process.cpuUsage();
-    refusal(() => read(`Text ${part.repeat(3e5 / part.length)}: [x`.concat('\n["a"')));
-    expect(process.cpuUsage(began).user).toBeLessThan(4_000_000);
+    expectCpuBelow(4000, () => {
+      refusal(() => read(`Text ${part.repeat(3e5 / part.length)}: [x`.concat('\n["a"')));
+    });
   },
 );
 
