@@ -3,6 +3,7 @@ const project = (name, extra = {}) => ({
   rootDir: __dirname,
   testEnvironment: '<rootDir>/test/support/jestEnvironment.cjs',
   testMatch: [`<rootDir>/test/${name}/**/*.test.ts`],
+  setupFiles: ['<rootDir>/test/support/seed.ts'],
   transform: {
     '^.+\\.(ts|mjs)$': '@swc/jest',
     '^.+\\.tsx$': [

@@ -23,7 +23,9 @@ jobs:
           - name: Added latency
             command: AGENT_SWARM_LATENCY_MS=12 npm run test:integration
           - name: New seeds
-            command: MODEL_RUNS=2000 npm run test:integration -- consumer/model rateLimiter/model
+            command: MODEL_RUNS=2000 npm run test:integration -- consumer/model rateLimiter/model metering/ledger monitoring/alerts queues/clusters
+          - name: New seeds for unit tests
+            command: MODEL_RUNS=2000 npm run test:unit
     steps:
       - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
         with:

@@ -234,7 +234,7 @@ test('for any sequence of request events, the recorded costs match the expected 
       await Promise.all(open.map(({ charge }) => charge.release()));
     },
   );
-  await fc.assert(play, { numRuns: RUNS, seed: 1, endOnFailure: true });
+  await fc.assert(play, { numRuns: RUNS, endOnFailure: true });
 }, 120_000);
 
 test('after a crash, the next LLM request records an estimated cost for the interrupted request, even without a budget', async () => {

@@ -8,6 +8,7 @@ import {
   type Ask,
   type RateLimitOptions,
 } from '../../../src/domain/rateLimits';
+import { SEED } from '../../support/seed';
 import { SimulatedTime } from '../../support/simulatedTime';
 import { OwnersScenario, ownerSteps } from './ownersModel';
 
@@ -20,9 +21,7 @@ import { OwnersScenario, ownerSteps } from './ownersModel';
  * The cases are deterministic by default. `MODEL_RUNS=5000` runs that many with a new seed, and `MODEL_SEED` reproduces
  * a run.
  */
-const { MODEL_RUNS, MODEL_SEED } = process.env;
-const RUNS = Number(MODEL_RUNS ?? 60);
-const SEED = Number(MODEL_SEED ?? (MODEL_RUNS ? Date.now() % 2 ** 31 : 1));
+const RUNS = Number(process.env.MODEL_RUNS ?? 60);
 
 jest.setTimeout(120_000 + RUNS * 500);
 
@@ -313,7 +312,7 @@ test(`requests and tokens never exceed the limit in any 60 s, and free capacity 
       expect(scenario.log.maxRequests()).toBeLessThanOrEqual(given.minute?.requests as number);
       granted += scenario.granted;
     }),
-    { numRuns: RUNS, seed: SEED },
+    { numRuns: RUNS },
   );
   expect(granted).toBeGreaterThan(100);
 });
@@ -321,6 +320,6 @@ test(`requests and tokens never exceed the limit in any 60 s, and free capacity 
 test(`the limits that were set last apply, and end with their owner (${RUNS} cases, seed ${SEED})`, async () => {
   await fc.assert(
     fc.asyncProperty(ownerSteps, (all) => new OwnersScenario(time).run(all)),
-    { numRuns: RUNS, seed: SEED },
+    { numRuns: RUNS },
   );
 });

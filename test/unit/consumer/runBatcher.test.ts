@@ -52,7 +52,7 @@ test('every task starts once, in order and in time, and waiting tasks never hold
       expect(waiting.size).toBe(0);
       jest.clearAllTimers();
     }),
-    { numRuns: 200, seed: 1 },
+    { numRuns: 200 },
   );
 });
 

@@ -38,7 +38,6 @@ test.each([...NAMES, '-x', '--all', '-- a'])(
 
 test('shellWord quotes any string as a single shell argument', () => {
   const texts = fc.sample(fc.oneof(fc.string(), fc.string({ unit: 'grapheme' })), {
-    seed: 1,
     numRuns: 500,
   });
   expect(argumentsOf(`agent-swarm ${texts.map(shellWord).join(' ')}`)).toEqual(texts);

@@ -1,8 +1,7 @@
-import { randomInt } from 'node:crypto';
-
 import * as fc from 'fast-check';
 
 import type { NodeOutcome } from '../../../../src/tasks/reportOutcome';
+import { SEED } from '../../../support/seed';
 import { complete } from './conversations/completion';
 import { events, eventsWithDataLoss, runEnds } from './conversations/events';
 import { ChatSimulation, LEASE_MS, type Execution, type Setup } from './conversations/simulation';
@@ -18,8 +17,7 @@ jest.mock('../../../../src/rabbitmq/publisher', () =>
  * seed, and `MODEL_LENGTH` sets the maximum number of events per case. To reproduce a failure, pass the printed seed
  * and path as `MODEL_SEED` and `MODEL_PATH`.
  */
-const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
-const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
+const { MODEL_RUNS, MODEL_LENGTH = 40, MODEL_PATH } = process.env;
 const RUNS = Number(MODEL_RUNS ?? 150);
 
 jest.setTimeout(RUNS * 1000 + 120_000);
@@ -52,7 +50,7 @@ async function expectGuarantees(
   }
 }
 
-test(`conversations keep their guarantees under random events and faults (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+test(`conversations keep their guarantees under random events and faults (${RUNS} cases, seed ${SEED})`, async () => {
   const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
   await fc.assert(
     fc.asyncProperty(
@@ -78,7 +76,6 @@ test(`conversations keep their guarantees under random events and faults (${RUNS
     ),
     {
       numRuns: RUNS,
-      seed: Number(MODEL_SEED),
       ...(MODEL_PATH && { path: MODEL_PATH }),
     },
   );

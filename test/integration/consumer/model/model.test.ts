@@ -1,9 +1,8 @@
-import { randomInt } from 'node:crypto';
-
 import * as fc from 'fast-check';
 
 import type { RunEnd } from '../../../../src/domain/outcome';
 import { reportOutcome, type NodeOutcome } from '../../../../src/tasks/reportOutcome';
+import { SEED } from '../../../support/seed';
 import { complete, findFaults, makeAllCalls } from './completion';
 import { ENDS, events } from './events';
 import type { Hash } from './invariants';
@@ -22,8 +21,7 @@ jest.mock('../../../../src/rabbitmq/publisher', () =>
  * seed, and `MODEL_LENGTH` sets the maximum number of events per case. To reproduce a failure, pass the printed seed,
  * path and replayPath as `MODEL_SEED`, `MODEL_PATH` and `MODEL_REPLAY`.
  */
-const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
-const { MODEL_LENGTH = 40, MODEL_PATH, MODEL_REPLAY } = process.env;
+const { MODEL_RUNS, MODEL_LENGTH = 40, MODEL_PATH, MODEL_REPLAY } = process.env;
 const RUNS = Number(MODEL_RUNS ?? 200);
 /** The time budget in ms, after which the remaining cases are skipped. The default cases normally take about 10 s. */
 const LIMIT_MS = MODEL_RUNS ? RUNS * 1000 : 60_000;
@@ -60,7 +58,7 @@ async function expectEachTaskToEnd(
   }
 }
 
-test(`each task ends exactly once under random events and faults (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+test(`each task ends exactly once under random events and faults (${RUNS} cases, seed ${SEED})`, async () => {
   const end = Date.now() + LIMIT_MS;
   await fc.assert(
     fc.asyncProperty(
@@ -79,7 +77,6 @@ test(`each task ends exactly once under random events and faults (${RUNS} cases,
     ),
     {
       numRuns: RUNS,
-      seed: Number(MODEL_SEED),
       ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
     },
   );

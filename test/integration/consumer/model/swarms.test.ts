@@ -1,8 +1,7 @@
-import { randomInt } from 'node:crypto';
-
 import * as fc from 'fast-check';
 
 import type { RunEnd } from '../../../../src/domain/outcome';
+import { SEED } from '../../../support/seed';
 import { eventsFor, index, makeRepeatable, mostly, pick, weighted } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 import type { CallEnd } from './simulatedProcess';
@@ -14,8 +13,7 @@ jest.mock('../../../../src/rabbitmq/publisher', () =>
 );
 
 /** These environment variables are documented in `model.test.ts`. */
-const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
-const { MODEL_LENGTH = 40, MODEL_PATH } = process.env;
+const { MODEL_RUNS, MODEL_LENGTH = 40, MODEL_PATH } = process.env;
 const RUNS = Number(MODEL_RUNS ?? 60);
 
 jest.setTimeout(RUNS * 2000 + 120_000);
@@ -167,7 +165,7 @@ const events = fc.oneof(
   ),
 );
 
-test(`under random events, a cancel reaches the whole swarm, a replay reaches its open group, and usage totals are correct (${RUNS} cases, seed ${MODEL_SEED})`, async () => {
+test(`under random events, a cancel reaches the whole swarm, a replay reaches its open group, and usage totals are correct (${RUNS} cases, seed ${SEED})`, async () => {
   const length = { maxLength: Number(MODEL_LENGTH), size: 'max' } as const;
   const plans = fc.record({
     waits: fc.boolean(),
@@ -202,7 +200,6 @@ test(`under random events, a cancel reaches the whole swarm, a replay reaches it
     }),
     {
       numRuns: RUNS,
-      seed: Number(MODEL_SEED),
       ...(MODEL_PATH && { path: MODEL_PATH }),
     },
   );

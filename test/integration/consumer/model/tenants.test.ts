@@ -1,8 +1,7 @@
-import { randomInt } from 'node:crypto';
-
 import * as fc from 'fast-check';
 
 import { laneOf } from '../../../../src/domain/names';
+import { SEED } from '../../../support/seed';
 import { makeRepeatable } from './randomEvents';
 import { openRealRedis, type RealRedis } from './redis';
 import { QUEUE, type Message } from './simulatedBroker';
@@ -31,8 +30,7 @@ jest.mock('../../../../src/callbacks/post', () => ({
  * seed, and `MODEL_LENGTH` sets the maximum number of events per case. A failure prints its last steps, seed and path.
  * To reproduce it, set `MODEL_SEED` and `MODEL_PATH` and select the failed test with `-t`.
  */
-const { MODEL_RUNS, MODEL_SEED = MODEL_RUNS ? randomInt(2 ** 31) : 1 } = process.env;
-const { MODEL_LENGTH = 30, MODEL_PATH } = process.env;
+const { MODEL_RUNS, MODEL_LENGTH = 30, MODEL_PATH } = process.env;
 const LOGGED_STEPS = 150;
 const RUNS = Number(MODEL_RUNS ?? 80);
 
@@ -117,7 +115,7 @@ test.each([
   ['while processes and connections fail', 50, cases(SOME, { hasFaults: true, losesData: false })],
   ['while Redis also loses its data', 15, cases(SOME, { hasFaults: true, losesData: true })],
 ])(
-  `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${MODEL_SEED})`,
+  `random events break no invariant %s (%d %% of ${RUNS} cases, seed ${SEED})`,
   async (_condition, percent, arbitrary) => {
     await fc.assert(
       fc.asyncProperty(arbitrary, ({ setup, events, ends }) =>
@@ -134,7 +132,6 @@ test.each([
       ),
       {
         numRuns: Math.ceil((RUNS * percent) / 100),
-        seed: Number(MODEL_SEED),
         ...(MODEL_PATH && { path: MODEL_PATH, endOnFailure: true }),
       },
     );

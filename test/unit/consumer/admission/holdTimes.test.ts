@@ -32,7 +32,7 @@ test("a delivery always finishes waiting and running at least a minute before Ra
       given.taskTimeoutMs + TIMEOUT_MARGIN_MS - MINUTE_MS,
     );
   });
-  fc.assert(property, { seed: 51, numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });
 
 test('with default settings, each kind of wait has the documented time limit', () => {

@@ -67,16 +67,13 @@ test('any number formatted by JavaScript or a common locale is parsed back to th
   const written = fc
     .double({ noNaN: true, noDefaultInfinity: true })
     .filter((number) => number !== 0);
-  fc.assert(
-    fc.property(written, (number) => numberIn(String(number)) === number),
-    { seed: 1 },
-  );
+  fc.assert(fc.property(written, (number) => numberIn(String(number)) === number));
   const formats = ['en-US', 'de-DE', 'fr-FR', 'de-CH', 'sv-SE'].map(
     (locale) => new Intl.NumberFormat(locale, { minimumFractionDigits: 2 }),
   );
   const isKept = (cents: number) =>
     formats.every((format) => numberIn(format.format(cents / 100)) === cents / 100);
-  fc.assert(fc.property(fc.integer(), isKept), { seed: 1 });
+  fc.assert(fc.property(fc.integer(), isKept));
 });
 
 test.each([

@@ -113,7 +113,7 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
         counts[isValid ? 'valid' : 'invalid'] += 1;
       }
     });
-    fc.assert(property, { seed: 53, numRuns: RUNS });
+    fc.assert(property, { numRuns: RUNS });
     expect(Math.min(counts.valid, counts.invalid)).toBeGreaterThan(RUNS * 4);
   });
 
@@ -140,6 +140,6 @@ describe.each<[string, Pick<Ajv, 'compile'>]>([
       expect(values.filter((value) => !isPartOf(ours.clean(value), value))).toEqual([]);
       expect(JSON.stringify(values)).toBe(before);
     });
-    fc.assert(property, { seed: 53, numRuns: RUNS / 2 });
+    fc.assert(property, { numRuns: RUNS / 2 });
   });
 });

@@ -44,7 +44,7 @@ test('generated patterns match the same strings as in JavaScript', () => {
     const [ours, native] = [compilePattern(source), new RegExp(source, 'u')];
     return all.every((text) => ours.test(text) === native.test(text));
   });
-  fc.assert(property, { seed: 53, numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });
 
 test.each(['(?=a)', '(?<!a)b', '(a)\\1', '(?<x>a)\\k<x>', 'a{1,2000}', '[a'])(
