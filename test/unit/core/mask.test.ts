@@ -85,11 +85,12 @@ test('masking strings of a million characters takes less than a second of CPU ti
 test.each(['a-', '1-', '://a:', 'eyJ-', 'a/', '\\', 'token ', 'cookie', 'AKIA', 'sk-'])(
   'masking repetitions of "%s" takes linear time',
   (part) => {
-    // Longer text is truncated before it is masked.
-    expectLinearTime(20_000, (length) => {
+    const prepare = (length: number) => {
       const texts = Array<string>(10).fill(part.repeat(length / part.length));
       return () => texts.map(mask);
-    });
+    };
+    // Longer text is truncated before it is masked.
+    expectLinearTime(20_000, prepare, { factor: 10, slackMs: 50 });
   },
 );
 
@@ -148,18 +149,19 @@ const FILLERS = ['a', 'A', '1', 'a-', 'a.', 'a/', '_', ' ', '\\', ':', '"'];
 test.each(MASK_RULES.map((rule, index) => [index, rule] as const))(
   'masking rule %i takes linear time on worst-case input',
   (_index, { pattern, decide }) => {
-    const isLinear = (start: string, filler: string) =>
-      takesLinearTime(50_000, (length) => {
-        const text = `${start}${filler.repeat(length / filler.length)}!`;
-        return () => {
-          for (const [, label = '', value = ''] of text.matchAll(pattern)) {
-            decide?.({ label, value, next: '.pdf', isProse: true });
-          }
-        };
-      });
+    const prepare = (start: string, filler: string) => (length: number) => {
+      const text = `${start}${filler.repeat(length / filler.length)}!`;
+      return () => {
+        for (const [, label = '', value = ''] of text.matchAll(pattern)) {
+          decide?.({ label, value, next: '.pdf', isProse: true });
+        }
+      };
+    };
+    // With quadratic behaviour, the long input would take 20 times as long, and at least 200 ms.
+    const bound = { parts: 20, factor: 4, slackMs: 80 };
     const slow = STARTS.flatMap((start) =>
       [...FILLERS, start || 'aA1']
-        .filter((filler) => !isLinear(start, filler))
+        .filter((filler) => !takesLinearTime(20_000, prepare(start, filler), bound))
         .map((filler) => start + filler),
     );
     expect(slow).toEqual([]);

@@ -173,9 +173,10 @@ test.each([
   ['nested JSON', '{"a":'],
   ['spaces', ' '],
 ])('computing the cache key of a prompt made of %s takes linear time', (_what, part) => {
-  expectLinearTime(200_000, (length) => {
+  const prepare = (length: number) => {
     const text = part.repeat(length / part.length);
     const messages = [system(text), user(text), { role: 'assistant', content: text }, user(text)];
     return () => expect(nameOf(1, messages)).toBeDefined();
-  });
+  };
+  expectLinearTime(200_000, prepare, { factor: 10, slackMs: 100 });
 });
