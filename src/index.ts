@@ -364,13 +364,13 @@ export { withRedis, type WithRedis } from './redis/client';
 export { parseQueueId } from './redis/keys';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
+export { cancelQueried } from './tasks/cancel';
 export { queryTask, unknownTask } from './tasks/getTask';
 export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
 export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export {
-  cancelQueried,
   type NodeOutcome,
   reportExecutionEnd,
   reportExecutionEndWithRetry,

@@ -243,13 +243,13 @@ export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
+export { cancelQueried } from './tasks/cancel';
 export { queryTask, unknownTask } from './tasks/getTask';
 export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
 export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
 export {
-  cancelQueried,
   type NodeOutcome,
   reportExecutionEnd,
   reportExecutionEndWithRetry,

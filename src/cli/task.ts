@@ -5,7 +5,7 @@ import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
 import type { TaskQuery } from '../domain/task';
 import { logAct } from '../deadLetters/auditLog';
-import { cancelQueried } from '../tasks/reportOutcome';
+import { cancelQueried } from '../tasks/cancel';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, registeredQueues, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';

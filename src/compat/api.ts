@@ -38,7 +38,7 @@ import {
 import type { RedisClient, WithRedis } from '../redis/client';
 import type { Canceled } from '../tasks/cancelSwarm';
 import { queryTask, type TaskReport } from '../tasks/getTask';
-import { cancelQueried } from '../tasks/reportOutcome';
+import { cancelQueried } from '../tasks/cancel';
 import { watchBatchForStop } from '../tasks/stops';
 
 /*

@@ -24,7 +24,7 @@ import { type Deliveries, InFlight, type SessionChannel } from './deliveries';
 import type { Settlement } from './settlement/settle';
 import { maxDelayLevel } from './setup/registeredSettings';
 import type { IdWriter } from '../tasks/ids/idWriter';
-import { cancelQueried } from '../tasks/reportOutcome';
+import { cancelQueried } from '../tasks/cancel';
 
 export interface CollectorOptions {
   readonly settings: ConsumerSettings;

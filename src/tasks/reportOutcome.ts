@@ -1,9 +1,8 @@
-import { cancelWaiting, findTarget, legacyRunOf } from '../conversations/lookup';
 import { formatError, ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
-import type { LiveToken, TaskName, TaskQuery } from '../domain/task';
+import type { LiveToken, TaskName } from '../domain/task';
 import { GroupProgress } from '../groups/progress';
 import {
   type ExecutionEnd,
@@ -18,7 +17,6 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { END_KEYS } from '../redis/scriptKeys';
-import { type Canceled, cancelSwarm } from './cancelSwarm';
 import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 import { relist } from './lists/relist';
 
@@ -319,43 +317,6 @@ export const reportOutcomeScript = luaScript(__dirname, 'reportOutcome', {
   },
   reply: lua.reply<Reply>(),
 });
-
-/**
- * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
- * progress is not interrupted, but its outcome is ignored unless it succeeds.
- *
- * Unless `task.scope` restricts it, the task's key can also identify:
- *
- * - A chat message. If the message is still waiting, only that message is canceled. If a task has already picked it up,
- *   that whole task is canceled.
- * - A chat. The messages that it has sent so far are canceled.
- *
- * @param stop also stops the execution, by aborting the in-flight LLM request and rejecting further requests. This
- *   works for a task that is already canceled too
- * @throws ValidationError when the key is ambiguous
- */
-export async function cancelQueried(
-  redis: RedisClient,
-  task: TaskQuery,
-  stop: boolean,
-): Promise<Canceled> {
-  const { queueId } = task;
-  let target = await findTarget(redis, task);
-  if (!target) {
-    const result = await cancelSwarm(redis, task, { stop });
-    // Repeat the conversation lookup, because a chat message with this key may have joined a conversation between the
-    // first lookup and the cancellation.
-    target = result.canceled ? await findTarget(redis, task) : undefined;
-    if (!target) return result;
-  }
-  const { count, run = await legacyRunOf(redis, task, target) } = await cancelWaiting(
-    redis,
-    queueId,
-    target,
-  );
-  const result = run && (await cancelSwarm(redis, { queueId, key: run }, { stop }));
-  return result && count === 0 ? result : { canceled: true, state: 'canceled' };
-}
 
 /**
  * Subscribes to the outcomes of a consumer's leased tasks, and of all waiting tasks in its queue. If a notification is

@@ -17,7 +17,7 @@ import { lua } from '../redis/scriptTypes';
 import { RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
 import { cancelDescendants } from './cancelSwarm';
-import { cancelQueried } from './reportOutcome';
+import { cancelQueried } from './cancel';
 import {
   isRedundantOriginal,
   markOriginalRedundant,

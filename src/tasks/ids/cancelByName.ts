@@ -3,7 +3,7 @@ import { currentTime } from '../../core/time';
 import type { TaskName } from '../../domain/task';
 import type { RedisClient } from '../../redis/client';
 import { type Canceled, REMEMBER_CANCELED_MS } from '../cancelSwarm';
-import { cancelQueried } from '../reportOutcome';
+import { cancelQueried } from '../cancel';
 import { bestMatches, type NameKind, resolveTask } from './findTasks';
 import { writeIds } from './idIndex';
 

@@ -8,7 +8,7 @@ import { currentTime } from '../../../core/time';
 import type { RedisClient } from '../../../redis/client';
 import { readTask } from '../../../redis/taskRecord';
 import { cancelSwarm } from '../../../tasks/cancelSwarm';
-import { cancelQueried } from '../../../tasks/reportOutcome';
+import { cancelQueried } from '../../../tasks/cancel';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import { Hidden, LinkButton } from '../ui/controls';

@@ -8,11 +8,8 @@ import { consumerSchema, conversationSchema } from '../../../../../src/domain/se
 import type { LiveToken } from '../../../../../src/domain/task';
 import { beginExecutionScript } from '../../../../../src/tasks/runningExecution';
 import { cancelTask } from '../../../../../src';
-import {
-  cancelQueried,
-  reportOutcome,
-  type NodeOutcome,
-} from '../../../../../src/tasks/reportOutcome';
+import { reportOutcome, type NodeOutcome } from '../../../../../src/tasks/reportOutcome';
+import { cancelQueried } from '../../../../../src/tasks/cancel';
 import { readToken } from '../../../../../src/tasks/token';
 import type { RealRedis } from '../redis';
 import { QUEUE, SimulatedBroker, type Message } from '../simulatedBroker';

@@ -1,0 +1,41 @@
+import { cancelWaiting, findTarget, legacyRunOf } from '../conversations/lookup';
+import type { TaskQuery } from '../domain/task';
+import type { RedisClient } from '../redis/client';
+import { type Canceled, cancelSwarm } from './cancelSwarm';
+
+/**
+ * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
+ * progress is not interrupted, but its outcome is ignored unless it succeeds.
+ *
+ * Unless `task.scope` restricts it, the task's key can also identify:
+ *
+ * - A chat message. If the message is still waiting, only that message is canceled. If a task has already picked it up,
+ *   that whole task is canceled.
+ * - A chat. The messages that it has sent so far are canceled.
+ *
+ * @param stop also stops the execution, by aborting the in-flight LLM request and rejecting further requests. This
+ *   works for a task that is already canceled too
+ * @throws ValidationError when the key is ambiguous
+ */
+export async function cancelQueried(
+  redis: RedisClient,
+  task: TaskQuery,
+  stop: boolean,
+): Promise<Canceled> {
+  const { queueId } = task;
+  let target = await findTarget(redis, task);
+  if (!target) {
+    const result = await cancelSwarm(redis, task, { stop });
+    // Repeat the conversation lookup, because a chat message with this key may have joined a conversation between the
+    // first lookup and the cancellation.
+    target = result.canceled ? await findTarget(redis, task) : undefined;
+    if (!target) return result;
+  }
+  const { count, run = await legacyRunOf(redis, task, target) } = await cancelWaiting(
+    redis,
+    queueId,
+    target,
+  );
+  const result = run && (await cancelSwarm(redis, { queueId, key: run }, { stop }));
+  return result && count === 0 ? result : { canceled: true, state: 'canceled' };
+}
