@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 import { delayQueueName } from '../../src/domain/names';
 import { delayLevel } from '../../src/rabbitmq/delayQueues';
-import { counted } from '../../src/server/dashboard/ui/format';
+import { counted } from '../../src/core/format';
 import type { Progress } from './progress';
 import { POISON } from './references';
 import type { World } from './world';

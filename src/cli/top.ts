@@ -17,7 +17,7 @@ import {
   queueStatus,
   rateLimitStatus,
 } from '../server/dashboard/statusLabels';
-import { duration, sentence } from '../server/dashboard/ui/format';
+import { duration, sentence } from '../core/format';
 import type { Status } from '../server/dashboard/watcher';
 import {
   type Cell,

@@ -6,7 +6,7 @@ import {
   QUEUE_COLUMNS,
   queueCounts,
 } from '../../server/dashboard/statusLabels';
-import { sentence } from '../../server/dashboard/ui/format';
+import { sentence } from '../../core/format';
 import { type Finding, Findings } from './findings';
 
 /** Reports each queue's task counts and warns about queues with failing executions, using the dashboard's logic. */

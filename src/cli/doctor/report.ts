@@ -1,4 +1,4 @@
-import { counted } from '../../server/dashboard/ui/format';
+import { counted } from '../../core/format';
 import { formatLines } from '../options';
 import { type Finding, LEVELS } from './findings';
 

@@ -1,11 +1,11 @@
 import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
+import { figure } from '../../core/format';
 import { shorten } from '../../core/text';
 import { currentTime } from '../../core/time';
 import type { User } from './session';
 import { deadLetterTotal } from './taskCounts';
 import { Callout } from './ui/cards';
-import { figure } from './ui/format';
 import { Icon, Logo, Sprite } from './ui/icons';
 import { Time } from './ui/time';
 import { useView } from './ui/view';

@@ -1,6 +1,7 @@
 import type { FC } from 'hono/jsx';
 
 import { RejectedError } from '../../core/errors';
+import { figure } from '../../core/format';
 import type { LimitsOwner, OwnedLimits } from '../../domain/limitOwners';
 import type { RateLimitLimits } from '../../domain/rateLimits';
 import { modelOf, type RateLimitSnapshot } from '../../monitoring/snapshot';
@@ -9,7 +10,6 @@ import type { App, Dashboard } from './dashboard';
 import { readForm, RELOAD } from './forms';
 import { Card } from './ui/cards';
 import { Hidden, LinkButton } from './ui/controls';
-import { figure } from './ui/format';
 import { link } from './ui/links';
 import { WorkflowLink } from './ui/n8nLinks';
 import { type Column, Table } from './ui/table';

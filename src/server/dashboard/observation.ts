@@ -1,5 +1,6 @@
 import { browseForDisplay, type CauseCount } from '../../deadLetters/browse';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
+import { type QueueMinutes, readQueueMinutes } from '../../monitoring/minutes';
 import { readMissingInternals } from '../../monitoring/missingInternals';
 import {
   collectSnapshot,
@@ -13,7 +14,6 @@ import { countRunningSwarms } from '../../swarms/lookup';
 import { listTasks } from '../../tasks/lists/listTasks';
 import type { TaskRow } from '../../tasks/lists/taskRow';
 import { type DeadSubtask, readTooLate, subtasksAmong } from './deadLetters/tooLate';
-import { type QueueMinutes, readQueueMinutes } from './minutes';
 import { readTaskCounts, type TaskCounts } from './taskCounts';
 
 interface DeadLetterCauses {

@@ -1,16 +1,16 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
+import { compact, figure, sum } from '../../core/format';
+import { type RateLimitMinutes, readRateLimitMinutes } from '../../monitoring/minutes';
 import { BUDGET_SHARE, type RateLimitSnapshot, usedLimits } from '../../monitoring/snapshot';
 import type { App, Dashboard } from './dashboard';
 import { LimitsCard, readOwners, removeLimitsRoutes, UNITS } from './limitOwners';
-import { type RateLimitMinutes, readRateLimitMinutes } from './minutes';
 import { HourPicker, hoursOf, refreshFor, UsageChart } from './overview/charts';
 import { Problems } from './overview/problemList';
 import { rateLimitStatus, recentRequests } from './statusLabels';
 import { Empty, Note } from './ui/cards';
 import { Meter } from './ui/charts';
 import { PauseButton } from './ui/controls';
-import { compact, figure, sum } from './ui/format';
 import { withParams } from './ui/links';
 import { type Look, State, STATES } from './ui/state';
 import { Table } from './ui/table';

@@ -1,7 +1,7 @@
+import { duration, sum } from '../../core/format';
 import type { QueueSnapshot, RateLimitSnapshot } from '../../monitoring/snapshot';
 import type { Observation } from './observation';
 import type { Problem } from './problems';
-import { duration, sum } from './ui/format';
 
 /* The column names, counts and statuses that the dashboard, `top` and `doctor` have in common. */
 

@@ -1,8 +1,8 @@
+import { sum } from '../../core/format';
 import type { QueueSnapshot } from '../../monitoring/snapshot';
 import type { RedisClient } from '../../redis/client';
 import { countTasks } from '../../tasks/lists/listTasks';
 import { countOlderRetries } from '../../tasks/retryNow';
-import { sum } from './ui/format';
 
 /**
  * The number of unfinished tasks in a queue, by state. Each task is counted once, under the same state as on the Tasks

@@ -1,4 +1,4 @@
-import { readQueueMinutes, readRateLimitMinutes } from '../../../src/server/dashboard/minutes';
+import { readQueueMinutes, readRateLimitMinutes } from '../../../src/monitoring/minutes';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';
 import { registeredQueues } from '../../../src/queues/queues';

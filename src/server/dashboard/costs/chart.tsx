@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { counted, sum } from '../../../core/format';
 import type { DailyCost, Forecast } from '../../../costs/dailyCosts';
 import { formatCost, formatDollars } from '../../../costs/format';
 import { DAYS_KEPT } from '../../../costs/history';
@@ -7,7 +8,6 @@ import { addDays, daysBetween } from '../../../costs/periods';
 import type { Breakdown } from '../../../costs/report';
 import { Card } from '../ui/cards';
 import { columnAt, Columns, Legend, Plot, scaleFor } from '../ui/charts';
-import { counted, sum } from '../ui/format';
 import { dayTitle, type Period } from './period';
 
 /** Chart colours for the three most expensive models. All other models share the colour `s4`. */

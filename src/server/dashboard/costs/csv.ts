@@ -1,7 +1,7 @@
 import { type CsvValue, formatCsv } from '../../../core/csv';
+import { sum } from '../../../core/format';
 import type { RangeReport } from '../../../costs/rangeReport';
 import { DOLLAR, type UsageReport } from '../../../domain/usage';
-import { sum } from '../ui/format';
 
 export const DIMENSIONS = ['tenant', 'workflow', 'model', 'queue'] as const;
 

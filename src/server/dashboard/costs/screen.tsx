@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { compact, figure } from '../../../core/format';
 import { type Forecast, forecastOf, readDailyCosts } from '../../../costs/dailyCosts';
 import { formatDollars } from '../../../costs/format';
 import { DAYS_KEPT, maintainHistory, MONTHS_KEPT } from '../../../costs/history';
@@ -13,7 +14,6 @@ import { REFRESH_MS, type Screen } from '../frame';
 import { Callout, Card, Note, Stat, Stats } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';
 import { Cost } from '../ui/cost';
-import { compact, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { PAGE_SIZE, Pager } from '../ui/pager';
 import { BudgetBars, budgetsOf } from './budgets';

@@ -1,5 +1,6 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { figure } from '../../../core/format';
 import { formatCost } from '../../../costs/format';
 import { type Breakdown, readCostlyTasks } from '../../../costs/report';
 import type { UsageReport } from '../../../domain/usage';
@@ -7,7 +8,6 @@ import type { RedisClient } from '../../../redis/client';
 import { describeTasks } from '../../../tasks/lists/describeTasks';
 import { Empty } from '../ui/cards';
 import { Meter } from '../ui/charts';
-import { figure } from '../ui/format';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { type Column, Table } from '../ui/table';

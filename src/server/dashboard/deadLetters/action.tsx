@@ -1,11 +1,11 @@
 import type { FC } from 'hono/jsx';
 
+import { counted, figure } from '../../../core/format';
 import { shortId } from '../../../domain/taskTitle';
 import type { TaskReport } from '../../../tasks/getTask';
 import { Note } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { ActionButton, Hidden, LinkButton } from '../ui/controls';
-import { counted, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { useView } from '../ui/view';
 import type { ActionKind, BulkAction } from './bulkActions';

@@ -1,12 +1,12 @@
 import type { FC } from 'hono/jsx';
 
+import { counted, figure } from '../../../core/format';
 import type { Browsed, CauseCount } from '../../../deadLetters/browse';
 import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { Card, Empty, Note } from '../ui/cards';
 import { Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
-import { counted, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { ExecutionLink } from '../ui/n8nLinks';
 import { Pager } from '../ui/pager';

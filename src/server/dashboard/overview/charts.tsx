@@ -1,13 +1,13 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { compact, counted, figure, sum } from '../../../core/format';
 import { currentTime } from '../../../core/time';
+import type { QueueMinutes } from '../../../monitoring/minutes';
 import { type Fields, oneOf } from '../forms';
 import { REFRESH_MS } from '../frame';
-import type { QueueMinutes } from '../minutes';
 import { Card } from '../ui/cards';
 import { Area, type AxisLabel, Columns, Legend, Plot, scaleFor } from '../ui/charts';
 import { Segments } from '../ui/controls';
-import { compact, counted, figure, sum } from '../ui/format';
 import { withParams } from '../ui/links';
 import { useView } from '../ui/view';
 

@@ -1,14 +1,14 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { counted, figure, sentence } from '../../../core/format';
 import { currentTime } from '../../../core/time';
+import { adviceFor, replayAdvice } from '../../../monitoring/advice';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { describePause } from '../../../queues/controls';
 import { MAX_BUDGETS } from '../observation';
 import { isSevere, type Problem } from '../problems';
-import { adviceFor, replayAdvice } from '../tasks/advice';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
-import { counted, figure, sentence } from '../ui/format';
 import { link } from '../ui/links';
 import { ExecutionLink, WorkflowLink } from '../ui/n8nLinks';
 import { fromNow, Time } from '../ui/time';

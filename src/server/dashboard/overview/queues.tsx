@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { counted, figure } from '../../../core/format';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import { isSevere } from '../problems';
 import { QUEUE_COLUMNS, type QueueCondition, queueCounts, queueStatus } from '../statusLabels';
@@ -7,7 +8,6 @@ import type { TaskCounts } from '../taskCounts';
 import { Card, Empty } from '../ui/cards';
 import { Sparkline } from '../ui/charts';
 import { PauseButton } from '../ui/controls';
-import { counted, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { type Look, State, STATES } from '../ui/state';

@@ -1,15 +1,15 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { counted, figure, sum } from '../../../core/format';
+import { readQueueMinutes, readRateLimitMinutes } from '../../../monitoring/minutes';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
 import type { RedisClient } from '../../../redis/client';
 import { PriceListWarning } from '../costs/priceListWarning';
 import type { App, Dashboard } from '../dashboard';
-import { readQueueMinutes, readRateLimitMinutes } from '../minutes';
 import { busiestFirst, TokenChart } from '../rateLimits';
 import { deadLetterTotal, type TaskCounts, totalOf } from '../taskCounts';
 import { Stat, Stats } from '../ui/cards';
 import { Cost } from '../ui/cost';
-import { counted, figure, sum } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { link } from '../ui/links';
 import { STATES } from '../ui/state';

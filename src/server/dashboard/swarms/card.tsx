@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { figure } from '../../../core/format';
 import { parseMembership, readJoinKey } from '../../../domain/groups';
 import type { TaskRecord } from '../../../redis/taskRecord';
 import type { SwarmChild } from '../../../swarms/children';
@@ -9,7 +10,6 @@ import { readSwarm, SUMMARY_LIMITS, type Swarm } from '../../../swarms/swarm';
 import { groupsIn, idOf } from '../../../swarms/tree';
 import type { Dashboard } from '../dashboard';
 import { Card } from '../ui/cards';
-import { figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { ExecutionLink } from '../ui/n8nLinks';
 import { useView } from '../ui/view';

@@ -1,3 +1,4 @@
+import { counted, duration, figure } from '../../../core/format';
 import { currentTime } from '../../../core/time';
 import { formatCost } from '../../../costs/format';
 import { MAX_LISTED_SWARMS } from '../../../groups/swarmIndex';
@@ -7,7 +8,6 @@ import type { Swarm } from '../../../swarms/swarm';
 import { REFRESH_MS, type Screen } from '../frame';
 import { Card, Empty, Note } from '../ui/cards';
 import { LinkButton } from '../ui/controls';
-import { counted, duration, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { State } from '../ui/state';
 import { type Column, Table } from '../ui/table';

@@ -1,12 +1,12 @@
 import type { FC } from 'hono/jsx';
 
+import { counted } from '../../../core/format';
 import type { TaskName } from '../../../domain/task';
 import { parseQueueId } from '../../../redis/keys';
 import type { SwarmChild } from '../../../swarms/children';
 import { type Progress, SWARM_TASK_STATES, type SwarmTaskState } from '../../../swarms/states';
 import type { Swarm, SwarmState } from '../../../swarms/swarm';
 import { Meter } from '../ui/charts';
-import { counted } from '../ui/format';
 import { link, type Params } from '../ui/links';
 import { type Look, STATES } from '../ui/state';
 

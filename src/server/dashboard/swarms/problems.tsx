@@ -1,6 +1,8 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
+import { counted, figure, sentence } from '../../../core/format';
 import { shorten } from '../../../core/text';
+import { replayAdvice } from '../../../monitoring/advice';
 import { readPause } from '../../../queues/controls';
 import type { RegisteredQueue } from '../../../queues/queues';
 import type { RedisClient } from '../../../redis/client';
@@ -11,11 +13,9 @@ import type { SwarmTaskState } from '../../../swarms/states';
 import { stateOfJoin, type Swarm } from '../../../swarms/swarm';
 import { attemptsOfRecord, isRequeued } from '../../../tasks/attempts';
 import { RETRY_VERDICTS, retryObstacle } from '../../../tasks/retryNow';
-import { replayAdvice } from '../tasks/advice';
 import { checkboxValue } from '../tasks/filter';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
-import { counted, figure, sentence } from '../ui/format';
 import { link } from '../ui/links';
 import { WorkflowLink } from '../ui/n8nLinks';
 import { fromNow, Time } from '../ui/time';

@@ -1,8 +1,8 @@
 import { isAwaited } from '../../../groups/reopen';
+import { isSwarmCapReached } from '../../../monitoring/advice';
 import type { RedisClient } from '../../../redis/client';
 import type { SwarmChild } from '../../../swarms/children';
 import type { Swarm } from '../../../swarms/swarm';
-import { isSwarmCapReached } from '../tasks/advice';
 
 export const errorOf = ({ current, completion }: SwarmChild): string | undefined =>
   current?.record.error ?? completion?.message;

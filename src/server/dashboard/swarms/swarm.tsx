@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { compact, counted, duration, figure } from '../../../core/format';
 import { formatCost, formatDollars, formatNames } from '../../../costs/format';
 import { shortId } from '../../../domain/taskTitle';
 import { DOLLAR } from '../../../domain/usage';
@@ -16,7 +17,6 @@ import { REFRESH_MS, type Screen } from '../frame';
 import { Callout, Note, Stat, Stats } from '../ui/cards';
 import { Legend } from '../ui/charts';
 import { ActionButton, LinkButton } from '../ui/controls';
-import { compact, counted, duration, figure } from '../ui/format';
 import { link } from '../ui/links';
 import { ExecutionLink, WorkflowLink } from '../ui/n8nLinks';
 import { State } from '../ui/state';

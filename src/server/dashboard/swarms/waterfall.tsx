@@ -1,5 +1,6 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { duration, figure } from '../../../core/format';
 import { shorten } from '../../../core/text';
 import { formatCost, formatDollars } from '../../../costs/format';
 import type { UsageReport } from '../../../domain/usage';
@@ -7,7 +8,6 @@ import type { Outline, OutlineRow, Selection } from '../../../swarms/outline';
 import { progressOf } from '../../../swarms/states';
 import { Card, Empty } from '../ui/cards';
 import { LinkButton, Segments } from '../ui/controls';
-import { duration, figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import type { Params } from '../ui/links';
 import { fromNow } from '../ui/time';

@@ -1,11 +1,11 @@
 import type { FC } from 'hono/jsx';
 
+import { compact, duration } from '../../../core/format';
 import { currentTime } from '../../../core/time';
 import { formatCost } from '../../../costs/format';
 import type { AttemptOutcome, TaskAttempt } from '../../../tasks/attempts';
 import { AttemptsTimeline } from '../swarms/attemptsTimeline';
 import { Card, Empty } from '../ui/cards';
-import { compact, duration } from '../ui/format';
 import { ExecutionLink } from '../ui/n8nLinks';
 import { type Look, State, STATES } from '../ui/state';
 import { Table } from '../ui/table';

@@ -4,6 +4,7 @@ import type { FC } from 'hono/jsx';
 
 import { chunksOf } from '../../../core/chunks';
 import { RejectedError } from '../../../core/errors';
+import { counted, figure } from '../../../core/format';
 import { currentTime } from '../../../core/time';
 import type { RedisClient } from '../../../redis/client';
 import { readTask } from '../../../redis/taskRecord';
@@ -12,7 +13,6 @@ import { cancelQueried } from '../../../tasks/cancel';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import { Hidden, LinkButton } from '../ui/controls';
-import { counted, figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { link, type Params } from '../ui/links';
 import { scopeOf, taskParams } from './address';

@@ -1,12 +1,12 @@
 import type { FC } from 'hono/jsx';
 
+import { counted, figure } from '../../../core/format';
 import { formatCost, formatNames } from '../../../costs/format';
 import { formatOmission } from '../../../domain/result';
 import { formatConversation, type TaskReport } from '../../../tasks/getTask';
 import { Card, Facts } from '../ui/cards';
 import { Meter } from '../ui/charts';
 import { Cost } from '../ui/cost';
-import { counted, figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { CodeCard } from '../ui/json';
 import { link } from '../ui/links';

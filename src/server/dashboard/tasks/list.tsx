@@ -1,5 +1,7 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { figure, sentence, sum } from '../../../core/format';
+import { adviceFor } from '../../../monitoring/advice';
 import type { RegisteredQueue } from '../../../queues/queues';
 import type { RedisClient } from '../../../redis/client';
 import { swarmNames } from '../../../swarms/lookup';
@@ -18,14 +20,12 @@ import { REFRESH_MS, type Screen } from '../frame';
 import { deadLetterTotal, totalOf } from '../taskCounts';
 import { Callout, Note } from '../ui/cards';
 import { ActionButton, Hidden, LinkButton, Select, TenantFilter, TextFilter } from '../ui/controls';
-import { figure, sentence, sum } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { link } from '../ui/links';
 import { PAGE_SIZE } from '../ui/pager';
 import { STATES } from '../ui/state';
 import { Time } from '../ui/time';
 import type { Status } from '../watcher';
-import { adviceFor } from './advice';
 import { idsOf, type ListParams, listParamsOf, queuesFor } from './filter';
 import { QueuedTasks } from './queued';
 import { cappedFigure, TaskRows } from './rows';

@@ -1,9 +1,9 @@
 import type { FC } from 'hono/jsx';
 
+import { duration, figure } from '../../../core/format';
 import { healthOf } from '../overview/queues';
 import { Callout } from '../ui/cards';
 import { LinkButton, PauseButton } from '../ui/controls';
-import { duration, figure } from '../ui/format';
 import { State } from '../ui/state';
 import { Table } from '../ui/table';
 import { useView } from '../ui/view';

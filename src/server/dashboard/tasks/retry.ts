@@ -1,3 +1,4 @@
+import { counted } from '../../../core/format';
 import {
   describeRetryNow,
   retryNow,
@@ -8,7 +9,6 @@ import {
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import type { Notice } from '../frame';
-import { counted } from '../ui/format';
 import { auditedKeys, MORE_MAY_MATCH, selectedTasks } from './selection';
 
 const act = 'retry now';

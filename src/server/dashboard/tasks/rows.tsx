@@ -1,5 +1,6 @@
 import type { FC } from 'hono/jsx';
 
+import { duration, figure } from '../../../core/format';
 import { shorten } from '../../../core/text';
 import { currentTime } from '../../../core/time';
 import { formatCost } from '../../../costs/format';
@@ -10,7 +11,6 @@ import type { ListedState } from '../../../tasks/lists/relist';
 import type { TaskRow } from '../../../tasks/lists/taskRow';
 import { Empty } from '../ui/cards';
 import { ActionButton, Hidden } from '../ui/controls';
-import { duration, figure } from '../ui/format';
 import { Icon } from '../ui/icons';
 import { link } from '../ui/links';
 import { ExecutionLink } from '../ui/n8nLinks';

@@ -1,8 +1,8 @@
+import { sum } from '../../../core/format';
 import type { RegisteredQueue } from '../../../queues/queues';
 import { matchingTasks } from '../../../tasks/lists/listTasks';
 import type { Dashboard } from '../dashboard';
 import { oneOf } from '../forms';
-import { sum } from '../ui/format';
 import { idsOf, listParamsOf, queuesFor } from './filter';
 
 export interface SelectedTasks {

@@ -1,6 +1,8 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { sentence } from '../../../core/format';
 import { currentTime } from '../../../core/time';
+import { adviceFor, replayAdvice } from '../../../monitoring/advice';
 import { retryObstacle, RETRY_VERDICTS } from '../../../tasks/retryNow';
 import { formatProgress } from '../../../tasks/taskProgress';
 import { WAITS } from '../../../tasks/waits';
@@ -11,7 +13,6 @@ import { PauseRow } from '../overview/problemList';
 import { SwarmCard } from '../swarms/card';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
-import { sentence } from '../ui/format';
 import { CodeCard } from '../ui/json';
 import { link } from '../ui/links';
 import { ExecutionLink } from '../ui/n8nLinks';
@@ -19,7 +20,6 @@ import { State, STATES } from '../ui/state';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
 import { taskParams } from './address';
-import { adviceFor, replayAdvice } from './advice';
 import { Attempts } from './attempts';
 import { CancelButton } from './cancel';
 import { Details, Input, Result, Usage } from './cards';

@@ -1,7 +1,7 @@
 import type { Child, FC } from 'hono/jsx';
 
+import { counted } from '../../../core/format';
 import { Card } from './cards';
-import { counted } from './format';
 
 /** Maximum length of syntax-highlighted JSON, in characters. The markup makes the text several times larger. */
 const MAX_HIGHLIGHTED = 20_000;

@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
+import { figure } from '../../../core/format';
 import { LinkButton } from './controls';
-import { figure } from './format';
 import { withParams } from './links';
 import { useView } from './view';
 

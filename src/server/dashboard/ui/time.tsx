@@ -1,7 +1,7 @@
 import type { FC } from 'hono/jsx';
 
+import { duration } from '../../../core/format';
 import { currentTime } from '../../../core/time';
-import { duration } from './format';
 
 /**
  * Renders a timestamp in UTC, which `browser.js` converts to the user's time zone. A missing or invalid time is shown

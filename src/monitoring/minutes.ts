@@ -1,5 +1,5 @@
-import { currentTime, HOUR_MS } from '../../core/time';
-import type { RedisClient } from '../../redis/client';
+import { currentTime, HOUR_MS } from '../core/time';
+import type { RedisClient } from '../redis/client';
 
 /** Each series has one value per minute, oldest first, and ends with the current minute. */
 type Series<Name extends string> = Readonly<Record<Name, readonly number[]>>;
