@@ -13,6 +13,7 @@ export const LEVELS = {
     ['groups'],
     ['tasks'],
     ['deadLetters', 'metering', 'swarms'],
+    ['actions'],
     ['consumer', 'server'],
     ['cli', 'compat'],
   ],

@@ -112,7 +112,7 @@ export {
   storeAnswer,
 } from './costs/responseCache';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';
-export { logAct } from './deadLetters/auditLog';
+export { logAct } from './actions/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';

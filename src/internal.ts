@@ -68,7 +68,7 @@ export { type Amounts, type PaidCall, withoutGrants } from './costs/recordCosts'
 export { type CallNames, forgetAnswers } from './costs/responseCache';
 export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';
-export { logAct } from './deadLetters/auditLog';
+export { logAct } from './actions/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';

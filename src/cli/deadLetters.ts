@@ -7,7 +7,7 @@ import { deadQueueOf } from '../domain/names';
 import type { JsonObject } from '../core/json';
 import { escapeControls, shorten } from '../core/text';
 import { formatUsage, priceListWarning } from '../costs/format';
-import { logAct } from '../deadLetters/auditLog';
+import { logAct } from '../actions/auditLog';
 import {
   browse,
   type Browsed,

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 
 import { ValidationError } from '../core/errors';
-import { logAct } from '../deadLetters/auditLog';
+import { logAct } from '../actions/auditLog';
 import { describePause, pauseAndConfirm, pausedSince, resumeQueue } from '../queues/controls';
 import { consumedQueues, queueIdOfQueue } from '../queues/queues';
 import { type RedisClient, withRedis } from '../redis/client';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 
 import { ValidationError } from '../core/errors';
-import { logAct } from '../deadLetters/auditLog';
+import { logAct } from '../actions/auditLog';
 import { modelOf, titlesOf } from '../monitoring/snapshot';
 import { RateLimits } from '../rateLimiter/rateLimits';
 import { withRedis } from '../redis/client';

@@ -4,7 +4,7 @@ import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
 import type { TaskQuery } from '../domain/task';
-import { logAct } from '../deadLetters/auditLog';
+import { logAct } from '../actions/auditLog';
 import { cancelQueried } from '../tasks/cancel';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, registeredQueues, tasksNamed } from '../queues/queues';

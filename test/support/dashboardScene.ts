@@ -4,7 +4,7 @@ import type { JsonObject } from '../../src/core/json';
 import { reserveBudgets } from '../../src/costs/budgets';
 import { addDays } from '../../src/costs/periods';
 import { dayOf, recordCosts } from '../../src/costs/recordCosts';
-import { logAct } from '../../src/deadLetters/auditLog';
+import { logAct } from '../../src/actions/auditLog';
 import { replay } from '../../src/deadLetters/replay';
 import type { DeliveryItem } from '../../src/domain/host';
 import type { RunEnd } from '../../src/domain/outcome';

@@ -4,7 +4,7 @@ import { html } from 'hono/html';
 
 import { RejectedError } from '../../core/errors';
 import { shorten } from '../../core/text';
-import { type Act, logAct } from '../../deadLetters/auditLog';
+import { type Act, logAct } from '../../actions/auditLog';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import {
   currentQueues,

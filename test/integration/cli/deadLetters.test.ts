@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 
-import { readAuditLog } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/actions/auditLog';
 import type { Browsed } from '../../../src/deadLetters/browse';
 import type { DeadLetterSummary, DeadLetter } from '../../../src/deadLetters/deadLetter';
 import type { Replayed } from '../../../src/deadLetters/replay';

@@ -1,4 +1,4 @@
-import { readAuditLog } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/actions/auditLog';
 import { checkRules } from '../../../src/monitoring/alertRules';
 import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';

@@ -1,6 +1,6 @@
 import type { FoundTask } from '../../../src/cli/task';
 import type { RunEnd } from '../../../src/domain/outcome';
-import { readAuditLog } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/actions/auditLog';
 import { withRedis } from '../../../src/redis/client';
 import { redisOf, runCli } from '../../support/cli';
 import { TestHost, worldForEachTest } from '../../support/world';

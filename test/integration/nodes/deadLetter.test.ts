@@ -1,6 +1,6 @@
 import type { IDataObject } from 'n8n-workflow';
 
-import { readAuditLog } from '../../../src/deadLetters/auditLog';
+import { readAuditLog } from '../../../src/actions/auditLog';
 import { withRedis } from '../../../src/redis/client';
 import { engineWorld } from '../../support/engineProcess';
 import { DEAD, makeDeadLetters, QUEUE, runAll } from '../../support/deadLetterWorld';

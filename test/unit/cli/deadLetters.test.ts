@@ -1,4 +1,4 @@
-import { logAct } from '../../../src/deadLetters/auditLog';
+import { logAct } from '../../../src/actions/auditLog';
 import { discardMessages } from '../../../src/deadLetters/discard';
 import { replay } from '../../../src/deadLetters/replay';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
@@ -6,7 +6,7 @@ import { type RedisClient, withRedisOf } from '../../../src/redis/client';
 import { runCli } from '../../support/cli';
 
 // Mock everything that connects: the default URLs may point to a developer's own servers.
-jest.mock('../../../src/deadLetters/auditLog');
+jest.mock('../../../src/actions/auditLog');
 jest.mock('../../../src/deadLetters/discard');
 jest.mock('../../../src/deadLetters/replay');
 jest.mock('../../../src/rabbitmq/publisher');

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 
 import { formatError } from '../../../core/errors';
-import { type Act as LogEntry, logAct } from '../../../deadLetters/auditLog';
+import { type Act as LogEntry, logAct } from '../../../actions/auditLog';
 import { browse, type DeadLetterFilter } from '../../../deadLetters/browse';
 import type { DeadLetterQueue, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import { discardMessages } from '../../../deadLetters/discard';
