@@ -3,6 +3,9 @@
  *
  * This is not a public API: any name here can change or disappear in any release.
  */
+export { logAct } from './actions/auditLog';
+export { Operator } from './actions/operator';
+export { cancelOneTask, retryQueue, retryTasks } from './actions/tasks';
 export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
 export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
@@ -68,7 +71,6 @@ export { type Amounts, type PaidCall, withoutGrants } from './costs/recordCosts'
 export { type CallNames, forgetAnswers } from './costs/responseCache';
 export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';
-export { logAct } from './actions/auditLog';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
@@ -243,9 +245,8 @@ export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
-export { cancelQueried } from './tasks/cancel';
 export { queryTask, unknownTask } from './tasks/getTask';
-export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
+export type { CanceledByName } from './tasks/ids/cancelByName';
 export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
@@ -261,8 +262,6 @@ export {
   reportRetryNow,
   RETRY_VERDICTS,
   retryKeyOf,
-  retryNow,
-  retryQueueNow,
   type RetryVerdict,
 } from './tasks/retryNow';
 export {

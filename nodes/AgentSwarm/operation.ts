@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions, INodeExecutionData } from 'n8n-workflow';
 
-import type { WithRedis } from '../../src/internal';
+import { Operator, type WithRedis } from '../../src/internal';
 import { DeliveryFinder } from '../executions/deliveryFinder';
 import { isTool } from '../internals/execution';
 import { type FieldLabels, withLabel } from '../shared/errors';
@@ -45,6 +45,7 @@ export class Run<F extends Form = Form> {
   readonly values: Read<FormValues<F>>;
   readonly finder: DeliveryFinder;
   readonly reach: Reach;
+  private knownOperator: Operator | undefined;
 
   constructor(
     readonly context: IExecuteFunctions,
@@ -54,6 +55,15 @@ export class Run<F extends Form = Form> {
     this.values = readFields(this.parameters, fields);
     this.finder = new DeliveryFinder(context);
     this.reach = new Reach(context);
+  }
+
+  /** The author of this run's actions. It needs no credential, so that Discard also works without Redis. */
+  get operator(): Operator {
+    const { context } = this;
+    return (this.knownOperator ??= new Operator({
+      name: `workflow ${context.getWorkflow().name ?? ''}, execution ${context.getExecutionId()}`,
+      withRedis: async (use) => (await requireRedis(context))(use),
+    }));
   }
 }
 

@@ -4,7 +4,7 @@ import type { RedisClient } from '../redis/client';
 
 /** An audited action on dead letters, tasks, a queue or a rate limit, made in the dashboard, the CLI or a workflow. */
 export interface Act {
-  /** The kind of action, such as `replay`, `replay stopped`, `retry now`, `pause`, `resume` or `pause rate limit`. */
+  /** The kind of action, such as `replay`, `cancel`, `retry now`, `pause`, `resume` or `pause rate limit`. */
   readonly act: string;
   /** The name of the user who performed the action; null if unknown. */
   readonly by: string | null;
@@ -24,17 +24,33 @@ export interface AuditEntry {
 const MAX_ACTIONS = 1000;
 /** Strings and arrays in an entry are truncated to these lengths, because a logged filter can be of any size. */
 const MAX_TEXT = 300;
-const MAX_LIST = 20;
+export const MAX_LIST = 20;
 
 /** Appends an action to the audit log. If the connection drops during the call, the entry may be written twice. */
 export async function logAct(redis: RedisClient, act: Act): Promise<void> {
-  const text = JSON.stringify(act, (_name, value: unknown) => {
-    if (typeof value === 'string') return truncate(value, MAX_TEXT);
-    return Array.isArray(value) ? value.slice(0, MAX_LIST) : value;
+  await replaceAct(redis, undefined, act);
+}
+
+/** Removes the entry `id`, if given, and appends `act`, if given, in one transaction. Returns the new entry's ID. */
+export async function replaceAct(
+  redis: RedisClient,
+  id: string | undefined,
+  act: Act | undefined,
+): Promise<string | undefined> {
+  const key = redis.keys.acts();
+  return await redis.ask(async (client) => {
+    const steps = client.multi();
+    if (id) steps.xdel(key, id);
+    if (act) steps.xadd(key, 'MAXLEN', MAX_ACTIONS, '*', 'act', JSON.stringify(act, shortened));
+    const [error, reply] = (await steps.exec())?.at(-1) ?? [];
+    if (error) throw error;
+    return act && String(reply);
   });
-  await redis.ask((client) =>
-    client.xadd(redis.keys.acts(), 'MAXLEN', MAX_ACTIONS, '*', 'act', text),
-  );
+}
+
+function shortened(_name: string, value: unknown): unknown {
+  if (typeof value === 'string') return truncate(value, MAX_TEXT);
+  return Array.isArray(value) ? value.slice(0, MAX_LIST) : value;
 }
 
 /** Returns the latest `count` entries of the audit log, newest first. */

@@ -92,7 +92,7 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     // With --json and no Redis configured, skip the audit log: its failure warning would corrupt the JSON that
     // `discard` writes to stderr.
     if (flags.dryRun || (flags.json && !hasServer('redis', flags, env))) return;
-    const act = { act: operation, by: operatorOf(flags, env), queue, ...details };
+    const act = { act: operation, by: operatorOf(flags, terminal).name, queue, ...details };
     try {
       await withRedisOf(redisSettings(flags, env))((redis) => logAct(redis, act));
     } catch (error) {

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
-import { messageOf, ValidationError } from '../core/errors';
+import { Operator } from '../actions/operator';
+import { formatError, messageOf, ValidationError } from '../core/errors';
 import {
   brokerSchema,
   type BrokerSettings,
@@ -13,6 +14,7 @@ import { splitList } from '../core/values/text';
 import { durationIn, numberIn, readDollars } from '../core/values/numbers';
 import type { Price } from '../monitoring/metrics';
 import { readManagementUrl } from '../rabbitmq/managementApi';
+import { withRedisOf } from '../redis/client';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -116,9 +118,22 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
   return readSettings(redisSchema, { kind: 'standalone', ...first, database, ...common });
 }
 
-/** Returns the user name to record in the audit log. */
-export const operatorOf = ({ by }: { readonly by?: string }, env: Environment): string | null =>
-  by || env.SUDO_USER || env.USER || null;
+/** Returns the operator of a command. If the audit log cannot be written, the command warns once and goes ahead. */
+export function operatorOf(
+  flags: ServerFlags & { readonly by?: string; readonly json?: boolean },
+  { env, error }: Terminal,
+): Operator {
+  // With --json and no Redis, the warning would corrupt the JSON that `dead-letters discard` writes to stderr.
+  let warns = !flags.json || hasServer('redis', flags, env);
+  return new Operator({
+    name: flags.by || env.SUDO_USER || env.USER || null,
+    withRedis: async (use) => await withRedisOf(redisSettings(flags, env))(use),
+    onLogError(cause) {
+      if (warns) error(`Could not write to the audit log: ${formatError(cause)}\n`);
+      warns = false;
+    },
+  });
+}
 
 /** Adds the connection options for RabbitMQ and Redis. */
 export const withServerFlags = (command: Command): Command =>

@@ -1,19 +1,14 @@
 import type { Command } from 'commander';
 
+import type { Operator } from '../actions/operator';
+import { retryQueue, retryTasks } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
 import { logAct } from '../actions/auditLog';
 import { describePause, pauseAndConfirm, pausedSince, resumeQueue } from '../queues/controls';
 import { consumedQueues, queueIdOfQueue } from '../queues/queues';
 import { type RedisClient, withRedis } from '../redis/client';
 import { resolveTask } from '../tasks/ids/findTasks';
-import {
-  describeRetryNow,
-  isReleased,
-  reportRetryNow,
-  retryKeyOf,
-  retryNow,
-  retryQueueNow,
-} from '../tasks/retryNow';
+import { describeRetryNow, isReleased, reportRetryNow, retryKeyOf } from '../tasks/retryNow';
 import {
   type Exit,
   formatJson,
@@ -37,6 +32,7 @@ interface Target {
   readonly queue: string;
   readonly queueId: string;
   readonly by: string | null;
+  readonly operator: Operator;
 }
 
 interface Report {
@@ -61,9 +57,15 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
         .option('--json', 'print JSON'),
     );
   const run = async (queue: string, flags: Flags, act: (target: Target) => Promise<Report>) => {
-    const by = operatorOf(flags, terminal.env);
+    const operator = operatorOf(flags, terminal);
     const report = await withRedis(redisSettings(flags, terminal.env), async (redis) =>
-      act({ redis, queue, by, queueId: await findQueue(redis, queue, flags.vhost) }),
+      act({
+        redis,
+        queue,
+        by: operator.name,
+        operator,
+        queueId: await findQueue(redis, queue, flags.vhost),
+      }),
     );
     terminal.out(flags.json ? formatJson({ queue, ...report.json }, 2) : formatLines(report.lines));
     if (!report.isComplete) exit(1);
@@ -121,9 +123,8 @@ async function resume({ redis, queue, queueId, by }: Target): Promise<Report> {
   return { json: { paused: false, changed: isChanged }, lines: [line], isComplete: true };
 }
 
-async function retryAll({ redis, queue, queueId, by }: Target): Promise<Report> {
-  const result = await retryQueueNow(redis, queueId);
-  await logAct(redis, { act: 'retry now', by, queue, ...result.counts });
+async function retryAll({ operator, queueId }: Target): Promise<Report> {
+  const result = await retryQueue(operator, queueId);
   const json = reportRetryNow(result);
   return { json, lines: describeRetryNow(result), isComplete: json.not_released === 0 };
 }
@@ -133,14 +134,13 @@ async function retryAll({ redis, queue, queueId, by }: Target): Promise<Report> 
  * command before any retry starts.
  */
 async function retrySome(target: Target, names: readonly string[]): Promise<Report> {
-  const { redis, queue, queueId, by } = target;
+  const { redis, queueId, operator } = target;
   const keys: string[] = [];
   for (const key of names) {
     const named = { queueId, key };
     keys.push(await retryKeyOf(redis, (await resolveTask(redis, named)) ?? named));
   }
-  const result = await retryNow(redis, queueId, keys);
-  await logAct(redis, { act: 'retry now', by, queue, keys, ...result.counts });
+  const result = await retryTasks(operator, queueId, keys);
   const tasks = keys.map((key, at) => ({
     name: names[at],
     key,

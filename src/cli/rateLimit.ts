@@ -51,8 +51,9 @@ async function change(
   action: Action,
   given: string,
   flags: Flags,
-  { env, out }: Terminal,
+  terminal: Terminal,
 ): Promise<void> {
+  const { env, out } = terminal;
   await withRedis(redisSettings(flags, env), async (redis) => {
     const rateLimits = new RateLimits(redis);
     const name = resolveName(given, await rateLimits.names());
@@ -62,7 +63,7 @@ async function change(
       throw new ValidationError('Rate limit', `"${given}" does not exist`, hint);
     }
     if (flags.ignoreWait) await rateLimits.setPaused(name, 'unblock');
-    const by = operatorOf(flags, env);
+    const by = operatorOf(flags, terminal).name;
     const [act, result, text] = removes
       ? ['remove limits', { limits_removed: true }, `Limits of "${name}" removed.`]
       : [

@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander';
 
+import type { Operator } from '../actions/operator';
+import { cancelOneTask } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
 import type { TaskQuery } from '../domain/task';
-import { logAct } from '../actions/auditLog';
-import { cancelQueried } from '../tasks/cancel';
 import { type RedisClient, withRedis } from '../redis/client';
 import { type RegisteredQueue, registeredQueues, tasksNamed } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
@@ -89,10 +89,10 @@ interface Located {
   readonly query: TaskQuery;
 }
 
-async function findTasks(name: string, flags: Flags, { env }: Terminal): Promise<FoundTask[]> {
-  return await withRedis(redisSettings(flags, env), async (redis) => {
+async function findTasks(name: string, flags: Flags, terminal: Terminal): Promise<FoundTask[]> {
+  return await withRedis(redisSettings(flags, terminal.env), async (redis) => {
     const found = await locate(redis, name, flags);
-    if (flags.cancel || flags.stop) await cancel(redis, name, found, flags, env);
+    if (flags.cancel || flags.stop) await cancel(operatorOf(flags, terminal), name, found, flags);
     return await Promise.all(
       found.map(async ({ registered, query }) => {
         const { queueId: _id, lanes: _lanes, report: _report, ...shown } = registered;
@@ -139,11 +139,10 @@ async function locate(redis: RedisClient, name: string, flags: Flags): Promise<L
 }
 
 async function cancel(
-  redis: RedisClient,
+  operator: Operator,
   name: string,
   [task, ...others]: readonly Located[],
   flags: Flags,
-  env: Terminal['env'],
 ): Promise<void> {
   if (!task) return;
   if (others.length > 0) {
@@ -156,11 +155,7 @@ async function cancel(
       'Add the queue and --vhost. Nothing was canceled.',
     );
   }
-  const { queue } = task.registered;
-  const { key } = task.query;
-  const stop = flags.stop ?? false;
-  await logAct(redis, { act: 'cancel', by: operatorOf(flags, env), queue, key, stop });
-  await cancelQueried(redis, task.query, stop);
+  await cancelOneTask(operator, task.query, flags.stop ?? false);
 }
 
 /** Formats a task's state and history. Each event gets one line, with the time elapsed since the previous event. */

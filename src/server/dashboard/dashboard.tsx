@@ -2,6 +2,7 @@ import type { Context, Hono, MiddlewareHandler } from 'hono';
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
 import { html } from 'hono/html';
 
+import { Operator } from '../../actions/operator';
 import { RejectedError } from '../../core/errors';
 import { shorten } from '../../core/text';
 import { type Act, logAct } from '../../actions/auditLog';
@@ -99,6 +100,12 @@ export class Dashboard {
     const value = (isWarning ? '!' : '.') + shorten(text, MAX_NOTICE);
     setCookie(context, NOTICE_COOKIE, value, { httpOnly: true, sameSite: 'Strict', maxAge: 60 });
     return context.redirect(to, 303);
+  }
+
+  /** Returns the operator of a request. The dashboard does not act if it cannot write to the audit log. */
+  operatorOf(context: Context<Env>, onEntry = this.settings.logAct): Operator {
+    const { name } = context.get('user');
+    return new Operator({ name, withRedis: this.withRedis, requiresLog: true, onEntry });
   }
 
   /** Writes an audit log entry. Call this before the action, so that a failed write cannot leave an action unlogged. */

@@ -45,6 +45,7 @@ test('Retry Now acts only once when several input items name the same task or qu
       by,
       ...WORK,
       keys: expect.arrayContaining(['a', 'typo']) as string[],
+      count: 2,
       released: 1,
       unknown: 1,
     },

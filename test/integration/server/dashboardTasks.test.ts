@@ -263,7 +263,9 @@ describe('dashboard actions', () => {
       'is not waiting for a retry',
     );
     expect(host.runs).toHaveLength(8);
-    expect(await read('log')).toMatch(/ada retry now work –.* ada retry now work count: 2/);
+    expect(await read('log')).toMatch(
+      /ada retry now work released: 1 .* ada retry now work count: 2, released: 2/,
+    );
   });
 
   test('a bulk cancel affects only the tasks that matched when the confirmation page was shown', async () => {

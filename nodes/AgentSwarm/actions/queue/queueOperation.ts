@@ -1,6 +1,11 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { queueIdOfQueue, ValidationError, type WithRedis } from '../../../../src/internal';
+import {
+  type Operator,
+  queueIdOfQueue,
+  ValidationError,
+  type WithRedis,
+} from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';
@@ -8,6 +13,7 @@ import { itemOperation, type Operation, type OperationTexts } from '../../operat
 interface Target {
   readonly context: IExecuteFunctions;
   readonly withRedis: WithRedis;
+  readonly operator: Operator;
   readonly queue: string;
   readonly queueId: string;
 }
@@ -38,11 +44,11 @@ export function queueOperation(
   return itemOperation({
     ...operation,
     fields,
-    prepare({ context, values }, withRedis) {
+    prepare({ context, values, operator }, withRedis) {
       const results = new Map<string, Promise<IDataObject>>();
       const act = async (queue: string, vhost: string | undefined) => {
         const queueId = await withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
-        return await operation.act({ context, withRedis, queue, queueId });
+        return await operation.act({ context, withRedis, operator, queue, queueId });
       };
       return async (index) => {
         const { queue, options } = values(index);

@@ -1,5 +1,4 @@
-import { reportRetryNow, retryQueueNow } from '../../../../src/internal';
-import { audit } from '../../audit';
+import { reportRetryNow, retryQueue } from '../../../../src/internal';
 import { queueOperation } from './queueOperation';
 
 export const retryQueueNowOperation = queueOperation({
@@ -9,9 +8,5 @@ export const retryQueueNowOperation = queueOperation({
   toolDescription:
     'Run all waiting retries of a queue now, after the cause of their failures was fixed.',
   done: 'retried',
-  async act({ context, withRedis, queue, queueId }) {
-    const result = await withRedis((redis) => retryQueueNow(redis, queueId));
-    await audit(context, 'retry now', queue, result.counts);
-    return reportRetryNow(result);
-  },
+  act: async ({ operator, queueId }) => reportRetryNow(await retryQueue(operator, queueId)),
 });

@@ -1,7 +1,6 @@
 import {
-  cancelByName,
   type CanceledByName,
-  cancelQueried,
+  cancelOneTask,
   resolveTask,
   ValidationError,
   type WithRedis,
@@ -36,11 +35,7 @@ export const cancelOperation = passThroughOperation({
       const { stopExecution: stop } = run.values(index);
       const { entered } = task;
       const warning = await warningForTaskId(withRedis, task);
-      const result: CanceledByName = await withRedis((redis) =>
-        entered
-          ? cancelByName(redis, entered, entered.kinds, stop)
-          : cancelQueried(redis, task, stop),
-      );
+      const result = await cancelOneTask(run.operator, task, stop);
       const { canceled, state, canceledGroups: groups, key } = result;
       const message = entered ? hintOf(entered, result) : warning;
       if (message) {

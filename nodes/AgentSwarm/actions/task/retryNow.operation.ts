@@ -3,14 +3,11 @@ import {
   parseQueueId,
   RETRY_VERDICTS,
   retryKeyOf,
-  retryNow,
+  retryTasks,
   type RetryVerdict,
 } from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
-import { audit } from '../../audit';
-import { requireRedis } from '../../credentials';
-import { forEachItem, toOutput } from '../../itemResults';
-import { type Operation, Run } from '../../operation';
+import { itemOperation } from '../../operation';
 import { field } from '../../../shared/fields';
 import { behaviourOf } from '../../../shared/versions';
 import { readTarget, targetFields, targetOptions } from './target';
@@ -20,62 +17,38 @@ const fields = {
   options: field.options(targetOptions),
 };
 
-/** Maps each task key to its retry request, so that two items for the same task do not start two attempts. */
-type Requests = Map<string, Promise<RetryVerdict>>;
-
-export const retryNowOperation: Operation = {
+export const retryNowOperation = itemOperation({
   name: 'Retry Now',
   action: 'Retry task now',
   description: 'Skip the backoff delay of a task that is waiting for a retry',
   toolDescription:
     'Run the next attempt of a failed task that you dispatched now, instead of after its delay.',
   fields,
-  execute: (context) =>
-    toOutput(context, 'retried', async () => {
-      const withRedis = await requireRedis(context);
-      const target = readTarget(new Run(context, fields), withRedis, tokenIn);
-      const queues = new Map<string, Requests>();
-      const release = async (queueId: string, key: string) => {
-        const { verdicts } = await withRedis((redis) => retryNow(redis, queueId, [key]));
-        return verdicts.get(key) ?? 'unknown';
-      };
-      const results = await forEachItem(context, async (index) => {
-        const task = await target(index);
-        if (task === 'test') return outputOf(null, 'not_retrying');
-        if (task.isUnknown) return outputOf(null, 'unknown');
-        const key = await withRedis((redis) => retryKeyOf(redis, task));
-        const requests: Requests = queues.get(task.queueId) ?? new Map<string, never>();
-        const request = requests.get(key) ?? release(task.queueId, key);
-        queues.set(task.queueId, requests.set(key, request));
-        const verdict = await request;
-        const { json } = outputOf(
-          key,
-          verdict === 'unknown' && task.queued ? 'not_retrying' : verdict,
-        );
-        const { returnsQueue } = behaviourOf(context.getNode());
-        return {
-          json: {
-            ...json,
-            ...(returnsQueue && { queue: parseQueueId(task.queueId).queue }),
-          },
-        };
-      });
-      // Write one audit entry per queue. An entry per item could push all other entries out of the capped log.
-      for (const [queueId, requests] of queues) {
-        await audit(context, 'retry now', parseQueueId(queueId).queue, await summaryOf(requests));
-      }
-      return results;
-    }),
-};
+  done: 'retried',
+  prepare(run, withRedis) {
+    const target = readTarget(run, withRedis, tokenIn);
+    const { returnsQueue } = behaviourOf(run.context.getNode());
+    /** The request for each task, so that two items for the same task do not start two attempts. */
+    const requests = new Map<string, ReturnType<typeof retryTasks>>();
+    return async (index) => {
+      const task = await target(index);
+      if (task === 'test') return outputOf(null, 'not_retrying');
+      if (task.isUnknown) return outputOf(null, 'unknown');
+      const { queueId } = task;
+      const key = await withRedis((redis) => retryKeyOf(redis, task));
+      const name = JSON.stringify([queueId, key]);
+      const request = requests.get(name) ?? retryTasks(run.operator, queueId, [key]);
+      requests.set(name, request);
+      const verdict = (await request).verdicts.get(key) ?? 'unknown';
+      const { json } = outputOf(
+        key,
+        verdict === 'unknown' && task.queued ? 'not_retrying' : verdict,
+      );
+      return { json: { ...json, ...(returnsQueue && { queue: parseQueueId(queueId).queue }) } };
+    };
+  },
+});
 
 const outputOf = (key: string | null, verdict: RetryVerdict) => ({
   json: { key, released: isReleased(verdict), verdict, message: RETRY_VERDICTS[verdict] },
 });
-
-async function summaryOf(requests: Requests): Promise<object> {
-  const counts: Partial<Record<RetryVerdict, number>> = {};
-  for (const result of await Promise.allSettled(requests.values())) {
-    if (result.status === 'fulfilled') counts[result.value] = (counts[result.value] ?? 0) + 1;
-  }
-  return { keys: [...requests.keys()], ...counts };
-}

@@ -2,23 +2,22 @@ import { randomUUID } from 'node:crypto';
 
 import type { FC } from 'hono/jsx';
 
+import { cancelOneTask, cancelTasks } from '../../../actions/tasks';
 import { chunksOf } from '../../../core/chunks';
 import { RejectedError } from '../../../core/errors';
 import { counted, figure } from '../../../core/format';
 import { currentTime } from '../../../core/time';
 import type { RedisClient } from '../../../redis/client';
 import { readTask } from '../../../redis/taskRecord';
-import { cancelSwarm } from '../../../tasks/cancelSwarm';
-import { cancelQueried } from '../../../tasks/cancel';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import { Hidden, LinkButton } from '../ui/controls';
 import { Icon } from '../ui/icons';
 import { link, type Params } from '../ui/links';
 import { scopeOf, taskParams } from './address';
-import { auditedKeys, MORE_MAY_MATCH, type SelectedTasks, selectedTasks } from './selection';
+import { MORE_MAY_MATCH, type SelectedTasks, selectedTasks } from './selection';
 
-/** How many tasks are cancelled concurrently. */
+/** How many tasks are read concurrently. */
 const CHUNK = 100;
 const MAX_OPEN_CONFIRMATIONS = 20;
 
@@ -65,8 +64,11 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     const { queue = '', key = '' } = form;
     const stop = form.stop !== undefined;
     const task = { queueId: (await dashboard.queue(queue)).queueId, key, scope: scopeOf(form) };
-    await dashboard.audit({ act: 'cancel', by: context.get('user').name, queue, key, stop });
-    const { state, canceledGroups } = await withRedis((redis) => cancelQueried(redis, task, stop));
+    const { state, canceledGroups } = await cancelOneTask(
+      dashboard.operatorOf(context),
+      task,
+      stop,
+    );
     const text =
       state === 'canceled'
         ? 'The task was canceled.'
@@ -121,22 +123,9 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     const { queues, count: confirmed, isCapped, until } = confirmation;
     const stop = form.stop !== undefined;
     let canceled = 0;
-    for (const { queue, queueId, keys: selected } of queues) {
+    for (const { queueId, keys: selected } of queues) {
       const keys = await withRedis((redis) => unfinishedSince(redis, queueId, selected, until));
-      if (keys.length === 0) continue;
-      await dashboard.audit({
-        act: 'cancel',
-        by: context.get('user').name,
-        queue,
-        ...auditedKeys(keys),
-        stop,
-      });
-      for (const chunk of chunksOf(keys, CHUNK)) {
-        const results = await withRedis((redis) =>
-          Promise.all(chunk.map((key) => cancelSwarm(redis, { queueId, key }, { stop }))),
-        );
-        canceled += results.filter(({ state }) => state === 'canceled').length;
-      }
+      canceled += await cancelTasks(dashboard.operatorOf(context), queueId, keys, stop);
     }
     const caveats = [
       canceled < confirmed && `Skipped ${figure(confirmed - canceled)} that had already ended.`,

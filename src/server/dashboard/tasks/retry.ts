@@ -1,20 +1,13 @@
+import { retryQueue, retryTasks } from '../../../actions/tasks';
 import { counted } from '../../../core/format';
-import {
-  describeRetryNow,
-  retryNow,
-  type RetryNowResult,
-  retryQueueNow,
-  type RetryVerdict,
-} from '../../../tasks/retryNow';
+import { describeRetryNow, type RetryNowResult, type RetryVerdict } from '../../../tasks/retryNow';
 import type { App, Dashboard } from '../dashboard';
 import { backOf, NOTHING_SELECTED, readForm, readFormValues } from '../forms';
 import type { Notice } from '../frame';
-import { auditedKeys, MORE_MAY_MATCH, selectedTasks } from './selection';
-
-const act = 'retry now';
+import { MORE_MAY_MATCH, selectedTasks } from './selection';
 
 export function retryRoutes(app: App, dashboard: Dashboard): void {
-  const { onlyIfAllowed, withRedis } = dashboard;
+  const { onlyIfAllowed } = dashboard;
 
   app.post('/retry', onlyIfAllowed, async (context) => {
     const values = await readFormValues(context);
@@ -23,10 +16,8 @@ export function retryRoutes(app: App, dashboard: Dashboard): void {
     if (count === 0 && !values.has('all'))
       return dashboard.redirect(context, back, NOTHING_SELECTED);
     const results: RetryNowResult[] = [];
-    for (const { queue, queueId, keys } of queues) {
-      await dashboard.audit({ act, by: context.get('user').name, queue, ...auditedKeys(keys) });
-      results.push(await withRedis((redis) => retryNow(redis, queueId, keys)));
-    }
+    for (const { queueId, keys } of queues)
+      results.push(await retryTasks(dashboard.operatorOf(context), queueId, keys));
     return dashboard.redirect(context, back, noticeOf(results, isCapped));
   });
 
@@ -34,9 +25,8 @@ export function retryRoutes(app: App, dashboard: Dashboard): void {
   // tasks.
   app.post('/retry-queue', onlyIfAllowed, async (context) => {
     const form = await readForm(context);
-    const { queue, queueId } = await dashboard.queue(form.queue ?? '');
-    await dashboard.audit({ act, by: context.get('user').name, queue });
-    const result = await withRedis((redis) => retryQueueNow(redis, queueId));
+    const { queueId } = await dashboard.queue(form.queue ?? '');
+    const result = await retryQueue(dashboard.operatorOf(context), queueId);
     return dashboard.redirect(context, backOf(form), noticeOf([result], false));
   });
 }

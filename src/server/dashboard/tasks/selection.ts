@@ -57,7 +57,3 @@ function collect(
 
 export const MORE_MAY_MATCH =
   'More tasks may match than could be selected in one step: repeat the action.';
-
-/** Returns the audit log fields for a list of task keys, truncating a long list. */
-export const auditedKeys = (keys: readonly string[]): object =>
-  keys.length === 1 ? { key: keys[0] } : { count: keys.length, keys: keys.slice(0, 20) };
