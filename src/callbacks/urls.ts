@@ -166,7 +166,7 @@ export interface CallbackReport {
   readonly error?: string | undefined;
 }
 
-/** Decodes the `callbacks` field of a task hash. `lua/shared/scheduleCallbacks.lua` describes the format. */
+/** Decodes the `callbacks` field of a task hash. `scheduleCallbacks.lua` describes the format. */
 export function reportCallbacks(stored = '{}'): CallbackReport[] {
   const all = Object.entries(JSON.parse(stored) as Record<string, string>);
   return all.flatMap(([recipient, notified]) => {

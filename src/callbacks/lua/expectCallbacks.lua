@@ -8,7 +8,7 @@
 --   - `other`: the key does not belong to a task with this fingerprint
 --   - `delegated`, then the task's `delegated_to` and `first_seen`: call again with the successor's key
 --   - `registered`, then any recipients that were rejected because the task's recipient list is full
--- include callbacks/scheduleCallbacks
+-- include redis/scheduleCallbacks
 -- include redis/fingerprint
 local MAX = 16000
 local task = read_fields(KEY.task, 'state', 'fence', 'fingerprint', 'callbacks', 'successor', 'delegated_to', 'first_seen')

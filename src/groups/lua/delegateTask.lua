@@ -8,7 +8,7 @@
 -- ARG.passedOn: the callback recipients that were copied into the successor's message. `scheduleCallbacks.lua` moves
 --   the task's remaining recipients to the successor.
 -- Reply: 1, or 0 if this attempt no longer owns the task
--- include callbacks/scheduleCallbacks
+-- include redis/scheduleCallbacks
 -- include redis/fields
 -- The task hash lists group IDs up to `MAX_LISTED` characters. Further IDs go into a set, whose TTL exceeds the longest
 -- group deadline.

@@ -9,10 +9,10 @@
 --   2. the task's group membership ('' for none, or if the task is done or dead-lettered)
 --   3. the groups that the task fanned out
 -- include tasks/countEnd
--- include tasks/endTask
+-- include redis/endTask
 -- include redis/fields
 -- include tasks/publishOutcome
-local task = read_fields(KEY.task, 'state', 'outcome', 'group', 'owner', 'call', 'answers', 'callbacks', 'child_groups', 'retry_id')
+local task = read_fields(KEY.task, 'state', 'outcome', 'group', 'owner', 'child_groups', 'retry_id')
 local state, group, groups = task.state, task.group or '', task.child_groups or ''
 if not state and ARG.skipsUnknown then return {'unknown'} end
 if state == 'done' or state == 'dead_lettered' then return {state, '', groups} end
@@ -27,7 +27,7 @@ if state == 'canceled' then return {'already', group, groups} end
 if state == 'waiting' and task.group then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end
 redis.call('HDEL', KEY.task, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'envelope')
 publish_outcome(ARG.outcomes, state, task.owner, {'cancel', ARG.taskKey, '0', ''})
-end_task(KEY.task, task, 'canceled', ARG.ttlMs)
+end_task(KEY.task, 'canceled', {ttl = ARG.ttlMs})
 if state == 'retrying' and task.retry_id then
   redis.call('ZREM', KEY.retriesByKey, ARG.taskKey)
   redis.call('ZREM', KEY.retriesById, task.retry_id)

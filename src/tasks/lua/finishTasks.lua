@@ -13,8 +13,7 @@
 --     instead of the success
 --   - `outcome_settled`: the success is ignored, because another outcome was already applied or the execution skipped
 --     the task
--- include tasks/endTask
--- include redis/fields
+-- include redis/endTask
 -- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName
@@ -24,8 +23,7 @@ local replies, at = {}, ARG.finishes
 for i, key in ipairs(KEY.tasks) do
   local fence, fingerprint, is_end, message_id = ARGV[at], ARGV[at + 1], ARGV[at + 2] == 'ended', ARGV[at + 3]
   at = at + 4
-  local task = read_fields(key, 'state', 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'call',
-    'answers', 'callbacks', 'output')
+  local task = read_for_end(key, 'fingerprint', 'fence', 'outcome', 'not_done', 'reason', 'past', 'output')
   local outcome = task.outcome
   local is_other = is_other_content(task, fingerprint)
   if is_other and is_end and is_not_done(task, fence) then
@@ -51,13 +49,12 @@ for i, key in ipairs(KEY.tasks) do
     redis.call('HDEL', key, 'owner', 'lease_until', 'released', 'envelope', 'idle')
     if outcome or task.output then redis.call('HDEL', key, 'outcome', 'outcome_data', 'output') end
     if task.state ~= 'running' then redis.call('HDEL', key, 'failure', 'reason', 'error') end
-    -- Store the result before `end_task`, which takes a snapshot of the record for the callbacks.
     if task.output then
       set_automatic_result(key, task.output)
     elseif is_end and outcome ~= 'complete' and ARG.notReported then
       redis.call('HSET', key, 'result', ARG.notReported, 'result_source', 'missing')
     end
-    end_task(key, task, 'done', ARG.ttlMs)
+    end_task(key, 'done', {ttl = ARG.ttlMs, task = task})
     replies[i] = 'done'
   end
 end

@@ -1,7 +1,7 @@
 -- Marks a task's dead letter as published, and deletes the failure context, which the dead letter itself carries.
 --
 -- Reply: 1, or 0 if the task's state has changed in the meantime
--- include tasks/wakeWaiters
+-- include redis/wakeWaiters
 -- include redis/fields
 local task = read_fields(KEY.task, 'state', 'dead_id', 'call')
 if task.state ~= 'dead_lettered' or task.dead_id ~= ARG.deadId then return 0 end

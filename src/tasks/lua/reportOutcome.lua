@@ -28,7 +28,7 @@
 --   3. the task's group membership, if this call finished the task or it was already done
 -- include conversations/occupancy
 -- include tasks/countEnd
--- include tasks/endTask
+-- include redis/endTask
 -- include redis/fields
 -- include redis/fingerprint
 -- include tasks/history
@@ -36,7 +36,7 @@
 -- include tasks/publishOutcome
 -- include tasks/result
 local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'fingerprint', 'group', 'reason', 'owner', 'not_done', 'first_seen', 'call',
-  'answers', 'retry_id', 'callbacks', 'occupied', 'result_source')
+  'answers', 'retry_id', 'occupied', 'result_source')
 local state, group = task.state or '', task.group or ''
 if is_other_content(task, ARG.fingerprint) then return {'other', state} end
 if ARG.outcome == 'complete' and is_not_done(task, FINAL .. ARG.fence) then return {'interrupted', state} end
@@ -79,7 +79,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
   if state == 'waiting' and task.group then redis.call('SADD', KEY.pendingOutcomes, ARG.taskKey) end
   if state == 'dead_lettered' then add_note(KEY.task, 'dead-lettered: ' .. (task.reason or ''), true) end
   redis.call('HDEL', KEY.task, 'outcome', 'outcome_data', 'envelope', 'failure', 'reason', 'error')
-  end_task(KEY.task, task, 'done', ARG.ttlMs)
+  end_task(KEY.task, 'done', {ttl = ARG.ttlMs})
   count_end(task, ARG.taskKey, 'done')
   return {'recorded', state, group}
 end

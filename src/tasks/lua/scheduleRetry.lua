@@ -14,8 +14,7 @@
 -- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName
-local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'call', 'answers',
-  'callbacks', 'outcome_data')
+local task = read_fields(KEY.task, 'state', 'fence', 'outcome', 'retry_id', 'fingerprint', 'envelope', 'ids', 'answers', 'outcome_data')
 if task.state == ARG.to and task.retry_id == ARG.retryId then return 'retry_scheduled' end
 -- An execution that waits in memory can finish before this script moves its task to `waiting`. In that case return
 -- early, because `end_run` would discard the outcome that the execution has just reported.

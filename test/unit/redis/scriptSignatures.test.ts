@@ -88,3 +88,18 @@ test('no script reads a key by position, or an argument unless it is packed', ()
   });
   expect(positional).toEqual([]);
 });
+
+test('only end_task gives a task a final state', () => {
+  // `state` is also a field of groups, which have other states. A computed state may be final, so it is listed too.
+  const writesEnd = (call: string) =>
+    /['"]ended['"],|['"]state['"],(?!\s*'(running|opening|open|closed)')/.test(call);
+  const writes = files
+    .filter((file) => file.endsWith('.lua'))
+    .flatMap((file) =>
+      matches(textOf(`src/${file}`), /['"]HM?SET(NX)?['"],(.*,\n)*.*/g)
+        .filter(writesEnd)
+        .map((call) => `${basename(file)}: ${/state['"],\s*([^,)]+)/.exec(call)?.[1]}`),
+    );
+  // The signature of `scheduleRetry` limits `ARG.to` to `retrying` and `waiting`.
+  expect(writes.sort()).toEqual(['endTask.lua: state', 'scheduleRetry.lua: ARG.to']);
+});

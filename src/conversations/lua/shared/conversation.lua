@@ -35,7 +35,7 @@
 -- | run | the run that it was assigned to |
 -- | closed_at, forget_at | when it was finished, and when its record may expire |
 -- | canceled | set if it was cancelled while waiting |
--- include callbacks/scheduleCallbacks
+-- include redis/endTask
 local base, conversation_id = string.match(KEY.conversation, '^(.*}):conversation:(%x+)$')
 local DAY_MS = 86400000
 -- Base TTL of unfinished conversations and messages; the retention period is added to it. Running triggers renew the
@@ -107,9 +107,9 @@ local function end_message(name, state, callbacks)
   local run, retention = run_named(name), tonumber(conversation.retention)
   local key = task_key(run)
   redis.call('DEL', key)
-  redis.call('HSET', key, 'state', state, 'ended', int(now_ms), 'conversation', conversation_id, 'fingerprint', name)
-  redis.call('PEXPIRE', key, retention)
-  if callbacks then schedule_callbacks(key, callbacks) end
+  redis.call('HSET', key, 'conversation', conversation_id, 'fingerprint', name)
+  if callbacks then redis.call('HSET', key, 'callbacks', callbacks) end
+  end_task(key, state, {ttl = retention})
   redis.call('HSET', message_key(name), 'run', run)
   leave_mailbox(name, redis.call('HGET', message_key(name), 'position'))
   close_message(name, retention)

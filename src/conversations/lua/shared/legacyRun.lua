@@ -9,7 +9,7 @@ local function legacy_run(grace)
   local PUBLISH_GRACE_MS = 10000
   local key = conversation.chat_task
   local task = read_fields(key, 'state', 'lines', 'past_lines', 'conversation', 'outcome', 'outcome_data', 'published', 'lease_until',
-    'retry_at', 'callbacks')
+    'retry_at')
   if not task.lines or task.conversation then return false, function() end end
   local is_leased = task.state == 'running' and now_ms < (tonumber(task.lease_until) or 0)
   local has_succeeded = task.outcome == 'complete'
@@ -18,9 +18,8 @@ local function legacy_run(grace)
     -- The task succeeded, but its trigger stopped before marking it as done. Mark it here, because a redelivered
     -- message will not update this record.
     task.state = 'done'
-    redis.call('HSET', key, 'state', 'done', 'ended', int(now_ms))
     redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data')
-    if task.callbacks then schedule_callbacks(key, task.callbacks) end
+    end_task(key, 'done', {keeps_responses = true, wakes_later = true})
   end
   local returns = (task.state == 'retrying' or task.state == 'waiting') and task.published == '1' and now_ms < task.retry_at + grace
   -- If a retry is recorded in Redis but not yet published to RabbitMQ, wait for it only briefly. The trigger may have

@@ -1,16 +1,13 @@
 -- `withdraw(key)` cancels a conversation's task so that a new task can process the same messages (restart mode).
 -- The cancelled task sends no callbacks; the new task sends them instead.
--- include redis/clock
--- include redis/fields
+-- include redis/endTask
 local function withdraw(key)
-  local run = read_fields(key, 'callbacks', 'answers')
-  redis.call('HSET', key, 'state', 'canceled', 'ended', int(now_ms), 'withdrawn', 1)
-  redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'idle', 'answers', 'withdrawing')
-  if run.answers then redis.call('DEL', run.answers) end
-  if not run.callbacks then return end
-  local recipients = cjson.decode(run.callbacks)
+  local recipients = cjson.decode(redis.call('HGET', key, 'callbacks') or '{}')
   for recipient in pairs(recipients) do recipients[recipient] = 'passed on' end
-  redis.call('HSET', key, 'callbacks', cjson.encode(recipients))
+  if next(recipients) then redis.call('HSET', key, 'callbacks', cjson.encode(recipients)) end
+  redis.call('HSET', key, 'withdrawn', 1)
+  redis.call('HDEL', key, 'owner', 'lease_until', 'outcome', 'outcome_data', 'released', 'idle', 'withdrawing')
+  end_task(key, 'canceled', {wakes_later = true})
 end
 
 -- Whether a conversation's task can safely restart. It cannot if it has completed, has sent other tasks (they would be

@@ -23,7 +23,7 @@
 -- If the old task ended, its messages are added to the `past` list, which marks them as duplicates. If it never ended,
 -- its messages may still arrive and must not be dropped. For a dead-letter replay, the record also keeps its history
 -- and LLM usage, so that users see the earlier attempts and the total cost.
--- include tasks/endTask
+-- include redis/endTask
 -- include redis/fingerprint
 -- include tasks/history
 -- include tasks/messageName

@@ -11,7 +11,7 @@
 -- | canceled | the task was canceled |
 -- | lease_lost | another run holds the lease, or a different task has reused the key |
 -- | outcome_pending | a node reported an outcome, which must be applied instead of the execution's result |
--- include tasks/endTask
+-- include redis/endTask
 -- include redis/fields
 -- include redis/fingerprint
 local function end_run(key, task, fence, fingerprint, settled, ttl)
@@ -28,6 +28,6 @@ local function end_run(key, task, fence, fingerprint, settled, ttl)
   -- no unacked delivery from which the task could be recovered after a crash.
   if not task.envelope or outcome == 'complete' then redis.call('HDEL', key, 'lease_until', 'envelope') end
   if outcome ~= 'complete' then return nil end
-  end_task(key, task, 'done', ttl)
+  end_task(key, 'done', {ttl = ttl})
   return 'done'
 end
