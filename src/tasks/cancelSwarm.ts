@@ -5,14 +5,12 @@ import type { TaskName } from '../domain/task';
 import { haltGroup } from '../groups/cancel';
 import { unknownGroup } from '../groups/get';
 import { childGroupsOf } from '../groups/parent';
-import { GroupProgress } from '../groups/progress';
 import type { RedisClient } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { END_KEYS, RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask } from '../redis/taskRecord';
-import { keepIds } from './ids/idIndex';
-import { relist } from './lists/relist';
+import { afterEnd } from './afterEnd';
 
 /*
  * Cancellation walks down a swarm: from a task to the groups that it fanned out, and from each group to the children
@@ -143,16 +141,10 @@ async function cancelTree(
   if (reply === 'unknown') return undefined;
   const groups = await childGroupsOf(redis, { queueId, key }, childGroups);
   const canceledGroups = await abandonGroups(redis, groups, options);
-  // Update the progress of the cancelled task's group here. The trigger that processes a task normally does this, but
-  // the task may not have reached any trigger.
-  const child = parseMembership(membership);
-  if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, { queueId, key });
   if (reply === 'canceled' || reply === 'already') {
-    // Best effort: the task is canceled even if these index updates fail, and readers repair the task lists.
-    await Promise.allSettled([
-      keepIds(redis, { queueId, key }, REMEMBER_CANCELED_MS),
-      relist(redis, queueId, [key]),
-    ]);
+    // A canceled join task is counted when its message arrives: its group must not expire before that is published.
+    const child = parseMembership(membership);
+    await afterEnd(redis, { queueId, key, child, rememberedMs: REMEMBER_CANCELED_MS });
   }
   return {
     canceled: reply === 'canceled',

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 
+import { afterEnd } from './afterEnd';
 import { parseAcquireResult } from './leases';
 import { parseMembership } from '../domain/groups';
 import { isObject } from '../core/json';
@@ -49,8 +50,7 @@ export class PendingOutcomes {
       const reply = await takePendingOutcomeScript.run(redis, keys, args);
       if (reply[0] === 'nothing' || reply[0] === 'lease_held') return;
       if (reply[0] === 'count') {
-        const child = parseMembership(reply[1]);
-        if (child) await groupProgress.countTask(child, { queueId, key });
+        await afterEnd(redis, { queueId, key, child: parseMembership(reply[1]) }, groupProgress);
         isCounted = true;
         continue;
       }

@@ -2,8 +2,7 @@ import { formatError, ValidationError } from '../core/errors';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
-import type { LiveToken, TaskName } from '../domain/task';
-import { GroupProgress } from '../groups/progress';
+import type { LiveToken } from '../domain/task';
 import {
   type ExecutionEnd,
   plainResult,
@@ -17,8 +16,9 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { END_KEYS } from '../redis/scriptKeys';
-import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 import { relist } from './lists/relist';
+import { afterEnd } from './afterEnd';
+import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 
 /** Minimum TTL of the task record, in ms, when the task is ended by `reportOutcome.lua` rather than by a trigger. */
 const REMEMBER_MS = DAY_MS;
@@ -200,7 +200,7 @@ export function reportExecutionEndWithRetry(
   return retryWhileUnavailable(operation, { limitMs: REPORT_WAIT_MS });
 }
 
-/** Runs `reportOutcome.lua`, updates the task's group and list entry if needed, and returns the script's reply. */
+/** Runs `reportOutcome.lua`, applies the effects of the task's end if needed, and returns the script's reply. */
 export async function recordOutcome(
   redis: RedisClient,
   { queueId, key, fence, fingerprint }: LiveToken,
@@ -240,24 +240,10 @@ export async function recordOutcome(
     },
   );
   const [kind, before, membership] = reply;
-  await countEnd(redis, membership, { queueId, key });
-  // For a running task, the consumer that holds the lease updates the task lists. Otherwise update them here.
+  await afterEnd(redis, { queueId, key, child: parseMembership(membership) });
   if (kind === 'recorded' && before !== 'running')
     await relist(redis, queueId, [key]).catch(() => 0);
   return reply;
-}
-
-/**
- * Adds a finished task to its fan-out group's counts. A trigger normally does this, so this function is for tasks that
- * end while no trigger is processing them.
- */
-async function countEnd(
-  redis: RedisClient,
-  membership: string | undefined,
-  task: TaskName,
-): Promise<void> {
-  const child = parseMembership(membership);
-  if (child) await new GroupProgress(redis, { limitMs: 0 }).countTask(child, task);
 }
 
 function serializeOutput(output: StoredResult): string {

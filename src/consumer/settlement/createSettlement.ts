@@ -58,7 +58,7 @@ export interface SettlementPartOptions {
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   isOutage(): boolean;
   /** Called before a task is postponed because it found no n8n slot in which to wait for its children. */
-  lacksSlot(task: Task): void;
+  readonly lacksSlot: (task: Task) => void;
   /** Runs the job `callbacks` now. */
   sendCallbacks(): void;
 }
@@ -105,6 +105,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
   const waitLimitMs = roundDelay(settings.waitLimitMs);
   const waitingTasks = createWaitingTasks(options, waitLimitMs);
   const settlement = new Settlement({
+    redis,
     queue,
     queueId,
     workflow,
@@ -122,9 +123,9 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
     callbacks,
     waitLimitMs,
     declaredDelayMs: declaredDelayMs(settings),
-    decideNextState: (result, { task, attemptInfo }) => {
-      if (result.kind === 'retry_later' && result.needsSlot) options.lacksSlot(task);
-      return decideNextState(result, {
+    lacksSlot: options.lacksSlot,
+    decideNextState: (result, { task, attemptInfo }) =>
+      decideNextState(result, {
         task,
         attemptInfo,
         policy: settings.retry,
@@ -132,8 +133,7 @@ export function createSettlement(options: SettlementPartOptions): SettlementPart
         isEarly: releaseOf(task)?.cause === 'outage_ended',
         now: currentTime(),
         random: Math.random(),
-      });
-    },
+      }),
     hasDeadLetter: (id, orRemoved) =>
       retryWhileUnavailable(() => options.hasDeadLetter(id, orRemoved), {
         refused: 'wait',

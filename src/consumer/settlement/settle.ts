@@ -26,9 +26,12 @@ import { newWaitLimitId } from '../../messages/waitLimit';
 import { attemptEntry, failureContext } from './failureContext';
 import { deadLetter, type NextState, outageReleaseMs, WAIT_TIMEOUT } from './retryPolicy';
 import type { SettlementPublisher } from './settlementPublisher';
+import type { RedisClient } from '../../redis/client';
+import { afterEnd } from '../../tasks/afterEnd';
 import type { RecordResult, RetryRequest, TaskStateStore } from '../../tasks/taskState';
 
 interface SettlementOptions {
+  readonly redis: RedisClient;
   readonly taskState: TaskStateStore;
   readonly publisher: SettlementPublisher;
   readonly groupProgress: GroupProgress;
@@ -40,6 +43,8 @@ interface SettlementOptions {
   readonly declaredDelayMs: number;
   readonly workflow: WorkflowName;
   decideNextState(result: RunResult, leased: LeasedTask): NextState;
+  /** Called before a task is postponed because it found no n8n slot in which to wait for its children. */
+  lacksSlot(task: Task): void;
   /** Whether a dead letter is in the dead-letter queue. With `orRemoved`, also true if it was replayed or discarded. */
   hasDeadLetter(id: string, orRemoved: boolean): Promise<boolean>;
   /**
@@ -119,13 +124,13 @@ export class Settlement {
       // A node such as Task: Complete has stored an outcome in Redis, and this process has not seen it yet. Apply that
       // outcome instead of `next`. If the outcome has disappeared in the meantime, use `next` after all.
       const outcome = await this.options.taskState.pendingOutcome(task);
-      const decided = outcome ? this.options.decideNextState(outcome, leased) : next;
+      const decided = outcome ? this.decide(outcome, leased) : next;
       state = await this.record(leased, decided);
     }
     if (!state) return undefined;
     recorded?.();
     await state.publish?.();
-    await this.count(task);
+    await this.followUp(task);
     await over?.();
     ack(task.delivery.tag);
     return state.result;
@@ -138,7 +143,7 @@ export class Settlement {
     ack: Ack,
     hooks?: SettleHooks,
   ): Promise<SettleResult | undefined> {
-    return await this.settle(leased, this.options.decideNextState(result, leased), ack, hooks);
+    return await this.settle(leased, this.decide(result, leased), ack, hooks);
   }
 
   /**
@@ -182,7 +187,7 @@ export class Settlement {
       case 'duplicate': {
         const isRedundant = await taskState.isRedundantOriginal(task);
         // Report the task's end to its fan-out group again, in case a crash prevented the first report.
-        await this.count(task);
+        await this.followUp(task);
         ack(tag);
         return isRedundant ? REDUNDANT : { kind: 'dropped', state: found.state };
       }
@@ -196,7 +201,7 @@ export class Settlement {
       case 'dead_letter_unpublished': {
         const { deadLetterRecord } = found;
         await this.publishDeadLetter(task, deadLetterRecord);
-        await this.count(task);
+        await this.followUp(task);
         ack(tag);
         return { kind: 'dead_lettered', reason: deadLetterRecord.reason };
       }
@@ -208,7 +213,7 @@ export class Settlement {
           const failure = await this.failureOf(task, found, false);
           await this.publishDeadLetter(task, { deadId, reason, failure });
         }
-        await this.count(task);
+        await this.followUp(task);
         ack(tag);
         return isRedundant ? REDUNDANT : { kind: 'dropped', state: 'dead_lettered' };
       }
@@ -219,7 +224,7 @@ export class Settlement {
   async succeededAfterTimeout({ task, lease }: LeasedTask): Promise<void> {
     await this.options.taskState.finishAfterTimeout(task, lease);
     // Ignore errors: the task's end is reported again when its pending retry message arrives.
-    await this.count(task).catch(() => undefined);
+    await this.followUp(task).catch(() => undefined);
   }
 
   /**
@@ -265,17 +270,13 @@ export class Settlement {
     return { kind: 'dead_lettered', reason };
   }
 
-  /**
-   * Tells a task's callback recipients that the task has ended. If the task is a child or the join task of a fan-out
-   * group, also updates that group.
-   */
-  private async count(task: Task): Promise<void> {
+  /** Applies the effects of the task's end, if it has ended, and registers the delivery's callback recipients. */
+  private async followUp(task: Task): Promise<void> {
     const { child, key, delivery } = task;
-    const { groupProgress, callbacks, queueId } = this.options;
+    const { redis, groupProgress, callbacks, queueId } = this.options;
     await callbacks.expect(task);
-    if (child) await groupProgress.countTask(child, { queueId, key });
     const joined = joinedGroup(delivery.headers, key);
-    if (joined) await groupProgress.countJoin(joined, { queueId, key });
+    await afterEnd(redis, { queueId, key, child, joined }, groupProgress);
     await this.retireOriginal(task);
   }
 
@@ -283,6 +284,11 @@ export class Settlement {
   private retireOriginal(task: Task): Promise<void> | undefined {
     const release = releaseOf(task);
     return release && this.options.taskState.markOriginalRedundant(task, release);
+  }
+
+  private decide(result: RunResult, leased: LeasedTask): NextState {
+    if (result.kind === 'retry_later' && result.needsSlot) this.options.lacksSlot(leased.task);
+    return this.options.decideNextState(result, leased);
   }
 
   private async record(leased: LeasedTask, next: NextState): Promise<RecordedState> {
