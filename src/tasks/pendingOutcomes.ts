@@ -50,7 +50,8 @@ export class PendingOutcomes {
       const reply = await takePendingOutcomeScript.run(redis, keys, args);
       if (reply[0] === 'nothing' || reply[0] === 'lease_held') return;
       if (reply[0] === 'count') {
-        await afterEnd(redis, { queueId, key, child: parseMembership(reply[1]) }, groupProgress);
+        const ended = { queueId, key, child: parseMembership(reply[1]), rememberedMs: reply[2] };
+        await afterEnd(redis, ended, groupProgress);
         isCounted = true;
         continue;
       }
@@ -65,7 +66,7 @@ export class PendingOutcomes {
 type Reply =
   | [kind: 'nothing']
   | [kind: 'lease_held']
-  | [kind: 'count', membership: string]
+  | [kind: 'count', membership: string, ttlMs: number]
   | [
       kind: 'outcome_pending' | 'retry_unpublished' | 'dead_letter_unpublished',
       envelope: string,

@@ -1,4 +1,5 @@
 import { formatError, ValidationError } from '../core/errors';
+import { groupJoinedBy } from '../costs/swarms';
 import { parseMembership } from '../domain/groups';
 import { REPORT_WAIT_MS, retryWhileUnavailable } from '../core/retryWhileUnavailable';
 import { DAY_MS } from '../core/time';
@@ -16,7 +17,6 @@ import type { RedisClient, WithRedis } from '../redis/client';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { END_KEYS } from '../redis/scriptKeys';
-import { relist } from './lists/relist';
 import { afterEnd } from './afterEnd';
 import { discardResult, type PreparedResult, prepareOutput, prepareResult } from './storeResult';
 
@@ -54,6 +54,7 @@ export interface ReportResult {
 type Reply = [
   kind: 'recorded' | 'already' | 'stale' | 'other' | 'interrupted',
   before: string,
+  /** Only if the task is done. Empty if it belongs to no group. */
   membership?: string,
 ];
 
@@ -203,7 +204,7 @@ export function reportExecutionEndWithRetry(
 /** Runs `reportOutcome.lua`, applies the effects of the task's end if needed, and returns the script's reply. */
 export async function recordOutcome(
   redis: RedisClient,
-  { queueId, key, fence, fingerprint }: LiveToken,
+  token: LiveToken,
   outcome: TaskOutcome,
   {
     deletesResponses,
@@ -216,6 +217,7 @@ export async function recordOutcome(
   } = {},
 ): Promise<Reply> {
   const { keys } = redis;
+  const { queueId, key, fence, fingerprint } = token;
   const data = serializeOutcome(outcome);
   const reply = await reportOutcomeScript.run(
     redis,
@@ -239,10 +241,15 @@ export async function recordOutcome(
       output: output && serializeOutput(output),
     },
   );
-  const [kind, before, membership] = reply;
-  await afterEnd(redis, { queueId, key, child: parseMembership(membership) });
-  if (kind === 'recorded' && before !== 'running')
-    await relist(redis, queueId, [key]).catch(() => 0);
+  const [kind, , membership] = reply;
+  if (membership === undefined) return reply;
+  await afterEnd(redis, {
+    queueId,
+    key,
+    child: parseMembership(membership),
+    joined: groupJoinedBy(token),
+    rememberedMs: kind === 'recorded' ? REMEMBER_MS : undefined,
+  });
   return reply;
 }
 

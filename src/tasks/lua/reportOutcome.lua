@@ -64,7 +64,7 @@ if ARG.outcome == 'complete' or (ARG.outcome == 'ended' and not is_current) then
       set_automatic_result(KEY.task, ARG.output)
       is_taken = true
     end
-    return {is_taken and 'recorded' or 'already', state == 'done' and state or 'complete', state == 'done' and group or ''}
+    return {is_taken and 'recorded' or 'already', state == 'done' and state or 'complete', state == 'done' and group or nil}
   end
   redis.call('HDEL', KEY.task, 'output')
   if ARG.data ~= '' and ARG.outcome == 'complete' then redis.call('HSET', KEY.task, 'result', ARG.data) end

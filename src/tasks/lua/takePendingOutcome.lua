@@ -12,7 +12,7 @@
 -- | outcome_pending envelope fence outcome outcome_data attempt_info | settle this outcome |
 -- | retry_unpublished envelope retry_id delay_ms attempt_info | publish the retry again |
 -- | dead_letter_unpublished envelope dead_id reason failure | publish the dead letter again |
--- | count group | the task has ended; count it in its group |
+-- | count group ttl_ms | the task has ended; apply the effects of its end |
 -- | lease_held | another process is settling the task |
 -- | nothing | the task is settled, and was removed from the set |
 -- include tasks/attemptInfo
@@ -24,7 +24,7 @@ local has_outcome = task.outcome and (state == 'waiting' or state == 'running')
 local is_unpublished = task.published == '0' and (state == 'retrying' or state == 'dead_lettered')
 if not envelope or not (has_outcome or is_unpublished) then
   local has_ended = state == 'done' or state == 'dead_lettered' or state == 'canceled'
-  if has_ended and task.group and not ARG.isCounted then return {'count', task.group} end
+  if has_ended and task.group and not ARG.isCounted then return {'count', task.group, redis.call('PTTL', KEY.task)} end
   redis.call('SREM', KEY.pendingOutcomes, ARG.taskKey)
   return {'nothing'}
 end
