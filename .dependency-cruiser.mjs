@@ -57,6 +57,11 @@ export default {
       { path: '^nodes/internals/context\\.ts$' },
     ),
     rule(
+      'cli-does-not-import-the-dashboard',
+      { path: '^src/cli/' },
+      { path: '^src/server/dashboard/' },
+    ),
+    rule(
       'consumer-subfolders-are-independent',
       { path: '^src/consumer/([^/]+)/' },
       { path: '^src/consumer/', pathNot: '^src/consumer/$1/' },

@@ -291,7 +291,7 @@ export {
 } from './monitoring/missingInternals';
 export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
 export {
-  ALERT_TYPES,
+  ALERT_TYPES_OF_1_2 as ALERT_TYPES,
   type MonitorEvent,
   monitorSchema,
   type MonitorSettings,

@@ -188,8 +188,9 @@ export {
   recordMissingInternals,
 } from './monitoring/missingInternals';
 export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
+export { ALERT_TYPES, PROBLEMS } from './monitoring/problems/catalog';
 export {
-  ALERT_TYPES,
+  ALERT_TYPES_OF_1_2,
   type MonitorEvent,
   monitorSchema,
   type MonitorSettings,

@@ -2,6 +2,7 @@ import { type INodeTypeDescription, NodeConnectionTypes } from 'n8n-workflow';
 
 import { manualPage } from '../../credentials/manual';
 import { monitorSchema } from '../../src/internal';
+import { alertChoices } from '../shared/alertChoices';
 import { swarmCredentials } from '../shared/credentials';
 import { field, propertiesOf } from '../shared/fields';
 import { MINUTE_MS } from '../shared/parameters';
@@ -16,53 +17,11 @@ const watchFor = field.choices(
   'Alerts that start the workflow, once when they fire and once when they are resolved',
   {
     choices: {
-      [ALL_ALERTS]: ['All Alerts', 'Remove this entry to watch only the alerts that you select'],
-      budget_almost_used: ['Budget Almost Exhausted', '80% of a daily or monthly budget is spent'],
-      budget_used_up: [
-        'Budget Exhausted',
-        'A daily or monthly budget is spent, or has rejected an LLM request',
+      [ALL_ALERTS]: [
+        'All Alerts',
+        'Remove this entry to watch only the alerts that you select. In node version 3, select Missing n8n Internal and Trigger Failed separately.',
       ],
-      callbacks_failed: [
-        'Callbacks Failed',
-        'A callback ran out of retries, got HTTP 410 or was dropped',
-      ],
-      dead_letters: [
-        'Dead Letters',
-        'Tasks were dead-lettered, other than those that a user stopped',
-      ],
-      lanes_exhausted: [
-        'Lanes Exhausted',
-        'No spill lane is available for the backlog of a tenant or key',
-      ],
-      no_consumers: [
-        'No Consumers',
-        'Tasks are waiting in a queue without a consumer. A queue listed in Queues needs one even when empty. Paused queues are exempt.',
-      ],
-      outage: ['Outage', 'Consecutive executions fail because an upstream service is unavailable'],
-      rabbitmq_unavailable: [
-        'RabbitMQ Unavailable',
-        'The server does not respond or rejects the login',
-      ],
-      rate_limit_blocked: [
-        'Rate Limit Blocked',
-        'A rate limit is blocked by the provider for minutes, is paused, or is listed in Rate Limits but does not exist',
-      ],
-      rate_limit_used_up: [
-        'Rate Limit Exhausted',
-        '90% of a daily limit is used, or requests keep waiting while at least half of a per-minute limit is used',
-      ],
-      redis_unavailable: ['Redis Unavailable', 'The server does not respond or rejects the login'],
-      resume_failed: [
-        'Resume Failed',
-        'Executions that wait at Run in Parallel are not resumed when their tasks end',
-      ],
-      stalled: ['Stalled', 'A queue has waiting tasks and consumers, but makes no progress'],
-      tasks_too_old: ['Tasks Too Old', 'Tasks have waited longer than Max Task Age'],
-      too_many_tasks: ['Too Many Tasks', 'A queue exceeds Max Waiting Tasks'],
-      topology_missing: [
-        'Topology Missing',
-        'A trigger needs a queue or exchange that is missing, and is not allowed to declare it',
-      ],
+      ...alertChoices,
     },
     default: [ALL_ALERTS],
   },
@@ -71,7 +30,7 @@ const watchFor = field.choices(
 const options = field.options({
   alertAfterSeconds: field.number(
     'Alert After (Seconds)',
-    'How long a problem must last before its alert fires. Alerts for dead letters, outages, budgets, callbacks and topology fire immediately. Stalled and some rate limit alerts have their own delays.',
+    'How long a problem must last before its alert fires. Alerts for dead letters, outages, budgets, callbacks, topology and n8n internals fire immediately. Stalled and some rate limit alerts have their own delays.',
     { max: 86_400, default: DEFAULTS.beginMs / 1000 },
   ),
   checkIntervalSeconds: field.number('Check Interval (Seconds)', 'Time between checks', {

@@ -2,6 +2,7 @@ import type { IDataObject, IRun, ITriggerFunctions, ITriggerResponse } from 'n8n
 
 import {
   ALERT_TYPES,
+  ALERT_TYPES_OF_1_2,
   checkAlertsNow,
   checkBroker,
   checkRedis,
@@ -189,7 +190,7 @@ export function readMonitorSettings(context: ITriggerFunctions): MonitorSettings
   };
   const fields = [...propertiesOf(retiredFields), ...monitorTriggerDescription.properties];
   return toSettings(monitorSchema, fields, values, (take) => ({
-    watch: take('watch', (chosen) => ([chosen].flat().includes(ALL_ALERTS) ? ALERT_TYPES : chosen)),
+    watch: take('watch', (chosen) => expandAll(context, chosen)),
     queues: take('queues', toNames),
     rateLimits: take('rateLimits', toNames),
     depth: take('maxWaitingTasks'),
@@ -202,6 +203,16 @@ export function readMonitorSettings(context: ITriggerFunctions): MonitorSettings
     fullMs: take('rateLimitUsedUpAfterMinutes', MINUTE_MS),
     everyMs: take('checkIntervalSeconds', 1000),
   }));
+}
+
+/** Replaces All Alerts with the alerts that it stands for in the node's version, and keeps the other choices. */
+function expandAll(context: ITriggerFunctions, chosen: unknown): unknown {
+  const choices: unknown[] = [chosen].flat();
+  if (!choices.includes(ALL_ALERTS)) return chosen;
+  if (behaviourOf(context.getNode()).watchesEveryAlert) return ALERT_TYPES;
+  return [
+    ...new Set([...ALERT_TYPES_OF_1_2, ...ALERT_TYPES.filter((type) => choices.includes(type))]),
+  ];
 }
 
 /** Splits a comma-separated string into names. An array, which an expression may return, is passed through. */

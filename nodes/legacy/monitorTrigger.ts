@@ -1,3 +1,4 @@
+import { alertChoices } from '../shared/alertChoices';
 import { type FrozenForm, ifSet, inSettings } from './frozenForm';
 
 const ALERTS_OF_VERSION_1 = [
@@ -16,24 +17,7 @@ const ALERTS_OF_VERSION_1 = [
 export const MONITOR_TRIGGER: FrozenForm = {
   watch: {
     default: ALERTS_OF_VERSION_1,
-    choices: [
-      'budget_almost_used',
-      'budget_used_up',
-      'callbacks_failed',
-      'dead_letters',
-      'lanes_exhausted',
-      'no_consumers',
-      'outage',
-      'rabbitmq_unavailable',
-      'rate_limit_blocked',
-      'rate_limit_used_up',
-      'redis_unavailable',
-      'resume_failed',
-      'stalled',
-      'tasks_too_old',
-      'too_many_tasks',
-      'topology_missing',
-    ],
+    choices: Object.keys(alertChoices),
     newDefault: {
       since: 'watchesBudgets',
       value: [...ALERTS_OF_VERSION_1, 'budget_almost_used', 'budget_used_up'],

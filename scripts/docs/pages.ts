@@ -4,6 +4,7 @@ import { renderCredentials } from './credentials';
 import { renderGuarantees } from './errors';
 import { renderLicences } from './licences';
 import { renderNodePages } from './nodes/nodePages';
+import { renderMonitoring } from './problems';
 
 /** Text that a template produces for a missing value. */
 const MISSING_VALUE = /^.*(\bundefined\b|\bNaN\b|\[object Object\]).*$/m;
@@ -19,6 +20,7 @@ export function renderPages(): Map<string, string> {
     ['reference/credentials.md', renderCredentials()],
     ['reference/cli.md', renderCli()],
     ['background/guarantees.md', renderGuarantees()],
+    ['operations/monitoring.md', renderMonitoring()],
     ['reference/licences.md', renderLicences()],
     ...renderBenchmarks(),
   ]);

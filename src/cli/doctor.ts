@@ -5,20 +5,18 @@ import { type Command, InvalidArgumentError } from 'commander';
 
 import { decodeFile } from '../messages/body';
 import { formatError, isAgentSwarmError, messageOf } from '../core/errors';
+import { PROBLEMS } from '../monitoring/problems/catalog';
+import { ProblemFinder } from '../monitoring/problems/finder';
+import { collectSnapshot, type Snapshot } from '../monitoring/snapshot';
 import { withRedis } from '../redis/client';
-import { type KnownClusters, knownClusters } from '../queues/clusters';
-import { type QueuePause, readPause } from '../queues/controls';
 import { currentQueues, registeredQueues, type RegisteredQueue } from '../queues/queues';
-import { readStartFailures } from '../queues/startFailures';
-import { activityFindings } from './doctor/activity';
 import { type Finding, Findings, LEVELS } from './doctor/findings';
 import { brokerFindings } from './doctor/rabbitmq';
-import { claimFindings, findForeignQueues, redisFindings } from './doctor/redis';
-import { internalsFindings, startFindings } from './doctor/internals';
-import { lackingQueueFindings } from './doctor/lackingQueues';
+import { claimFindings, redisFindings } from './doctor/redis';
 import { lostTaskFindings } from './doctor/lostTasks';
+import { queueFindings, taskCountFindings } from './doctor/queues';
 import { formatFindings } from './doctor/report';
-import { sharedQueueFindings } from './doctor/sharedQueues';
+import { spillLaneFindings } from './doctor/spillLanes';
 import {
   type Environment,
   type Exit,
@@ -73,48 +71,41 @@ function readEnvironment(file: string): Flags['n8nEnv'] {
 async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   const [broker, settings] = serverSettings(flags, env);
   let queues: readonly RegisteredQueue[] = [];
-  let clusters: KnownClusters = {};
-  let foreign: ReadonlySet<string> = new Set();
-  const pauses = new Map<string, QueuePause | undefined>();
-  const findings: Finding[] = [];
+  const snapshot = await collectSnapshot(settings, { ...broker, managementUrl: '' });
+  const findings = [...problemFindings(snapshot), ...queueFindings(snapshot)];
   const run = async (check: string, source: string, find: () => Promise<Finding[]>) => {
     try {
       findings.push(...(await find()));
     } catch (error) {
       if (!isAgentSwarmError(error)) throw error;
-      findings.push({ level: 'problem', check, message: formatError(error), source });
+      const message = formatError(error);
+      const isReported = Object.values(snapshot.sources).some(
+        (one) => one?.ok === false && one.error === message,
+      );
+      if (!isReported) findings.push({ level: 'problem', check, message, source });
     }
   };
   await run('redis', 'Redis', () =>
     withRedis(settings, async (redis) => {
       queues = await registeredQueues(redis);
-      clusters = await knownClusters(redis);
-      for (const { queueId } of queues) pauses.set(queueId, await readPause(redis, queueId));
-      foreign = await findForeignQueues(redis, queues);
-      const failures = await readStartFailures(redis, broker.vhost);
-      const ofRedis = await redisFindings(redis, currentQueues(queues));
-      return [
-        ...startFindings(failures),
-        // Drop the "unused key prefix" finding if a trigger has recorded a start failure under this prefix, which shows
-        // that the prefix is correct.
-        ...ofRedis.filter(({ check }) => check !== 'redis_prefix' || failures.length === 0),
-        ...(await internalsFindings(redis)),
-      ];
+      const found = await redisFindings(redis, currentQueues(queues));
+      // Drop the "unused key prefix" finding if a trigger has recorded a start failure under this prefix, which shows
+      // that the prefix is correct.
+      return found.filter(
+        ({ check }) => check !== 'redis_prefix' || !snapshot.startFailures?.length,
+      );
     }),
   );
   const own = queues.filter(({ vhost }) => vhost === broker.vhost);
-  await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, clusters, foreign, pauses));
+  await run('rabbitmq', 'RabbitMQ', () => brokerFindings(broker, own, snapshot.queues));
   if (own.length > 0) {
-    await run('queue_tasks', 'Redis', () => activityFindings(broker, settings));
+    await run('queue_tasks', 'Redis', () =>
+      withRedis(settings, (redis) => taskCountFindings(redis, snapshot)),
+    );
     await run('lost_tasks', 'RabbitMQ', () =>
       withRedis(settings, (redis) => lostTaskFindings(broker, redis, own)),
     );
-    await run('spill_lanes', 'RabbitMQ', () =>
-      withRedis(settings, (redis) => lackingQueueFindings(broker, redis, currentQueues(own))),
-    );
-    await run('shared_queue', 'Redis', () =>
-      withRedis(settings, (redis) => sharedQueueFindings(redis, own)),
-    );
+    await run('spill_lanes', 'RabbitMQ', () => spillLaneFindings(broker, currentQueues(own)));
     await run('claim_ttl', 'RabbitMQ', () =>
       withRedis(settings, (redis) => claimFindings(broker, redis, currentQueues(own))),
     );
@@ -122,6 +113,16 @@ async function diagnose(flags: Flags, env: Environment): Promise<Finding[]> {
   const { n8nEnv = { env, source: 'environment variables' }, workers } = flags;
   findings.push(...n8nFindings(n8nEnv.env, n8nEnv.source, currentQueues(queues), workers));
   return findings.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
+}
+
+/** Reports the current problems for which the catalogue names a check. */
+function problemFindings(snapshot: Snapshot): Finding[] {
+  const found = new Findings('Redis: reports from n8n processes');
+  for (const problem of new ProblemFinder().find(snapshot)) {
+    const { doctor } = PROBLEMS[problem.type];
+    if (doctor) found.addProblem(problem, doctor);
+  }
+  return found.all;
 }
 
 /** The default `--concurrency` of an n8n worker. */

@@ -6,8 +6,7 @@ import type * as ServerModule from '../server/server';
 import { notJson, parseBody, readTextFile } from '../messages/body';
 import { ValidationError } from '../core/errors';
 import type { Json } from '../core/json';
-import type { SignIn } from '../server/dashboard/proxies';
-import type { ListenAddress } from '../server/server';
+import type { ListenAddress, SignIn } from '../server/server';
 import {
   formatJson,
   formatLines,

@@ -1,24 +1,26 @@
 import { type Command, InvalidArgumentError } from 'commander';
 
+import { counted, duration } from '../core/format';
 import { sleep } from '../core/retryWhileUnavailable';
 import { durationIn, numberIn } from '../core/values/numbers';
 import { formatUsage, priceListWarning } from '../costs/format';
-import { describeResumeProblem } from '../monitoring/resumeHealth';
-import type { QueueSnapshot, RateLimitSnapshot, Snapshot } from '../monitoring/snapshot';
-import { describePause, pausedSince } from '../queues/controls';
-import { listNames } from '../queues/missingTopology';
-import { SHORTAGE_REMEDIES } from '../queues/spillLanes';
-import { observeQueues } from '../server/dashboard/observation';
-import { ProblemFinder } from '../server/dashboard/problems';
+import { datedTextOf } from '../monitoring/problems/catalog';
+import { type Problem, ProblemFinder } from '../monitoring/problems/finder';
+import {
+  collectSnapshot,
+  type QueueSnapshot,
+  type RateLimitSnapshot,
+  type Snapshot,
+  withDetails,
+} from '../monitoring/snapshot';
+import { queueStatus, rateLimitStatus } from '../monitoring/statusLabels';
 import {
   QUEUE_COLUMN_ORDER,
   QUEUE_COLUMNS,
   queueCounts,
-  queueStatus,
-  rateLimitStatus,
-} from '../server/dashboard/statusLabels';
-import { duration, sentence } from '../core/format';
-import type { Status } from '../server/dashboard/watcher';
+  readTaskCounts,
+  type TaskCounts,
+} from '../tasks/lists/queueCounts';
 import {
   type Cell,
   formatJson,
@@ -36,6 +38,12 @@ interface Flags extends ServerFlags {
   readonly json?: boolean;
 }
 
+interface Status {
+  readonly snapshot: Snapshot;
+  readonly taskCounts: ReadonlyMap<string, TaskCounts> | undefined;
+  readonly problems: readonly Problem[];
+}
+
 /** Registers `agent-swarm top`. */
 export function addTopCommand(program: Command, terminal: Terminal): void {
   const command = program
@@ -51,12 +59,13 @@ export function addTopCommand(program: Command, terminal: Terminal): void {
     let before: Snapshot | undefined;
     const finder = new ProblemFinder();
     do {
-      const observation = await observeQueues(broker, redis);
-      const status = { ...observation, problems: finder.find(observation) };
+      const seen = await collectSnapshot(redis, broker);
+      const [snapshot, taskCounts] = await withDetails(seen, redis, readTaskCounts);
+      const status = { snapshot, taskCounts, problems: finder.find(snapshot) };
       if (flags.json) terminal.out(formatJson(toJson(status)));
       else print(formatStatus(status, before));
       if (flags.once) return;
-      before = status.snapshot;
+      before = snapshot;
       await sleep(flags.every * 1000, stopped);
     } while (!stopped?.aborted);
   });
@@ -72,9 +81,13 @@ function toJson(status: Status) {
   const queues = status.snapshot.queues.map((queue) => ({
     ...queue,
     status: queueStatus(queue, status.problems).label,
-    tasks: queueCounts(queue, status),
+    tasks: queueCounts(queue, status.taskCounts),
   }));
-  return { ...status.snapshot, queues };
+  const problems = status.problems.map((problem) => {
+    const { type, severity, of, name, hint } = problem;
+    return { type, severity, of, name, text: datedTextOf(problem), hint };
+  });
+  return { ...status.snapshot, queues, problems };
 }
 
 /**
@@ -83,39 +96,35 @@ function toJson(status: Status) {
  * @param before the previous snapshot, used to calculate rates
  */
 function formatStatus(status: Status, before?: Snapshot): string {
-  const { at, sources, queues, rateLimits, today, timeZone, resumeProblem } = status.snapshot;
+  const { at, sources, queues, rateLimits, today, timeZone } = status.snapshot;
   const states = Object.entries(sources).map(([name, source]) =>
     source ? `${name} ${source.ok ? 'ok' : 'UNAVAILABLE'}` : `${name} not configured`,
   );
-  const errors = Object.values(sources).flatMap((one) => (one && !one.ok ? [one.error] : []));
   return formatLines([
     `agent-swarm top  ${at.toISOString()}  ${states.join(', ')}`,
-    ...errors,
+    ...(sources.management?.ok === false ? [sources.management.error] : []),
     ...(today ? [`LLM usage today (${timeZone}): ${formatUsage(today)}`] : []),
     ...priceListWarning(today),
-    ...(resumeProblem ? [`${describeResumeProblem(resumeProblem)} ${resumeProblem.hint}`] : []),
-    ...queues.flatMap(({ queue, paused, consumers }) =>
-      paused ? [`${pausedSince(queue, paused)} ${describePause(paused, consumers)}`] : [],
-    ),
-    ...queues.flatMap(({ queue, outage }) =>
-      outage ? [`OUTAGE of "${queue}" since ${outage.since}: ${outage.error}`] : [],
-    ),
-    ...queues.flatMap(({ queue, missing }) =>
-      missing ? [`MISSING for "${queue}": ${listNames(missing.names)}. ${missing.reason}`] : [],
-    ),
-    ...queues.flatMap(({ queue, laneShortage }) =>
-      laneShortage ? [`NO SPILL LANE for "${queue}". ${SHORTAGE_REMEDIES[laneShortage]}`] : [],
-    ),
-    ...status.problems.flatMap(({ alert, text, hint, cause }) => {
-      const reason = sentence(cause?.cause ?? '');
-      if (alert === 'trigger_failed') return `${text} ${reason} ${hint}`;
-      return alert === 'failing' ? `${text} Last error: ${reason}` : [];
-    }),
+    ...problemLines(status.problems),
     // Without Redis, neither queues nor rate limits are known.
     ...(sources.redis.ok
       ? ['', ...queueTable(status, before), '', ...rateLimitTable(rateLimits, queues)]
       : []),
   ]);
+}
+
+/** More problems, such as the budgets of many tenants, would push the tables off the screen. */
+const MAX_PROBLEMS = 8;
+
+function problemLines(problems: readonly Problem[]): string[] {
+  const lines = problems
+    .slice(0, MAX_PROBLEMS)
+    .flatMap((problem) => [
+      `${problem.severity.toUpperCase().padEnd(8)} ${datedTextOf(problem)}`,
+      `         -> ${problem.hint}`,
+    ]);
+  const more = problems.length - MAX_PROBLEMS;
+  return more > 0 ? [...lines, `${counted(more, 'more problem')}: see --json.`] : lines;
 }
 
 type Column = readonly [title: string, cell: (queue: QueueSnapshot) => Cell];
@@ -134,7 +143,7 @@ function queueTable(status: Status, before: Snapshot | undefined): string[] {
     ['STATUS', (queue) => queueStatus(queue, status.problems).label],
     ...QUEUE_COLUMN_ORDER.map((column): Column => [
       QUEUE_COLUMNS[column].toUpperCase(),
-      (queue) => queueCounts(queue, status)[column],
+      (queue) => queueCounts(queue, status.taskCounts)[column],
     ]),
     ['CONSUMERS', ({ consumers }) => consumers],
     ['OLDEST', ({ oldest }) => (oldest === undefined ? undefined : `${Math.round(oldest)}s`)],

@@ -1,6 +1,7 @@
 import { z } from 'zod/v4';
 
 import { UnavailableError } from '../core/errors';
+import type { CauseCount } from '../domain/failures';
 import type { Delivery } from '../domain/message';
 import { ClosedError, sleep } from '../core/retryWhileUnavailable';
 import { readSettings } from '../core/validation';
@@ -320,15 +321,6 @@ export function matcher(filter: DeadLetterFilter): (deadLetter: DeadLetterSummar
 
 /** The number of dead letters for each value of a field, most frequent value first. */
 export type Counts = Readonly<Record<string, number>>;
-
-/** The number of dead letters that share a cause. `cause` can be passed as a filter to select them. */
-export interface CauseCount {
-  readonly cause: string;
-  readonly count: number;
-  /** ISO timestamps of the first and the last failure; null if unknown. */
-  readonly first: string | null;
-  readonly last: string | null;
-}
 
 const FIELDS = ['reason', 'intent', 'tenant', 'error'] as const;
 

@@ -111,3 +111,12 @@ function refusalOf({ httpStatus: status, code, message, retryAfterMs }: RunError
   const codes = code === undefined ? [] : [code];
   return readRefusal({ status, codes, texts: [message], hasWait: retryAfterMs !== undefined });
 }
+
+/** The number of dead letters that share a cause. `cause` can be passed as a filter to select them. */
+export interface CauseCount {
+  readonly cause: string;
+  readonly count: number;
+  /** ISO timestamps of the first and the last failure; null if unknown. */
+  readonly first: string | null;
+  readonly last: string | null;
+}

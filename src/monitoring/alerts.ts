@@ -1,11 +1,13 @@
 import ms from 'ms';
 
-import type { MonitorEvent, MonitorSettings } from './settings';
+import { ALERT_TYPES_OF_1_2, type MonitorEvent, type MonitorSettings } from './settings';
 import type { RedisSettings } from '../domain/settings';
 import { withRedis } from '../redis/client';
 import { luaScript, pairsOf } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
-import { type AlertCheck, checkRules, type Condition, deletedCheck, isWatched } from './alertRules';
+import { checkRules, goneCheck, isWatched } from './alertRules';
+import { type AlertType, type Check, fullTextOf } from './problems/catalog';
+import type { Condition } from './problems/kind';
 import type { Snapshot } from './snapshot';
 
 /** An alert rule's current condition, and when that condition began (monotonic clock, in ms). */
@@ -67,32 +69,31 @@ export class AlertEvaluator {
     now: number,
   ): AlertChanges {
     const { settings, before } = this;
-    const checks = checkRules(snapshot, settings, { snapshot: before, notes: known.notes });
+    const checks = checkRules(snapshot, settings, { previous: before, notes: known.notes });
     const checked = new Set(checks.map(({ id }) => id));
-    const missing = [...new Set([...known.firing.keys(), ...known.notes.keys()])].filter(
-      (id) => snapshot.sources.redis.ok && !checked.has(id),
-    );
-    const isDeleted = (id: string) => known.firing.has(id) && isWatched(id, settings);
+    const missing = [...new Set([...known.firing.keys(), ...known.notes.keys()])]
+      .filter((id) => snapshot.sources.redis.ok && !checked.has(id))
+      .flatMap((id) => goneCheck(id) ?? []);
+    const isGone = (check: Check<AlertType>) =>
+      known.firing.has(check.id) && isWatched(check, settings);
     const pending = new Map<string, PendingAlert>();
-    const changes = [...checks, ...missing.filter(isDeleted).map(deletedCheck)].flatMap(
-      (check): AlertChange[] => {
-        const { id, condition, beginMs = settings.beginMs } = check;
-        const updated = updatePendingAlert(this.pending.get(id), condition, now);
-        if (!updated) return [];
-        pending.set(id, updated);
-        const firingSince = known.firing.get(id);
-        const times = { beginMs, endMs: settings.endMs };
-        const status = evaluateAlert(updated, firingSince !== undefined, now, times);
-        if (!status) return [];
-        const at = Math.round(snapshot.at.getTime() - (now - updated.since));
-        const since = firingSince ?? at;
-        const resolvedAt = status === 'resolved' ? Math.max(at, since) : undefined;
-        return [{ status, id, since, event: toEvent(check, since, resolvedAt) }];
-      },
-    );
+    const changes = [...checks, ...missing.filter(isGone)].flatMap((check): AlertChange[] => {
+      const { id, condition, beginMs = settings.beginMs } = check;
+      const updated = updatePendingAlert(this.pending.get(id), condition, now);
+      if (!updated) return [];
+      pending.set(id, updated);
+      const firingSince = known.firing.get(id);
+      const times = { beginMs, endMs: settings.endMs };
+      const status = evaluateAlert(updated, firingSince !== undefined, now, times);
+      if (!status) return [];
+      const at = Math.round(snapshot.at.getTime() - (now - updated.since));
+      const since = firingSince ?? at;
+      const resolvedAt = status === 'resolved' ? Math.max(at, since) : undefined;
+      return [{ status, id, since, event: toEvent(check, since, resolvedAt) }];
+    });
     this.pending = pending;
     this.before = snapshot;
-    const dropped = missing.filter((id) => !isDeleted(id));
+    const dropped = missing.filter((check) => !isGone(check)).map(({ id }) => id);
     return {
       changes: [...changes, ...dropped.map((id) => ({ status: 'dropped' as const, id, since: 0 }))],
       notes: new Map(
@@ -105,8 +106,13 @@ export class AlertEvaluator {
 }
 
 /** Builds the event that the workflow receives. `firingSince` and `resolvedAt` are Unix time in ms. */
-export function toEvent(check: AlertCheck, firingSince: number, resolvedAt?: number): MonitorEvent {
-  const { text, alert, of, name, tenant, period, vhost, value, limit, hint } = check;
+export function toEvent(
+  check: Check<AlertType>,
+  firingSince: number,
+  resolvedAt?: number,
+): MonitorEvent {
+  const text = fullTextOf(check);
+  const { type: alert, of, name, tenant, period, vhost, value, limit, hint } = check;
   const isResolved = resolvedAt !== undefined;
   const lasted = isResolved ? resolvedAt - firingSince : 0;
   return {
@@ -117,7 +123,7 @@ export function toEvent(check: AlertCheck, firingSince: number, resolvedAt?: num
     name,
     ...(tenant !== undefined && { tenant }),
     ...(period && { period }),
-    vhost,
+    vhost: vhost || null,
     began_at: new Date(firingSince).toISOString(),
     ended_at: isResolved ? new Date(resolvedAt).toISOString() : null,
     lasted_seconds: isResolved ? lasted / 1000 : null,
@@ -171,6 +177,7 @@ const exchangeAlertsScript = luaScript(__dirname, 'exchangeAlerts', {
     changes: lua.list({
       status: lua.choice<AlertChange['status']>(),
       id: lua.text,
+      field: lua.text,
       since: lua.numeral,
       event: lua.text,
     }),
@@ -180,6 +187,15 @@ const exchangeAlertsScript = luaScript(__dirname, 'exchangeAlerts', {
       [firing: string[], notes: string[], events: string[], createdAt: string, key: string]
     >(),
 });
+
+/**
+ * Returns the hash field that exists while an alert is firing. Release 1.2.0 deletes each `since:` field whose type it
+ * does not know, so a newer alert in such a field would fire again after every check by that release.
+ *
+ * @compat 1.2.0 data
+ */
+const firingFieldOf = (id: string): string =>
+  `${ALERT_TYPES_OF_1_2.some((type) => id.startsWith(`${type}:`)) ? 'since' : 'firing'}:${id}`;
 
 /** Stores a monitor's alert state in Redis, where all processes of an n8n installation share it. */
 export class AlertStore {
@@ -208,6 +224,7 @@ export class AlertStore {
       notes: [...notes].map(([id, text]) => ({ id, text })),
       changes: changes.map(({ event, ...change }) => ({
         ...change,
+        field: firingFieldOf(change.id),
         event: event ? JSON.stringify(event) : '',
       })),
     };

@@ -1,5 +1,8 @@
+import { sum } from '../core/format';
 import { DOLLAR } from '../domain/usage';
 import { TIME_BOUNDS_MS } from '../domain/task';
+import { checkProblems, PROBLEM_TYPES, PROBLEMS } from './problems/catalog';
+import { DEFAULT_THRESHOLDS } from './problems/thresholds';
 import {
   type Counts,
   modelOf,
@@ -38,13 +41,8 @@ export function metricsText(
     const up = result && +result.ok;
     page.gauge('source_up', 'Whether the data source is reachable: 1 or 0', { source }, up);
   }
-  page.gauge(
-    'resume_failed',
-    'Whether executions waiting at Run in Parallel fail to resume: 1 or 0',
-    {},
-    snapshot.sources.redis.ok ? +(snapshot.resumeProblem !== undefined) : undefined,
-  );
-  for (const queue of snapshot.queues) writeQueue(page, queue, snapshot.sources.redis.ok);
+  if (snapshot.sources.redis.ok) writeProblems(page, snapshot);
+  for (const queue of snapshot.queues) writeQueue(page, queue);
   for (const one of snapshot.rateLimits) writeRateLimit(page, one, priceOf(one.name, prices));
   for (const one of snapshot.models) writeModel(page, one);
   return page.text;
@@ -69,11 +67,22 @@ export function unusedPrices(
   return `--price: no rate limit or model is named ${unused.join(', ')}. Rate limits: ${known}.`;
 }
 
-function writeQueue(
-  page: MetricsPage,
-  { queue, vhost, counts, ...seen }: QueueSnapshot,
-  isKnown: boolean,
-): void {
+/** Writes the gauges of the catalogue. A gauge whose name starts with `queue_` has a sample for each queue. */
+function writeProblems(page: MetricsPage, snapshot: Snapshot): void {
+  for (const type of PROBLEM_TYPES) {
+    const { metric, description: help } = PROBLEMS[type];
+    if (!metric) continue;
+    const { name, isValue } = metric;
+    const samples = checkProblems([type], { snapshot, settings: DEFAULT_THRESHOLDS }).map(
+      ({ name: queue, vhost = '', condition, value = 0 }) =>
+        [{ queue, vhost }, isValue ? value : +(condition === 'problem')] as const,
+    );
+    if (name.startsWith('queue_')) for (const sample of samples) page.gauge(name, help, ...sample);
+    else page.gauge(name, help, {}, sum(samples.map(([, value]) => value)));
+  }
+}
+
+function writeQueue(page: MetricsPage, { queue, vhost, counts, ...seen }: QueueSnapshot): void {
   const labels = { queue, vhost };
   const gauge = (name: string, help: string, value: number | undefined) =>
     page.gauge(name, help, labels, value);
@@ -90,27 +99,11 @@ function writeQueue(
     'Tasks at a Wait node or awaiting a retry',
     seen.now && (seen.now.suspended ?? 0) + seen.now.retrying,
   );
-  const lanesHelp = 'Whether spill lanes were exhausted in the last two minutes: 1 or 0';
-  gauge(
-    'queue_lanes_exhausted',
-    lanesHelp,
-    isKnown ? +(seen.laneShortage !== undefined) : undefined,
-  );
   gauge('queue_in_flight', 'Tasks delivered to consumers and not yet acknowledged', seen.inFlight);
   gauge('queue_consumers', 'Consumers', seen.consumers);
   gauge('queue_dead_letters', 'Tasks in the dead-letter queue', seen.deadLetters);
-  const outageHelp = 'Whether the circuit breaker is open after consecutive failures: 1 or 0';
-  gauge('queue_outage', outageHelp, isKnown ? +(seen.outage !== undefined) : undefined);
-  const pausedHelp = 'Whether the queue is paused: 1 or 0';
-  gauge('queue_paused', pausedHelp, isKnown ? +(seen.paused !== undefined) : undefined);
   const limitHelp = 'Whether a rate limit that its tasks use is blocked or paused: 1 or 0';
-  gauge('queue_rate_limited', limitHelp, isKnown ? +(seen.isRateLimited === true) : undefined);
-  const missingHelp = 'Queues and exchanges that are missing and that the trigger cannot declare';
-  gauge(
-    'queue_topology_missing',
-    missingHelp,
-    isKnown ? (seen.missing?.names.length ?? 0) : undefined,
-  );
+  gauge('queue_rate_limited', limitHelp, +(seen.isRateLimited === true));
   const ageHelp =
     'Age of the most recently started task, or of the oldest task in a backlog. Requires a consumer';
   gauge('queue_oldest_seconds', ageHelp, seen.oldest);
@@ -118,7 +111,7 @@ function writeQueue(
   // Export unset counters as 0. Prometheus needs an earlier sample to see an increase, so the first crash, for example,
   // would otherwise raise no alert.
   const count = (name: string, help: string, from: string) =>
-    page.counter(name, help, labels, isKnown ? (counts[from] ?? 0) : undefined);
+    page.counter(name, help, labels, counts[from] ?? 0);
   count('tasks_received_total', 'Deliveries, including duplicates and retries', 'received');
   count('tasks_runs_total', 'Executions started', 'runs');
   count('tasks_done_total', 'Tasks completed', 'done');
@@ -130,11 +123,10 @@ function writeQueue(
   count('tasks_crashes_total', 'Leases that expired because their process crashed', 'crashes');
   // Export the `canceled_by_user` series even at 0. Alert rules use its increase to ignore tasks that a user stopped,
   // and Prometheus can only compute an increase from an earlier sample.
-  const stopped: Counts = isKnown ? { 'dead:canceled_by_user': 0 } : {};
-  for (const [reason, dead] of withPrefix({ ...stopped, ...counts }, 'dead:')) {
+  for (const [reason, dead] of withPrefix({ 'dead:canceled_by_user': 0, ...counts }, 'dead:')) {
     page.counter('tasks_dead_lettered_total', 'Tasks dead-lettered', { ...labels, reason }, dead);
   }
-  for (const reason of isKnown ? ['expired', 'gone', 'dropped'] : []) {
+  for (const reason of ['expired', 'gone', 'dropped']) {
     const failed = counts[`callbacks_failed:${reason}`] ?? 0;
     page.counter(
       'callbacks_failed_total',

@@ -5,8 +5,9 @@ import { maintainHistory } from '../costs/history';
 import { bookAbandonedRequests } from '../costs/inFlight';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { withRedis, withRedisOf } from '../redis/client';
-import { alertIdOf, checkRules } from './alertRules';
+import { checkRules } from './alertRules';
 import { type AlertChange, AlertEvaluator, type AlertState, AlertStore, toEvent } from './alerts';
+import { problemIdOf } from './problems/kind';
 import { sourceResultOf, collectSnapshot, type Snapshot } from './snapshot';
 
 export interface Servers {
@@ -45,7 +46,7 @@ export interface MonitorStart {
 /** How long other processes may need to reconnect to a restarted Redis, in ms. */
 const RECONNECT_MS = 10_000;
 
-const REDIS_UNAVAILABLE = alertIdOf('redis_unavailable', 'redis');
+const REDIS_UNAVAILABLE = problemIdOf('redis_unavailable', 'redis');
 
 /**
  * Polls queues, rate limits and servers, and emits an event when an alert starts firing and when it is resolved.
@@ -228,7 +229,7 @@ export async function checkAlertsNow(
   servers: Servers,
 ): Promise<{ readonly alerts: readonly MonitorEvent[]; readonly checks: number }> {
   const snapshot = await takeSnapshot(servers);
-  const checks = checkRules(snapshot, settings, { notes: new Map() });
+  const checks = checkRules(snapshot, settings);
   const problems = checks.filter(({ condition, beginMs }) => condition === 'problem' && !beginMs);
   const now = snapshot.at.getTime();
   return { alerts: problems.map((check) => toEvent(check, now)), checks: checks.length };

@@ -161,7 +161,3 @@ async function hasOverdueExecution(
   const records = await Promise.all(groups.map((id) => readGroupRecord(redis, id, 'waiting')));
   return records.some(({ waiting }) => waiting !== undefined);
 }
-
-/** Formats a resume problem for the alert and for the `doctor` and `top` commands. */
-export const describeResumeProblem = ({ message }: ResumeProblem): string =>
-  `Executions waiting at Run in Parallel are not resumed when their tasks finish, but only later by n8n's timer. ${message.replace(/\.?$/, '.')}`;

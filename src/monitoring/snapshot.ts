@@ -1,4 +1,5 @@
 import { isAgentSwarmError, UnavailableError, formatError } from '../core/errors';
+import { sum } from '../core/format';
 import type { LaneShortage } from '../domain/events';
 import { laneOf } from '../domain/names';
 import type { RateLimitLimits, RateLimitState } from '../domain/rateLimits';
@@ -28,6 +29,8 @@ import { type QueueState, readQueueState } from '../queues/queueState';
 import { readSpillLanes } from '../queues/spillLanes';
 import { readStartFailures, type StartFailure } from '../queues/startFailures';
 import { workflowsOf } from '../queues/queueWorkflows';
+import { readQueueMinutes } from './minutes';
+import { type MissingInternal, readMissingInternals } from './missingInternals';
 import { readResumeProblem, type ResumeProblem } from './resumeHealth';
 
 /** Lifetime counters of a queue or rate limit, keyed by the field names that the Lua scripts write. */
@@ -83,6 +86,7 @@ export interface QueueSnapshot extends Pick<
    * tasks that are still in RabbitMQ are assumed to be as old as the most recently started task. See `ageOfOldest`.
    */
   readonly oldest?: number | undefined;
+  readonly doneLastHour?: number | undefined;
   readonly counts: Counts;
 }
 
@@ -164,6 +168,7 @@ export interface Snapshot {
   readonly resumeProblem?: ResumeProblem | undefined;
   /** Triggers that failed to start. Absent while Redis is unavailable. */
   readonly startFailures?: readonly StartFailure[];
+  readonly missingInternals?: readonly MissingInternal[];
 }
 
 export interface ModelSnapshot extends Pick<QueueSnapshot, 'queue' | 'vhost'>, ModelName {
@@ -216,7 +221,7 @@ export async function collectSnapshot(
       const { queueId, queue, vhost, replacedBy, workflows, outage, counts } = one;
       const { dead, work } = queuesOf(one);
       const own = known?.queues.get(queue);
-      const ready = own && sum(work.map((name) => known?.queues.get(name)?.ready));
+      const ready = own && sum(work.map((name) => known?.queues.get(name)?.ready ?? 0));
       const spill = spillLanesOf(one);
       // Pick the fields explicitly to leave out the trigger's settings, because `top --json` prints the whole snapshot.
       return {
@@ -229,14 +234,17 @@ export async function collectSnapshot(
         paused: one.paused,
         missing: one.missing,
         counts,
+        doneLastHour: one.doneLastHour,
         ready,
-        spilled: own && sum(spill.map((name) => known?.queues.get(name)?.ready)),
+        spilled: own && sum(spill.map((name) => known?.queues.get(name)?.ready ?? 0)),
         laneShortage: one.laneShortage,
         missingLane: wantedLanesOf(one).find(
           (name) => known && !known.queues.has(name) && !known.hidden.has(name),
         ),
         consumers: own?.consumers,
-        inFlight: management?.ok ? sum(work.map((name) => management.value.get(name))) : undefined,
+        inFlight: management?.ok
+          ? sum(work.map((name) => management.value.get(name) ?? 0))
+          : undefined,
         now: one.now,
         deadQueue: dead,
         deadLetters: known?.queues.get(dead)?.ready,
@@ -257,10 +265,19 @@ export async function collectSnapshot(
   };
 }
 
-const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: true } : result);
+/** Reads more from Redis to go with a snapshot. If that fails, the returned snapshot reports Redis as unavailable. */
+export async function withDetails<T>(
+  snapshot: Snapshot,
+  settings: RedisSettings,
+  read: (redis: RedisClient, queues: Snapshot['queues']) => Promise<T>,
+): Promise<[snapshot: Snapshot, details?: T]> {
+  const { queues, sources } = snapshot;
+  if (!sources.redis.ok) return [snapshot];
+  const redis = await sourceResultOf(withRedis(settings, (client) => read(client, queues)));
+  return redis.ok ? [snapshot, redis.value] : [{ ...snapshot, sources: { ...sources, redis } }];
+}
 
-const sum = (all: readonly (number | undefined)[]): number =>
-  all.reduce<number>((total, one) => total + (one ?? 0), 0);
+const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: true } : result);
 
 /**
  * Returns the names of the overflow queues that a trigger is configured to use. The list is empty unless the trigger
@@ -311,23 +328,13 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
   return await withTimeout(DEADLINE_MS, reading, timeout);
 }
 
-type KnownQueue = RegisteredQueue &
-  Pick<
-    QueueSnapshot,
-    'counts' | 'workflows' | 'outage' | 'paused' | 'now' | 'missing' | 'laneShortage'
-  >;
+type KnownQueue = RegisteredQueue & Omit<QueueSnapshot, 'deadQueue'>;
 
-interface RedisFigures {
+interface RedisFigures extends Omit<Snapshot, 'at' | 'sources' | 'queues' | 'models'> {
   readonly queues: readonly KnownQueue[];
   readonly clusters: KnownClusters;
-  readonly rateLimits: readonly RateLimitSnapshot[];
   /** Lifetime LLM usage, keyed by queue ID and model. */
   readonly totals: ReadonlyMap<string, StoredUsage>;
-  readonly budgets: readonly BudgetUse[];
-  readonly resumeProblem?: ResumeProblem | undefined;
-  readonly startFailures?: readonly StartFailure[];
-  readonly timeZone?: string;
-  readonly today?: UsageReport | undefined;
 }
 
 const NO_FIGURES: RedisFigures = {
@@ -352,7 +359,7 @@ async function readRedis(
   return {
     queues: await Promise.all(
       queues.map(async (one) => {
-        const [counts, workflows, outage, now, missing, lanes, paused] = await Promise.all([
+        const [counts, workflows, outage, now, missing, lanes, paused, hour] = await Promise.all([
           readCounts(redis, keys.counts(one.queueId)),
           workflowsOf(redis, one.queueId),
           readOutage(redis, one.queueId),
@@ -360,9 +367,10 @@ async function readRedis(
           readMissingTopology(redis, one.queueId),
           readSpillLanes(redis, one.queueId),
           readPause(redis, one.queueId),
+          readQueueMinutes(redis, one.queueId, 60),
         ]);
-        const laneShortage = lanes.shortage;
-        return { ...one, counts, workflows, outage, paused, now, missing, laneShortage };
+        const derived = { laneShortage: lanes.shortage, doneLastHour: sum(hour.done) };
+        return { ...one, counts, workflows, outage, paused, now, missing, ...derived };
       }),
     ),
     clusters: await knownClusters(redis),
@@ -378,6 +386,7 @@ async function readRedis(
     budgets: await readCurrentBudgets(redis, BUDGET_SHARE, maxBudgets),
     resumeProblem: await readResumeProblem(redis),
     startFailures: await readStartFailures(redis, vhost),
+    missingInternals: await readMissingInternals(redis),
     timeZone,
     today: await readToday(redis, timeZone),
   };

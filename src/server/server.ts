@@ -18,6 +18,8 @@ import { trustsEverybody } from './dashboard/proxies';
 import { type DashboardOptions, dashboardRoutes } from './dashboard/routes';
 import type { Passwords } from './dashboard/session';
 
+export type { SignIn } from './dashboard/proxies';
+
 export interface ServerOptions {
   readonly broker: BrokerSettings;
   readonly redis: RedisSettings;

@@ -94,7 +94,7 @@ const send = (queue: string, name: string, count: number) =>
 
 test.each([
   ['a few tasks wait for their retry', 4, /The last \d+ attempts in/],
-  ['the failures amount to an outage', 20, /Every task in/],
+  ['the failures amount to an outage', 20, /keep failing/],
 ])(
   'after a wrong API key is fixed, Retry now finishes all tasks when %s',
   async (_when, count, title) => {

@@ -231,7 +231,7 @@ test('on-call.json posts a dead letter and its cause to a chat, and posts again 
   await plain.publish('orders', { task_id: 'o1', intent: 'order.placed', ref: 'pg:orders/1' });
   await witness.waitFor(() => bodiesOf('chat').length === 2, 120_000);
   const [began, ended] = bodiesOf('chat');
-  expect(began?.text).toMatch(/^🔴 Dead letters in queue "orders\.dead": 1\./);
+  expect(began?.text).toMatch(/^🔴 Queue "orders" has 1 dead letter\./);
   expect(began?.text).toMatch(/\n• order\.placed · pg:orders\/1 · execution_failed · .*422/);
-  expect(ended?.text).toMatch(/^🟢 Resolved after .*"orders\.dead"/);
+  expect(ended?.text).toMatch(/^🟢 Resolved after .*"orders" has \d dead letter/);
 });

@@ -157,15 +157,41 @@ test.concurrent(
 );
 
 test.concurrent(
-  'a trigger with a wrong password fails to start until the password is corrected',
+  'a trigger with a wrong password fails to start, and raises an alert, until the password is corrected',
   async () => {
+    const { api } = world.n8n;
+    const options = { checkIntervalSeconds: 1, alertAfterSeconds: 0, resolveAfterSeconds: 0 };
+    const monitor = {
+      ...triggerNode(world.credentials, ''),
+      type: 'n8n-nodes-agent-swarm.agentSwarmMonitorTrigger',
+      parameters: { queues: 'login', options },
+    };
+    const watching = await api.createWorkflow(chain('alerts', [monitor]));
+    await api.activate(watching);
+    const alert = (status: string) =>
+      eventually(`The ${status} alert`, async () =>
+        (await api.executions({ workflowId: watching.id }))
+          .map(({ data }) => data?.resultData.runData.Trigger?.[0]?.data?.main?.[0]?.[0]?.json)
+          .find(
+            (one) =>
+              one?.alert === 'trigger_failed' && one.name === 'login' && one.status === status,
+          ),
+      );
+
     const credentials = await credentialsWith({ password: 'wrong' });
     const { workflow, error } = await failToPublish('login', triggerNode(credentials, 'login'));
     expect(error).toContain('rejected the login');
     await expect(world.n8n.api.activate(workflow)).rejects.toThrow('rejected the login');
+    expect(await alert('firing')).toMatchObject({
+      of: 'queue',
+      text: expect.stringMatching(/in workflow "login" failed to start\. .*rejected the login/),
+      hint: expect.stringContaining('the cause is fixed'),
+    });
     await correct(credentials.agentSwarmApi);
     await untilStarted(workflow);
     await expectTaskToRun('login');
+    expect((await alert('resolved'))?.text).toContain('no longer reports a failed start');
+    await api.deactivate(watching.id);
   },
 );
 

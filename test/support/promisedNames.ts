@@ -16,7 +16,8 @@ import { RUN_IN_PARALLEL } from '../../nodes/legacy/runInParallel';
 import { TRIGGER } from '../../nodes/legacy/trigger';
 import { versionsWith } from '../../nodes/shared/versions';
 import { agentSwarm } from '../../src/cli/program';
-import { ALERT_TYPES, monitorSchema } from '../../src/monitoring/settings';
+import { ALERT_TYPES, PROBLEMS } from '../../src/monitoring/problems/catalog';
+import { monitorSchema } from '../../src/monitoring/settings';
 import type { AgentSwarmError } from '../../src/core/errors';
 import { groupSchema } from '../../src/domain/groups';
 import {
@@ -275,13 +276,14 @@ async function commands(words: readonly string[] = []): Promise<string[]> {
   return [name, ...[...options, ...variables].map((one) => `${name} ${one}`), ...all.flat()];
 }
 
-/** Extracts the metric names from the source code, because they cannot be listed at run time. */
+/** Lists the metric names. Those outside the catalogue cannot be listed at run time, and come from the source code. */
 export const metricNames = () => [
   ...new Set(
     textOf('src/monitoring/metrics.ts').match(
       /(?<=')(?:source|queue|tasks|callbacks|rate_limit|tenant|model|wait|run)_\w+(?=')/g,
     ),
   ),
+  ...Object.values(PROBLEMS).flatMap(({ metric }) => metric?.name ?? []),
 ];
 
 /**

@@ -3,7 +3,6 @@ import { dirname, join, resolve } from 'node:path';
 
 import { renderPages } from '../../scripts/docs/pages';
 import { agentSwarm } from '../../src/cli/program';
-import { ALERT_TYPES } from '../../src/monitoring/settings';
 import { referenceSchema } from '../../src/domain/reference';
 import { anchorsIn, fencedBlocks } from '../support/markdown';
 import { PAGES, textOf } from '../support/pages';
@@ -136,7 +135,6 @@ const doctor = readdirSync(join(ROOT, 'src/cli/doctor'))
 
 test.each<[what: string, page: string, names: readonly string[]]>([
   ['reasons of dead letters', 'docs/reference/formats.md', matchesIn(reasons, /'(\w+)'/g)],
-  ['alerts', 'docs/operations/monitoring.md', ALERT_TYPES],
   ['metrics', 'docs/operations/monitoring.md', metricNames()],
   [
     'checks',

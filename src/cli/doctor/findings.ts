@@ -1,3 +1,6 @@
+import { datedTextOf } from '../../monitoring/problems/catalog';
+import type { Wording } from '../../monitoring/problems/kind';
+
 export const LEVELS = ['problem', 'warning', 'unknown', 'ok'] as const;
 
 /**
@@ -31,5 +34,13 @@ export class Findings {
     { source = this.source, ...more }: Partial<Pick<Finding, 'hint' | 'source' | 'queue'>> = {},
   ): void {
     this.all.push({ level, check, message: text, ...more, source });
+  }
+
+  /** Adds a problem of the catalogue, with its text and remedy. */
+  addProblem(
+    wording: Wording,
+    { level, check, ...more }: Pick<Finding, 'level' | 'check'> & { readonly source?: string },
+  ): void {
+    this.add(level, check, datedTextOf(wording), { hint: wording.hint, ...more });
   }
 }

@@ -4,44 +4,31 @@ import { consumerTimeout } from '../../consumer/setup/registeredSettings';
 import { formatError, ValidationError } from '../../core/errors';
 import { UNDELIVERABLE } from '../../domain/names';
 import type { BrokerSettings } from '../../domain/settings';
+import type { QueueSnapshot } from '../../monitoring/snapshot';
 import { type BrokerSnapshot, readQueueSnapshots } from '../../rabbitmq/brokerState';
 import { checkManagement } from '../../rabbitmq/check';
 import { ManagementApi, type QueueSettings, type Topology } from '../../rabbitmq/managementApi';
-import type { KnownClusters } from '../../queues/clusters';
-import { describePause, howToResume, pausedSince, type QueuePause } from '../../queues/controls';
-import {
-  howToMove,
-  queuesOf,
-  queuesOfCluster,
-  type RegisteredQueue,
-  spillLanesOf,
-  listDeadLettersCommand,
-} from '../../queues/queues';
+import { queuesOf, type RegisteredQueue, spillLanesOf } from '../../queues/queues';
 import { formatDuration } from '../options';
 import { type Definitions, toDefinitions } from '../topology';
 import { type Finding, Findings, type Level } from './findings';
 
 /**
- * Checks RabbitMQ's version, queues, timeouts and topology.
+ * Checks RabbitMQ's version, timeouts and topology.
  *
- * @param registered the queues that triggers consume in this virtual host. Queues of other RabbitMQ clusters that share
- *   the same Redis are ignored.
- * @param foreign IDs of the queues that receive messages from external publishers
+ * @param seen the snapshot's queues, which leave out other virtual hosts and RabbitMQ clusters that share the Redis
  */
 export async function brokerFindings(
   settings: BrokerSettings,
   registered: readonly RegisteredQueue[],
-  clusters: KnownClusters,
-  foreign: ReadonlySet<string> = new Set(),
-  pauses: ReadonlyMap<string, QueuePause | undefined> = new Map(),
+  seen: readonly QueueSnapshot[],
 ): Promise<Finding[]> {
   const found = new Findings('RabbitMQ: AMQP');
-  const names = registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]);
-  const snapshot = await readQueueSnapshots(settings, new Set([...names, UNDELIVERABLE]));
-  const { cluster } = snapshot.broker;
-  const queues = queuesOfCluster(registered, cluster, settings.hosts, clusters);
+  const queues = registered.filter(({ queueId }) => seen.some((one) => one.queueId === queueId));
+  const foreign = new Set(seen.filter(({ counts }) => counts.foreign).map((one) => one.queueId));
+  const names = [...queues.map(({ queue }) => queue), UNDELIVERABLE];
+  const snapshot = await readQueueSnapshots(settings, new Set(names));
   checkVersion(snapshot, found);
-  for (const queue of queues) checkQueue(queue, pauses.get(queue.queueId), snapshot, found);
   const lost = snapshot.queues.get(UNDELIVERABLE)?.ready ?? 0;
   if (lost > 0) {
     const text = `${lost} messages in ${UNDELIVERABLE}: their queue was missing when they were due.`;
@@ -69,50 +56,6 @@ function checkVersion({ broker: { version, cluster } }: BrokerSnapshot, found: F
   else {
     const problem = `${text} Its quorum queues can lose messages when they dead-letter them.`;
     found.add('problem', 'rabbitmq_version', problem, { hint: 'Upgrade to 3.10 or newer.' });
-  }
-}
-
-function checkQueue(
-  registered: RegisteredQueue,
-  pause: QueuePause | undefined,
-  { queues, hidden }: BrokerSnapshot,
-  found: Findings,
-): void {
-  const { queue, replacedBy } = registered;
-  const { dead, work } = queuesOf(registered);
-  const consumers = queues.get(queue)?.consumers;
-  const ready = work.reduce((sum, name) => sum + (queues.get(name)?.ready ?? 0), 0);
-  if (hidden.has(queue)) {
-    found.add('unknown', 'queue_consumers', `The user has no permission for queue "${queue}".`, {
-      hint: 'Grant the user read, configure or write permission on the queue.',
-    });
-  } else if (replacedBy !== undefined && !consumers) {
-    // The trigger has moved to another queue, so it is no problem if the old queue has been deleted.
-    if (consumers === undefined) return;
-    const text = `The trigger of queue "${queue}" now consumes "${replacedBy}". Ready messages: ${ready}.`;
-    const hint = ready > 0 ? howToMove(queue, replacedBy) : 'Delete the queue if it is not needed.';
-    found.add(ready > 0 ? 'warning' : 'ok', 'queue_left', text, { hint });
-  } else if (consumers === undefined) {
-    found.add('warning', 'queue_missing', `Queue "${queue}" no longer exists.`, {
-      hint: 'If the queue is still needed, check that its workflow is published and its trigger has started.',
-    });
-  } else if (pause) {
-    const text = `${pausedSince(queue, pause)} ${describePause(pause, consumers)} Ready messages: ${ready}.`;
-    found.add('warning', 'queue_paused', text, { hint: howToResume(queue) });
-  } else if (consumers === 0) {
-    const text = `Queue "${queue}" has no consumer. Ready messages: ${ready}.`;
-    found.add('warning', 'queue_consumers', text, {
-      hint: 'Check that n8n is running and the workflow is published.',
-    });
-  } else {
-    const text = `Consumers are connected to "${queue}".`;
-    found.add('ok', 'queue_consumers', text, { queue });
-  }
-  const deadLetters = queues.get(dead)?.ready ?? 0;
-  if (consumers !== undefined && deadLetters > 0) {
-    found.add('warning', 'dead_letters', `Dead letters of queue "${queue}": ${deadLetters}.`, {
-      hint: listDeadLettersCommand(queue, dead),
-    });
   }
 }
 

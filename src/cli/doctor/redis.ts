@@ -9,13 +9,10 @@ import { MAX_SHARE } from '../../payloads/payloads';
 import { readServerInfoOfEach, type ServerInfo } from '../../redis/check';
 import type { RedisClient } from '../../redis/client';
 import { sampleKeys } from '../../redis/sampleKeys';
-import { readOutage } from '../../queues/outage';
 import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../queues/queues';
 import { type Finding, Findings } from './findings';
 
-/**
- * Checks Redis or Valkey for settings that break a guarantee, and for queue problems that triggers have recorded there.
- */
+/** Checks Redis or Valkey for settings that break a guarantee. */
 export async function redisFindings(
   redis: RedisClient,
   queues: readonly RegisteredQueue[],
@@ -33,44 +30,8 @@ export async function redisFindings(
     }
   }
   await checkTasks(redis, queues, found);
-  const unknownEnds = await readCount(redis, queues, 'end_unknown');
-  for (const [{ queue }, count] of unknownEnds) {
-    const text = `n8n did not report the end of ${count} executions for queue "${queue}" after a Wait node. Their tasks are dead-lettered after Max Wait at a Wait Node.`;
-    found.add('warning', 'unknown_ends', text, {
-      hint: 'Add Agent Swarm, Task: Complete at the end of the workflow, or let n8n save failed executions.',
-      source: 'Redis',
-    });
-  }
-  for (const { queueId, queue } of queues) {
-    const outage = await readOutage(redis, queueId);
-    if (!outage) continue;
-    const text = `Executions of queue "${queue}" have been failing since ${outage.since}: ${outage.error}.`;
-    const hint =
-      'Check the upstream API of the failing node. The trigger resumes automatically once a task succeeds.';
-    found.add('warning', 'queue_outage', text, { hint, source: 'Redis' });
-  }
   // Deduplicate, because the nodes of a Redis Cluster usually produce identical findings.
   return [...new Map(found.all.map((one) => [`${one.check} ${one.message}`, one])).values()];
-}
-
-/** Returns the IDs of the queues that have received messages from external publishers. */
-export async function findForeignQueues(
-  redis: RedisClient,
-  queues: readonly RegisteredQueue[],
-): Promise<Set<string>> {
-  const counts = await readCount(redis, queues, 'foreign');
-  return new Set(counts.map(([{ queueId }]) => queueId));
-}
-
-/** Reads the counter `name` for each queue, omitting queues where it is not set. */
-async function readCount(redis: RedisClient, queues: readonly RegisteredQueue[], name: string) {
-  const counts = await redis.ask((client) =>
-    Promise.all(queues.map(({ queueId }) => client.hget(redis.keys.counts(queueId), name))),
-  );
-  return queues.flatMap((queue, at) => {
-    const count = counts[at];
-    return count == null ? [] : [[queue, count] as const];
-  });
 }
 
 function checkEviction(info: ServerInfo, found: Findings): void {

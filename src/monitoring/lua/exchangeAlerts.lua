@@ -14,7 +14,7 @@
 --
 -- ARG.confirmMs: the confirmation timeout.
 -- ARG.notes: the state that rules keep between checks.
--- ARG.changes: see `AlertChange`. `event` is JSON.
+-- ARG.changes: see `AlertChange`. `event` is JSON, and `field` holds the start of the alert while it is firing.
 --
 -- Reply:
 -- - firing alerts, as a flat list of alert ID and start
@@ -68,20 +68,20 @@ end
 
 for _, change in ipairs(ARG.changes) do
   local status, alert, since, event = change.status, change.id, change.since, change.event
-  local firing_since = redis.call('HGET', hash, 'since:' .. alert)
+  local firing_since = redis.call('HGET', hash, change.field)
   if status == 'restored' and not firing_since then
     -- After a Redis data loss, each process restores the firing alerts that it remembers. Skip an alert that another
     -- process has resolved in the meantime.
-    if redis.call('HGET', hash, 'resolved:' .. alert) ~= since then redis.call('HSET', hash, 'since:' .. alert, since) end
+    if redis.call('HGET', hash, 'resolved:' .. alert) ~= since then redis.call('HSET', hash, change.field, since) end
   elseif status == 'firing' and not firing_since then
-    redis.call('HSET', hash, 'since:' .. alert, since)
+    redis.call('HSET', hash, change.field, since)
     add_event(status, alert, since, event)
   elseif status == 'resolved' and firing_since then
-    redis.call('HDEL', hash, 'since:' .. alert)
+    redis.call('HDEL', hash, change.field)
     redis.call('HSET', hash, 'resolved:' .. alert, firing_since)
     add_event(status, alert, firing_since, event)
   elseif status == 'dropped' then
-    redis.call('HDEL', hash, 'since:' .. alert, 'note:' .. alert, 'resolved:' .. alert)
+    redis.call('HDEL', hash, change.field, 'note:' .. alert, 'resolved:' .. alert)
   end
 end
 
@@ -89,7 +89,7 @@ local firing, notes = {}, {}
 local after = redis.call('HGETALL', hash)
 for i = 1, #after, 2 do
   local kind, alert = string.match(after[i], '^(%a+):(.*)$')
-  local list = kind == 'since' and firing or kind == 'note' and notes
+  local list = (kind == 'since' or kind == 'firing') and firing or kind == 'note' and notes
   if list then
     list[#list + 1] = alert
     list[#list + 1] = after[i + 1]

@@ -1,32 +1,28 @@
-import { browseForDisplay, type CauseCount } from '../../deadLetters/browse';
+import { browseForDisplay } from '../../deadLetters/browse';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import { type QueueMinutes, readQueueMinutes } from '../../monitoring/minutes';
-import { readMissingInternals } from '../../monitoring/missingInternals';
+import type { DeadLetterScan } from '../../monitoring/problems/kind';
 import {
   collectSnapshot,
   type QueueSnapshot,
   type Snapshot,
-  sourceResultOf,
+  withDetails,
 } from '../../monitoring/snapshot';
 import { registeredQueues } from '../../queues/queues';
-import { type RedisClient, withRedis, withRedisOf } from '../../redis/client';
+import { type RedisClient, withRedisOf } from '../../redis/client';
 import { countRunningSwarms } from '../../swarms/lookup';
 import { listTasks } from '../../tasks/lists/listTasks';
+import { readTaskCounts, type TaskCounts } from '../../tasks/lists/queueCounts';
 import type { TaskRow } from '../../tasks/lists/taskRow';
 import { type DeadSubtask, readTooLate, subtasksAmong } from './deadLetters/tooLate';
-import { readTaskCounts, type TaskCounts } from './taskCounts';
 
-interface DeadLetterCauses {
+interface DeadLetterCauses extends DeadLetterScan {
   /**
    * A cache key built from the queue's dead letter counts. When the key changes, the dead letters are scanned again.
    */
   readonly version: string;
-  /** Number of dead letters whose execution a user stopped. These are not reported as a problem. */
-  readonly stopped: number;
-  readonly topCause: CauseCount | undefined;
-  /** The subtasks among the oldest dead letters, and how many of them have a parent that no longer waits. */
+  /** The subtasks among the oldest dead letters. */
   readonly subtasks: readonly DeadSubtask[];
-  readonly tooLate?: number;
 }
 
 /** Data that the dashboard reads from Redis in addition to the snapshot. All maps are keyed by queue ID. */
@@ -37,7 +33,6 @@ interface Details {
   readonly lastRetries: ReadonlyMap<string, TaskRow | undefined>;
   /** For each queue, the workflow that most recently consumed it, even if that workflow has since stopped. */
   readonly workflowIds: ReadonlyMap<string, string | undefined>;
-  readonly missingInternals: Awaited<ReturnType<typeof readMissingInternals>>;
   readonly runningSwarms?: number;
 }
 
@@ -52,7 +47,6 @@ const NO_DETAILS: Details = {
   lastHour: new Map(),
   lastRetries: new Map(),
   workflowIds: new Map(),
-  missingInternals: [],
 };
 
 /**
@@ -67,38 +61,18 @@ const MAX_COUNTED = 10_000;
 /** How many dead letters of a queue are checked for a parent that no longer waits, at every refresh. */
 const MAX_CHECKED = 50;
 
-/**
- * Reads an `Observation` without the dead-letter causes, which can require a scan of the dead-letter queues. An
- * unavailable server is reported in the snapshot's `sources`.
- */
-export async function observeQueues(
-  broker: BrokerSettings,
-  redis: RedisSettings,
-  limits?: { readonly maxBudgets: number },
-): Promise<Observation> {
-  const snapshot = await collectSnapshot(redis, broker, limits);
-  const { queues, sources } = snapshot;
-  const details = sources.redis.ok
-    ? await sourceResultOf(withRedis(redis, (client) => readDetails(client, queues, broker.vhost)))
-    : sources.redis;
-  if (!details.ok) {
-    return {
-      ...NO_DETAILS,
-      deadLetters: new Map(),
-      snapshot: { ...snapshot, sources: { ...sources, redis: details } },
-    };
-  }
-  return { snapshot, deadLetters: new Map(), ...details.value };
-}
-
+/** Reads an `Observation`. An unavailable server is reported in the snapshot's `sources`. */
 export async function observe(
   broker: BrokerSettings,
   redis: RedisSettings,
   previous: Observation | undefined,
 ): Promise<Observation> {
-  const observation = await observeQueues(broker, redis, { maxBudgets: MAX_BUDGETS });
-  const { queues, sources } = observation.snapshot;
-  if (!sources.redis.ok) return observation;
+  const [snapshot, details] = await withDetails(
+    await collectSnapshot(redis, broker, { maxBudgets: MAX_BUDGETS }),
+    redis,
+    (client, queues) => readDetails(client, queues, broker.vhost),
+  );
+  if (!details) return { ...NO_DETAILS, snapshot, deadLetters: new Map() };
   const countCauses = async ({ queueId, deadQueue, deadLetters = 0, counts }: QueueSnapshot) => {
     const version = JSON.stringify([
       deadLetters,
@@ -124,10 +98,10 @@ export async function observe(
     return causes && { ...causes, ...(found && { tooLate: found.size }) };
   };
   const deadLetters = await byQueue(
-    queues.filter((queue) => queue.deadLetters),
+    snapshot.queues.filter((queue) => queue.deadLetters),
     async (queue) => await withTooLate(await countCauses(queue)),
   );
-  return { ...observation, deadLetters };
+  return { ...details, snapshot, deadLetters };
 }
 
 const LAST_RETRY = { state: 'retrying', order: 'desc', limit: 1, mayReadInput: false } as const;
@@ -137,10 +111,9 @@ async function readDetails(
   queues: readonly QueueSnapshot[],
   vhost: string,
 ): Promise<Details> {
-  const [taskCounts, lastHour, missingInternals, runningSwarms, registered] = await Promise.all([
+  const [taskCounts, lastHour, runningSwarms, registered] = await Promise.all([
     readTaskCounts(redis, queues),
     byQueue(queues, ({ queueId }) => readQueueMinutes(redis, queueId, 60)),
-    readMissingInternals(redis),
     countRunningSwarms(redis, vhost),
     registeredQueues(redis),
   ]);
@@ -149,7 +122,7 @@ async function readDetails(
     async ({ queueId }) => (await listTasks(redis, [queueId], LAST_RETRY)).rows[0],
   );
   const workflowIds = new Map(registered.map(({ queueId, workflowId }) => [queueId, workflowId]));
-  return { taskCounts, lastHour, lastRetries, workflowIds, missingInternals, runningSwarms };
+  return { taskCounts, lastHour, lastRetries, workflowIds, runningSwarms };
 }
 
 async function byQueue<T>(

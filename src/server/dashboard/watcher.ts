@@ -1,7 +1,7 @@
 import { UnavailableError } from '../../core/errors';
 import { sleep } from '../../core/retryWhileUnavailable';
+import { type Problem, ProblemFinder } from '../../monitoring/problems/finder';
 import type { Observation } from './observation';
-import { type Problem, ProblemFinder } from './problems';
 
 export interface Status extends Observation {
   /** The current problems, most urgent first. */
@@ -84,7 +84,8 @@ export class Watcher {
 
   private async read(): Promise<Status> {
     const observation = await this.observe(this.last?.status);
-    const status = { ...observation, problems: this.finder.find(observation) };
+    const problems = this.finder.find(observation.snapshot, observation.deadLetters);
+    const status = { ...observation, problems };
     this.last = { status, at: performance.now() };
     return status;
   }

@@ -36,10 +36,10 @@ test('a paused queue is reported as paused in the CLI, in metrics and in alert c
     const seen = await collectSnapshot(world.redis, world.broker);
     return seen.queues[0]?.consumers === 0 && seen.queues[0].ready === 1 && seen;
   });
-  const checks = checkRules(snapshot, monitorSchema.parse({}), { snapshot, notes: new Map() });
+  const checks = checkRules(snapshot, monitorSchema.parse({}), { previous: snapshot });
   for (const name of ['no_consumers', 'stalled']) {
     const text = expect.stringContaining('paused') as string;
-    expect(checks.find(({ alert }) => alert === name)).toMatchObject({ condition: 'ok', text });
+    expect(checks.find(({ type }) => type === name)).toMatchObject({ condition: 'ok', text });
   }
   const print = async (...args: string[]) =>
     (await program(...args, '--rabbitmq', world.vhostUrl)).out;

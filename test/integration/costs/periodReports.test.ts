@@ -4,7 +4,7 @@ import type { PaidCall } from '../../../src/costs/recordCosts';
 import { readCosts } from '../../../src/costs/report';
 import { readCurrentBudgets } from '../../../src/costs/today';
 import { DOLLAR } from '../../../src/domain/usage';
-import { checkRules, deletedCheck } from '../../../src/monitoring/alertRules';
+import { checkRules, goneCheck } from '../../../src/monitoring/alertRules';
 import { toEvent } from '../../../src/monitoring/alerts';
 import { monitorSchema } from '../../../src/monitoring/settings';
 import { collectSnapshot } from '../../../src/monitoring/snapshot';
@@ -122,7 +122,9 @@ test('the daily and monthly budgets of a tenant raise separate alerts', async ()
       `Budget "Agents <b>" of tenant "acme" is almost exhausted: $0.90 of $1.00 spent today (${timeZone}).`,
     ],
   ]);
-  expect(problems.map(({ id }) => toEvent(deletedCheck(id), 0))).toMatchObject([
+  expect(
+    problems.flatMap(({ id }) => goneCheck(id) ?? []).map((check) => toEvent(check, 0)),
+  ).toMatchObject([
     { period: 'month', text: expect.stringContaining('a new month has started') },
     { text: expect.stringContaining('a new day has started') },
   ]);

@@ -1,4 +1,5 @@
-import { ALERT_TYPES, monitorSchema } from '../../../src/monitoring/settings';
+import { ALERT_TYPES } from '../../../src/monitoring/problems/catalog';
+import { monitorSchema } from '../../../src/monitoring/settings';
 import type { DeliveryItem } from '../../../src/domain/host';
 import { checkAlertsNow } from '../../../src/monitoring/monitor';
 import { startServer } from '../../../src/server/server';

@@ -68,7 +68,7 @@ test('the lanes_exhausted alert fires when no overflow queue is free for a busy 
     const { out } = await runCli(top);
     return /^work +\w+ +19 /m.test(out) && out;
   });
-  expect(screen).toMatch(/NO SPILL LANE for "work".*^work +Problem /ms);
+  expect(screen).toMatch(/Queue "work" has no spill lane.*^work +Problem /ms);
   expect(await alertsFor(['lanes_exhausted'])).toMatchObject([
     { name: 'work', hint: expect.stringContaining('raise Spill Lanes') },
   ]);

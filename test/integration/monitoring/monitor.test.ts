@@ -5,11 +5,14 @@ import {
 } from '../../../src/monitoring/settings';
 import { redisSchema, type BrokerSettings, type RedisSettings } from '../../../src/domain/settings';
 import { Monitor, type MonitorStart, type OutageState } from '../../../src/monitoring/monitor';
+import { recordMissingInternals } from '../../../src/monitoring/missingInternals';
+import { recordStartFailure } from '../../../src/queues/startFailures';
 import { RateLimits } from '../../../src/rateLimiter/rateLimits';
 import { withRedis } from '../../../src/redis/client';
 import { startFaultProxy, type FaultProxy } from '../../support/faultProxy';
 import { connectPlainRedis } from '../../support/plainRedis';
 import { startRedis, type RedisServer } from '../../support/redis';
+import { loadRelease } from '../../support/release';
 import { Watchers } from '../../support/watchers';
 import { newWorld, NO_RETRY, TestHost, type World } from '../../support/world';
 
@@ -37,6 +40,8 @@ interface MonitorOptions extends Partial<MonitorSettings> {
   readonly emit?: MonitorStart['emit'];
   /** Makes the monitor hang while it emits its first event, to simulate a killed process. */
   readonly crashes?: boolean;
+  /** The monitor of another release. */
+  readonly Class?: typeof Monitor;
 }
 
 /** Starts several monitors for the same workflow, as separate n8n processes would, and collects their events. */
@@ -51,6 +56,7 @@ function startMonitor(
     redis,
     emit,
     crashes,
+    Class = Monitor,
     ...settings
   }: MonitorOptions = {},
 ): RunningMonitor {
@@ -63,7 +69,7 @@ function startMonitor(
   const events = () => reported.map(({ status, alert, name }) => `${status} ${alert} ${name}`);
   const monitors = checks.map(
     (_none, at) =>
-      new Monitor({
+      new Class({
         settings: { ...monitorSchema.parse({}), ...QUICK, ...settings },
         id,
         host,
@@ -127,6 +133,42 @@ const send = (task_id: string, more: object = {}) =>
   world.plain.publish('work', { task_id, intent: 'x' }, { messageId: task_id, ...more });
 
 describe('a monitor that runs in two processes fires and resolves each alert only once', () => {
+  test('when a trigger fails to start and an n8n internal is missing, while the previous release checks too', async () => {
+    const { engine } = await loadRelease();
+    const released = monitor({ Class: engine.Monitor, processes: 1 });
+    const running = monitor({ watch: ['trigger_failed', 'missing_internal'], queues: ['work'] });
+    const failure = {
+      ...{ workflow: { id: 'w1', name: 'Worker' }, node: 'Trigger: 1', vhost: world.broker.vhost },
+      ...{ reason: 'No login.', hint: 'Publish again.', since: new Date().toISOString() },
+    };
+    const internal = { internal: 'node_types', message: 'Budgets are off.', hint: 'Update.' };
+    await withRedis(world.redis, async (redis) => {
+      await recordStartFailure(redis, 'a', { ...failure, queue: 'work' });
+      await recordStartFailure(redis, 'b', { ...failure, queue: 'unwatched' });
+      await recordStartFailure(redis, 'c', { ...failure, node: 'Monitor' });
+      await recordMissingInternals(redis, [internal]);
+    });
+    const alerts = ['missing_internal n8n', 'trigger_failed n8n', 'trigger_failed work'];
+    const [firing, resolved] = ['firing', 'resolved'].map((status) =>
+      alerts.map((alert) => `${status} ${alert}`),
+    ) as [string[], string[]];
+    for (const event of firing) await running.event(event);
+    await released.checked(3);
+    await running.checked(6);
+    expect(running.events.toSorted()).toEqual(firing);
+
+    await withRedis(world.redis, async (redis) => {
+      for (const trigger of ['a', 'c']) await recordStartFailure(redis, trigger, undefined);
+      await recordMissingInternals(redis, [internal], 1);
+    });
+    for (const event of resolved) await running.event(event);
+    expect(await running.event('resolved trigger_failed work')).toMatchObject({
+      of: 'queue',
+      text: expect.stringContaining('"Trigger: 1" in workflow w1 no longer reports a failed start'),
+    });
+    expect([running.events.toSorted(), released.events]).toEqual([[...firing, ...resolved], []]);
+  });
+
   test('when a queue loses its consumer and then regains one', async () => {
     const first = await world.consume({});
     await first.close();

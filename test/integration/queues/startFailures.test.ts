@@ -79,7 +79,9 @@ test('the doctor and top commands report a trigger that failed to start before i
   const doctor = await runCli(['doctor', ...servers]);
   expect(doctor.out).toContain(`PROBLEM  trigger_failed: ${TITLE} ${REASON}`);
   expect(doctor.out).not.toContain('redis_prefix');
-  expect((await runCli(['top', '--once', ...servers])).out).toContain(`${TITLE} ${REASON} ${HINT}`);
+  const top = await runCli(['top', '--once', ...servers]);
+  expect(top.out).toContain(`CRITICAL ${TITLE} ${REASON}`);
+  expect(top.out).toContain(`-> ${HINT}`);
 });
 
 test('the reason for a start failure appears in the dashboard and the server log, but not in API responses', async () => {

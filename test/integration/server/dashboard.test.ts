@@ -112,7 +112,9 @@ test('after a failed attempt, the overview shows the queue as failing until a ta
   await settled(1);
   const { read } = await start();
   await until('the error is shown', async () =>
-    /The last attempt in "work" failed\. no such model, .*work – Failing/.test(await read('')),
+    /The last attempt in "work" failed\. Last error: no such model, .*work – Failing/.test(
+      await read(''),
+    ),
   );
   expect(await read('')).not.toContain('sk-1234');
   isBroken = false;

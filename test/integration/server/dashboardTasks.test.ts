@@ -332,7 +332,7 @@ describe('dashboard actions', () => {
     );
     await sees('', 'Paused on 1 of 1 trigger.');
     await send('a', 'succeeds');
-    expect(await sees('', 'Queued 1 1 paused')).not.toContain('no trigger consumes');
+    expect(await sees('', 'Queued 1 1 paused')).not.toContain('has no consumer');
     expect(host.runs).toEqual([]);
     await post('resume', { queue: 'work' });
     await settled(1);

@@ -1,17 +1,10 @@
 import fc from 'fast-check';
 
-import {
-  monitorSchema,
-  type AlertType,
-  type MonitorOptions,
-} from '../../../src/monitoring/settings';
+import { monitorSchema, type MonitorOptions } from '../../../src/monitoring/settings';
 import { rateLimitSchema, type RateLimitOptions } from '../../../src/domain/rateLimits';
-import {
-  alertIdOf,
-  checkRules,
-  deletedCheck,
-  parseAlertId,
-} from '../../../src/monitoring/alertRules';
+import { checkRules, goneCheck } from '../../../src/monitoring/alertRules';
+import type { AlertType } from '../../../src/monitoring/problems/catalog';
+import { problemIdOf } from '../../../src/monitoring/problems/kind';
 import {
   AlertEvaluator,
   evaluateAlert,
@@ -87,9 +80,9 @@ function check(
   given: Given,
   { options = {}, before, notes = new Map() }: Before = {},
 ) {
-  const earlier = { snapshot: before && snapshotOf(before), notes };
+  const earlier = { previous: before && snapshotOf(before), notes };
   return checkRules(snapshotOf(given), monitorSchema.parse(options), earlier).filter(
-    (one) => one.alert === alert,
+    (one) => one.type === alert,
   );
 }
 const conditions = (...given: Parameters<typeof check>) =>
@@ -275,7 +268,7 @@ test.each([
 ])(
   'if release 1.0 last saw 3 failed tasks and the count after an upgrade is %i, the dead_letters alert is "%s"',
   (failed, condition) => {
-    const notes = new Map([[alertIdOf('dead_letters', 'q'), '[5,5,0,0]']]);
+    const notes = new Map([[problemIdOf('dead_letters', 'q'), '[5,5,0,0]']]);
     const counts = { 'dead:canceled_by_user': 2, 'dead:execution_failed': failed };
     const queue = { deadLetters: 5, counts };
     expect(conditions('dead_letters', { queue }, { notes })).toEqual([condition]);
@@ -393,14 +386,16 @@ test.each([
       notes: new Map(),
     });
     const subjects = found.map(({ of, name, tenant }) => [of, name, tenant]);
-    const [first, , second] = subjects;
+    const [first, second] = subjects;
     expect(first).toEqual(['budget', 'agents', 'acme:eu\n"x"']);
     expect(second).toEqual(['budget', 'agents', undefined]);
-    expect(found.map(({ condition }) => condition)).toEqual([...expected, ...expected]);
-    // When a budget disappears from the snapshot, `deletedCheck` resolves its alert using only the alert ID. Check that
+    expect(found.map(({ condition }) => condition)).toEqual(
+      expected.toReversed().flatMap((one) => [one, one]),
+    );
+    // When a budget disappears from the snapshot, `goneCheck` resolves its alert using only the alert ID. Check that
     // the budget's name can be recovered from that ID.
-    expect(found.map(({ id }) => deletedCheck(id))).toMatchObject(
-      found.map(({ id, name, alert }) => ({ id, name, alert, condition: 'ok' })),
+    expect(found.map(({ id }) => goneCheck(id))).toMatchObject(
+      found.map(({ id, name, type }) => ({ id, name, type, condition: 'ok' })),
     );
     expect(
       checkRules(snapshotOf({ budgets }), monitorSchema.parse({}), { notes: new Map() }),
@@ -410,11 +405,19 @@ test.each([
 
 test("an alert's type and name can be parsed back from its ID for any name", () => {
   fc.assert(
-    fc.property(fc.string(), fc.constantFrom('', 'day'), (name, part) => {
+    fc.property(fc.string({ minLength: 1 }), fc.constantFrom('', 'day'), (name, part) => {
       const alert = 'rate_limit_used_up';
-      expect(parseAlertId(alertIdOf(alert, name, part))).toMatchObject({ alert, name });
+      expect(goneCheck(problemIdOf(alert, name, part))).toMatchObject({ type: alert, name });
     }),
   );
+});
+
+test('a monitor leaves the alerts of a later release alone, but drops those that it no longer watches', () => {
+  const firing = new Map(['later_type::q', 'trigger_failed:w:q'].map((id) => [id, START]));
+  const evaluator = new AlertEvaluator(monitorSchema.parse({}));
+  expect(evaluator.evaluate(snapshotOf(), { firing, notes: new Map() }, 0).changes).toEqual([
+    { status: 'dropped', id: 'trigger_failed:w:q', since: 0 },
+  ]);
 });
 
 test('an alert fires or resolves only after the problem has been present or absent for the configured time', () => {

@@ -25,7 +25,7 @@ export function costRoutes(app: App, dashboard: Dashboard): void {
     const status = query.by ? undefined : await dashboard.watcher.recent();
     const content = (
       <>
-        <Problems status={status} only={({ alert }) => alert === 'budget_used_up'} />
+        <Problems status={status} only={({ type }) => type === 'budget_used_up'} />
         {screen.content}
       </>
     );

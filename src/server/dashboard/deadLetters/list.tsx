@@ -1,7 +1,8 @@
 import type { FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../core/format';
-import type { Browsed, CauseCount } from '../../../deadLetters/browse';
+import type { Browsed } from '../../../deadLetters/browse';
+import type { CauseCount } from '../../../domain/failures';
 import type { DeadLetter, DeadLetterSummary } from '../../../deadLetters/deadLetter';
 import { readableName, shortId, titleOf } from '../../../domain/taskTitle';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';

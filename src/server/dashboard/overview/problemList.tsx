@@ -1,16 +1,17 @@
-import type { Child, FC } from 'hono/jsx';
+import type { Child, FC, PropsWithChildren } from 'hono/jsx';
 
 import { counted, figure, sentence } from '../../../core/format';
 import { currentTime } from '../../../core/time';
-import { adviceFor, replayAdvice } from '../../../monitoring/advice';
+import type { Problem } from '../../../monitoring/problems/finder';
+import type { Wording } from '../../../monitoring/problems/kind';
+import { wordingOfPause } from '../../../monitoring/problems/queues';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
-import { describePause } from '../../../queues/controls';
 import { MAX_BUDGETS } from '../observation';
-import { isSevere, type Problem } from '../problems';
 import { Callout } from '../ui/cards';
 import { ActionButton, LinkButton } from '../ui/controls';
 import { link } from '../ui/links';
 import { ExecutionLink, WorkflowLink } from '../ui/n8nLinks';
+import type { Look } from '../ui/state';
 import { fromNow, Time } from '../ui/time';
 import { useView } from '../ui/view';
 import type { Status } from '../watcher';
@@ -54,22 +55,20 @@ export const Problems: FC<{ status: Status | undefined; only: (problem: Problem)
   return <Folded entries={rowsOf(problems, status)} hasMoreBudgets={isBudgetListFull(problems)} />;
 };
 
-/** The overview's health summary: severe problems first, then paused queues and long retry delays, then warnings. */
+/** The overview's health summary: severe problems and paused queues first, then long retry delays, then warnings. */
 export const Verdict: FC<{ status: Status }> = ({ status }) => {
   const { problems, snapshot, lastRetries } = status;
   const hasLongRetry = ({ queueId, queue }: QueueSnapshot) =>
     (lastRetries.get(queueId)?.dueAt ?? 0) > currentTime() + LONG_RETRY_MS &&
-    !problems.some(
-      ({ alert, name }) => name === queue && (alert === 'outage' || alert === 'failing'),
-    );
+    !problems.some(({ type, name }) => name === queue && (type === 'outage' || type === 'failing'));
+  const isFirst = ({ type, severity }: Problem) => severity !== 'warning' || type === 'paused';
   const entries = [
-    ...rowsOf(problems.filter(isSevere), status),
-    ...snapshot.queues.filter(({ paused }) => paused).map((queue) => <PauseRow {...queue} />),
+    ...rowsOf(problems.filter(isFirst), status),
     ...snapshot.queues
       .filter(hasLongRetry)
       .map((queue) => <RetryRow queue={queue} status={status} />),
     ...rowsOf(
-      problems.filter((problem) => !isSevere(problem)),
+      problems.filter((problem) => !isFirst(problem)),
       status,
     ),
   ];
@@ -89,27 +88,39 @@ export const Verdict: FC<{ status: Status }> = ({ status }) => {
   );
 };
 
+/** Shows a problem in the catalogue's words. `seenSince` is shown if the start of the problem is not recorded. */
+const WordingRow: FC<
+  PropsWithChildren<Wording & Pick<Look, 'tone' | 'icon'> & { seenSince?: Date }>
+> = ({ text, detail, hint, since, seenSince, tone, icon, children }) => (
+  <Callout
+    tone={tone}
+    icon={icon}
+    title={text}
+    detail={
+      <>
+        {detail}{' '}
+        <span class="muted since">
+          {since ? 'Since' : 'Seen since'} <Time at={since ?? seenSince} />.
+        </span>
+      </>
+    }
+    next={hint}
+  >
+    {children}
+  </Callout>
+);
+
 export const PauseRow: FC<Pick<QueueSnapshot, 'queue' | 'paused' | 'consumers'>> = ({
   queue,
   paused,
   consumers,
 }) =>
   paused ? (
-    <Callout
-      tone="paused"
-      icon="paused"
-      title={`Queue "${queue}" is paused.`}
-      detail={
-        <>
-          {paused.by ?? 'Somebody'} paused it at <Time at={paused.at} />.
-        </>
-      }
-      next={`${describePause(paused, consumers)} Running executions finish, and other tasks wait until you resume it.`}
-    >
+    <WordingRow {...wordingOfPause(queue, paused, consumers)} tone="paused" icon="paused">
       <ActionButton action="resume" fields={{ queue }} icon="play">
         Resume
       </ActionButton>
-    </Callout>
+    </WordingRow>
   ) : null;
 
 interface QueueProps {
@@ -163,76 +174,36 @@ interface ProblemProps {
 }
 
 const ProblemRow: FC<ProblemProps> = ({ problem, status }) => {
-  const { of, cause, value = cause?.count, since } = problem;
-  const isPaused = isPausedLimit({ problem, status });
-  const share = cause && cause.count !== value ? `${figure(cause.count)} of them: ` : '';
-  const { title, next } = wordingOf(problem);
+  const { type, of, name, severity } = problem;
+  const queue = status.snapshot.queues.find((one) => one.queue === name);
+  if (type === 'paused' && queue) return <PauseRow {...queue} />;
   return (
-    <Callout
-      tone={isSevere(problem) && !isPaused ? 'bad' : 'warn'}
+    <WordingRow
+      {...problem}
+      tone={severity === 'warning' || isPausedLimit({ problem, status }) ? 'warn' : 'bad'}
       icon={of === 'budget' ? 'costs' : of === 'rate_limit' ? 'gauge' : 'alert'}
-      title={title}
-      detail={
-        <>
-          {cause && share + sentence(cause.cause)}{' '}
-          <span class="muted since">
-            {cause ? 'Since' : 'Seen since'} <Time at={since} />.
-          </span>
-        </>
-      }
-      next={isPaused ? 'Its LLM requests wait until you resume it.' : next}
     >
       <ProblemButtons problem={problem} status={status} />
-    </Callout>
+    </WordingRow>
   );
 };
 
-const isPausedLimit = ({ problem: { alert, name }, status }: ProblemProps): boolean =>
-  alert === 'rate_limit_blocked' &&
+const isPausedLimit = ({ problem: { type, name }, status }: ProblemProps): boolean =>
+  type === 'rate_limit_blocked' &&
   status.snapshot.rateLimits.some((one) => one.name === name && one.state?.paused);
 
-/**
- * Returns the dashboard's wording for an active problem. The alert's own `text` is more neutral, because it is also
- * sent when the alert is resolved.
- */
-function wordingOf({ alert, name, value = 0, text, hint, cause, tooLate = 0 }: Problem): {
-  title: string;
-  next: string;
-} {
-  const advice = adviceFor(cause?.cause ?? '');
-  const wordings: Partial<Record<Problem['alert'], readonly [title: string, next: string]>> = {
-    dead_letters: [
-      `Queue "${name}" has ${counted(value, 'dead letter')}.`,
-      replayAdvice(cause?.cause, value, tooLate),
-    ],
-    no_consumers: [`Tasks are queued in "${name}", and no trigger consumes them.`, hint],
-    stalled: [`Queue "${name}" is stalled with ${counted(value, 'task')}.`, hint],
-    failing: [text, `${advice} ${hint}`],
-    outage: [
-      `Every task in "${name}" is failing.`,
-      `${advice} Until a task succeeds, the trigger tries one task at a time, and failures do not count as attempts for 24 hours.`,
-    ],
-  };
-  const [title, next] = wordings[alert] ?? [text, hint];
-  return { title, next };
-}
-
 const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
-  const { alert, of, name } = problem;
+  const { type, of, name } = problem;
   const { here, mayAct } = useView();
-  if (of === 'budget') {
-    const budget = status.snapshot.budgets.find(
-      (one) => one.budget === name && one.tenant === problem.tenant,
-    );
+  if (of === 'budget' || type === 'trigger_failed')
     return (
       <>
-        <WorkflowLink workflowId={budget?.workflowId} isButton>
+        <WorkflowLink workflowId={problem.workflowId} isButton>
           Open workflow
         </WorkflowLink>
-        <LinkButton href="costs?by=budget">View budgets</LinkButton>
+        {of === 'budget' && <LinkButton href="costs?by=budget">View budgets</LinkButton>}
       </>
     );
-  }
   if (mayAct && isPausedLimit({ problem, status }))
     return (
       <ActionButton action="resume" fields={{ rate_limit: name }} icon="play">
@@ -243,25 +214,19 @@ const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
     return (
       <>
         <LinkButton href={link('rate-limits', { name })}>View rate limit</LinkButton>
-        {alert === 'rate_limit_blocked' && Number(problem.value) > 0 && (
+        {type === 'rate_limit_blocked' && Number(problem.value) > 0 && (
           <ActionButton action="unblock" fields={{ rate_limit: name }} icon="play">
             Unblock
           </ActionButton>
         )}
       </>
     );
-  if (alert === 'trigger_failed')
-    return (
-      <WorkflowLink workflowId={problem.workflowId} isButton>
-        Open workflow
-      </WorkflowLink>
-    );
-  if (alert === 'resume_failed') return <LinkButton href="swarms">View swarms</LinkButton>;
+  if (type === 'resume_failed') return <LinkButton href="swarms">View swarms</LinkButton>;
   const queue = status.snapshot.queues.find((one) => of === 'queue' && one.queue === name);
   if (!queue) return <LinkButton href={here}>Check again</LinkButton>;
-  if (alert === 'dead_letters')
+  if (type === 'dead_letters')
     return <LinkButton href={link('dead-letters', { queue: name })}>View dead letters</LinkButton>;
-  if (alert === 'outage' || alert === 'failing') {
+  if (type === 'outage' || type === 'failing') {
     const example = status.lastRetries.get(queue.queueId);
     return (
       <>
@@ -270,7 +235,7 @@ const ProblemButtons: FC<ProblemProps> = ({ problem, status }) => {
       </>
     );
   }
-  const state = alert === 'stalled' ? 'running' : alert === 'callbacks_failed' ? 'done' : 'queued';
+  const state = type === 'stalled' ? 'running' : type === 'callbacks_failed' ? 'done' : 'queued';
   return (
     <>
       <WorkflowLink workflowId={status.workflowIds.get(queue.queueId)} isButton>

@@ -2,9 +2,8 @@ import type { FC } from 'hono/jsx';
 
 import { counted, figure } from '../../../core/format';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
-import { isSevere } from '../problems';
-import { QUEUE_COLUMNS, type QueueCondition, queueCounts, queueStatus } from '../statusLabels';
-import type { TaskCounts } from '../taskCounts';
+import { type QueueCondition, queueStatus } from '../../../monitoring/statusLabels';
+import { QUEUE_COLUMNS, type TaskCounts } from '../../../tasks/lists/queueCounts';
 import { Card, Empty } from '../ui/cards';
 import { Sparkline } from '../ui/charts';
 import { PauseButton } from '../ui/controls';
@@ -26,7 +25,8 @@ const LOOKS: Record<QueueCondition, Omit<Look, 'label'>> = {
 
 export function healthOf(queue: QueueSnapshot, { problems }: Status): Look {
   const { label, problem } = queueStatus(queue, problems);
-  if (problem) return { label, tone: isSevere(problem) ? 'bad' : 'warn', icon: 'alert' };
+  if (problem)
+    return { label, tone: problem.severity === 'warning' ? 'warn' : 'bad', icon: 'alert' };
   return { ...LOOKS[label], label };
 }
 
@@ -117,7 +117,7 @@ export const Queues: FC<{ status: Status }> = ({ status }) => {
             kind: 'number',
             cell: (row) => (
               <Count
-                value={queueCounts(row, status).doneLastHour}
+                value={row.doneLastHour}
                 href={link('tasks', { state: 'done', queue: row.queue })}
               />
             ),

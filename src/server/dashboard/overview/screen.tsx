@@ -3,11 +3,12 @@ import type { Child, FC } from 'hono/jsx';
 import { counted, figure, sum } from '../../../core/format';
 import { readQueueMinutes, readRateLimitMinutes } from '../../../monitoring/minutes';
 import type { QueueSnapshot } from '../../../monitoring/snapshot';
+import type { TaskCounts } from '../../../tasks/lists/queueCounts';
 import type { RedisClient } from '../../../redis/client';
 import { PriceListWarning } from '../costs/priceListWarning';
 import type { App, Dashboard } from '../dashboard';
 import { busiestFirst, TokenChart } from '../rateLimits';
-import { deadLetterTotal, type TaskCounts, totalOf } from '../taskCounts';
+import { deadLetterTotal, totalOf } from '../taskCounts';
 import { Stat, Stats } from '../ui/cards';
 import { Cost } from '../ui/cost';
 import { Icon } from '../ui/icons';
@@ -76,7 +77,7 @@ async function readCharts(
   );
 }
 
-const Totals: FC<{ status: Status }> = ({ status: { snapshot, taskCounts, lastHour } }) => {
+const Totals: FC<{ status: Status }> = ({ status: { snapshot, taskCounts } }) => {
   const { queues, today, timeZone } = snapshot;
   const countOf =
     (state: keyof TaskCounts) =>
@@ -110,7 +111,7 @@ const Totals: FC<{ status: Status }> = ({ status: { snapshot, taskCounts, lastHo
       {stat('waiting')}
       <Stat
         label={label('done')}
-        value={figure(sum([...lastHour.values()].flatMap(({ done }) => done)))}
+        value={figure(sum(snapshot.queues.map(({ doneLastHour = 0 }) => doneLastHour)))}
         detail="in the last hour"
         href="tasks?state=done"
       />

@@ -1,4 +1,4 @@
-import { lackingQueueFindings } from '../../../../src/cli/doctor/lackingQueues';
+import { spillLaneFindings } from '../../../../src/cli/doctor/spillLanes';
 import { laneAccess } from '../../../../src/consumer/setup/laneAccess';
 import type { BrokerSettings } from '../../../../src/domain/settings';
 import { checkAlertsNow } from '../../../../src/monitoring/monitor';
@@ -114,7 +114,7 @@ test('in Verify Only mode, a missing overflow queue is reported by an alert and 
     },
   ]);
   const findings = await withRedis(world.redis, async (redis) =>
-    lackingQueueFindings(world.broker, redis, await registeredQueues(redis)),
+    spillLaneFindings(world.broker, await registeredQueues(redis)),
   );
   expect(findings.at(-1)?.message).toMatch(/work\.lane\.0, .*work\.lane\.7/);
   expect(await world.plain.exists(LANE)).toBe(false);

@@ -3,10 +3,13 @@ import type { IDataObject, INodeProperties, ITriggerFunctions } from 'n8n-workfl
 import { monitorTriggerDescription } from '../../../../nodes/AgentSwarmMonitorTrigger/description';
 import { readMonitorSettings } from '../../../../nodes/AgentSwarmMonitorTrigger/trigger';
 import { LEGACY_MONITOR_TRIGGER } from '../../../../nodes/legacy/descriptions';
-import { ALERT_TYPES, monitorSchema } from '../../../../src';
+import { ALERT_TYPES as RELEASED_TYPES, monitorSchema } from '../../../../src';
+import { ALERT_TYPES } from '../../../../src/monitoring/problems/catalog';
+import { NEWEST_VERSION } from '../../../support/nodeVersions';
 
-const read = (parameters: IDataObject = {}) =>
+const read = (parameters: IDataObject = {}, typeVersion = NEWEST_VERSION) =>
   readMonitorSettings({
+    getNode: () => ({ typeVersion }),
     getNodeParameter: (name: string, otherwise: unknown) => parameters[name] ?? otherwise,
   } as never as ITriggerFunctions);
 
@@ -30,6 +33,21 @@ test('a new monitor watches every alert by default, while a version 1 monitor ke
   expect(before?.default).toEqual(monitorSchema.parse({}).watch);
   expect(read({ watch: now?.default }).watch).toEqual(ALERT_TYPES);
   expect(read({ watch: ['stalled'] }).watch).toEqual(['stalled']);
+});
+
+test('All Alerts in version 3 keeps its released meaning, and every version can select the newer alerts', () => {
+  const newer = ['missing_internal', 'trigger_failed'];
+  expect(read({ watch: ['*'] }, 3).watch).toEqual(RELEASED_TYPES);
+  expect(read({ watch: ['*', 'stalled', ...newer] }, 3).watch).toEqual([
+    ...RELEASED_TYPES,
+    ...newer,
+  ]);
+  expect(read({ watch: ['*'] }, 4).watch).toEqual(expect.arrayContaining(newer));
+  for (const { options: choices } of legacy.properties.filter((one) => one.name === 'watch')) {
+    expect(choices).toEqual(
+      expect.arrayContaining(newer.map((value) => expect.objectContaining({ value }) as unknown)),
+    );
+  }
 });
 
 // Test the options of the legacy form, which include all options of version 3.

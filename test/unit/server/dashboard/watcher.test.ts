@@ -10,7 +10,7 @@ function watched() {
   const sources = { redis: { ok: true }, rabbitmq: { ok: false, error: 'RabbitMQ is down.' } };
   const snapshot = { at: new Date(), sources, queues: [], rateLimits: [], budgets: [] };
   const watcher = new Watcher(() => {
-    const observation = { snapshot, missingInternals: [], runningSwarms: reads.length };
+    const observation = { snapshot, runningSwarms: reads.length };
     return new Promise((resolve) =>
       reads.push(() => resolve(observation as unknown as Observation)),
     );

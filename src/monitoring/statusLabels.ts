@@ -1,42 +1,9 @@
-import { duration, sum } from '../../core/format';
-import type { QueueSnapshot, RateLimitSnapshot } from '../../monitoring/snapshot';
-import type { Observation } from './observation';
-import type { Problem } from './problems';
+import { duration } from '../core/format';
+import { PROBLEMS } from './problems/catalog';
+import type { Problem } from './problems/finder';
+import type { QueueSnapshot, RateLimitSnapshot } from './snapshot';
 
-/* The column names, counts and statuses that the dashboard, `top` and `doctor` have in common. */
-
-export const QUEUE_COLUMNS = {
-  queued: 'Queued',
-  running: 'Running',
-  retrying: 'Retrying',
-  waiting: 'Waiting',
-  deadLetters: 'Dead letters',
-  doneLastHour: 'Done (last hour)',
-} as const;
-
-type QueueColumn = keyof typeof QUEUE_COLUMNS;
-
-export const QUEUE_COLUMN_ORDER = Object.keys(QUEUE_COLUMNS) as QueueColumn[];
-
-/** Returns a queue's count for each column. A count is undefined if the server that provides it is unavailable. */
-export function queueCounts(
-  { queueId, deadLetters }: QueueSnapshot,
-  { taskCounts, lastHour }: Observation,
-): Partial<Record<QueueColumn, number | undefined>> {
-  const done = lastHour.get(queueId)?.done;
-  return { ...taskCounts.get(queueId), deadLetters, doneLastHour: done && sum(done) };
-}
-
-const PROBLEM_LABELS: Partial<Record<Problem['alert'], string>> = {
-  trigger_failed: 'Trigger failed',
-  no_consumers: 'No trigger',
-  outage: 'Outage',
-  failing: 'Failing',
-  stalled: 'Stalled',
-  dead_letters: 'Dead letters',
-  too_many_tasks: 'Backlog',
-  tasks_too_old: 'Backlog',
-};
+/* The statuses that the dashboard and `top` have in common. */
 
 export type QueueCondition =
   'Paused' | 'Deleted' | 'Unknown' | 'No trigger' | 'Throttled' | 'Healthy';
@@ -47,7 +14,7 @@ export function queueStatus(
 ): { label: QueueCondition; problem?: undefined } | { label: string; problem: Problem } {
   if (paused) return { label: 'Paused' };
   const problem = problems.find(({ of, name }) => of === 'queue' && name === queue);
-  if (problem) return { label: PROBLEM_LABELS[problem.alert] ?? 'Problem', problem };
+  if (problem) return { label: PROBLEMS[problem.type].queueStatus ?? 'Problem', problem };
   if (exists === false) return { label: 'Deleted' };
   if (consumers === undefined) return { label: 'Unknown' };
   if (consumers === 0) return { label: 'No trigger' };

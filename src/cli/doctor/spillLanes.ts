@@ -1,0 +1,31 @@
+import { laneOf } from '../../domain/names';
+import type { BrokerSettings } from '../../domain/settings';
+import { listNames } from '../../queues/missingTopology';
+import type { RegisteredQueue } from '../../queues/queues';
+import { readQueueSnapshots } from '../../rabbitmq/brokerState';
+import { type Finding, Findings } from './findings';
+
+/**
+ * Reports the spill lanes that a trigger will need but RabbitMQ lacks. This applies only to a trigger that has tenant
+ * limits and may not create queues (Verify Only). Other triggers create spill lanes on demand or rarely need them.
+ */
+export async function spillLaneFindings(
+  broker: BrokerSettings,
+  registered: readonly RegisteredQueue[],
+): Promise<Finding[]> {
+  const found = new Findings('Redis: trigger settings; RabbitMQ: AMQP');
+  for (const { queue, consumer, replacedBy } of registered) {
+    const needsLanes = consumer?.topology.mode === 'verify' && consumer.hasTenantLimits;
+    if (!needsLanes || replacedBy !== undefined) continue;
+    const { first = 0, count = 0 } = consumer.spillLanes ?? {};
+    const lanes = Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
+    const { queues, hidden } = await readQueueSnapshots(broker, lanes);
+    const missing = lanes.filter((lane) => !queues.has(lane) && !hidden.has(lane));
+    if (missing.length === 0) continue;
+    const text = `Queue "${queue}" uses tenant limits and Verify Only, but is missing the spill lanes ${listNames(missing)}. A backlog without a lane may run out of order.`;
+    found.add('warning', 'spill_lanes', text, {
+      hint: 'Import the output of agent-swarm topology export.',
+    });
+  }
+  return found.all;
+}

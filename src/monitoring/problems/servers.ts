@@ -1,0 +1,90 @@
+import { sentence } from '../../core/format';
+import { describeStartFailure } from '../../queues/startFailures';
+import { ifRecorded, isSelected, type ProblemKind } from './kind';
+
+/** The problems of Redis, RabbitMQ and n8n. */
+export const SERVER_PROBLEMS = {
+  redis_unavailable: unavailable('redis', 'Redis'),
+  rabbitmq_unavailable: unavailable('rabbitmq', 'RabbitMQ'),
+
+  missing_internal: {
+    severity: 'critical',
+    of: 'server',
+    description:
+      'A feature, such as budgets, is off because this n8n version lacks an internal API',
+    alert: { label: 'Missing n8n Internal' },
+    metric: { name: 'missing_internals' },
+    doctor: { level: 'problem', check: 'n8n_internals' },
+    rule: ({ snapshot: { missingInternals = [] } }) =>
+      missingInternals.map(({ internal: part, message: text, hint }) => {
+        return { name: 'n8n', part, condition: 'problem', beginMs: 0, text, hint };
+      }),
+    gone: (_subject, internal) => `No n8n process reports the internal "${internal}" as missing.`,
+  },
+
+  trigger_failed: {
+    severity: 'critical',
+    of: 'queue',
+    description: 'The trigger of a published workflow failed to start',
+    alert: { label: 'Trigger Failed' },
+    metric: { name: 'triggers_failed' },
+    doctor: { level: 'problem', check: 'trigger_failed' },
+    queueStatus: 'Trigger failed',
+    rule: ({ snapshot: { startFailures = [] }, settings }) =>
+      startFailures
+        .filter(({ queue }) => queue === undefined || isSelected(settings.queues, queue))
+        .map((failure) => ({
+          name: failure.queue ?? '',
+          part: encodeURIComponent(`"${failure.node}" in workflow ${failure.workflow.id ?? ''}`),
+          vhost: failure.vhost,
+          workflowId: failure.workflow.id,
+          condition: 'problem',
+          text: describeStartFailure(failure),
+          detail: sentence(failure.reason),
+          hint: failure.hint,
+          since: new Date(failure.since),
+        })),
+    // The record of a failure also expires when its process stops, and n8n does not retry the trigger after a restart.
+    gone: (_subject, trigger) =>
+      `The trigger ${decodeURIComponent(trigger)} no longer reports a failed start. If n8n has restarted since, publish the workflow again.`,
+  },
+
+  resume_failed: {
+    severity: 'critical',
+    of: 'server',
+    description: 'Executions that wait at Run in Parallel are not resumed when their tasks end',
+    alert: { label: 'Resume Failed', unit: 'Executions' },
+    metric: { name: 'resume_failed' },
+    doctor: { level: 'problem', check: 'resume_failed' },
+    rule: ({ snapshot, snapshot: { resumeProblem: problem } }) => [
+      {
+        name: 'n8n',
+        condition: ifRecorded(snapshot, problem),
+        value: problem?.executions,
+        text: problem
+          ? "Executions waiting at Run in Parallel are not resumed when their tasks finish, but only later by n8n's timer."
+          : 'No execution at Run in Parallel is failing to resume.',
+        detail: problem && sentence(problem.message),
+        hint: problem?.hint ?? '',
+      },
+    ],
+  },
+} satisfies Record<string, ProblemKind>;
+
+function unavailable(name: 'redis' | 'rabbitmq', label: string) {
+  return {
+    severity: 'critical',
+    of: 'server',
+    description: 'The server does not respond or rejects the login',
+    alert: { label: `${label} Unavailable` },
+    doctor: { level: 'problem', check: name, source: label },
+    rule({ snapshot }) {
+      const source = snapshot.sources[name];
+      const hint =
+        'Check that the server is running and reachable. Queued tasks are kept until it is back.';
+      return source.ok
+        ? [{ name, condition: 'ok', text: `${label} is available.`, hint }]
+        : [{ name, condition: 'problem', text: `${label} is unavailable: ${source.error}`, hint }];
+    },
+  } satisfies ProblemKind;
+}
