@@ -16,10 +16,14 @@ export {
   itemOfJson,
   peekDelivery,
   peekTestItem,
+  queryTask,
   replay,
+  resolveTask,
+  retryKeyOf,
   stopTask,
   Sweeper,
   testItemOfJson,
+  unknownTask,
   watchForStop,
 } from './compat/api';
 export { Consumer, registerTrigger } from './consumer/consumer';
@@ -365,11 +369,10 @@ export { parseQueueId } from './redis/keys';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
 export { cancelQueried } from './tasks/cancel';
-export { queryTask, unknownTask } from './tasks/getTask';
 export { cancelByName, type CanceledByName } from './tasks/ids/cancelByName';
-export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { beginInPlaceWait } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
+export { ANY_NAME, type NameKind } from './tasks/locate';
 export {
   type NodeOutcome,
   reportExecutionEnd,
@@ -381,7 +384,6 @@ export {
   isReleased,
   reportRetryNow,
   RETRY_VERDICTS,
-  retryKeyOf,
   retryNow,
   retryQueueNow,
   type RetryVerdict,

@@ -246,11 +246,20 @@ export { parseQueueId } from './redis/keys';
 export { sumUsage } from './swarms/usage';
 export { cancelGroup } from './tasks/cancelSwarm';
 export { createdBy, type CreatedItem, creatorOf, rememberCreated } from './tasks/created';
-export { queryTask, unknownTask } from './tasks/getTask';
+export { queryTask, viewTask } from './tasks/getTask';
 export type { CanceledByName } from './tasks/ids/cancelByName';
-export { ANY_NAME, type NameKind, resolveTask } from './tasks/ids/findTasks';
 export { beginInPlaceWait, isFollowed } from './tasks/inPlaceWait';
 export { KnownTasks } from './tasks/knownTasks';
+export {
+  findMatches,
+  interpretName,
+  isKnown,
+  locate,
+  type Located,
+  type NameKind,
+  type NameQuery,
+  unknownTaskIn,
+} from './tasks/locate';
 export {
   type NodeOutcome,
   reportExecutionEnd,
@@ -262,7 +271,7 @@ export {
   isReleased,
   reportRetryNow,
   RETRY_VERDICTS,
-  retryKeyOf,
+  keyToRetry,
   type RetryVerdict,
 } from './tasks/retryNow';
 export {

@@ -4,7 +4,7 @@ import { parseQueueId } from '../redis/keys';
 import { cancelQueried } from '../tasks/cancel';
 import { type Canceled, cancelSwarm } from '../tasks/cancelSwarm';
 import { cancelByName, type CanceledByName } from '../tasks/ids/cancelByName';
-import type { NameKind } from '../tasks/ids/findTasks';
+import type { NameKind } from '../tasks/locate';
 import { retryNow, type RetryNowResult, retryQueueNow } from '../tasks/retryNow';
 import type { Operator, Report } from './operator';
 

@@ -7,8 +7,8 @@ import { logAct } from '../actions/auditLog';
 import { describePause, pauseAndConfirm, pausedSince, resumeQueue } from '../queues/controls';
 import { consumedQueues, queueIdOfQueue } from '../queues/queues';
 import { type RedisClient, withRedis } from '../redis/client';
-import { resolveTask } from '../tasks/ids/findTasks';
-import { describeRetryNow, isReleased, reportRetryNow, retryKeyOf } from '../tasks/retryNow';
+import { ANY_NAME, locate } from '../tasks/locate';
+import { describeRetryNow, isReleased, reportRetryNow, keyToRetry } from '../tasks/retryNow';
 import {
   type Exit,
   formatJson,
@@ -136,10 +136,8 @@ async function retryAll({ operator, queueId }: Target): Promise<Report> {
 async function retrySome(target: Target, names: readonly string[]): Promise<Report> {
   const { redis, queueId, operator } = target;
   const keys: string[] = [];
-  for (const key of names) {
-    const named = { queueId, key };
-    keys.push(await retryKeyOf(redis, (await resolveTask(redis, named)) ?? named));
-  }
+  for (const key of names)
+    keys.push(keyToRetry(await locate(redis, { queueId, key, kinds: ANY_NAME })));
   const result = await retryTasks(operator, queueId, keys);
   const tasks = keys.map((key, at) => ({
     name: names[at],

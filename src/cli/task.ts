@@ -5,9 +5,9 @@ import { cancelOneTask } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
 import { formatUsage, priceListWarning } from '../costs/format';
 import { formatOmission } from '../domain/result';
-import type { TaskQuery } from '../domain/task';
-import { type RedisClient, withRedis } from '../redis/client';
-import { type RegisteredQueue, registeredQueues, tasksNamed } from '../queues/queues';
+import { withRedis } from '../redis/client';
+import { parseQueueId } from '../redis/keys';
+import { type RegisteredQueue, registeredQueues } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
 import {
   formatConversation,
@@ -15,8 +15,8 @@ import {
   type HistoryEvent,
   type TaskReport,
 } from '../tasks/getTask';
-import { ANY_NAME, bestMatches, onlyMatch } from '../tasks/ids/findTasks';
-import { WAITS } from '../tasks/waits';
+import { interpretName, type Located, locateInEach } from '../tasks/locate';
+import { WAITS } from '../tasks/status';
 import {
   type Exit,
   formatDuration,
@@ -83,59 +83,24 @@ export function addTaskCommand(program: Command, terminal: Terminal, exit: Exit)
   });
 }
 
-/** A task, and the queue in which it was found. */
-interface Located {
-  readonly registered: RegisteredQueue;
-  readonly query: TaskQuery;
-}
-
+/** Finds at most one task in each queue, and cancels it if the flags say so. */
 async function findTasks(name: string, flags: Flags, terminal: Terminal): Promise<FoundTask[]> {
   return await withRedis(redisSettings(flags, terminal.env), async (redis) => {
-    const found = await locate(redis, name, flags);
-    if (flags.cancel || flags.stop) await cancel(operatorOf(flags, terminal), name, found, flags);
-    return await Promise.all(
-      found.map(async ({ registered, query }) => {
-        const { queueId: _id, lanes: _lanes, report: _report, ...shown } = registered;
-        return { ...shown, ...(await queryTask(redis, query)) };
-      }),
-    );
-  });
-}
-
-/**
- * Finds the tasks whose idempotency key, task ID, ref or chat ID is `name`. Each queue contributes at most one task.
- *
- * @throws ValidationError if several tasks in one queue have `name` as their task ID or ref
- */
-async function locate(redis: RedisClient, name: string, flags: Flags): Promise<Located[]> {
-  const { queue, vhost, keyType, tenant, client } = flags;
-  const isChosen = (one: RegisteredQueue) =>
-    (queue ?? one.queue) === one.queue && (vhost ?? one.vhost) === one.vhost;
-  const isId = keyType === 'task_id' || keyType === 'ref';
-  if (isId || (keyType ?? tenant ?? client) === undefined) {
     const queues = (await registeredQueues(redis))
-      .filter(isChosen)
+      .filter(
+        ({ queue, vhost }) => (flags.queue ?? queue) === queue && (flags.vhost ?? vhost) === vhost,
+      )
       .sort((one, other) => one.queue.localeCompare(other.queue));
     const queueIds = queues.map(({ queueId }) => queueId);
-    const { matches, hasMore } = await bestMatches(
-      redis,
-      queueIds,
-      name,
-      isId ? [keyType] : ANY_NAME,
+    const found = await locateInEach(redis, queueIds, { key: name, ...interpretName(flags) });
+    if (flags.cancel || flags.stop) await cancel(operatorOf(flags, terminal), name, found, flags);
+    const reports = queues.flatMap(({ queueId, lanes: _lanes, report: _report, ...shown }) =>
+      found
+        .filter((task) => task.queueId === queueId)
+        .map(async (task) => ({ ...shown, ...(await queryTask(redis, task)) })),
     );
-    if (isId || matches.some(({ by }) => by !== 'key')) {
-      return queues.flatMap((registered) => {
-        const own = matches.filter(({ queueId }) => queueId === registered.queueId);
-        const query = onlyMatch(name, { matches: own, hasMore });
-        return query ? [{ registered, query }] : [];
-      });
-    }
-  }
-  const scope = { match: keyType, tenant, client };
-  return (await tasksNamed(redis, name)).filter(isChosen).map((registered) => ({
-    registered,
-    query: { queueId: registered.queueId, key: name, scope },
-  }));
+    return await Promise.all(reports);
+  });
 }
 
 async function cancel(
@@ -146,8 +111,8 @@ async function cancel(
 ): Promise<void> {
   if (!task) return;
   if (others.length > 0) {
-    const queues = [task, ...others].map(({ registered }) => registered.queue).join(', ');
-    const kind = task.query.key === name ? 'key' : 'ID';
+    const queues = [task, ...others].map(({ queueId }) => parseQueueId(queueId).queue).join(', ');
+    const kind = task.key === name ? 'key' : 'ID';
     const problem = `is missing: ${others.length + 1} queues have a task with the ${kind} "${name}" (${queues})`;
     throw new ValidationError(
       '--queue',
@@ -155,7 +120,7 @@ async function cancel(
       'Add the queue and --vhost. Nothing was canceled.',
     );
   }
-  await cancelOneTask(operator, task.query, flags.stop ?? false);
+  await cancelOneTask(operator, task, flags.stop ?? false);
 }
 
 /** Formats a task's state and history. Each event gets one line, with the time elapsed since the previous event. */

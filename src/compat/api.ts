@@ -22,7 +22,7 @@ import type {
   ReadingSettings,
   RedisSettings,
 } from '../domain/settings';
-import type { TaskName } from '../domain/task';
+import type { TaskName, TaskQuery } from '../domain/task';
 import {
   type Continuation,
   fanOut as fanOutGroup,
@@ -36,9 +36,18 @@ import {
   type RateLimiter,
 } from '../rateLimiter/waitForCapacity';
 import type { RedisClient, WithRedis } from '../redis/client';
-import type { Canceled } from '../tasks/cancelSwarm';
-import { queryTask, type TaskReport } from '../tasks/getTask';
 import { cancelQueried } from '../tasks/cancel';
+import type { Canceled } from '../tasks/cancelSwarm';
+import { queryTask as queryName, type TaskReport } from '../tasks/getTask';
+import {
+  ANY_NAME,
+  findMatches,
+  isKnown,
+  locate,
+  locateUnder,
+  type NameKind,
+} from '../tasks/locate';
+import { keyToRetry } from '../tasks/retryNow';
 import { watchBatchForStop } from '../tasks/stops';
 
 /*
@@ -62,6 +71,35 @@ export const fanOutAndContinue = (
 
 export const beginCall = (rateLimiter: RateLimiter, options: CallOptions): Promise<CallResult> =>
   beginReservedCall(rateLimiter, options);
+
+export const queryTask = (redis: RedisClient, task: TaskQuery): Promise<TaskReport> =>
+  queryName(redis, task);
+
+export function unknownTask(key: string): TaskReport {
+  return { key, state: 'unknown', failed_attempts: 0, snoozes: 0, crashes: 0, history: [] };
+}
+
+interface TaskMatch extends TaskQuery {
+  readonly by: NameKind;
+}
+
+/** Returns undefined for an unknown name. An ambiguous key is returned, and fails when it is used. */
+export async function resolveTask(
+  redis: RedisClient,
+  { queueId, key: name }: TaskName,
+  kinds: readonly NameKind[] = ANY_NAME,
+  isAllowed?: (key: string) => boolean,
+): Promise<TaskMatch | undefined> {
+  const query = { queueId, key: name, isAllowed };
+  if (kinds.includes('key') && (await findMatches(redis, query, 'key')).matches.some(isKnown))
+    return { queueId, key: name, by: 'key' };
+  const found = await locate(redis, { ...query, kinds: kinds.filter((kind) => kind !== 'key') });
+  const { storedIn, key, by, scope } = found;
+  return isKnown(found) ? { queueId: storedIn, key, by, scope } : undefined;
+}
+
+export const retryKeyOf = async (redis: RedisClient, query: TaskQuery): Promise<string> =>
+  keyToRetry(await locateUnder(redis, query));
 
 export const getTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> =>
   queryTask(redis, { queueId, key });

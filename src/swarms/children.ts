@@ -7,7 +7,8 @@ import { HANDED_OFF } from '../groups/handOff';
 import type { ChildCompletion } from '../groups/progress';
 import type { RedisClient } from '../redis/client';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
-import { ATTEMPT_FIELDS, isRequeued } from '../tasks/attempts';
+import { ATTEMPT_FIELDS } from '../tasks/attempts';
+import { isRequeued } from '../tasks/status';
 import { parseStored, type SwarmGroup } from './group';
 import type { SwarmTaskState } from './states';
 

@@ -1,7 +1,7 @@
 import { DOLLAR, type UsageReport } from '../domain/usage';
 import { MAX_LISTED_GROUPS } from '../groups/swarmIndex';
 import { readTask } from '../redis/taskRecord';
-import { isRequeued } from '../tasks/attempts';
+import { isRequeued } from '../tasks/status';
 import { findTasks, isJoin, readSwarmTask, type Scope, type SwarmTask } from './children';
 import { isInVhost, readGroupHead, type SwarmGroup } from './group';
 import { rootOf } from './names';

@@ -13,6 +13,7 @@ import {
   type Series,
   withStatus,
 } from './historyEntries';
+import { isRequeued } from './status';
 
 /*
  * Reconstructs a task's list of attempts for display. The task record stores a history of earlier attempts and of
@@ -100,13 +101,6 @@ export function attemptsOfRecord(record: AttemptsRecord): TaskAttempts {
   const earlier = replayedSeries(record).flatMap((series) => endedRuns(series, true));
   return withUsage([...earlier, ...currentRuns(record)], record.usage);
 }
-
-/**
- * Returns whether the lease was released before an execution began, for example because the queue was paused or
- * rate-limited. This does not count as an attempt.
- */
-export const isRequeued = ({ state, isReleased, execution }: AttemptsRecord): boolean =>
-  state === 'running' && isReleased && execution === undefined;
 
 function currentRuns(record: AttemptsRecord): Run[] {
   const { state, firstSeenAt, lastStartedAt, endedAt, reason } = record;

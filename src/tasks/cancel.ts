@@ -1,7 +1,8 @@
-import { cancelWaiting, findTarget, legacyRunOf } from '../conversations/lookup';
+import { cancelWaiting } from '../conversations/lookup';
 import type { TaskQuery } from '../domain/task';
 import type { RedisClient } from '../redis/client';
 import { type Canceled, cancelSwarm } from './cancelSwarm';
+import { locateUnder } from './locate';
 
 /**
  * Cancels a task and all its descendants. Its current and future deliveries are acked without running. An execution in
@@ -22,20 +23,17 @@ export async function cancelQueried(
   task: TaskQuery,
   stop: boolean,
 ): Promise<Canceled> {
-  const { queueId } = task;
-  let target = await findTarget(redis, task);
-  if (!target) {
+  const { queueId, key, scope } = task;
+  let found = await locateUnder(redis, { queueId, key, scope });
+  if (!('run' in found)) {
     const result = await cancelSwarm(redis, task, { stop });
-    // Repeat the conversation lookup, because a chat message with this key may have joined a conversation between the
-    // first lookup and the cancellation.
-    target = result.canceled ? await findTarget(redis, task) : undefined;
-    if (!target) return result;
+    // Repeat the lookup, because a chat message with this key may have joined a conversation between the first lookup
+    // and the cancellation.
+    if (result.canceled) found = await locateUnder(redis, { queueId, key, scope });
+    if (!('run' in found)) return result;
   }
-  const { count, run = await legacyRunOf(redis, task, target) } = await cancelWaiting(
-    redis,
-    queueId,
-    target,
-  );
+  const { conversationId, message, legacyRun } = found;
+  const { count, run = legacyRun } = await cancelWaiting(redis, queueId, conversationId, message);
   const result = run && (await cancelSwarm(redis, { queueId, key: run }, { stop }));
   return result && count === 0 ? result : { canceled: true, state: 'canceled' };
 }

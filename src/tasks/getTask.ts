@@ -1,14 +1,9 @@
 import { reportCallbacksOf } from '../callbacks/pending';
 import type { CallbackReport } from '../callbacks/urls';
-import {
-  type ConversationRecord,
-  findTarget,
-  readConversation,
-  type Target,
-} from '../conversations/lookup';
+import { type ConversationRecord, readConversation } from '../conversations/lookup';
 import { parseMembership } from '../domain/groups';
 import type { UsageReport } from '../domain/usage';
-import type { TaskName, TaskQuery } from '../domain/task';
+import type { TaskName } from '../domain/task';
 import { getGroup, type GroupReport } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
@@ -16,29 +11,17 @@ import type { ResultReport } from '../domain/result';
 import { loadResult } from '../payloads/resultPayloads';
 import type { RedisClient } from '../redis/client';
 import { decodeTask, readWholeTask, type TaskRecord } from '../redis/taskRecord';
-import { earlierQueues } from '../queues/queues';
 import { type HistoryEvent, readHistory } from './history';
+import { locate, type Located, type NameQuery } from './locate';
+import { STATUSES, statusOf, type TaskStatus, type TaskWait } from './status';
 import { progressIn, type TaskProgress } from './taskProgress';
-import { type TaskWait, waitOf } from './waits';
 
 export { eventOf, type HistoryEvent } from './history';
 
 /** The status of a task as reported to users. Times are ISO timestamps. */
 export interface TaskReport extends ResultReport {
   readonly key: string;
-  /**
-   * `unknown`: no trigger has received the task, or its record has expired. `queued`: the task is held back by its
-   * tenant's limits, or is waiting in a conversation.
-   */
-  readonly state:
-    | 'unknown'
-    | 'queued'
-    | 'running'
-    | 'retrying'
-    | 'waiting'
-    | 'done'
-    | 'dead_lettered'
-    | 'canceled';
+  readonly state: (typeof STATUSES)[TaskStatus['kind']];
   /** What the task is waiting for before its execution can begin, if known. */
   readonly waits_for?: TaskWait | undefined;
   /** Runs that failed and used up an attempt. */
@@ -98,60 +81,77 @@ export function formatConversation(conversation: ConversationReport): string {
   return [`chat ${chat}`, ...parts.filter(Boolean), `waiting messages: ${waiting}`].join(', ');
 }
 
-/** Returns the report for a task that was not found. */
-export function unknownTask(key: string): TaskReport {
-  return { key, state: 'unknown', failed_attempts: 0, snoozes: 0, crashes: 0, history: [] };
-}
-
-/**
- * Returns the status of a task. For a chat message, it reports the task that answers the message. For a chat ID, it
- * reports the conversation's current or last task. `task.scope` restricts what the key can match.
- *
- * @throws ValidationError when the key is ambiguous
- */
-export async function queryTask(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
-  const report = await reportIn(redis, task);
-  if (report.state !== 'unknown') return report;
-  // Also search the queue's former IDs, because the task may have been sent before a move to a new RabbitMQ cluster.
-  for (const queueId of await earlierQueues(redis, task.queueId)) {
-    const earlier = await reportIn(redis, { ...task, queueId });
-    if (earlier.state !== 'unknown') return earlier;
-  }
-  return report;
-}
-
-async function reportIn(redis: RedisClient, task: TaskQuery): Promise<TaskReport> {
-  const target = await findTarget(redis, task);
-  if (target) return await reportTarget(redis, task, target);
-  const found = await readWholeTask(redis, task);
-  const report = await reportRecord(redis, task, found);
-  if (found.conversation === undefined) return report;
-  const conversation = await readConversation(redis, task.queueId, found.conversation);
-  return { ...report, ...(conversation && { conversation: describe(conversation, task.key) }) };
-}
-
-async function reportTarget(
-  redis: RedisClient,
-  { queueId, key }: TaskName,
-  { conversation: id, message }: Target,
-): Promise<TaskReport> {
-  const conversation = await readConversation(redis, queueId, id);
-  const run = message ? message.run : (conversation?.run ?? conversation?.lastEnd);
-  const found = run === undefined ? NO_RECORD : await readWholeTask(redis, { queueId, key: run });
-  const hasNewer = !message && Number(conversation?.waiting) > 0 && found.endedAt !== undefined;
-  const isWaiting = run === undefined || found.isWithdrawn || hasNewer;
-  const report = isWaiting
-    ? await reportRecord(redis, { queueId, key }, { ...NO_RECORD, sentAt: message?.sentAt })
-    : await reportRecord(redis, { queueId, key: run }, found);
-  return {
-    ...report,
-    key,
-    ...(isWaiting && { state: conversation ? 'queued' : 'unknown' }),
-    ...(conversation && { conversation: describe(conversation, isWaiting ? undefined : run) }),
-  };
+/** A task as Redis has it, and as it is reported. */
+export interface TaskView {
+  /** The name of `record`. For a chat or a chat message, this is the task that answers it, once there is one. */
+  readonly task: TaskName;
+  readonly record: TaskRecord;
+  readonly status: TaskStatus;
+  readonly report: TaskReport;
 }
 
 const NO_RECORD = decodeTask({});
+
+/**
+ * Returns the report for a name.
+ *
+ * @throws ValidationError if the name is ambiguous
+ */
+export async function queryTask(redis: RedisClient, query: NameQuery): Promise<TaskReport> {
+  return (await viewTask(redis, await locate(redis, query))).report;
+}
+
+/**
+ * Reads a located task. For a chat message, it reads the task that answers the message. For a chat, it reads the
+ * current or last task.
+ *
+ * @param isSent whether the task was sent so recently that its record cannot have expired
+ */
+export async function viewTask(
+  redis: RedisClient,
+  found: Located,
+  isSent = false,
+): Promise<TaskView> {
+  const { run, record, conversation, isInMailbox } = await readRun(redis, found);
+  const task = { queueId: found.storedIn, key: run ?? found.key };
+  const evidence = isInMailbox ? 'in_mailbox' : isSent ? 'sent' : 'unknown';
+  const status: TaskStatus =
+    found.kind === 'unknown_task'
+      ? { kind: evidence }
+      : await statusOf(redis, task, record, evidence);
+  const report = {
+    ...(await reportRecord(redis, { ...task, key: found.key }, record, status)),
+    ...(conversation && { conversation: describe(conversation, run) }),
+  };
+  return { task, record, status, report };
+}
+
+interface Run {
+  /** Key of the task that `record` belongs to. */
+  readonly run?: string;
+  readonly record: TaskRecord;
+  readonly conversation?: ConversationRecord | undefined;
+  readonly isInMailbox?: boolean;
+}
+
+async function readRun(redis: RedisClient, found: Located): Promise<Run> {
+  const { storedIn: queueId } = found;
+  if (found.kind === 'unknown_task') return { record: NO_RECORD };
+  if (!('run' in found)) {
+    const record = await readWholeTask(redis, { queueId, key: found.key });
+    const id = record.conversation;
+    const conversation = id === undefined ? undefined : await readConversation(redis, queueId, id);
+    return { run: found.key, record, conversation };
+  }
+  const { run, conversation, message } = found;
+  if (run !== undefined) {
+    const record = await readWholeTask(redis, { queueId, key: run });
+    const hasNewer = !message && Number(conversation?.waiting) > 0 && record.endedAt !== undefined;
+    if (!record.isWithdrawn && !hasNewer) return { run, record, conversation };
+  }
+  const record = { ...NO_RECORD, sentAt: message?.sentAt };
+  return { record, conversation, isInMailbox: conversation !== undefined };
+}
 
 function describe(
   { chat, tenant, client, waiting }: ConversationRecord,
@@ -165,13 +165,13 @@ async function reportRecord(
   redis: RedisClient,
   { queueId, key }: TaskName,
   found: TaskRecord,
+  status: TaskStatus,
 ): Promise<TaskReport> {
   const { result, ...aboutResult } = await loadResult(redis, resultOf(found.result));
-  const waits = await waitOf(redis, { queueId, key }, found);
   return {
     key,
-    state: found.state ?? (waits || found.conversation ? 'queued' : 'unknown'),
-    waits_for: waits,
+    state: STATUSES[status.kind],
+    waits_for: status.waitsFor,
     failed_attempts: found.failedAttempts,
     snoozes: found.snoozes,
     crashes: found.crashes,

@@ -1,7 +1,5 @@
-import { findTarget, legacyRunOf, readConversation } from '../conversations/lookup';
 import { chunksOf } from '../core/chunks';
 import { currentTime } from '../core/time';
-import type { TaskQuery } from '../domain/task';
 import type { ReleaseCause } from '../messages/release';
 import { requestTrial } from '../queues/controls';
 import type { RedisClient } from '../redis/client';
@@ -9,6 +7,7 @@ import { luaScript, pairsOf } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { RETRY_KEYS } from '../redis/scriptKeys';
 import type { TaskRecord } from '../redis/taskRecord';
+import type { Located } from './locate';
 
 /** What Retry Now did with a task. `retryCopies.ts` describes the mechanism. */
 export const RETRY_VERDICTS = {
@@ -80,15 +79,13 @@ export async function releaseAfterOutage(redis: RedisClient, queueId: string): P
   await releaseAll(redis, queueId, 'outage_ended');
 }
 
-/** Resolves a query to the key of the task to retry. A chat message or chat ID resolves to the conversation's task. */
-export async function retryKeyOf(redis: RedisClient, query: TaskQuery): Promise<string> {
-  const target = await findTarget(redis, query);
-  if (!target) return query.key;
-  const conversation = await readConversation(redis, query.queueId, target.conversation);
-  const run = target.message?.run ?? conversation?.run ?? (await legacyRunOf(redis, query, target));
-  // If no task is found, fall back to the internal conversation ID. The caller's chat ID would be unsafe, because
+/** Returns the key of the task to retry. For a chat or a chat message, that is the conversation's task. */
+export function keyToRetry(found: Located): string {
+  if (!('run' in found)) return found.key;
+  const { message, conversation, legacyRun, conversationId } = found;
+  // If there is no task, fall back to the internal conversation ID. The caller's chat ID would be unsafe, because
   // another tenant could have a task with that key.
-  return run ?? conversation?.lastEnd ?? target.conversation;
+  return message?.run ?? conversation?.run ?? legacyRun ?? conversation?.lastEnd ?? conversationId;
 }
 
 /** Returns why Retry Now would have no effect on a task, or undefined if it would work. */

@@ -16,8 +16,7 @@ import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { RETRY_KEYS } from '../redis/scriptKeys';
 import { readTask, type TaskRecord } from '../redis/taskRecord';
-import { cancelDescendants } from './cancelSwarm';
-import { cancelQueried } from './cancel';
+import { cancelDescendants, cancelSwarm } from './cancelSwarm';
 import {
   isRedundantOriginal,
   markOriginalRedundant,
@@ -242,9 +241,7 @@ export class TaskStateStore {
 
   async cancel({ key }: Task): Promise<void> {
     const { redis, queueId, waitForRedis } = this.options;
-    await waitForRedis(() =>
-      cancelQueried(redis, { queueId, key, scope: { match: 'delivery' } }, false),
-    );
+    await waitForRedis(() => cancelSwarm(redis, { queueId, key }, { stop: false }));
   }
 
   /** Cancels the tasks that a task fanned out, at any depth, and aborts their LLM requests. */

@@ -4,7 +4,7 @@ import type { TaskName } from '../../domain/task';
 import type { RedisClient } from '../../redis/client';
 import { type Canceled, REMEMBER_CANCELED_MS } from '../cancelSwarm';
 import { cancelQueried } from '../cancel';
-import { bestMatches, type NameKind, resolveTask } from './findTasks';
+import { findMatches, isKnown, locate, type NameKind } from '../locate';
 import { writeIds } from './idIndex';
 
 export interface CanceledByName extends Canceled {
@@ -29,7 +29,8 @@ export async function cancelByName(
   stop: boolean,
 ): Promise<CanceledByName> {
   const { queueId, key: id } = task;
-  const known = await resolveTask(redis, task, kinds);
+  const found = await locate(redis, { queueId, key: id, kinds });
+  const known = isKnown(found) ? found : undefined;
   if (known?.by === 'key') return await cancelQueried(redis, task, stop);
 
   const idKinds = (known ? [known.by] : kinds).filter((kind) => kind !== 'key');
@@ -46,16 +47,18 @@ export async function cancelByName(
   );
   // Look for matching tasks again. A consumer may have leased a task after the first lookup but before the cancellation
   // was recorded, and that task must be cancelled directly.
-  const { matches } = await bestMatches(redis, [known?.queueId ?? queueId], id, idKinds);
+  const matchesOf = async (kind: NameKind, inQueue = queueId) =>
+    (await findMatches(redis, { queueId: inQueue, key: id }, kind)).matches.filter(isKnown);
   let result: CanceledByName | undefined;
-  for (const match of matches) {
-    const one = await cancelQueried(redis, match, stop);
-    if (!result?.canceled) result = { ...one, key: match.key };
+  for (const kind of idKinds) {
+    for (const match of result ? [] : await matchesOf(kind, found.storedIn)) {
+      const one = await cancelQueried(redis, match, stop);
+      if (!result?.canceled) result = { ...one, key: match.key };
+    }
   }
   // The ID may also be the key of a queued message, because a task's key defaults to its task ID.
   const mayBeKey =
-    kinds.includes('key') ||
-    (kinds.includes('task_id') && !(await resolveTask(redis, task, ['key'])));
+    kinds.includes('key') || (kinds.includes('task_id') && (await matchesOf('key')).length === 0);
   // If no known task has this ID, treat the ID as the key of a task that is still queued, and cancel that key. Skip
   // this step if a task was found, because an unrelated task might use the key later and be dropped.
   const early = mayBeKey && !result ? await cancelQueried(redis, task, stop) : undefined;

@@ -1,7 +1,7 @@
 import { UnavailableError } from '../../../src/core/errors';
 import { type AcceptedTask, Intake } from '../../../src/server/intake';
 import { intakeSchema } from '../../../src/server/intakeSettings';
-import { searchTasks } from '../../../src/tasks/ids/findTasks';
+import { searchTasks } from '../../../src/tasks/locate';
 import { IdWriter } from '../../../src/tasks/ids/idWriter';
 import { redisOf, runCli } from '../../support/cli';
 import { itemsOf, runOf } from '../../support/engineClient';

@@ -1,8 +1,8 @@
 import {
   type CanceledByName,
   cancelOneTask,
-  resolveTask,
-  ValidationError,
+  findMatches,
+  isKnown,
   type WithRedis,
 } from '../../../../src/internal';
 import { tokenIn } from '../../../executions/deliveryFinder';
@@ -83,12 +83,8 @@ async function warningForTaskId(
   withRedis: WithRedis,
   task: TargetTask,
 ): Promise<string | undefined> {
-  if (task.entered || task.scope?.match) return undefined;
-  const isTaskId = await withRedis((redis) => resolveTask(redis, task, ['key', 'task_id'])).then(
-    (match) => match?.by === 'task_id',
-    // A `ValidationError` means that several tasks share this task ID.
-    (error: unknown) => error instanceof ValidationError,
-  );
-  if (!isTaskId) return undefined;
+  if (task.entered || task.scope?.match || isKnown(task)) return undefined;
+  const { matches } = await withRedis((redis) => findMatches(redis, task, 'task_id'));
+  if (matches.length === 0) return undefined;
   return `"${task.key}" is a task ID, not a key, so that task was not canceled. Set the Key Type option to Task ID.`;
 }

@@ -1,4 +1,4 @@
-import { claimsOfResult, parseQueueId, queryTask, unknownTask } from '../../../../src/internal';
+import { claimsOfResult, parseQueueId, viewTask } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { behaviourOf } from '../../../shared/versions';
 import { itemOperation } from '../../operation';
@@ -35,11 +35,8 @@ export const getOperation = itemOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
-      const stored = task.isUnknown
-        ? unknownTask(task.key)
-        : await withRedis((redis) => queryTask(redis, task));
-      const isQueued = stored.state === 'unknown' && task.queued;
-      const report = isQueued ? { ...stored, state: 'queued', ...task.queued } : stored;
+      const { queued } = task;
+      const { report, status } = await withRedis((redis) => viewTask(redis, task, Boolean(queued)));
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
           message:
@@ -50,7 +47,7 @@ export const getOperation = itemOperation({
         });
       }
       await reach.addClaims(claimsOfResult(report));
-      const { claims: _claims, ...shown } = report;
+      const { claims: _claims, ...shown } = { ...report, ...(status.kind === 'sent' && queued) };
       const queue = returnsQueue && { queue: parseQueueId(task.queueId).queue };
       return { json: trimForTool(context, { ...shown, ...queue }, FOR_AGENTS) };
     };

@@ -1,8 +1,8 @@
 import {
   isReleased,
+  keyToRetry,
   parseQueueId,
   RETRY_VERDICTS,
-  retryKeyOf,
   retryTasks,
   type RetryVerdict,
 } from '../../../../src/internal';
@@ -33,9 +33,9 @@ export const retryNowOperation = itemOperation({
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return outputOf(null, 'not_retrying');
-      if (task.isUnknown) return outputOf(null, 'unknown');
+      if (task.kind === 'unknown_task') return outputOf(null, 'unknown');
       const { queueId } = task;
-      const key = await withRedis((redis) => retryKeyOf(redis, task));
+      const key = keyToRetry(task);
       const name = JSON.stringify([queueId, key]);
       const request = requests.get(name) ?? retryTasks(run.operator, queueId, [key]);
       requests.set(name, request);

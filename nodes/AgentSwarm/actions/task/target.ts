@@ -1,14 +1,16 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
 import {
-  ANY_NAME,
-  type KeyScope,
+  interpretName,
+  isKnown,
+  locate,
+  type Located,
   type NameKind,
+  type NameQuery,
   queueIdOfQueue,
-  resolveTask,
   SentTasks,
   type TaskName,
-  type TaskQuery,
+  unknownTaskIn,
   ValidationError,
   type WithRedis,
 } from '../../../../src/internal';
@@ -91,17 +93,15 @@ export const targetOptions = {
 
 type TargetField = WithOptions<typeof targetFields, typeof targetOptions>;
 
-export interface TargetTask extends TaskQuery {
+export type TargetTask = Located & {
   /**
    * What the user entered in the Key field. `kinds` lists the types of identifier that were searched, such as task IDs.
    * Absent if only keys and chat IDs were searched, or if the caller is an AI agent with restricted access.
    */
   readonly entered?: TaskName & { readonly kinds: readonly NameKind[] };
-  /** True if Redis has no record of the task. In that case do not use `key`, which may belong to another task. */
-  readonly isUnknown?: boolean;
   /** Set if the task was sent recently. If Redis has no record of such a task, the task is still queued. */
   readonly queued?: { readonly due_at: string | undefined };
-}
+};
 
 /**
  * Returns a function that finds the task that an input item refers to. That function returns `'test'` if the item is
@@ -123,6 +123,7 @@ export function readTarget(
     queueIds.set(name, known);
     return known;
   };
+  const find = (query: NameQuery) => withRedis((redis) => locate(redis, query));
   const isChange = read !== genuineToken;
   const previous = readPrevious(context, withRedis, isChange);
   return async (index) => {
@@ -132,28 +133,25 @@ export function readTarget(
       if (queue === undefined) throw isEmpty('Queue');
       if (key === undefined) throw isEmpty('Key');
       const item = (name: string) => ({ kind: 'task', name, queue }) as const;
-      const scope = scopeOf(context, options);
-      const kinds = kindsOf(context, options.keyType, scope);
+      const { kinds, scope } = interpret(context, options);
+      const ids = kinds.filter((kind) => kind !== 'key');
       const named = async () => ({ key, queueId: await queueIdOf(queue, options.vhost) });
       const mayReach = await reach.limits();
       if (mayReach) {
         const isOwn = (name: string) => mayReach(item(name));
-        const ids = isOwn(key) ? [] : (kinds ?? []).filter((kind) => kind !== 'key');
         // The caller is an AI agent with restricted access. Suppress the error for an unknown queue, because its text
         // would reveal the names of other queues.
-        const entered = ids.length > 0 ? await named().catch(() => undefined) : undefined;
-        const own =
-          entered && (await withRedis((redis) => resolveTask(redis, entered, ids, isOwn)));
-        await reach.check({ ...item(own?.key ?? key), isChange });
+        const entered =
+          ids.length > 0 && !isOwn(key) ? await named().catch(() => undefined) : undefined;
+        const found = entered && (await find({ ...entered, kinds: ids, isAllowed: isOwn }));
+        const own = found && isKnown(found) ? found.key : key;
+        await reach.check({ ...item(own), isChange });
         // Match by task key only, never by chat ID. Otherwise an AI agent could access someone else's conversation
         // whose chat ID equals the key of a task that the agent sent.
-        return { ...(await named()), key: own?.key ?? key, scope: { match: 'key' } };
+        return await find({ ...(await named()), key: own, scope: { match: 'key' } });
       }
-      if (!kinds) return { ...(await named()), scope };
       const entered = { ...(await named()), kinds };
-      const found = await withRedis((redis) => resolveTask(redis, entered, kinds));
-      if (found) return { ...found, entered };
-      return { ...(await named()), entered, isUnknown: !kinds.includes('key') };
+      return { ...(await find({ ...entered, scope })), ...(ids.length > 0 && { entered }) };
     }
     const delivery = await finder.find(index, options.delivery).catch(() => {
       throw new ValidationError(
@@ -163,7 +161,7 @@ export function readTarget(
       );
     });
     const token = await read(context, delivery, withRedis);
-    return token.test ? 'test' : { ...token, scope: { match: 'delivery' } };
+    return token.test ? 'test' : await find({ ...token, scope: { match: 'delivery' } });
   };
 }
 
@@ -188,44 +186,30 @@ function readPrevious(context: IExecuteFunctions, withRedis: WithRedis, isChange
       );
     }
     const isQueued = isRecent && keyHolder !== 'later';
-    return {
-      queueId,
-      key,
-      scope,
-      isUnknown: keyHolder !== undefined,
-      ...(isQueued && { queued: { due_at } }),
-    };
+    const query = { queueId, key, scope };
+    const found = keyHolder
+      ? unknownTaskIn(query)
+      : await withRedis((redis) => locate(redis, query));
+    return { ...found, ...(isQueued && { queued: { due_at } }) };
   };
 }
 
 /**
- * Returns the kinds of identifier, such as task ID or ref, that the Key field may contain. Returns undefined if the
- * field can only be a task key or chat ID.
- */
-function kindsOf(
-  context: IExecuteFunctions,
-  keyType: string | undefined,
-  { match, tenant, client }: KeyScope,
-): readonly NameKind[] | undefined {
-  if (keyType === 'task_id' || keyType === 'ref') return [keyType];
-  const { detectsKeyType } = behaviourOf(context.getNode());
-  return detectsKeyType && (match ?? tenant ?? client) === undefined ? ANY_NAME : undefined;
-}
-
-/**
- * Reads the options that narrow a key lookup. A Tenant or API Client option that was added but left empty selects the
+ * Reads the options that say what Key is. A Tenant or API Client option that was added but left empty selects the
  * conversation that has no tenant or client.
  */
-function scopeOf(
+function interpret(
   context: IExecuteFunctions,
   { keyType, tenant, client }: FormValues<typeof targetOptions>,
-): KeyScope {
-  const added = (context.getNode().parameters.options ?? {}) as IDataObject;
-  return {
-    match: keyType === 'chat' || keyType === 'key' ? keyType : undefined,
+) {
+  const node = context.getNode();
+  const added = (node.parameters.options ?? {}) as IDataObject;
+  const options = {
+    keyType,
     tenant: 'tenant' in added ? (tenant ?? '') : undefined,
     client: 'client' in added ? (client ?? '') : undefined,
   };
+  return interpretName(options, behaviourOf(node).detectsKeyType ? undefined : ['key']);
 }
 
 function isEmpty(label: string): ValidationError {

@@ -1,23 +1,19 @@
 import { currentTime } from '../../../core/time';
 import { browseWhole } from '../../../deadLetters/browse';
 import type { DeadLetter } from '../../../deadLetters/deadLetter';
-import type { TaskName, TaskQuery } from '../../../domain/task';
+import type { TaskQuery } from '../../../domain/task';
 import { sourceResultOf } from '../../../monitoring/snapshot';
 import { type QueuePause, readPause } from '../../../queues/controls';
-import { earlierQueues, type RegisteredQueue } from '../../../queues/queues';
+import type { RegisteredQueue } from '../../../queues/queues';
 import { workflowsOf } from '../../../queues/queueWorkflows';
 import type { RedisClient } from '../../../redis/client';
-import { decodeTask, readWholeTask, type TaskRecord } from '../../../redis/taskRecord';
+import { decodeTask, type TaskRecord } from '../../../redis/taskRecord';
 import { childName } from '../../../swarms/names';
-import {
-  attemptsOfDeadLetter,
-  attemptsOfRecord,
-  isRequeued,
-  type TaskAttempts,
-} from '../../../tasks/attempts';
-import { queryTask, type TaskReport } from '../../../tasks/getTask';
+import { attemptsOfDeadLetter, attemptsOfRecord, type TaskAttempts } from '../../../tasks/attempts';
+import { type TaskReport, viewTask } from '../../../tasks/getTask';
 import { describeRecord, type TaskDescription } from '../../../tasks/lists/describeTasks';
 import { readTaskInput } from '../../../tasks/lists/inputs';
+import { locate } from '../../../tasks/locate';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
@@ -89,10 +85,7 @@ async function readStored(
   mayReadInput: boolean,
 ): Promise<TaskDetails> {
   const { queueId } = queue;
-  const report = await queryTask(redis, query);
-  const key = report.conversation ? report.conversation.run : query.key;
-  const [task, record] =
-    key === undefined ? [query, decodeTask({})] : await findRecord(redis, { queueId, key });
+  const { task, record, status, report } = await viewTask(redis, await locate(redis, query));
   const [pause, workflows, ttl, input] = await Promise.all([
     readPause(redis, queueId),
     workflowsOf(redis, queueId),
@@ -105,24 +98,11 @@ async function readStored(
   };
   return {
     ...{ queue, pause, query, record, about, input },
-    report: isRequeued(record) ? { ...report, state: 'queued' } : report,
+    report: status.kind === 'requeued' ? { ...report, state: 'queued' } : report,
     ...attemptsOfRecord(record),
     workflowName: workflows.find(({ id }) => id === about.workflowId)?.name,
     keptUntil: ttl > 0 && record.endedAt !== undefined ? currentTime() + ttl : undefined,
   };
-}
-
-/**
- * Finds a task's record. Like `queryTask`, it also checks the queue's earlier IDs, from before a move to another
- * RabbitMQ cluster.
- */
-async function findRecord(redis: RedisClient, task: TaskName): Promise<[TaskName, TaskRecord]> {
-  const record = await readWholeTask(redis, task);
-  for (const queueId of record.state ? [] : await earlierQueues(redis, task.queueId)) {
-    const earlier = await readWholeTask(redis, { ...task, queueId });
-    if (earlier.state) return [{ ...task, queueId }, earlier];
-  }
-  return [task, record];
 }
 
 /**

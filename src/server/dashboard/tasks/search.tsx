@@ -1,15 +1,14 @@
-import { findChats, isKeyOfOther } from '../../../conversations/lookup';
 import { shorten } from '../../../core/text';
 import { browse } from '../../../deadLetters/browse';
 import { shortId } from '../../../domain/taskTitle';
 import { sourceResultOf } from '../../../monitoring/snapshot';
-import { deadQueueBehind, registeredQueues, tasksNamed } from '../../../queues/queues';
+import { deadQueueBehind, registeredQueues } from '../../../queues/queues';
 import { readQueueSnapshots } from '../../../rabbitmq/brokerState';
 import type { RedisClient } from '../../../redis/client';
 import { parseQueueId } from '../../../redis/keys';
 import { findChild, hasGroup, swarmNames } from '../../../swarms/lookup';
-import { searchTasks, type TaskMatch } from '../../../tasks/ids/findTasks';
 import { describeTasks } from '../../../tasks/lists/describeTasks';
+import { type Located, searchTasks } from '../../../tasks/locate';
 import type { Dashboard } from '../dashboard';
 import { nameOf } from '../deadLetters/list';
 import { sourceOf } from '../deadLetters/selection';
@@ -67,19 +66,12 @@ async function searchRedis(
   id: string,
   mayReadInput: boolean,
 ): Promise<SearchResult> {
-  const isHere = (queue: { vhost: string }) => queue.vhost === vhost;
-  const found = await searchTasks(redis, idsOf((await registeredQueues(redis)).filter(isHere)), id);
-  // Fall back to a direct key lookup, because a task that was cancelled before its first delivery is not in the search
-  // index.
-  const matches =
-    found.matches.length > 0
-      ? found.matches
-      : (await tasksNamed(redis, id))
-          .filter(isHere)
-          .map(({ queueId }) => ({ queueId, key: id, by: 'key' }) as const);
-  const hits = (
-    await Promise.all(matches.map((match) => hitsOf(redis, match, mayReadInput)))
-  ).flat();
+  const queues = (await registeredQueues(redis)).filter((queue) => queue.vhost === vhost);
+  const { matches, hasMore } = await searchTasks(redis, idsOf(queues), id);
+  const isAlsoChat = matches.some(({ kind }) => kind === 'chat');
+  const hits = await Promise.all(
+    matches.map((match) => hitOf(redis, match, isAlsoChat, mayReadInput)),
+  );
   if (await hasGroup(redis, vhost, id)) {
     const name = (await swarmNames(redis, [id], mayReadInput)).get(id) ?? id;
     hits.push({ href: link('swarm', { id }), name: `Swarm ${name}`, by: 'Group ID' });
@@ -97,38 +89,32 @@ async function searchRedis(
     // Deduplicate by link. A queue that has moved to another RabbitMQ cluster has several queue IDs, so the same task
     // can be found more than once.
     hits: [...new Map(hits.map((hit) => [hit.href, hit])).values()],
-    caveat: found.hasMore
-      ? 'More tasks have this ID. These are the newest of each queue.'
-      : undefined,
+    caveat: hasMore ? 'More tasks have this ID. These are the newest of each queue.' : undefined,
   };
 }
 
-async function hitsOf(redis: RedisClient, match: TaskMatch, mayReadInput: boolean): Promise<Hit[]> {
-  const { key } = match;
+async function hitOf(
+  redis: RedisClient,
+  match: Located,
+  isAlsoChat: boolean,
+  mayReadInput: boolean,
+): Promise<Hit> {
+  const { key, by } = match;
   const { queue } = parseQueueId(match.queueId);
-  const chats = match.by === 'key' ? await findChats(redis, match) : [];
-  const hits = chats.map(({ tenant, client }): Hit => ({
-    href: link('task', taskParams(queue, { key, scope: { match: 'chat', tenant, client } })),
-    name: [
+  const hrefOf = (scope: Located['scope']) => link('task', taskParams(queue, { key, scope }));
+  if (match.kind === 'chat') {
+    const { tenant, client } = match.conversation ?? {};
+    const name = [
       `Chat ${key} in ${queue}`,
       tenant && `tenant ${tenant}`,
       client && `API client ${client}`,
-    ]
-      .filter(Boolean)
-      .join(', '),
-    by: 'Chat ID',
-    queue,
-  }));
-  if (chats.length > 0 && !(await isKeyOfOther(redis, match, chats))) return hits;
+    ];
+    const href = hrefOf({ match: 'chat', tenant, client });
+    return { href, name: name.filter(Boolean).join(', '), by: 'Chat ID', queue };
+  }
   const [task] = await describeTasks(redis, [match], { mayReadInput });
-  const href = link(
-    'task',
-    taskParams(queue, chats.length > 0 ? { key, scope: { match: 'key' } } : match),
-  );
-  return [
-    ...hits,
-    { href, name: task?.name ?? key, by: MATCHED[match.by], key, queue, state: task?.state },
-  ];
+  const href = hrefOf(match.scope ?? (isAlsoChat ? { match: 'key' } : undefined));
+  return { href, name: task?.name ?? key, by: MATCHED[by], key, queue, state: task?.state };
 }
 
 async function searchDeadLetters(dashboard: Dashboard, id: string): Promise<Hit[]> {

@@ -5,7 +5,7 @@ import { currentTime } from '../../../core/time';
 import { adviceFor, replayAdvice } from '../../../monitoring/advice';
 import { retryObstacle, RETRY_VERDICTS } from '../../../tasks/retryNow';
 import { formatProgress } from '../../../tasks/taskProgress';
-import { WAITS } from '../../../tasks/waits';
+import { WAITS } from '../../../tasks/status';
 import { PriceListWarning } from '../costs/priceListWarning';
 import { ReplayOrDiscard } from '../deadLetters/list';
 import { REFRESH_MS, type Screen } from '../frame';

@@ -39,7 +39,12 @@ beforeAll(async () => {
   server = await startServer({
     ...{ broker: world.broker, redis: world.redis, env: { ...ENV, KEY }, log: () => undefined },
     listen: { host: '127.0.0.1', port: 0 },
-    page: { name: '', readOnly: false, logAct: () => undefined },
+    page: {
+      name: '',
+      editorUrl: 'https://n8n.example.com',
+      readOnly: false,
+      logAct: () => undefined,
+    },
     intake: {
       queues: Object.fromEntries(TITLES.map((title) => [queueOf(title), {}])),
       clients: { shop: { key_env: 'KEY' } },

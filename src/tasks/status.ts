@@ -1,0 +1,93 @@
+import type { TaskName } from '../domain/task';
+import { registeredQueues } from '../queues/queues';
+import { reservationIdOf } from '../rateLimiter/reservation';
+import type { RedisClient } from '../redis/client';
+import type { TaskRecord } from '../redis/taskRecord';
+
+/** Where a task can be, and the `state` that the nodes, the CLI, the HTTP API and the dashboard report for it. */
+export const STATUSES = {
+  /** No trigger has received the task, or its record has expired. */
+  unknown: 'unknown',
+  /** Redis has no record, but the caller knows that the task was sent: see `Evidence`. */
+  sent: 'queued',
+  /** A chat message that no task has taken yet. */
+  in_mailbox: 'queued',
+  /** A trigger has received the task, but not leased it. */
+  held_back: 'queued',
+  /** The lease was released before an execution began, and the message is back in RabbitMQ. */
+  requeued: 'running',
+  running: 'running',
+  retrying: 'retrying',
+  waiting: 'waiting',
+  done: 'done',
+  dead_lettered: 'dead_lettered',
+  canceled: 'canceled',
+} as const;
+
+/** The reasons why a task's execution has not begun yet, with the wording shown to users. */
+export const WAITS = {
+  tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
+  outage: 'the end of an outage',
+  rate_limit: 'its rate limit',
+  worker: 'an n8n worker',
+} as const;
+
+export type TaskWait = keyof typeof WAITS;
+
+export interface TaskStatus {
+  readonly kind: keyof typeof STATUSES;
+  readonly waitsFor?: TaskWait | undefined;
+}
+
+/** What the caller knows about a task of which Redis has no record. */
+export type Evidence = 'unknown' | 'sent' | 'in_mailbox';
+
+/** Whether the lease was released before an execution began. This does not count as an attempt. */
+export const isRequeued = ({
+  state,
+  isReleased,
+  execution,
+}: TaskRecord<'state' | 'isReleased' | 'execution'>): boolean =>
+  state === 'running' && isReleased && execution === undefined;
+
+export const waitsForTenant = async (
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+): Promise<boolean> =>
+  (await redis.ask((client) => client.exists(redis.keys.tenantWait(queueId, key)))) === 1;
+
+export async function statusOf(
+  redis: RedisClient,
+  task: TaskName,
+  record: TaskRecord,
+  evidence: Evidence,
+): Promise<TaskStatus> {
+  const { state } = record;
+  if (state === undefined || state === 'retrying') {
+    if (await waitsForTenant(redis, task))
+      return { kind: state ?? 'held_back', waitsFor: 'tenant' };
+    return { kind: state ?? (record.conversation ? 'in_mailbox' : evidence) };
+  }
+  if (state !== 'running' || record.execution !== undefined) return { kind: state };
+  const waitsFor = await waitAfterLease(redis, task, record);
+  return { kind: isRequeued(record) ? 'requeued' : state, waitsFor };
+}
+
+async function waitAfterLease(
+  redis: RedisClient,
+  { queueId, key }: TaskName,
+  { isIdle, fence = 0, isReleased }: TaskRecord,
+): Promise<TaskWait | undefined> {
+  const { keys } = redis;
+  if (await redis.ask((client) => client.exists(keys.outage(queueId)))) return 'outage';
+  const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
+  const rateLimit = queue?.consumer?.rateLimit;
+  if (rateLimit !== undefined) {
+    const call = `h:${reservationIdOf(queueId, { key, fence })}`;
+    const { counters } = keys.rateLimitKeys(rateLimit);
+    const record = await redis.ask((client) => client.hget(counters, call));
+    // A released lease means that the task was requeued until the rate limit is expected to have capacity.
+    if (isReleased || record?.includes('"s":"waiting"')) return 'rate_limit';
+  }
+  return isIdle ? 'worker' : undefined;
+}
