@@ -21,6 +21,8 @@ const OLDEST_N8N = '2.0.0';
 const NEWEST_N8N = '2.41.1';
 const SMOKE =
   'test/e2e/(chains|trigger|outcomes|rateLimitedChatModel|metering|credential)\\.single\\.test\\.ts$';
+const IN_IMAGE = 'test/e2e/image\\.queue\\.test\\.ts$';
+const TEXTS = 'test/e2e/n8nTexts\\.test\\.ts$';
 
 /**
  * Defines a matrix cell that runs the integration tests against `servers`, or by default the local RabbitMQ and Redis.
@@ -82,7 +84,7 @@ const onN8n = (version) => ({
   n8n: `n8n ${version}`,
   run: async (env, options) => {
     const host = await n8nHost(await node24(), version);
-    return await runJest('e2e', [SMOKE], {
+    return await runJest('e2e', [SMOKE, TEXTS], {
       ...options,
       needs: 'smoke',
       env: { ...env, AGENT_SWARM_N8N: host },
@@ -98,8 +100,7 @@ const inImage = (image) => ({
   notice: () => undefined,
   stage: 'image',
   n8n: image,
-  run: (env, options) =>
-    runJest('e2e', ['test/e2e/image\\.queue\\.test\\.ts$'], { ...options, needs: 'image', env }),
+  run: (env, options) => runJest('e2e', [IN_IMAGE, TEXTS], { ...options, needs: 'image', env }),
 });
 const { AGENT_SWARM_N8N_IMAGE: IMAGE } = process.env;
 

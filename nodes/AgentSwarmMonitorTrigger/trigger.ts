@@ -19,7 +19,7 @@ import { readServers } from '../activation/servers';
 import { triggerIdOf } from '../activation/startReport';
 import { startTrigger } from '../activation/startTrigger';
 import { refuseEngine2 } from '../internals/engine';
-import { isCancellation } from '../internals/execution';
+import { isCancellation } from '../internals/n8nTexts';
 import { nodeErrorOf } from '../shared/errors';
 import { behaviourOf } from '../shared/versions';
 import { propertiesOf, toSettings } from '../shared/fields';

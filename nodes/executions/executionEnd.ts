@@ -14,12 +14,12 @@ import { readRunError } from './runError';
 import { taskOutputsOf } from './taskOutputs';
 import {
   afterExecution,
-  CANCELLATION,
   canFollowExecution,
   executionDeadline,
   executionKey,
   isTest,
 } from '../internals/execution';
+import { CANCELLATION } from '../internals/n8nTexts';
 
 /**
  * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced

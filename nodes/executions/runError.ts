@@ -10,6 +10,7 @@ import {
   waitInHeaders,
   waitInText,
 } from '../../src/internal';
+import { statusOfMessage } from '../internals/n8nTexts';
 
 const MAX_MESSAGE = 2000;
 const MAX_STACK = 4000;
@@ -178,26 +179,13 @@ const STATUS_IN_TEXT = /\b(?:status code|HTTP(?:\/[\d.]+)?)[ :]*([45]\d\d)\b/i;
  * "{...}"`.
  */
 const STATUS_FIRST = /^\s*([45]\d\d)\b/;
-/**
- * The generic messages that n8n substitutes for server errors, with their HTTP statuses. Items on an error output
- * contain only this message, so the status must be inferred from it.
- */
-const SENTENCES: readonly (readonly [string, number])[] = [
-  ['Bad request - please check your parameters', 400],
-  ['Authorization failed - please check your credentials', 401],
-  ['Payment required - perhaps check your payment details?', 402],
-  ['Forbidden - perhaps check your credentials?', 403],
-  ['The resource you are requesting could not be found', 404],
-  ['Method not allowed - please check you are using the right HTTP method', 405],
-  ['The service is receiving too many requests from you', 429],
-];
 
 function readStatus(layers: readonly Fields[], texts: readonly string[]): number | undefined {
   return (
     firstIn(layers, (layer) => firstIn(STATUS_FIELDS, (field) => toStatus(layer[field]))) ??
     firstIn(layers.flatMap(originalMessages), (each) => toStatus(STATUS_FIRST.exec(each)?.[1])) ??
     firstIn(texts, (each) => toStatus(STATUS_IN_TEXT.exec(each)?.[1])) ??
-    firstIn(texts, (each) => SENTENCES.find(([sentence]) => each.startsWith(sentence))?.[1])
+    firstIn(texts, statusOfMessage)
   );
 }
 

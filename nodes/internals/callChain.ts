@@ -86,11 +86,8 @@ export async function readStatus(id: string): Promise<ExecutionStatus | 'deleted
  * class reads only from the database, which is where those versions keep all execution data.
  */
 export function executionStore(): Partial<ExecutionStore> | undefined {
-  const store = n8nService<ExecutionStore>(
-    '../dist/executions/execution-persistence',
-    'ExecutionPersistence',
-  );
-  return store?.findSingleExecution ? store : n8nService('@n8n/db', 'ExecutionRepository');
+  const store = n8nService<ExecutionStore>('ExecutionPersistence');
+  return store?.findSingleExecution ? store : n8nService('ExecutionRepository');
 }
 
 async function readCaller(

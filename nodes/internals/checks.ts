@@ -10,7 +10,8 @@ import type { InternalId } from './catalog';
 import { additionalData, undeclared } from './context';
 import { isEngine2 } from './engine';
 import { n8nVersion } from './environment';
-import { CANCELLATION, canFollowExecution, retriedExecution } from './execution';
+import { canFollowExecution, retriedExecution } from './execution';
+import { CANCELLATION } from './n8nTexts';
 import { reportMissing, type ReportContext } from './report';
 
 /*

@@ -47,10 +47,7 @@ interface JobQueue {
  * read from n8n's Redis.
  */
 export async function countWorkers(context: ReportContext): Promise<number | undefined> {
-  const scaling = n8nService<Record<'defaultQueue' | 'queue', JobQueue>>(
-    '../dist/scaling/scaling.service',
-    'ScalingService',
-  );
+  const scaling = n8nService<Record<'defaultQueue' | 'queue', JobQueue>>('ScalingService');
   const queue = scaling?.defaultQueue ?? scaling?.queue;
   if (!queue?.getWorkers) {
     reportMissing(context, 'worker_count');

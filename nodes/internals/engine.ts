@@ -4,6 +4,7 @@ import { messageOf, ValidationError } from '../../src/internal';
 import { triggerErrorOf } from '../shared/errors';
 import { undeclared } from './context';
 import { workflowSettings } from './execution';
+import { wordingsOf } from './n8nTexts';
 
 /*
  * Detects and rejects n8n's Engine 2.0, which neither tells a trigger how its execution ended nor resumes a waiting
@@ -44,7 +45,7 @@ export function refuseEngine2(context: EngineContext): void {
 
 /** Whether n8n rejected an execution because the workflow was switched to Engine 2.0 while its trigger was running. */
 export const isEngine2Rejection = (error: unknown): boolean =>
-  messageOf(error).startsWith('Engine 2.0 ');
+  wordingsOf('engine2').some((text) => messageOf(error).startsWith(text));
 
 /**
  * Stops the trigger with an error after n8n's unsupported Engine 2.0 has refused to run an execution. Automatic

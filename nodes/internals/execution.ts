@@ -66,7 +66,6 @@ export async function projectOf(context: IExecuteFunctions): Promise<string | un
   const { id } = context.getWorkflow();
   if (projectId || !id) return projectId;
   const ownership = n8nService<{ getWorkflowProjectCached(id: string): Promise<{ id: string }> }>(
-    '../dist/services/ownership.service',
     'OwnershipService',
   );
   return (await ownership?.getWorkflowProjectCached?.(id).catch(() => undefined))?.id;
@@ -114,16 +113,3 @@ export function isTest(context: { getMode(): WorkflowExecuteMode }): boolean {
 export function isTool(context: Pick<IExecuteFunctions, 'isToolExecution' | 'getNode'>): boolean {
   return context.isToolExecution?.() || context.getNode().type.endsWith('Tool');
 }
-
-/**
- * The names of n8n's cancellation errors. They are matched by name, because queue mode serialises errors and loses
- * their class.
- */
-export const CANCELLATION = {
-  byUser: 'ManualExecutionCancelledError',
-  byTimeout: 'TimeoutExecutionCancelledError',
-  byShutdown: 'SystemShutdownExecutionCancelledError',
-} as const;
-
-export const isCancellation = (error: unknown): boolean =>
-  (error as Partial<Error> | undefined)?.name?.endsWith('ExecutionCancelledError') ?? false;

@@ -1,11 +1,9 @@
 import { type Fields, fieldsIn, type ResponseFacts, textOfContent } from '../../src/internal';
 import type { StoredResponse } from './interceptModel';
 import type { LlmResult, StartParams } from './langchain';
+import { wordingsOf } from './n8nTexts';
 
 /* Reads the responses of LangChain's chat models. Each provider's package reports the end of a response differently. */
-
-/** The tool that n8n's agents call to return their final result when an output parser is connected. */
-const FINAL_TOOL = 'format_final_json_response';
 
 const FINISH_REASON_FIELDS = [
   'finish_reason', // OpenAI and compatible servers, Groq, Vertex AI
@@ -65,7 +63,7 @@ export function factsOf({ text: generated, message }: StoredResponse): ResponseF
   const extra = fieldsIn(message.additional_kwargs);
   const toolCalls = listOf(message.tool_calls);
   const callsTools = toolCalls.length > 0 || Boolean(extra.function_call);
-  const finalCall = toolCalls.find(({ name }) => name === FINAL_TOOL);
+  const finalCall = toolCalls.find(({ name }) => wordingsOf('finalTool').includes(name as string));
   const text = textOfContent(message.content) || (Array.isArray(message.content) ? '' : generated);
   return {
     text,

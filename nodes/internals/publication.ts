@@ -16,18 +16,13 @@ interface Outbox {
   enqueueByWorkflowIds(workflowIds: string[], reason: 'reconcile'): Promise<void>;
 }
 
-const SERVICES = '../dist/workflows/publication/workflow-publication';
-
 function statusService(): Partial<StatusService> | undefined {
-  const config = n8nService<{ useWorkflowPublicationService: boolean }>(
-    '@n8n/config',
-    'WorkflowsConfig',
-  );
+  const config = n8nService<{ useWorkflowPublicationService: boolean }>('WorkflowsConfig');
   if (!config?.useWorkflowPublicationService) return undefined;
-  return n8nService(`${SERVICES}-status.service`, 'WorkflowPublicationStatusService');
+  return n8nService('WorkflowPublicationStatusService');
 }
 
-const outbox = () => n8nService<Outbox>('@n8n/db', 'WorkflowPublicationOutboxRepository');
+const outbox = () => n8nService<Outbox>('WorkflowPublicationOutboxRepository');
 
 /**
  * Reads n8n's current status for a trigger that failed to start. `starting` means that n8n is still trying. `over`
@@ -56,8 +51,5 @@ export const canRestartTriggers = (): boolean =>
 export async function restartTriggers(workflowId: string): Promise<void> {
   await outbox()?.enqueueByWorkflowIds?.([workflowId], 'reconcile');
   // Wake n8n's outbox consumer, which would otherwise pick up the request only at its next poll.
-  n8nService<{ requestDrain(): void }>(
-    `${SERVICES}-notifier`,
-    'WorkflowPublicationNotifier',
-  )?.requestDrain?.();
+  n8nService<{ requestDrain(): void }>('WorkflowPublicationNotifier')?.requestDrain?.();
 }

@@ -4,18 +4,41 @@ import { createRequire } from 'node:module';
 /*
  * Accesses services in n8n's dependency injection container, for data that node contexts do not expose: the workflows
  * and records of other executions, and the number of workers. All uses are read-only, except `restartTriggers`.
+ * `test/e2e/n8nTexts.test.ts` looks for each service in the installed n8n.
  */
 
-/**
- * @param module an n8n package name, or a path relative to n8n's executable, `bin/n8n`
- * @returns undefined if this n8n version has no such service
- */
-export function n8nService<T>(module: string, name: string): Partial<T> | undefined {
-  try {
-    const load = createRequire(realpathSync(process.argv[1] ?? ''));
-    const { Container } = load('@n8n/di') as { Container: { get(type: unknown): Partial<T> } };
-    return Container.get((load(module) as Record<string, unknown>)[name]);
-  } catch {
-    return undefined;
+export interface N8nService {
+  /** An n8n package, or a path relative to n8n's executable, `bin/n8n`. Several if the service has moved. */
+  readonly from: readonly string[];
+  /** The oldest n8n that is known to have the service. By default, all supported versions have it. */
+  readonly since?: string;
+}
+
+const PUBLICATION = '../dist/workflows/publication/workflow-publication';
+
+export const N8N_SERVICES = {
+  ActiveExecutions: { from: ['../dist/active-executions'] },
+  ExecutionPersistence: { from: ['../dist/executions/execution-persistence'], since: '2.40.7' },
+  ExecutionRepository: { from: ['@n8n/db'] },
+  OwnershipService: { from: ['../dist/services/ownership.service'] },
+  ScalingService: { from: ['../dist/scaling/scaling.service'] },
+  WorkflowPublicationNotifier: { from: [`${PUBLICATION}-notifier`], since: '2.40.7' },
+  WorkflowPublicationOutboxRepository: { from: ['@n8n/db'], since: '2.40.7' },
+  WorkflowPublicationStatusService: { from: [`${PUBLICATION}-status.service`], since: '2.40.7' },
+  WorkflowRepository: { from: ['@n8n/db'] },
+  WorkflowsConfig: { from: ['@n8n/config'] },
+} as const satisfies Record<string, N8nService>;
+
+/** @returns undefined if this n8n version has no such service */
+export function n8nService<T>(name: keyof typeof N8N_SERVICES): Partial<T> | undefined {
+  for (const module of N8N_SERVICES[name].from) {
+    try {
+      const load = createRequire(realpathSync(process.argv[1] ?? ''));
+      const { Container } = load('@n8n/di') as { Container: { get(type: unknown): Partial<T> } };
+      return Container.get((load(module) as Record<string, unknown>)[name]);
+    } catch {
+      // Try the next module.
+    }
   }
+  return undefined;
 }

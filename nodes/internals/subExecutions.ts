@@ -116,7 +116,7 @@ let service: Partial<ActiveExecutions> | undefined;
  *   this same object.
  */
 function findActive(given: object | undefined): ObservedExecution | undefined {
-  service ??= n8nService<ActiveExecutions>('../dist/active-executions', 'ActiveExecutions') ?? {};
+  service ??= n8nService<ActiveExecutions>('ActiveExecutions') ?? {};
   for (const active of given ? Object.values(service.activeExecutions ?? {}) : []) {
     const { executionData: record, workflowData: workflow } = active.executionData ?? {};
     const input = record?.executionData?.nodeExecutionStack[0]?.data.main?.[0];
@@ -149,7 +149,7 @@ interface WorkflowStore {
 
 /** The published version of a workflow. Undefined when it cannot be read. */
 export async function readWorkflow(id: string): Promise<WorkflowGraph | undefined> {
-  const found = await n8nService<WorkflowStore>('@n8n/db', 'WorkflowRepository')
+  const found = await n8nService<WorkflowStore>('WorkflowRepository')
     ?.get?.({ id }, { relations: ['activeVersion'] })
     .catch(() => undefined);
   if (!found?.nodes) return undefined;

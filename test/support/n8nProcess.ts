@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
@@ -88,6 +89,15 @@ function commandOf(userFolder: string, args: readonly string[], env: Record<stri
   const run = ['run', '--rm', '--network', 'host'];
   const variables = Object.entries(env).flatMap(([name, value]) => ['--env', `${name}=${value}`]);
   return { command: 'docker', args: [...run, ...variables, IMAGE, ...args], env: process.env };
+}
+
+/** Runs a self-contained script beside n8n, directly or in Docker. Its first argument is n8n's executable. */
+export function runBesideN8n(script: string, input: string): string {
+  const inImage = ['run', '--rm', '--interactive', '--entrypoint', 'node', IMAGE ?? ''];
+  const [command, args] = IMAGE
+    ? ['docker', [...inImage, '--eval', script, '/usr/local/bin/n8n']]
+    : [process.execPath, ['--eval', script, n8n('bin', 'n8n')]];
+  return execFileSync(command, args, { input, encoding: 'utf8' });
 }
 
 /**
