@@ -138,6 +138,8 @@ const NOT_FORWARDED = new Set([
   'x-last-death-queue',
   'x-last-death-reason',
   'x-delivery-count',
+  // Added by RabbitMQ 4.3.
+  'x-acquired-count',
   HEADER.requeued,
 ]);
 
