@@ -136,6 +136,13 @@ export async function childGroupsOf(
 }
 
 function lostTask({ key }: Parent, state = ''): ValidationError {
+  if (state === 'done' || state === 'complete') {
+    return new ValidationError(
+      'Delivery',
+      `belongs to task "${key}", which is already done: Run in Parallel, Fan Out and Hand Off send nothing after Task: Complete`,
+      'Move Task: Complete after this node. If it has not run, either this is a sub-workflow whose caller lacks Wait For Sub-Workflow Completion, or another execution completed the task after Task Timeout.',
+    );
+  }
   // Write "stopped" instead of "canceled". If an error message contains "canceled", an n8n worker never tells the main
   // process that the execution ended.
   const now = state && ` (${state === 'canceled' ? 'stopped' : state})`;
@@ -144,7 +151,7 @@ function lostTask({ key }: Parent, state = ''): ValidationError {
     `no longer owns task "${key}"${now}: nothing was sent`,
     state === 'canceled'
       ? 'The task was canceled together with its subtasks, so this execution ends here.'
-      : "Fan out before Complete, and within the trigger's Task Timeout. If the task is retried, the next attempt fans out.",
+      : "Fan out before Task: Fail, Retry Later or Dead-Letter, and within the trigger's Task Timeout. If the task is retried, the next attempt fans out.",
   );
 }
 

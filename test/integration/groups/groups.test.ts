@@ -300,7 +300,9 @@ test('an execution cannot fan out after its task has ended', async () => {
     const [key = ''] = await world.keys.tasks();
     ({ state } = await world.keys.hash(key));
   }
-  await expect(fanOutFrom(world, item)).rejects.toThrow(/no longer owns task "master" \(done\)/);
+  await expect(fanOutFrom(world, item)).rejects.toThrow(
+    /task "master", which is already done: .* after Task: Complete/,
+  );
   await world.plain.waitForDepth(CHILDREN, 0);
 });
 
