@@ -19,7 +19,7 @@ import {
   executionKey,
   isTest,
 } from '../internals/execution';
-import { CANCELLATION } from '../internals/n8nTexts';
+import { CANCELLATION, wordingsOf } from '../internals/n8nTexts';
 
 /**
  * Converts n8n's execution result to a `RunEnd`. Regular mode provides the full result. Queue mode provides a reduced
@@ -55,6 +55,11 @@ export function endOf(run: IRun | undefined): RunEnd {
     default: {
       // In regular mode, n8n 2.0 leaves successful executions in status `running`, so check `finished` instead.
       if ((run as { readonly finished?: boolean }).finished && !error) return { kind: 'succeeded' };
+      // If a node ran last, the unreadable execution was that of its sub-workflow, and this execution did fail.
+      const isUnreadable = wordingsOf('unreadableResult').some((end) =>
+        error?.message?.endsWith(end),
+      );
+      if (isUnreadable && lastNodeExecuted === undefined) return { kind: 'succeeded' };
       // Also collect the errors of individual nodes. In n8n's regular mode, the node that failed first, such as a chat
       // model, keeps details that the execution's final error lacks.
       const originals = Object.values(runData)

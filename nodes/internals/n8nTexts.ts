@@ -28,9 +28,15 @@ export const N8N_TEXTS = {
   /** Begins each refusal of n8n's second engine. */
   engine2: {
     from: ['n8n'],
-    wordings: ['Engine 2.0 '],
+    wordings: ['Engine 2.0 ', 'Engine v2 '],
     continues: 'cannot run a trigger that waits',
     since: '2.40.7',
+  },
+  /** Ends the error of a successful execution whose job stalled, and whose data the main process could not read. */
+  unreadableResult: {
+    from: ['n8n'],
+    wordings: [' succeeded, but its result could not be read'],
+    since: '2.41.1',
   },
   /** The tool that n8n's agents call to return their final result when an output parser is connected. */
   finalTool: { from: ['@n8n/n8n-nodes-langchain'], wordings: ['format_final_json_response'] },

@@ -20,7 +20,7 @@ export const N8N_SERVICES = {
   ActiveExecutions: { from: ['../dist/active-executions'] },
   ExecutionPersistence: { from: ['../dist/executions/execution-persistence'], since: '2.40.7' },
   ExecutionRepository: { from: ['@n8n/db'] },
-  OwnershipService: { from: ['../dist/services/ownership.service'] },
+  OwnershipService: { from: ['../dist/services/ownership.service', '@n8n/backend-services'] },
   ScalingService: { from: ['../dist/scaling/scaling.service'] },
   WorkflowPublicationNotifier: { from: [`${PUBLICATION}-notifier`], since: '2.40.7' },
   WorkflowPublicationOutboxRepository: { from: ['@n8n/db'], since: '2.40.7' },

@@ -26,15 +26,18 @@ const node = { name: 'OpenAI', parameters: { prompt: 'secret prompt' } } as unkn
 const stored = (error: Error): object => Object.assign({}, error, { message: error.message });
 
 /** Simulates n8n rejecting an execution's promise with `error`, and returns the execution's outcome. */
-async function rejectedWith(error: Error) {
+async function rejectedWith(error: Error, more: object = {}) {
   const context = {
     emit: () => undefined,
+    getMode: () => 'trigger',
+    ...more,
     helpers: { createDeferredPromise: () => ({ promise: Promise.reject(error) }) },
   };
   return await n8nRuns(context as unknown as ITriggerFunctions).start([]);
 }
 
 const WAIT_TILL = '2027-01-01T00:00:00.000Z';
+const UNREADABLE = new Error('Execution 7 succeeded, but its result could not be read');
 const failedWith = (message: string) => ({ kind: 'failed', error: { message } });
 
 test.each<[title: string, run: IRun | undefined, end: object]>([
@@ -53,12 +56,29 @@ test.each<[title: string, run: IRun | undefined, end: object]>([
     failedWith('x'),
   ],
   ['running, and not finished', run('running'), { kind: 'failed' }],
+  ['successful, but unreadable', run('error', { error: UNREADABLE }), { kind: 'succeeded' }],
+  [
+    'failed at a node whose sub-workflow was unreadable',
+    run('error', { error: UNREADABLE, lastNodeExecuted: 'Call' }),
+    failedWith(UNREADABLE.message),
+  ],
   ['crashed', run('crashed'), failedWith('the execution failed')],
   ['nothing', undefined, failedWith('n8n ended the execution without a result')],
   ['canceled, without a reason', run('canceled'), { kind: 'stopped' }],
 ])('an execution that n8n reports as %s ends the task as %j', (_title, given, end) => {
   expect(endOf(given)).toMatchObject(end);
 });
+
+test.each(['Engine 2.0', 'Engine v2'])(
+  'a refusal by "%s" stops the trigger, and uses no attempt',
+  async (engine) => {
+    const emitError = jest.fn();
+    const refusal = `${engine} cannot run a trigger that waits for its execution to finish yet.`;
+    const end = await rejectedWith(new Error(refusal), { emitError, getNode: () => node });
+    expect(end).toMatchObject({ kind: 'failed', error: { refusal: 'closed' } });
+    expect(emitError).toHaveBeenCalledTimes(1);
+  },
+);
 
 test("a chain's error inherits the HTTP status and Retry-After of its model's error", () => {
   const refused = Object.assign(new Error('429 Rate limit reached.'), {
