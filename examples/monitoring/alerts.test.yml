@@ -283,3 +283,33 @@ tests:
       - eval_time: 20m
         alertname: AgentSwarmResumeFailed
         exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_triggers_failed'
+        values: '0x4 2x10 0x10'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: AgentSwarmTriggerFailed
+        exp_alerts:
+          - exp_labels: { severity: 'critical' }
+            exp_annotations:
+              summary: 'A trigger failed to start'
+              action: 'For details, run agent-swarm doctor'
+      - eval_time: 20m
+        alertname: AgentSwarmTriggerFailed
+        exp_alerts: []
+  - interval: 1m
+    input_series:
+      - series: 'agent_swarm_missing_internals'
+        values: '0x4 2x10 0x10'
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: AgentSwarmMissingInternal
+        exp_alerts:
+          - exp_labels: { severity: 'critical' }
+            exp_annotations:
+              summary: 'A feature is off, because this n8n version lacks an internal API'
+              action: 'For details, run agent-swarm doctor'
+      - eval_time: 20m
+        alertname: AgentSwarmMissingInternal
+        exp_alerts: []

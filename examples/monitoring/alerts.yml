@@ -41,6 +41,20 @@ groups:
         annotations:
           summary: 'Executions waiting at Run in Parallel are not being resumed'
           action: 'For details, run agent-swarm doctor'
+      - alert: AgentSwarmTriggerFailed
+        expr: agent_swarm_triggers_failed > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'A trigger failed to start'
+          action: 'For details, run agent-swarm doctor'
+      - alert: AgentSwarmMissingInternal
+        expr: agent_swarm_missing_internals > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'A feature is off, because this n8n version lacks an internal API'
+          action: 'For details, run agent-swarm doctor'
       - alert: AgentSwarmOutage
         expr: agent_swarm_queue_outage == 1
         labels: { severity: critical }
