@@ -16,14 +16,7 @@ export function queueFindings(snapshot: Snapshot): Finding[] {
   const found = new Findings('RabbitMQ: AMQP');
   for (const seen of snapshot.queues) {
     if (snapshot.sources.rabbitmq.ok) checkQueue(seen, snapshot, found);
-    const { queue, counts, workflows = [] } = seen;
-    if (counts.end_unknown !== undefined) {
-      const text = `n8n did not report the end of ${counts.end_unknown} executions for queue "${queue}" after a Wait node. Their tasks are dead-lettered after Max Wait at a Wait Node.`;
-      found.add('warning', 'unknown_ends', text, {
-        hint: 'Add Agent Swarm, Task: Complete at the end of the workflow, or let n8n save failed executions.',
-        source: 'Redis',
-      });
-    }
+    const { queue, workflows = [] } = seen;
     if (workflows.length < 2) continue;
     const names = workflows.map(({ name, id }) => `"${name}" (${id})`).join(', ');
     const text = `${workflows.length} workflows consume queue "${queue}": ${names}.`;

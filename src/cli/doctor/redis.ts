@@ -12,7 +12,7 @@ import { sampleKeys } from '../../redis/sampleKeys';
 import { queuesOf, type RegisteredQueue, listDeadLettersCommand } from '../../queues/queues';
 import { type Finding, Findings } from './findings';
 
-/** Checks Redis or Valkey for settings that break a guarantee. */
+/** Checks Redis or Valkey for settings that break a guarantee, and for executions whose end is unknown. */
 export async function redisFindings(
   redis: RedisClient,
   queues: readonly RegisteredQueue[],
@@ -30,6 +30,17 @@ export async function redisFindings(
     }
   }
   await checkTasks(redis, queues, found);
+  for (const { queueId, queue } of queues) {
+    const count = await redis.ask((client) =>
+      client.hget(redis.keys.counts(queueId), 'end_unknown'),
+    );
+    if (count === null) continue;
+    const text = `n8n did not report the end of ${count} executions for queue "${queue}" after a Wait node. Their tasks are dead-lettered after Max Wait at a Wait Node.`;
+    found.add('warning', 'unknown_ends', text, {
+      hint: 'Add Agent Swarm, Task: Complete at the end of the workflow, or let n8n save failed executions.',
+      source: 'Redis',
+    });
+  }
   // Deduplicate, because the nodes of a Redis Cluster usually produce identical findings.
   return [...new Map(found.all.map((one) => [`${one.check} ${one.message}`, one])).values()];
 }
