@@ -62,6 +62,12 @@ export default {
       { path: '^src/server/dashboard/' },
     ),
     rule(
+      'only-actions-write-the-audit-log',
+      // The dashboard's screen reads the log, and `logAct` is a released export.
+      { pathNot: '^src/(actions/|index\\.ts$|server/dashboard/auditLog\\.tsx$)' },
+      { path: '^src/actions/auditLog\\.ts$' },
+    ),
+    rule(
       'consumer-subfolders-are-independent',
       { path: '^src/consumer/([^/]+)/' },
       { path: '^src/consumer/', pathNot: '^src/consumer/$1/' },

@@ -14,6 +14,7 @@ export {
   fanOutAndContinue,
   getTask,
   itemOfJson,
+  pauseAndConfirm,
   peekDelivery,
   peekTestItem,
   queryTask,
@@ -314,7 +315,7 @@ export {
   storePayload,
   type writePayload,
 } from './payloads/payloads';
-export { pauseAndConfirm, resumeQueue } from './queues/controls';
+export { resumeQueue } from './queues/controls';
 export {
   consumedQueues,
   howToMove,

@@ -3,8 +3,15 @@
  *
  * This is not a public API: any name here can change or disappear in any release.
  */
-export { logAct } from './actions/auditLog';
+export {
+  type DeadLetterTarget,
+  discardDeadLetters,
+  replayDeadLetters,
+} from './actions/deadLetters';
 export { Operator } from './actions/operator';
+export { pauseQueueAs, resumeQueueAs } from './actions/queues';
+export { controlRateLimit } from './actions/rateLimits';
+export { cancelGroupAs } from './actions/swarms';
 export { cancelOneTask, retryQueue, retryTasks } from './actions/tasks';
 export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
 export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
@@ -74,8 +81,7 @@ export { expectUnmetered, recordUnmetered } from './costs/unmetered';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export { readOriginal } from './deadLetters/copy';
 export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
-export { discardMessages } from './deadLetters/discard';
-export { replay, type ReplayOptions } from './deadLetters/replay';
+export type { ReplayOptions } from './deadLetters/replay';
 export { dispatch, type DispatchResult } from './dispatch/dispatch';
 export {
   type DispatchRequest,
@@ -203,7 +209,6 @@ export {
   type Payload,
   storePayload,
 } from './payloads/payloads';
-export { pauseAndConfirm, resumeQueue } from './queues/controls';
 export {
   consumedQueues,
   howToMove,

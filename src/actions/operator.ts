@@ -1,5 +1,6 @@
 import { formatError, ValidationError } from '../core/errors';
 import type { WithRedis } from '../redis/client';
+import { parseQueueId } from '../redis/keys';
 import { type Act, MAX_LIST, replaceAct } from './auditLog';
 
 /*
@@ -25,9 +26,14 @@ export interface OperatorSettings {
 }
 
 /** What an operator asks for. The other fields describe the request, such as `keys` or a filter. */
-export interface Request extends Pick<Act, 'act' | 'queue' | 'rate_limit'> {
+interface Request extends Pick<Act, 'act' | 'queue' | 'rate_limit'> {
   readonly [detail: string]: unknown;
 }
+
+export const queueRequest = (act: string, queueId: string): Request => ({
+  act,
+  queue: parseQueueId(queueId).queue,
+});
 
 /** Adds a result to the entry, and says whether it is a change. Numbers are added to those already in the entry. */
 export type Report = (isChanged: boolean, result?: object) => void;

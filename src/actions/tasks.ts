@@ -1,17 +1,14 @@
 import { chunksOf } from '../core/chunks';
 import type { TaskName, TaskQuery } from '../domain/task';
-import { parseQueueId } from '../redis/keys';
 import { cancelQueried } from '../tasks/cancel';
 import { type Canceled, cancelSwarm } from '../tasks/cancelSwarm';
 import { cancelByName, type CanceledByName } from '../tasks/ids/cancelByName';
 import type { NameKind } from '../tasks/locate';
 import { retryNow, type RetryNowResult, retryQueueNow } from '../tasks/retryNow';
-import type { Operator, Report } from './operator';
+import { type Operator, queueRequest, type Report } from './operator';
 
 /** How many tasks are canceled concurrently. */
 const CHUNK = 100;
-
-const requestOf = (act: string, queueId: string) => ({ act, queue: parseQueueId(queueId).queue });
 
 /**
  * Cancels a task and its descendants.
@@ -24,7 +21,7 @@ export function cancelOneTask(
   stop: boolean,
 ): Promise<CanceledByName> {
   const { queueId, key, entered } = task;
-  const request = { ...requestOf('cancel', queueId), keys: [key], stop };
+  const request = { ...queueRequest('cancel', queueId), keys: [key], stop };
   return operator.perform(request, async (report) => {
     const result = await operator.withRedis((redis) =>
       entered
@@ -43,7 +40,7 @@ export function cancelTasks(
   keys: readonly string[],
   stop: boolean,
 ): Promise<number> {
-  return operator.perform({ ...requestOf('cancel', queueId), keys, stop }, async (report) => {
+  return operator.perform({ ...queueRequest('cancel', queueId), keys, stop }, async (report) => {
     let count = 0;
     for (const chunk of chunksOf(keys, CHUNK)) {
       const results = await operator.withRedis((redis) =>
@@ -72,7 +69,7 @@ export function retryTasks(
   queueId: string,
   keys: readonly string[],
 ): ReturnType<typeof retryNow> {
-  return operator.perform({ ...requestOf('retry now', queueId), keys }, async (report) => {
+  return operator.perform({ ...queueRequest('retry now', queueId), keys }, async (report) => {
     report(false, { count: keys.length });
     return reportRetry(await operator.withRedis((redis) => retryNow(redis, queueId, keys)), report);
   });
@@ -80,7 +77,7 @@ export function retryTasks(
 
 /** Runs all pending retries of a queue now. */
 export function retryQueue(operator: Operator, queueId: string): Promise<RetryNowResult> {
-  return operator.perform(requestOf('retry now', queueId), async (report) =>
+  return operator.perform(queueRequest('retry now', queueId), async (report) =>
     reportRetry(await operator.withRedis((redis) => retryQueueNow(redis, queueId)), report),
   );
 }

@@ -1,13 +1,13 @@
 import { type Command, InvalidArgumentError } from 'commander';
 
+import { discardDeadLetters, replayDeadLetters } from '../actions/deadLetters';
 import { parseJson } from '../messages/body';
-import { formatError, messageOf, ValidationError } from '../core/errors';
+import { messageOf, ValidationError } from '../core/errors';
 import type { Delivery } from '../domain/message';
 import { deadQueueOf } from '../domain/names';
 import type { JsonObject } from '../core/json';
 import { escapeControls, shorten } from '../core/text';
 import { formatUsage, priceListWarning } from '../costs/format';
-import { logAct } from '../actions/auditLog';
 import {
   browse,
   type Browsed,
@@ -18,9 +18,8 @@ import {
 } from '../deadLetters/browse';
 import { formatDeadLetterJson, readOriginal } from '../deadLetters/copy';
 import type { DeadLetter, DeadLetterQueue, DeadLetterSummary } from '../deadLetters/deadLetter';
-import { type Discarded, discardMessages } from '../deadLetters/discard';
-import { replay, type Replayed } from '../deadLetters/replay';
-import { withPublisher } from '../rabbitmq/publisher';
+import type { Discarded } from '../deadLetters/discard';
+import type { Replayed } from '../deadLetters/replay';
 import { withRedisOf } from '../redis/client';
 import {
   brokerSettings,
@@ -28,7 +27,6 @@ import {
   formatJson,
   formatLines,
   formatTable,
-  hasServer,
   parseCount,
   parseDuration,
   parseList,
@@ -85,23 +83,6 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
     return signal;
   };
 
-  let isLogFailing = false;
-  /** Writes to the audit log. The action goes ahead even if that fails. */
-  const log = async (queue: string, flags: Flags, operation: string, details: object) => {
-    const { env } = terminal;
-    // With --json and no Redis configured, skip the audit log: its failure warning would corrupt the JSON that
-    // `discard` writes to stderr.
-    if (flags.dryRun || (flags.json && !hasServer('redis', flags, env))) return;
-    const act = { act: operation, by: operatorOf(flags, terminal).name, queue, ...details };
-    try {
-      await withRedisOf(redisSettings(flags, env))((redis) => logAct(redis, act));
-    } catch (error) {
-      if (!isLogFailing)
-        terminal.error(`Could not write to the audit log: ${formatError(error)}\n`);
-      isLogFailing = true;
-    }
-  };
-
   withFilters(command.command('list'))
     .description('List and count dead letters, oldest first, without removing them.')
     .option('--limit <count>', 'maximum number to list', parseCount, 50)
@@ -147,19 +128,12 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
           'Check them with --dry-run, then add --yes.',
         );
       }
-      const source = sourceOf(queue, flags);
+      const target = { source: sourceOf(queue, flags), logAs: { queue } };
       const options = { ...selectionOf(flags), to, edit, withoutDeadline, perSecond };
-      const redis = withRedisOf(redisSettings(flags, terminal.env));
-      await log(queue, flags, 'replay', {
-        ...filterOf(flags),
-        to,
-        edited: edit && Object.keys(edit),
-      });
-      const result = await withPublisher(source.broker, (publisher) =>
-        replay(source, publisher, redis, options, { signal: stopSignal() }),
-      );
-      const { batch, replayed, done, failed } = result;
-      await log(queue, flags, 'replay ended', { batch, replayed, done, failed });
+      // Replay needs Redis. Report a missing URL as the error, not as a warning about the audit log.
+      redisSettings(flags, terminal.env);
+      const control = { signal: stopSignal() };
+      const result = await replayDeadLetters(operatorOf(flags, terminal), target, options, control);
       if (result.failed > 0) exit(1);
       terminal.out(flags.json ? formatJson(result, 2) : formatReplayed(result, flags));
     });
@@ -170,10 +144,8 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
       const source = sourceOf(queue, flags);
       const { print, sync } = copyPrinter(terminal, source);
       const control = { signal: stopSignal(), beforeRemoval: sync };
-      const selection = selectionOf(flags);
-      await log(queue, flags, 'discard', selection.filter);
-      const result = await discardMessages(source, selection, print, control);
-      await log(queue, flags, 'discard ended', { discarded: result.discarded });
+      const [operator, target] = [operatorOf(flags, terminal), { source, logAs: { queue } }];
+      const result = await discardDeadLetters(operator, target, selectionOf(flags), print, control);
       terminal.error(flags.json ? formatJson(result) : formatDiscarded(result, flags));
     });
 }

@@ -1,12 +1,11 @@
 import type { Command } from 'commander';
 
 import type { Operator } from '../actions/operator';
+import { pauseQueueAs, resumeQueueAs } from '../actions/queues';
 import { retryQueue, retryTasks } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
-import { logAct } from '../actions/auditLog';
-import { describePause, pauseAndConfirm, pausedSince, resumeQueue } from '../queues/controls';
 import { consumedQueues, queueIdOfQueue } from '../queues/queues';
-import { type RedisClient, withRedis } from '../redis/client';
+import type { RedisClient } from '../redis/client';
 import { ANY_NAME, locate } from '../tasks/locate';
 import { describeRetryNow, isReleased, reportRetryNow, keyToRetry } from '../tasks/retryNow';
 import {
@@ -14,7 +13,6 @@ import {
   formatJson,
   formatLines,
   operatorOf,
-  redisSettings,
   type ServerFlags,
   type Terminal,
   withRedisFlags,
@@ -25,14 +23,6 @@ interface Flags extends ServerFlags {
   readonly by?: string;
   readonly json?: boolean;
   readonly all?: boolean;
-}
-
-interface Target {
-  readonly redis: RedisClient;
-  readonly queue: string;
-  readonly queueId: string;
-  readonly by: string | null;
-  readonly operator: Operator;
 }
 
 interface Report {
@@ -56,17 +46,14 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
         .option('--by <name>', 'name to record in the audit log (default: your login name)')
         .option('--json', 'print JSON'),
     );
-  const run = async (queue: string, flags: Flags, act: (target: Target) => Promise<Report>) => {
+  const run = async (
+    queue: string,
+    flags: Flags,
+    act: (operator: Operator, queueId: string) => Promise<Report>,
+  ) => {
     const operator = operatorOf(flags, terminal);
-    const report = await withRedis(redisSettings(flags, terminal.env), async (redis) =>
-      act({
-        redis,
-        queue,
-        by: operator.name,
-        operator,
-        queueId: await findQueue(redis, queue, flags.vhost),
-      }),
-    );
+    const queueId = await operator.withRedis((redis) => findQueue(redis, queue, flags.vhost));
+    const report = await act(operator, queueId);
     terminal.out(flags.json ? formatJson({ queue, ...report.json }, 2) : formatLines(report.lines));
     if (!report.isComplete) exit(1);
   };
@@ -74,9 +61,9 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
   add(
     'pause',
     'Stop starting new tasks. Exits with 1 if a trigger does not confirm the pause.',
-  ).action((queue: string, flags: Flags) => run(queue, flags, pause));
+  ).action((queue: string, flags: Flags) => run(queue, flags, pauseQueueAs));
   add('resume', 'Resume processing tasks.').action((queue: string, flags: Flags) =>
-    run(queue, flags, resume),
+    run(queue, flags, resumeQueueAs),
   );
   add('retry-now', 'Run scheduled retries now. Exits with 1 if a retry cannot be released.')
     .argument('[tasks...]', 'keys, task IDs, refs or chat IDs')
@@ -84,7 +71,11 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
     .action(async (queue: string, tasks: string[], flags: Flags, command: Command) => {
       const hasTasks = tasks.length > 0;
       if (hasTasks === Boolean(flags.all)) command.error('error: specify either tasks or --all');
-      await run(queue, flags, (target) => (hasTasks ? retrySome(target, tasks) : retryAll(target)));
+      await run(
+        queue,
+        flags,
+        hasTasks ? (operator, queueId) => retrySome(operator, queueId, tasks) : retryAll,
+      );
     });
 }
 
@@ -98,32 +89,7 @@ async function findQueue(redis: RedisClient, queue: string, vhost?: string): Pro
   );
 }
 
-async function pause({ redis, queue, queueId, by }: Target): Promise<Report> {
-  const log = () => logAct(redis, { act: 'pause', by, queue });
-  const { isChanged, pause: state } = await pauseAndConfirm(redis, queueId, by, log);
-  const { by: author, at, triggers, confirmed } = state;
-  return {
-    json: {
-      paused: true,
-      changed: isChanged,
-      paused_by: author,
-      paused_at: at,
-      triggers,
-      confirmed,
-    },
-    lines: [...(isChanged ? [] : [pausedSince(queue, state)]), describePause(state)],
-    isComplete: confirmed === triggers,
-  };
-}
-
-async function resume({ redis, queue, queueId, by }: Target): Promise<Report> {
-  const { isChanged } = await resumeQueue(redis, queueId);
-  if (isChanged) await logAct(redis, { act: 'resume', by, queue });
-  const line = `Queue "${queue}" ${isChanged ? 'resumed' : 'was not paused'}.`;
-  return { json: { paused: false, changed: isChanged }, lines: [line], isComplete: true };
-}
-
-async function retryAll({ operator, queueId }: Target): Promise<Report> {
+async function retryAll(operator: Operator, queueId: string): Promise<Report> {
   const result = await retryQueue(operator, queueId);
   const json = reportRetryNow(result);
   return { json, lines: describeRetryNow(result), isComplete: json.not_released === 0 };
@@ -133,11 +99,16 @@ async function retryAll({ operator, queueId }: Target): Promise<Report> {
  * Runs the scheduled retries of the named tasks now. All names are resolved first, so that an ambiguous name fails the
  * command before any retry starts.
  */
-async function retrySome(target: Target, names: readonly string[]): Promise<Report> {
-  const { redis, queueId, operator } = target;
+async function retrySome(
+  operator: Operator,
+  queueId: string,
+  names: readonly string[],
+): Promise<Report> {
   const keys: string[] = [];
-  for (const key of names)
-    keys.push(keyToRetry(await locate(redis, { queueId, key, kinds: ANY_NAME })));
+  await operator.withRedis(async (redis) => {
+    for (const key of names)
+      keys.push(keyToRetry(await locate(redis, { queueId, key, kinds: ANY_NAME })));
+  });
   const result = await retryTasks(operator, queueId, keys);
   const tasks = keys.map((key, at) => ({
     name: names[at],

@@ -1,18 +1,10 @@
 import type { Command } from 'commander';
 
+import { controlRateLimit, removeLimits } from '../actions/rateLimits';
 import { ValidationError } from '../core/errors';
-import { logAct } from '../actions/auditLog';
 import { modelOf, titlesOf } from '../monitoring/snapshot';
 import { RateLimits } from '../rateLimiter/rateLimits';
-import { withRedis } from '../redis/client';
-import {
-  formatJson,
-  operatorOf,
-  redisSettings,
-  type ServerFlags,
-  type Terminal,
-  withRedisFlags,
-} from './options';
+import { formatJson, operatorOf, type ServerFlags, type Terminal, withRedisFlags } from './options';
 
 interface Flags extends ServerFlags {
   readonly by?: string;
@@ -53,27 +45,23 @@ async function change(
   flags: Flags,
   terminal: Terminal,
 ): Promise<void> {
-  const { env, out } = terminal;
-  await withRedis(redisSettings(flags, env), async (redis) => {
-    const rateLimits = new RateLimits(redis);
-    const name = resolveName(given, await rateLimits.names());
-    const removes = action === 'remove-limits';
-    if (!(await (removes ? rateLimits.removeLimits(name) : rateLimits.setPaused(name, action)))) {
-      const hint = 'Check the name, --redis and --prefix. agent-swarm top lists the rate limits.';
-      throw new ValidationError('Rate limit', `"${given}" does not exist`, hint);
-    }
-    if (flags.ignoreWait) await rateLimits.setPaused(name, 'unblock');
-    const by = operatorOf(flags, terminal).name;
-    const [act, result, text] = removes
-      ? ['remove limits', { limits_removed: true }, `Limits of "${name}" removed.`]
-      : [
-          `${action} rate limit`,
-          { paused: action === 'pause' },
-          `Rate limit "${name}" ${action}d.`,
-        ];
-    await logAct(redis, { act, by, queue: '', rate_limit: name });
-    out(flags.json ? formatJson({ rate_limit: name, ...result }, 2) : `${text}\n`);
-  });
+  const operator = operatorOf(flags, terminal);
+  const name = resolveName(
+    given,
+    await operator.withRedis((redis) => new RateLimits(redis).names()),
+  );
+  const removes = action === 'remove-limits';
+  if (
+    !(await (removes ? removeLimits(operator, name) : controlRateLimit(operator, name, action)))
+  ) {
+    const hint = 'Check the name, --redis and --prefix. agent-swarm top lists the rate limits.';
+    throw new ValidationError('Rate limit', `"${given}" does not exist`, hint);
+  }
+  if (flags.ignoreWait) await controlRateLimit(operator, name, 'unblock');
+  const [result, text] = removes
+    ? [{ limits_removed: true }, `Limits of "${name}" removed.`]
+    : [{ paused: action === 'pause' }, `Rate limit "${name}" ${action}d.`];
+  terminal.out(flags.json ? formatJson({ rate_limit: name, ...result }, 2) : `${text}\n`);
 }
 
 /**

@@ -29,6 +29,7 @@ import {
   type FannedOut,
   type FanOutWork,
 } from '../groups/fanOut';
+import { confirmPause, pauseQueue } from '../queues/controls';
 import {
   beginCall as beginReservedCall,
   type CallOptions,
@@ -100,6 +101,18 @@ export async function resolveTask(
 
 export const retryKeyOf = async (redis: RedisClient, query: TaskQuery): Promise<string> =>
   keyToRetry(await locateUnder(redis, query));
+
+/** Pauses a queue, calls `onPaused` unless it was already paused, and waits a few seconds for its triggers to confirm. */
+export async function pauseAndConfirm(
+  redis: RedisClient,
+  queueId: string,
+  by: string | null,
+  onPaused: () => Promise<void>,
+): ReturnType<typeof pauseQueue> {
+  const { isChanged, pause } = await pauseQueue(redis, queueId, by);
+  if (isChanged) await onPaused();
+  return { isChanged, pause: await confirmPause(redis, queueId, pause) };
+}
 
 export const getTask = (redis: RedisClient, { queueId, key }: TaskName): Promise<TaskReport> =>
   queryTask(redis, { queueId, key });

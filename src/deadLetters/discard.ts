@@ -17,7 +17,7 @@ import { type ActControl, scanDeadLetters } from './scan';
 
 export type DiscardOptions = z.input<typeof selectionSchema>;
 
-interface DiscardControl extends ActControl<Omit<Discarded, 'groups'>> {
+export interface DiscardControl extends ActControl<Omit<Discarded, 'groups'>> {
   /** Called after the last `onDiscard`, before anything is removed. Throwing here aborts the discard. */
   beforeRemoval?(): void;
 }

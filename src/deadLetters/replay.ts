@@ -76,7 +76,7 @@ export interface Replayed {
 
 export type Progress = Omit<Replayed, 'batch' | 'problem' | 'groups'>;
 
-interface ReplayControl extends ActControl<Progress> {
+export interface ReplayControl extends ActControl<Progress> {
   /** Called for each dead letter whose replay RabbitMQ has confirmed. */
   onReplayed?(deadLetter: DeadLetterSummary): void;
 }

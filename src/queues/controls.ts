@@ -48,19 +48,12 @@ export async function pauseQueue(
   return { isChanged, pause: pause as QueuePause };
 }
 
-/**
- * Pauses a queue, and waits a few seconds for its triggers to confirm.
- *
- * @param onPaused called before the wait, unless the queue was already paused
- */
-export async function pauseAndConfirm(
+/** Waits a few seconds for a queue's triggers to confirm its pause. */
+export async function confirmPause(
   redis: RedisClient,
   queueId: string,
-  by: string | null,
-  onPaused: () => Promise<void>,
-): ReturnType<typeof pauseQueue> {
-  const { isChanged, pause: first } = await pauseQueue(redis, queueId, by);
-  if (isChanged) await onPaused();
+  first: QueuePause,
+): Promise<QueuePause> {
   const until = performance.now() + CONFIRM_MS;
   let pause = first;
   while (pause.confirmed < pause.triggers && performance.now() < until) {
@@ -69,7 +62,7 @@ export async function pauseAndConfirm(
     if (!now) break;
     pause = now;
   }
-  return { isChanged, pause };
+  return pause;
 }
 
 export async function resumeQueue(

@@ -390,9 +390,10 @@ export class RateLimits {
     return left < 0 ? undefined : left;
   }
 
-  /** @returns whether the rate limit exists */
-  async setPaused(name: string, to: 'pause' | 'resume' | 'unblock'): Promise<boolean> {
-    return (await pauseRateLimitScript.run(this.redis, this.keysOf(name), { action: to })) === 1;
+  /** @returns whether this changed the rate limit, or undefined if it does not exist */
+  async setPaused(name: string, to: 'pause' | 'resume' | 'unblock'): Promise<boolean | undefined> {
+    const reply = await pauseRateLimitScript.run(this.redis, this.keysOf(name), { action: to });
+    return reply < 0 ? undefined : reply === 1;
   }
 
   async state(name: string): Promise<RateLimitState<RateLimitLimits> | undefined> {

@@ -135,7 +135,7 @@ export const blockRateLimitScript = luaScript(__dirname, 'blockRateLimit', {
 export const pauseRateLimitScript = luaScript(__dirname, 'pauseRateLimit', {
   keys: RATE_LIMIT_KEYS,
   args: { action: lua.choice<'pause' | 'resume' | 'unblock'>() },
-  reply: lua.reply<0 | 1>(),
+  reply: lua.reply<-1 | 0 | 1>(),
 });
 
 export const readRateLimitScript = luaScript(__dirname, 'readRateLimit', {

@@ -258,4 +258,36 @@ describe('every dashboard screen, with HTML in names and errors', () => {
     await page.getByRole('button', { name: 'Cancel task', exact: true }).click();
     await page.getByText('The task was canceled.').waitFor();
   });
+
+  test('records the actions of its buttons in the audit log', async () => {
+    const page = await open('./', { viewport: { width: 1440, height: 900 } });
+    const press = async (path: string, button: string, notice: string) => {
+      await page.goto(path);
+      await page.locator(button).first().click();
+      await page.getByText(notice).first().waitFor();
+    };
+    const form = (action: string, value: string) =>
+      `form[action="${action}"]:has([value^="${value}"]) button`;
+    await press('./', form('pause', 'documents'), 'Paused on 1 of 1 trigger.');
+    await press('./', form('resume', 'documents'), 'Queue "documents" resumed.');
+    await press('./', form('retry-queue', 'support-replies'), 'Retrying');
+    await press('rate-limits', form('pause', 'openai'), 'You paused rate limit');
+    await press(
+      scene.screens['remove-limits'] ?? '',
+      form('remove-limits', 'openai'),
+      'You removed',
+    );
+    await press(scene.screens.replay ?? '', 'button[name="count"]', 'Done:');
+    await press(
+      `cancel-${scene.screens.swarm}`,
+      'form[action="cancel-swarm"] button',
+      'was canceled',
+    );
+    await page.goto('log');
+    expect((await page.locator('tbody b').allInnerTexts()).slice(0, 7)).toEqual([
+      ...['cancel swarm', 'replay', 'remove limits', 'pause rate limit'],
+      ...['retry now', 'resume', 'pause'],
+    ]);
+    expect(await page.innerText('tbody')).not.toContain('status: started');
+  });
 });

@@ -1,14 +1,16 @@
 -- Pauses, resumes or unblocks a rate limit. Waiting requests notice the change at their next poll.
 --
--- Reply: 1, or 0 if the rate limit does not exist.
+-- Reply: 1 if the rate limit was changed, 0 if not, or -1 if it does not exist.
 -- include rateLimiter/window
-if not limits then return 0 end
+if not limits then return -1 end
+local is_changed
 if ARG.action == 'pause' then
-  redis.call('HSET', KEY.limiter, 'paused', 1)
+  is_changed = redis.call('HSET', KEY.limiter, 'paused', 1)
 elseif ARG.action == 'resume' then
-  redis.call('HDEL', KEY.limiter, 'paused')
+  is_changed = redis.call('HDEL', KEY.limiter, 'paused')
 else
+  is_changed = state('blocked') > now_ms and 1 or 0
   unblock()
 end
 write()
-return 1
+return is_changed

@@ -5,7 +5,6 @@ import { html } from 'hono/html';
 import { Operator } from '../../actions/operator';
 import { RejectedError } from '../../core/errors';
 import { shorten } from '../../core/text';
-import { type Act, logAct } from '../../actions/auditLog';
 import type { BrokerSettings, RedisSettings } from '../../domain/settings';
 import {
   currentQueues,
@@ -106,12 +105,6 @@ export class Dashboard {
   operatorOf(context: Context<Env>, onEntry = this.settings.logAct): Operator {
     const { name } = context.get('user');
     return new Operator({ name, withRedis: this.withRedis, requiresLog: true, onEntry });
-  }
-
-  /** Writes an audit log entry. Call this before the action, so that a failed write cannot leave an action unlogged. */
-  async audit(entry: Act): Promise<void> {
-    await this.withRedis((redis) => logAct(redis, entry));
-    this.settings.logAct(entry);
   }
 
   /** Returns the queues registered for this virtual host and key prefix, sorted by name. */

@@ -1,10 +1,10 @@
 import type { FC } from 'hono/jsx';
 
+import { removeLimits } from '../../actions/rateLimits';
 import { RejectedError } from '../../core/errors';
-import { figure } from '../../core/format';
 import type { LimitsOwner, OwnedLimits } from '../../domain/limitOwners';
-import type { RateLimitLimits } from '../../domain/rateLimits';
 import { modelOf, type RateLimitSnapshot } from '../../monitoring/snapshot';
+import { describeLimits } from '../../rateLimiter/describeLimits';
 import { RateLimits } from '../../rateLimiter/rateLimits';
 import type { App, Dashboard } from './dashboard';
 import { readForm, RELOAD } from './forms';
@@ -39,29 +39,6 @@ export async function readOwners(
     ),
   );
   return rows.flat().sort((one, other) => one.title.localeCompare(other.title));
-}
-
-export const UNITS = {
-  requests: 'requests',
-  input: 'input tokens',
-  output: 'output tokens',
-  total: 'tokens',
-};
-
-function describeLimits(limits: RateLimitLimits): string {
-  const amounts = (['minute', 'day'] as const).flatMap((span) =>
-    Object.entries(limits[span]).map(
-      ([amount, limit]) => `${figure(limit)} ${UNITS[amount as keyof typeof UNITS]} per ${span}`,
-    ),
-  );
-  const parts = [
-    ...amounts,
-    limits.calls !== undefined && `${figure(limits.calls)} concurrent`,
-    limits.tenantShare < 1 && `${Number((100 * limits.tenantShare).toFixed(1))}% per tenant`,
-    limits.strict && 'strict',
-    !limits.adaptive && 'no adaptive concurrency',
-  ];
-  return parts.filter(Boolean).join(', ') || 'Adaptive concurrency only';
 }
 
 const FIELDS: Readonly<Record<LimitsOwner['via'], string>> = {
@@ -171,10 +148,8 @@ export function removeLimitsRoutes(app: App, dashboard: Dashboard): void {
 
   app.post('/remove-limits', dashboard.onlyIfAllowed, async (context) => {
     const { rate_limit: name = '' } = await readForm(context);
-    const limits = (await limitsOf(name)).map((row) => describeLimits(row.limits)).join('; ');
-    const by = context.get('user').name;
-    await dashboard.audit({ act: 'remove limits', by, queue: '', rate_limit: name, limits });
-    await dashboard.withRedis((redis) => new RateLimits(redis).removeLimits(name));
+    await limitsOf(name);
+    await removeLimits(dashboard.operatorOf(context), name);
     return dashboard.redirect(context, link('rate-limits', { name }), {
       text: `You removed the limits of "${modelOf(name)}".`,
     });

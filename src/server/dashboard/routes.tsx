@@ -54,7 +54,7 @@ export function dashboardRoutes(options: DashboardOptions): DashboardRoutes {
     options.signIn,
   );
   const dashboard = new Dashboard(options, broker, redis);
-  const actions = new BulkActions(dashboard.withRedis, (entry) => {
+  const actions = new BulkActions((entry) => {
     // This callback runs when a bulk action starts or ends. Both make the dashboard's cached status stale.
     dashboard.watcher.invalidate();
     options.logAct(entry);

@@ -123,10 +123,8 @@ test('the audit log records each replay and discard with its user, filter and co
   const acts = (await readAuditLog(redis, 10)).map(({ act }) => act);
   redis.close();
   expect(acts.reverse()).toEqual([
-    { act: 'replay', by: 'ada', queue: QUEUE, tenant: 'red' },
-    expect.objectContaining({ act: 'replay ended', by: 'ada', replayed: 1 }),
-    { act: 'discard', by: 'bob', queue: QUEUE },
-    { act: 'discard ended', by: 'bob', queue: QUEUE, discarded: 2 },
+    expect.objectContaining({ act: 'replay', by: 'ada', queue: QUEUE, tenant: 'red', replayed: 1 }),
+    { act: 'discard', by: 'bob', queue: QUEUE, discarded: 2 },
   ]);
 });
 

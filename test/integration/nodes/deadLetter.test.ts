@@ -77,6 +77,7 @@ describe('the Dead Letter operations', () => {
         act: 'discard',
         by: `workflow a test, execution ${executionId}`,
         queue: QUEUE,
+        limit: 10_000,
         discarded: 3,
       },
     ]);

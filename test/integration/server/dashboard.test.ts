@@ -470,13 +470,15 @@ test('behind an authenticating proxy, the audit log records which user performed
   expect(await as('eve', others[0]?.url).get('log')).toContain('Your name');
   const [eva, bob] = [as(Buffer.from('Éva').toString('latin1')), as('bob')];
   const act = await eva.post('act', { kind: 'replay', count: '3', rate: '0.1' });
+  await until('the first replay', async () => (await bob.get(act)).includes('1 of 3'));
+  expect(await bob.get('log')).toMatch(/Éva replay work limit: 3, status: started/);
   await bob.post('stop', { act: act.split('=')[1] });
   await until('the replay to stop', async () => (await bob.get(act)).includes('Stopped:'));
-  await until('the end is in the log', async () => (await bob.get('log')).includes('replay ended'));
-  await bob.post('act', { kind: 'discard', count: '1' });
-  const log = await eva.get('log');
-  expect(log).toMatch(/bob discard work .*count: 1.* Éva replay ended work .*end: Stopped/);
-  expect(log).toMatch(/bob replay stopped work .*Éva replay work .*count: 3/);
+  const discard = await bob.post('act', { kind: 'discard', count: '1' });
+  await until('the discard to end', async () => (await bob.get(discard)).includes('Done:'));
+  expect(await eva.get('log')).toMatch(
+    /bob discard work limit: 1, discarded: 1 .* Éva replay work limit: 3, replayed: 1, batch: .*stopped: by bob/,
+  );
 });
 
 test('ten concurrent requests for the overview share one snapshot of RabbitMQ and Redis', async () => {

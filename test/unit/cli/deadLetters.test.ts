@@ -1,4 +1,4 @@
-import { logAct } from '../../../src/actions/auditLog';
+import { replaceAct } from '../../../src/actions/auditLog';
 import { discardMessages } from '../../../src/deadLetters/discard';
 import { replay } from '../../../src/deadLetters/replay';
 import { withPublisher } from '../../../src/rabbitmq/publisher';
@@ -14,9 +14,12 @@ jest.mock('../../../src/redis/client');
 
 beforeEach(() => {
   jest.resetAllMocks();
-  const result = { groups: { causes: [] } } as never;
+  const result = { discarded: 1, groups: { causes: [] } } as never;
   jest.mocked(discardMessages).mockResolvedValue(result);
-  jest.mocked(replay).mockResolvedValue(result);
+  jest.mocked(replay).mockImplementation(async (_queue, _publisher, _redis, _options, control) => {
+    control?.onReplayed?.({} as never);
+    return result;
+  });
   jest.mocked(withPublisher).mockImplementation((_broker, use) => use({} as never));
   jest
     .mocked(withRedisOf)
@@ -28,12 +31,13 @@ test.each(['replay', 'discard'])(
   async (act) => {
     const args = ['dead-letters', act, 'work', '--all', '--by', ''];
     expect(await runCli(args, { env: { USER: 'bob' } })).toMatchObject({ code: 0 });
-    expect(jest.mocked(logAct).mock.calls).toMatchObject([
+    expect(jest.mocked(replaceAct).mock.calls).toMatchObject([
       [
         { host: 'localhost', port: 6379 },
-        { act, by: 'bob', queue: 'work' },
+        undefined,
+        { act, by: 'bob', queue: 'work', status: 'started' },
       ],
-      [{ host: 'localhost' }, { act: `${act} ended` }],
+      [{ host: 'localhost' }, undefined, { act, [`${act}ed`]: 1 }],
     ]);
   },
 );
@@ -44,7 +48,7 @@ test('"dead-letters discard" without a Redis URL warns once that it cannot write
   expect([code, error.match(/write to the audit log: --redis is missing/g)?.length]).toEqual([
     0, 1,
   ]);
-  expect(logAct).not.toHaveBeenCalled();
+  expect(replaceAct).not.toHaveBeenCalled();
 });
 
 test.each([

@@ -1,11 +1,15 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { type DeadLetterQueue, deadQueueOf, ValidationError } from '../../../../src/internal';
+import {
+  type DeadLetterTarget,
+  deadQueueOf,
+  type Operator,
+  ValidationError,
+} from '../../../../src/internal';
 import { brokerOf } from '../../../shared/credentials';
 import type { FieldLabels } from '../../../shared/errors';
 import { field, type Form, type FormValues } from '../../../shared/fields';
 import { FROM_LIST, queueField } from '../../../shared/queueFields';
-import { audit } from '../../audit';
 import { redisIfChosen } from '../../credentials';
 import { oneByOne, type Operation, type OperationTexts, Run } from '../../operation';
 import { type Reach, reachOption } from '../../reach';
@@ -44,8 +48,8 @@ interface CommonValues {
 }
 
 /** The dead-letter queue that an input item refers to, with helpers for operating on it. */
-interface Target {
-  readonly queue: DeadLetterQueue;
+interface Target extends DeadLetterTarget {
+  readonly operator: Operator;
   /**
    * Returns whether the calling AI agent may see the task with a given key. This field is undefined if access is
    * unrestricted.
@@ -56,10 +60,6 @@ interface Target {
    * again would act on dead letters that arrived in the meantime.
    */
   isRepeat(options: object): boolean;
-  /**
-   * Records a change in the audit log. Does not fail if Redis is unavailable, because the change has already been made.
-   */
-  log(action: 'replay' | 'discard', details: object): Promise<void>;
 }
 
 /** Defines an operation on a queue's dead letters. Input items are processed sequentially. */
@@ -91,7 +91,7 @@ export function deadQueueOperation<F extends Form, O extends Form>(
   };
   const labels = { ...LABELS, limit: isChange ? 'Max Dead Letters' : 'Limit' };
   const prepare = async (context: IExecuteFunctions) => {
-    const { values, reach } = new Run(context, fields);
+    const { values, reach, operator } = new Run(context, fields);
     const broker = await brokerOf(context);
     const withRedis = await redisIfChosen(context);
     const ofTask = await reach.taskLimits();
@@ -109,8 +109,8 @@ export function deadQueueOperation<F extends Form, O extends Form>(
         known.add(request);
         return isKnown;
       };
-      const log: Target['log'] = (action, details) => audit(context, action, of ?? queue, details);
-      const target = { queue: { broker, queue, withRedis }, ofTask, isRepeat, log };
+      const source = { broker, queue, withRedis };
+      const target = { source, logAs: { queue: of ?? queue }, operator, ofTask, isRepeat };
       return await operation.forItem(item, target, context);
     };
   };

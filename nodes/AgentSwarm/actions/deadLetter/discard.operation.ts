@@ -1,4 +1,4 @@
-import { type DeadLetter, discardMessages, readOriginal } from '../../../../src/internal';
+import { type DeadLetter, discardDeadLetters, readOriginal } from '../../../../src/internal';
 import { isTool } from '../../../internals/execution';
 import { deadQueueOperation } from './deadQueueOperation';
 import { changeOptions, selectionFields, selectionOf } from './fields';
@@ -18,24 +18,22 @@ export const discardOperation = deadQueueOperation({
     'Remove a failed task permanently. Only for a task that is no longer needed, such as a test.',
   fields: selectionFields,
   options: changeOptions('The default and maximum is 10,000.'),
-  async forItem(item, { queue, ofTask, isRepeat, log }, context) {
+  async forItem(item, { operator, ofTask, isRepeat, ...target }, context) {
     const { maxDeadLetters = MAX } = item.options;
-    const filter = selectionOf(item);
     const options = {
-      filter: { ...filter, ofTask },
+      filter: { ...selectionOf(item), ofTask },
       limit: Math.min(maxDeadLetters, MAX),
       dryRun: item.options.dryRun,
     };
     if (isRepeat(options)) return [];
     const deadLetters: DeadLetter[] = [];
-    const result = await discardMessages(queue, options, async (shown, message) => {
+    const result = await discardDeadLetters(operator, target, options, async (shown, message) => {
       // Omit the original message from tool output: its callback URLs can contain tokens that an LLM must not see.
       // Stored payloads are not copied; they stay in Redis.
       const copy = isTool(context) ? shown : { ...shown, original: await readOriginal(message) };
       deadLetters.push(copy);
     });
     const { discarded, matched, groups } = result;
-    if (discarded > 0) await log('discard', { ...filter, discarded });
     return [{ discarded, matched, groups, dead_letters: deadLetters }];
   },
 });

@@ -20,15 +20,15 @@ export const getDeadLetterOperation = deadQueueOperation({
       toolDefault: idFromAi,
     }),
   },
-  async forItem({ deadLetterId: id }, { queue, ofTask }, context) {
+  async forItem({ deadLetterId: id }, { source, ofTask }, context) {
     if (id === undefined) throw new ValidationError(LABEL, 'is empty', HINT);
-    const found = await getDeadLetter(queue, id);
+    const found = await getDeadLetter(source, id);
     const isVisible =
       found && (!ofTask || (found.key !== null && ofTask(found.key, found.queue, id)));
     if (isVisible) return [trimForTool(context, found, FOR_AGENTS)];
     throw new ValidationError(
       LABEL,
-      `"${id}" does not exist in ${queue.queue}`,
+      `"${id}" does not exist in ${source.queue}`,
       `${HINT} Without Redis, a dead letter that another execution is reading is not found.`,
     );
   },

@@ -51,17 +51,17 @@ export const getManyDeadLettersOperation = deadQueueOperation({
   },
   async forItem(
     { output, returnAll, limit = DEFAULT_LIMIT, simple, filters },
-    { queue, ofTask },
+    { source, ofTask },
     context,
   ) {
     const filter = { ...filterOf(filters), ofTask };
     if (output === 'counts') {
-      const { deadLetters: _none, ...counts } = await browse(queue, { filter, limit: 0 });
+      const { deadLetters: _none, ...counts } = await browse(source, { filter, limit: 0 });
       return [counts];
     }
     const read: typeof browse = simple ? browse : browseWhole;
     const options = { filter, limit: returnAll ? MAX : limit, untilLimit: true };
-    const { deadLetters } = await read(queue, options);
+    const { deadLetters } = await read(source, options);
     // With `queue`, the output can be passed straight to Task: Get.
     const names = behaviourOf(context.getNode()).returnsQueue
       ? ([...SIMPLE_FIELDS, 'queue'] as const)

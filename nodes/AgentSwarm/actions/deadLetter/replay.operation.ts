@@ -1,4 +1,4 @@
-import { replay, type ReplayOptions, withPublisher } from '../../../../src/internal';
+import { replayDeadLetters, type ReplayOptions } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { requireRedis } from '../../credentials';
 import { Reach } from '../../reach';
@@ -48,14 +48,13 @@ export const replayOperation = deadQueueOperation({
       { default: true },
     ),
   },
-  async forItem(item, { queue, ofTask, isRepeat, log }, context) {
+  async forItem(item, { operator, ofTask, isRepeat, ...target }, context) {
     const { edit, perSecond, withoutDeadline, destinationQueue, maxDeadLetters } = item.options;
-    const withRedis = await requireRedis(context);
+    await requireRedis(context);
     const checkClaims = await new Reach(context).refs();
     checkClaims(edit);
-    const filter = selectionOf(item);
     const request = {
-      filter: { ...filter, ofTask },
+      filter: { ...selectionOf(item), ofTask },
       to: destinationQueue,
       edit: unlessEmpty(edit) as ReplayOptions['edit'],
       withoutDeadline,
@@ -63,18 +62,6 @@ export const replayOperation = deadQueueOperation({
       limit: maxDeadLetters,
       dryRun: item.options.dryRun,
     };
-    if (isRepeat(request)) return [];
-    let replayed = 0;
-    const control = { onProgress: (now: { replayed: number }) => ({ replayed } = now) };
-    try {
-      return [
-        await withPublisher(queue.broker, (publisher) =>
-          replay(queue, publisher, withRedis, request, control),
-        ),
-      ];
-    } finally {
-      const edited = request.edit && Object.keys(request.edit);
-      if (replayed > 0) await log('replay', { ...filter, to: destinationQueue, edited, replayed });
-    }
+    return isRepeat(request) ? [] : [await replayDeadLetters(operator, target, request)];
   },
 });

@@ -1,4 +1,4 @@
-import { cancelGroup } from '../../../../src/internal';
+import { cancelGroupAs } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { passThroughOperation } from '../../operation';
 import { reachOption } from '../../reach';
@@ -26,13 +26,12 @@ export const cancelGroupOperation = passThroughOperation({
     ),
   },
   options: { reach: reachOption },
-  prepare({ values, reach }, withRedis) {
+  prepare({ values, reach, operator }) {
     return async (index) => {
       const { groupId, stopExecution: stop } = values(index);
       const group = requireGroupId(groupId);
       await reach.check({ kind: 'group', name: group });
-      const { canceled } = await withRedis((redis) => cancelGroup(redis, group, { stop }));
-      return { group_id: group, recorded: canceled };
+      return { group_id: group, recorded: await cancelGroupAs(operator, group, stop) };
     };
   },
 });

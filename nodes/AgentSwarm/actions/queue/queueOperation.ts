@@ -1,22 +1,9 @@
-import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
+import type { IDataObject } from 'n8n-workflow';
 
-import {
-  type Operator,
-  queueIdOfQueue,
-  ValidationError,
-  type WithRedis,
-} from '../../../../src/internal';
+import { type Operator, queueIdOfQueue, ValidationError } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
 import { itemOperation, type Operation, type OperationTexts } from '../../operation';
-
-interface Target {
-  readonly context: IExecuteFunctions;
-  readonly withRedis: WithRedis;
-  readonly operator: Operator;
-  readonly queue: string;
-  readonly queueId: string;
-}
 
 const fields = {
   queue: queueField('searchConsumedQueues', { description: 'Queue of an Agent Swarm Trigger' }),
@@ -38,17 +25,17 @@ const fields = {
 export function queueOperation(
   operation: OperationTexts & {
     readonly done: string;
-    act(target: Target): Promise<IDataObject>;
+    act(operator: Operator, queueId: string): Promise<IDataObject>;
   },
 ): Operation {
   return itemOperation({
     ...operation,
     fields,
-    prepare({ context, values, operator }, withRedis) {
+    prepare({ values, operator }, withRedis) {
       const results = new Map<string, Promise<IDataObject>>();
       const act = async (queue: string, vhost: string | undefined) => {
         const queueId = await withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
-        return await operation.act({ context, withRedis, operator, queue, queueId });
+        return await operation.act(operator, queueId);
       };
       return async (index) => {
         const { queue, options } = values(index);

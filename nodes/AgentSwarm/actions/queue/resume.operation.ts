@@ -1,5 +1,4 @@
-import { resumeQueue } from '../../../../src/internal';
-import { audit } from '../../audit';
+import { resumeQueueAs } from '../../../../src/internal';
 import { queueOperation } from './queueOperation';
 
 export const resumeQueueOperation = queueOperation({
@@ -8,9 +7,5 @@ export const resumeQueueOperation = queueOperation({
   description: 'Continue processing a paused queue',
   toolDescription: 'Resume a paused queue, so that its tasks start again.',
   done: 'resumed',
-  async act({ context, withRedis, queue, queueId }) {
-    const { isChanged } = await withRedis((redis) => resumeQueue(redis, queueId));
-    if (isChanged) await audit(context, 'resume', queue);
-    return { paused: false, changed: isChanged };
-  },
+  act: async (operator, queueId) => (await resumeQueueAs(operator, queueId)).json,
 });

@@ -8,5 +8,5 @@ export const retryQueueNowOperation = queueOperation({
   toolDescription:
     'Run all waiting retries of a queue now, after the cause of their failures was fixed.',
   done: 'retried',
-  act: async ({ operator, queueId }) => reportRetryNow(await retryQueue(operator, queueId)),
+  act: async (operator, queueId) => reportRetryNow(await retryQueue(operator, queueId)),
 });

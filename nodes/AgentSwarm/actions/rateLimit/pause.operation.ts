@@ -1,3 +1,4 @@
+import { controlRateLimit } from '../../../../src/internal';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
 
@@ -8,10 +9,9 @@ export const pauseOperation = rateLimitOperation({
   description: 'Hold new LLM requests until the rate limit is resumed',
   toolDescription: 'Pause new calls of a model until it is resumed.',
   done: 'paused',
-  act: 'pause rate limit',
   fields: { rateLimit: existingRateLimit },
-  prepare: (_run, rateLimits) => async (_index, rateLimit) => {
-    if (!(await rateLimits.setPaused(rateLimit, 'pause'))) throw noRateLimit(rateLimit);
+  prepare: (run) => async (_index, rateLimit) => {
+    if (!(await controlRateLimit(run.operator, rateLimit, 'pause'))) throw noRateLimit(rateLimit);
     return { json: { rate_limit: rateLimit, paused: true } };
   },
 });

@@ -2,7 +2,6 @@ import { type RateLimiter, rateLimiterFor } from '../../../../src/internal';
 import type { Form } from '../../../shared/fields';
 import { FROM_LIST } from '../../../shared/queueFields';
 import { rateLimitField, readRateLimitName } from '../../../shared/rateLimitFields';
-import { audit } from '../../audit';
 import { redisSettings } from '../../credentials';
 import type { Output } from '../../itemResults';
 import { itemOperation, type Operation, type OperationTexts, type Run } from '../../operation';
@@ -16,8 +15,6 @@ export function rateLimitOperation<F extends Form>(
     readonly fields: F;
     /** The verb for error messages, such as "paused" in "1 of 3 items failed, 2 were paused". */
     readonly done: string;
-    /** The action name for the audit log. If set, one entry is written per distinct rate limit. */
-    readonly act?: string;
     /** Called once per node run. Returns the function that processes each item. */
     prepare(
       run: Run<F>,
@@ -32,16 +29,7 @@ export function rateLimitOperation<F extends Form>(
       const name = run.parameters.locator('rateLimit', label);
       const { rateLimits } = rateLimiterFor(await redisSettings(run.context));
       const forRateLimit = operation.prepare(run, rateLimits);
-      const logged = new Set<string>();
-      return async (index) => {
-        const rateLimit = readRateLimitName(name(index), label);
-        const output = await forRateLimit(index, rateLimit);
-        if (operation.act && !logged.has(rateLimit)) {
-          logged.add(rateLimit);
-          await audit(run.context, operation.act, '', { rate_limit: rateLimit });
-        }
-        return output;
-      };
+      return async (index) => await forRateLimit(index, readRateLimitName(name(index), label));
     },
   });
 }

@@ -1,3 +1,4 @@
+import { controlRateLimit } from '../../../../src/internal';
 import { field } from '../../../shared/fields';
 import { noRateLimit } from '../../../shared/rateLimitErrors';
 import { existingRateLimit, rateLimitOperation } from './rateLimitOperation';
@@ -8,7 +9,6 @@ export const resumeOperation = rateLimitOperation({
   description: 'Admit LLM requests again after a pause',
   toolDescription: 'Allow calls of a paused model again.',
   done: 'resumed',
-  act: 'resume rate limit',
   fields: {
     rateLimit: existingRateLimit,
     clearBlock: field.flag(
@@ -17,12 +17,12 @@ export const resumeOperation = rateLimitOperation({
     ),
   },
   prepare:
-    ({ values }, rateLimits) =>
+    ({ values, operator }) =>
     async (index, rateLimit) => {
-      if (!(await rateLimits.setPaused(rateLimit, 'resume'))) throw noRateLimit(rateLimit);
+      if (!(await controlRateLimit(operator, rateLimit, 'resume'))) throw noRateLimit(rateLimit);
       // Read `clearBlock` only after resuming, so that an invalid expression in that field cannot leave the rate limit
       // paused.
-      if (values(index).clearBlock) await rateLimits.setPaused(rateLimit, 'unblock');
+      if (values(index).clearBlock) await controlRateLimit(operator, rateLimit, 'unblock');
       return { json: { rate_limit: rateLimit, paused: false } };
     },
 });

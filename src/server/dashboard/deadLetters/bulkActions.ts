@@ -1,13 +1,10 @@
 import { randomUUID } from 'node:crypto';
 
+import { discardDeadLetters, replayDeadLetters } from '../../../actions/deadLetters';
+import type { Operator } from '../../../actions/operator';
 import { formatError } from '../../../core/errors';
-import { type Act as LogEntry, logAct } from '../../../actions/auditLog';
 import { browse, type DeadLetterFilter } from '../../../deadLetters/browse';
 import type { DeadLetterQueue, DeadLetterSummary } from '../../../deadLetters/deadLetter';
-import { discardMessages } from '../../../deadLetters/discard';
-import { replay } from '../../../deadLetters/replay';
-import { withPublisher } from '../../../rabbitmq/publisher';
-import type { WithRedis } from '../../../redis/client';
 import type { Selection } from './selection';
 
 export type ActionKind = 'replay' | 'discard';
@@ -34,7 +31,7 @@ export interface BulkAction {
 }
 
 export interface ActionOptions {
-  readonly by: string;
+  readonly operator: Operator;
   readonly filter: DeadLetterFilter;
   readonly limit?: number | undefined;
   /** Maximum replay rate, in tasks per second. */
@@ -44,31 +41,25 @@ export interface ActionOptions {
 const MAX_FOLLOWED = 1000;
 const MAX_ACTIONS = 100;
 
-/**
- * Replays or discards dead letters in the background. Each action is printed to stdout and recorded in the audit log,
- * with the user's name.
- */
+/** Replays or discards dead letters in the background, and prints when each action starts, is stopped and ends. */
 export class BulkActions {
   private readonly actions = new Map<
     string,
     { readonly action: BulkAction; readonly stop: AbortController }
   >();
 
-  constructor(
-    private readonly withRedis: WithRedis,
-    private readonly print: (entry: object) => void,
-  ) {}
+  constructor(private readonly print: (entry: object) => void) {}
 
   get(id: string): BulkAction | undefined {
     return this.actions.get(id)?.action;
   }
 
-  /** @param by name of the user who stops the action, for the audit log */
+  /** @param by name of the user who stops the action */
   stop(id: string, by: string): void {
     const { action, stop } = this.actions.get(id) ?? {};
     if (!action || !stop || action.end !== undefined || stop.signal.aborted) return;
-    stop.abort();
-    this.logLater({ act: `${action.kind} stopped`, by, queue: action.selection.queue });
+    stop.abort(by);
+    this.print({ act: `${action.kind} stopped`, by, queue: action.selection.queue });
   }
 
   /** Stops all actions. Dead letters that have not been processed stay in their queue. */
@@ -80,7 +71,7 @@ export class BulkActions {
     kind: ActionKind,
     source: DeadLetterQueue,
     selection: Selection,
-    { by, filter, limit, rate }: ActionOptions,
+    { operator, filter, limit, rate }: ActionOptions,
   ): Promise<BulkAction> {
     const { matched } = await browse(source, { filter, limit: 0 });
     const count = Math.min(matched, limit ?? Infinity);
@@ -95,8 +86,9 @@ export class BulkActions {
       end: undefined,
       problem: undefined,
     };
-    // Write the audit log before starting, so that a failed write cannot leave an action unlogged.
-    await this.log({ act: kind, by, ...selection, count });
+    const { queue, swarm, key } = selection;
+    const by = operator.name;
+    this.print({ act: kind, by, ...selection, count });
     const stop = new AbortController();
     const [oldest] = this.actions.keys();
     if (this.actions.size >= MAX_ACTIONS && oldest !== undefined) this.actions.delete(oldest);
@@ -109,43 +101,24 @@ export class BulkActions {
           action.followed.push({ id, key });
       },
     };
+    const target = { source, logAs: { queue, swarm, key } };
     const running =
       kind === 'replay'
-        ? withPublisher(source.broker, (publisher) =>
-            replay(source, publisher, this.withRedis, { filter, limit, perSecond: rate }, control),
-          )
-        : discardMessages(source, { filter, limit }, () => undefined, control);
+        ? replayDeadLetters(operator, target, { filter, limit, perSecond: rate }, control)
+        : discardDeadLetters(operator, target, { filter, limit }, () => undefined, control);
     running.then(
       (result) => {
         action.progress = result;
         action.end = stop.signal.aborted ? 'Stopped' : 'Done';
         action.problem = ('problem' in result && result.problem) || undefined;
-        this.logLater({
-          act: `${kind} ended`,
-          by,
-          queue: selection.queue,
-          end: action.end,
-          ...action.progress,
-        });
+        this.print({ act: `${kind} ended`, by, queue, end: action.end, ...result });
       },
       (error: unknown) => {
         action.end = 'Failed';
         action.problem = formatError(error);
-        const { queue } = selection;
-        this.logLater({ act: `${kind} failed`, by, queue, problem: action.problem });
+        this.print({ act: `${kind} failed`, by, queue, problem: action.problem });
       },
     );
     return action;
-  }
-
-  private async log(entry: LogEntry): Promise<void> {
-    const { groups: _groups, looked_at: _looked, matched: _matched, ...kept } = entry;
-    await this.withRedis((redis) => logAct(redis, kept));
-    this.print(entry);
-  }
-
-  /** Writes an audit log entry in the background. If Redis is unavailable, the entry is still printed to stdout. */
-  private logLater(entry: LogEntry): void {
-    this.log(entry).catch(() => this.print(entry));
   }
 }

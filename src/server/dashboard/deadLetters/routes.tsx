@@ -117,7 +117,8 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
     const limit = positiveInteger('count', form.count);
     const rate = form.rate ? positive('rate', form.rate) : undefined;
     const { id } = await actions.start(kind, await deadQueueOf(selection), selection, {
-      by: context.get('user').name,
+      // `BulkActions` prints its own lines, at the start and at the end.
+      operator: dashboard.operatorOf(context, () => undefined),
       filter: await filterOf(dashboard, selection),
       limit,
       rate,

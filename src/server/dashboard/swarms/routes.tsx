@@ -1,8 +1,8 @@
 import type { Context } from 'hono';
 
+import { cancelSwarmAs } from '../../../actions/swarms';
 import { ValidationError } from '../../../core/errors';
 import { currentTime } from '../../../core/time';
-import { cancelWholeSwarm } from '../../../swarms/cancel';
 import { listSwarms } from '../../../swarms/lookup';
 import { readOutline, type Selection } from '../../../swarms/outline';
 import { readSwarm, type Swarm } from '../../../swarms/swarm';
@@ -10,7 +10,7 @@ import type { App, Dashboard, Env } from '../dashboard';
 import { type Fields, oneOf, positiveInteger, readForm, RELOAD } from '../forms';
 import { Empty } from '../ui/cards';
 import { listScreen } from './list';
-import { swarmLink, taskFields } from './parts';
+import { swarmLink } from './parts';
 import { readProblems } from './problems';
 import { withScope } from './scope';
 import { cancelScreen, swarmScreen } from './swarm';
@@ -97,10 +97,7 @@ export function swarmRoutes(app: App, dashboard: Dashboard): void {
       );
     }
     if (swarm.endedAt !== undefined) return alreadyEnded(context, swarm);
-    const task = swarm.root ?? swarm.first.join;
-    const queue = task ? taskFields(task).queue : '';
-    await dashboard.audit({ act: 'cancel swarm', by: context.get('user').name, queue, group: id });
-    await dashboard.withRedis((redis) => cancelWholeSwarm(redis, swarm, { stop: true }));
+    await cancelSwarmAs(dashboard.operatorOf(context), swarm, id);
     return dashboard.redirect(context, swarmLink(swarm), { text: 'The swarm was canceled.' });
   });
 }
