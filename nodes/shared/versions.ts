@@ -111,6 +111,8 @@ const SINCE = {
   batchesPerTenant: 4,
   /** If a request gives up waiting after a 429, its node gets that response, instead of an error of the rate limit. */
   passesRefusalOn: 4,
+  /** In the history of Task: Get, a wait at a Wait node is the event `waiting`, instead of `retry_scheduled`. */
+  namesWaits: 4,
   /** The monitor's All Alerts includes the alert types that were added after release 1.2.0. */
   watchesEveryAlert: 4,
 } as const;

@@ -9,12 +9,8 @@ import { withRedis } from '../redis/client';
 import { parseQueueId } from '../redis/keys';
 import { type RegisteredQueue, registeredQueues } from '../queues/queues';
 import { formatProgress } from '../tasks/taskProgress';
-import {
-  formatConversation,
-  queryTask,
-  type HistoryEvent,
-  type TaskReport,
-} from '../tasks/getTask';
+import { formatConversation, queryTask, type TaskReport } from '../tasks/getTask';
+import type { HistoryEvent } from '../tasks/history';
 import { interpretName, type Located, locateInEach } from '../tasks/locate';
 import { WAITS } from '../tasks/status';
 import {
@@ -97,7 +93,10 @@ async function findTasks(name: string, flags: Flags, terminal: Terminal): Promis
     const reports = queues.flatMap(({ queueId, lanes: _lanes, report: _report, ...shown }) =>
       found
         .filter((task) => task.queueId === queueId)
-        .map(async (task) => ({ ...shown, ...(await queryTask(redis, task)) })),
+        .map(async (task) => ({
+          ...shown,
+          ...(await queryTask(redis, task, { namesWaits: !flags.json })),
+        })),
     );
     return await Promise.all(reports);
   });

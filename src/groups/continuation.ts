@@ -1,6 +1,7 @@
 import type { WaitingExecution } from '../domain/host';
 import type { JoinSpec } from '../messages/encode';
 import type { RedisClient } from '../redis/client';
+import { readGroupRecord } from '../redis/groupRecord';
 import { luaScript } from '../redis/script';
 import { lua } from '../redis/scriptTypes';
 import { GROUP_KEYS } from '../redis/scriptKeys';
@@ -14,6 +15,12 @@ export { executionResumer } from './resumer';
  * installation can resume the execution.
  */
 export const installationId = (installation: string): string => `installation|${installation}`;
+
+/** Whether an execution waits for the group at Run in Parallel, or did so. Such a group has no join task. */
+export async function isAwaited(redis: RedisClient, group: string): Promise<boolean> {
+  const { queueId = '' } = await readGroupRecord(redis, group, 'queueId');
+  return queueId.startsWith(installationId(''));
+}
 
 export interface TakenGroup extends Pick<JoinSpec, 'asked'> {
   /** The task or execution that started the group was stopped, so the results must not be used. */

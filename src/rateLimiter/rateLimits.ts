@@ -401,6 +401,15 @@ export class RateLimits {
     return reply.length === 0 ? undefined : parseState(reply);
   }
 
+  /** Whether a request waits for its reservation, or cannot ask for one because the rate limit is paused or blocked. */
+  async holdsUp(name: string, id: string): Promise<boolean> {
+    const { counters } = this.keysOf(name);
+    const record = await this.redis.ask((client) => client.hget(counters, `h:${id}`));
+    if (record !== null) return (JSON.parse(record) as { s: string }).s === 'waiting';
+    const state = await this.state(name);
+    return state !== undefined && (state.paused || state.nextTryMs > 0);
+  }
+
   /** @param current the rate limit that the node uses now, where its declaration replaces its earlier limits */
   private async endEarlierSetups({ id, setup }: ModelNode, current: string): Promise<void> {
     const key = this.redis.keys.nodeRateLimits(id);

@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
 import { sleep } from '../core/retryWhileUnavailable';
+import { currentTime } from '../core/time';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { decodeToken, encodeToken } from '../messages/signature';
 import type { Json } from '../core/json';
@@ -13,8 +14,10 @@ import { ConfirmingPublisher } from '../rabbitmq/publisher';
 import { missingQueueExplainer } from '../queues/startFailures';
 import { RedisClient } from '../redis/client';
 import { signerOf } from '../redis/signingKeys';
-import { queueIdOfQueue } from '../queues/queues';
-import { queryTask, type TaskReport } from '../tasks/getTask';
+import { registeredQueue } from '../queues/queues';
+import { type TaskReport, viewTask } from '../tasks/getTask';
+import { locate } from '../tasks/locate';
+import { isRecentIn } from '../tasks/status';
 import type { IntakeQueue, IntakeSettings } from './intakeSettings';
 import { callbackIn, clientName, DISPATCH, type PreparedTask, readTask } from './intakeTask';
 
@@ -48,6 +51,7 @@ export interface RequestNames {
 /** The response to a request for a task's status URL. Timestamps are ISO 8601. */
 export interface TaskStatus extends Pick<
   TaskReport,
+  | 'state'
   | 'first_seen'
   | 'ended_at'
   | 'due_at'
@@ -59,11 +63,6 @@ export interface TaskStatus extends Pick<
   | 'swarm_usage'
   | 'progress'
 > {
-  /**
-   * The state is `queued` whenever Redis has no record of the task: before its first attempt, and after its record has
-   * expired.
-   */
-  readonly state: Exclude<TaskReport['state'], 'unknown'> | 'queued';
   /** Number of the current or last attempt; 0 before the first. */
   readonly attempt: number;
 }
@@ -163,7 +162,8 @@ export class Intake {
           const sending = delayed.get(key)?.then(send, send) ?? send();
           if (task.offload || delayed.has(key)) delayed.set(key, sending);
           await sending;
-          const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key]));
+          const dueAt = currentTime() + (request.delayMs ?? 0);
+          const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, dueAt]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
           return await explain(error as AgentSwarmError);
@@ -181,14 +181,20 @@ export class Intake {
   async status(statusToken: string): Promise<TaskStatus | undefined> {
     const { redis, connection } = this;
     if (!(await signerOf(redis).isOurs(statusToken))) return undefined;
-    const [kind, queue, key] = decodeToken(statusToken.split('.')[0] ?? '') as string[];
-    if (kind !== STATUS_TOKEN_KIND || queue === undefined || key === undefined) return undefined;
-    const queueId = await queueIdOfQueue(redis, queue, connection.settings.vhost).catch(ifUnknown);
-    const report =
-      queueId === undefined
-        ? undefined
-        : await queryTask(redis, { queueId, key, scope: { match: 'key' } });
-    if (!report || report.state === 'unknown') return { state: 'queued', attempt: 0 };
+    // A token of version 1.2 or earlier has no time, so its task counts as recent.
+    // @compat 1.2.0 data
+    const [kind, name, key, dueAt = Infinity] = decodeToken(statusToken.split('.')[0] ?? '') as [
+      string?,
+      string?,
+      string?,
+      number?,
+    ];
+    if (kind !== STATUS_TOKEN_KIND || name === undefined || key === undefined) return undefined;
+    const queue = await registeredQueue(redis, name, connection.settings.vhost).catch(ifUnknown);
+    // No trigger has consumed the queue yet.
+    if (!queue) return { state: 'queued', attempt: 0 };
+    const found = await locate(redis, { queueId: queue.queueId, key, scope: { match: 'key' } });
+    const { report } = await viewTask(redis, found, { isSent: isRecentIn(queue, dueAt) });
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, result_omitted, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;

@@ -1,5 +1,6 @@
 import { checkData, type DataSchema } from '../domain/dataSchema';
 import { isObject, type JsonObject } from '../core/json';
+import { STATUSES } from '../tasks/status';
 import type { IntakeSettings } from './intakeSettings';
 import { ignoredTenant } from './intakeTask';
 
@@ -47,11 +48,6 @@ const SCHEDULE = {
 };
 
 const SHOWN = 'Lists the queues available to the API key that requests this document.';
-
-const STATES = [
-  ...['queued', 'running', 'retrying', 'waiting'],
-  ...['done', 'dead_lettered', 'canceled'],
-];
 
 const ref = (name: string) => ({ $ref: `#/components/schemas/${name}` });
 const json = (schema: object) => ({ 'application/json': { schema } });
@@ -165,7 +161,7 @@ export function openApi(
         },
         Status: object(
           {
-            state: { type: 'string', enum: STATES },
+            state: { type: 'string', enum: [...new Set(Object.values(STATUSES))] },
             attempt: {
               type: 'integer',
               description: 'Number of the current or last attempt; 0 before the first',

@@ -4,7 +4,8 @@ import { type ConversationRecord, readConversation } from '../conversations/look
 import { parseMembership } from '../domain/groups';
 import type { UsageReport } from '../domain/usage';
 import type { TaskName } from '../domain/task';
-import { getGroup, type GroupReport } from '../groups/get';
+import { isAwaited } from '../groups/continuation';
+import { getGroup } from '../groups/get';
 import { isoTime } from '../core/time';
 import { resultOf } from '../domain/outcome';
 import type { ResultReport } from '../domain/result';
@@ -15,8 +16,6 @@ import { type HistoryEvent, readHistory } from './history';
 import { locate, type Located, type NameQuery } from './locate';
 import { STATUSES, statusOf, type TaskStatus, type TaskWait } from './status';
 import { progressIn, type TaskProgress } from './taskProgress';
-
-export { eventOf, type HistoryEvent } from './history';
 
 /** The status of a task as reported to users. Times are ISO timestamps. */
 export interface TaskReport extends ResultReport {
@@ -90,6 +89,13 @@ export interface TaskView {
   readonly report: TaskReport;
 }
 
+export interface ViewOptions {
+  /** The task was sent so recently that its record cannot have expired. */
+  readonly isSent?: boolean;
+  /** The history shows a wait at a Wait node as `waiting`, instead of as the released `retry_scheduled`. */
+  readonly namesWaits?: boolean;
+}
+
 const NO_RECORD = decodeTask({});
 
 /**
@@ -97,20 +103,22 @@ const NO_RECORD = decodeTask({});
  *
  * @throws ValidationError if the name is ambiguous
  */
-export async function queryTask(redis: RedisClient, query: NameQuery): Promise<TaskReport> {
-  return (await viewTask(redis, await locate(redis, query))).report;
+export async function queryTask(
+  redis: RedisClient,
+  query: NameQuery,
+  options?: ViewOptions,
+): Promise<TaskReport> {
+  return (await viewTask(redis, await locate(redis, query), options)).report;
 }
 
 /**
  * Reads a located task. For a chat message, it reads the task that answers the message. For a chat, it reads the
  * current or last task.
- *
- * @param isSent whether the task was sent so recently that its record cannot have expired
  */
 export async function viewTask(
   redis: RedisClient,
   found: Located,
-  isSent = false,
+  { isSent, namesWaits }: ViewOptions = {},
 ): Promise<TaskView> {
   const { run, record, conversation, isInMailbox } = await readRun(redis, found);
   const task = { queueId: found.storedIn, key: run ?? found.key };
@@ -121,6 +129,7 @@ export async function viewTask(
       : await statusOf(redis, task, record, evidence);
   const report = {
     ...(await reportRecord(redis, { ...task, key: found.key }, record, status)),
+    history: await historyOf(redis, record, namesWaits),
     ...(conversation && { conversation: describe(conversation, run) }),
   };
   return { task, record, status, report };
@@ -166,7 +175,7 @@ async function reportRecord(
   { queueId, key }: TaskName,
   found: TaskRecord,
   status: TaskStatus,
-): Promise<TaskReport> {
+): Promise<Omit<TaskReport, 'history'>> {
   const { result, ...aboutResult } = await loadResult(redis, resultOf(found.result));
   return {
     key,
@@ -178,7 +187,7 @@ async function reportRecord(
     first_seen: isoTime(found.firstSeenAt),
     ended_at: isoTime(found.endedAt),
     due_at: isoTime(found.retryAt),
-    lease_until: isoTime(found.leaseUntil),
+    lease_until: status.kind === 'requeued' ? undefined : isoTime(found.leaseUntil),
     execution: found.execution,
     outcome: found.outcome,
     reason: found.reason,
@@ -190,11 +199,17 @@ async function reportRecord(
     ...(found.swarmUsage && { swarm_usage: found.swarmUsage }),
     progress: progressIn(found),
     ...(found.callbacks && { callbacks: await reportCallbacksOf(redis, queueId, found.callbacks) }),
-    history: readHistory(found, await groupsOf(redis, found.childGroups)),
   };
 }
 
-async function groupsOf(redis: RedisClient, childGroups = ''): Promise<GroupReport[]> {
-  const groups = childGroups.split(',').filter(Boolean);
-  return await Promise.all(groups.map((group) => getGroup(redis, group)));
+async function historyOf(
+  redis: RedisClient,
+  record: TaskRecord,
+  namesWaits: boolean | undefined,
+): Promise<HistoryEvent[]> {
+  const ids = record.childGroups?.split(',').filter(Boolean) ?? [];
+  const groups = await Promise.all(ids.map((id) => getGroup(redis, id)));
+  // The stored history does not say where an execution waited. After Run in Parallel, "at a Wait node" may be wrong.
+  const awaited = namesWaits ? [] : ids.map((id) => isAwaited(redis, id));
+  return readHistory(record, groups, namesWaits || (await Promise.all(awaited)).includes(true));
 }

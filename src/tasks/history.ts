@@ -2,7 +2,7 @@ import { isoTime } from '../core/time';
 import type { Attempt } from '../domain/task';
 import type { GroupReport } from '../groups/get';
 import type { TaskRecord } from '../redis/taskRecord';
-import { currentSeries, replayedSeries, type Series } from './historyEntries';
+import { currentSeries, isWait, replayedSeries, type Series } from './historyEntries';
 
 export interface HistoryEvent {
   /** ISO timestamp; absent if unknown. */
@@ -19,6 +19,8 @@ export interface HistoryEvent {
     | 'failed'
     /** A retry was scheduled without using up an attempt, because the task was postponed or its process crashed. */
     | 'retry_scheduled'
+    /** The execution began to wait at a Wait node or at Run in Parallel. `due_at` is when the wait times out. */
+    | 'waiting'
     | 'fanned_out'
     | 'done'
     | 'dead_lettered'
@@ -34,11 +36,16 @@ export interface HistoryEvent {
   readonly reason?: string | undefined;
 }
 
-export function readHistory(record: TaskRecord, groups: readonly GroupReport[]): HistoryEvent[] {
+/** @param namesWaits if false, a wait is shown as `retry_scheduled`, with the error text that is stored for it */
+export function readHistory(
+  record: TaskRecord,
+  groups: readonly GroupReport[],
+  namesWaits = false,
+): HistoryEvent[] {
   const { state, sentAt, endedAt, reason, error, failedAttempts } = record;
   const { lastStartedAt: last, retryId: retry } = record;
   const series = currentSeries(record);
-  const tried = eventsOf(series);
+  const tried = eventsOf(series, namesWaits);
   if (last !== undefined && !series.entries.some(({ run }) => run?.[0] === last)) {
     // Insert the start event of the last attempt. If a retry is scheduled, the list already ends with that attempt's
     // end event, so insert before it. Sorting by time would be unreliable, because the hosts' clocks differ.
@@ -48,7 +55,7 @@ export function readHistory(record: TaskRecord, groups: readonly GroupReport[]):
   }
   const events: HistoryEvent[] = [];
   if (sentAt) events.push({ at: isoTime(sentAt), event: 'dispatched' });
-  events.push(...replayedSeries(record).flatMap(eventsOf));
+  events.push(...replayedSeries(record).flatMap((one) => eventsOf(one, namesWaits)));
   events.push(...tried, ...groups.map((group) => ({ event: 'fanned_out', group }) as const));
   if (endedAt === undefined) return events;
   const at = isoTime(endedAt);
@@ -57,7 +64,7 @@ export function readHistory(record: TaskRecord, groups: readonly GroupReport[]):
   return events;
 }
 
-function eventsOf({ firstSeenAt, entries }: Series): HistoryEvent[] {
+function eventsOf({ firstSeenAt, entries }: Series, namesWaits: boolean): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   const starts = new Set<number>();
   const begin = (at: number | undefined, attempt: number | undefined) => {
@@ -68,19 +75,16 @@ function eventsOf({ firstSeenAt, entries }: Series): HistoryEvent[] {
   begin(firstSeenAt, 1);
   for (const entry of entries) {
     begin(entry.run?.[0], entry.number);
-    events.push(eventOf(entry));
+    const event = eventOf(entry);
+    events.push(
+      namesWaits && isWait(entry) ? { ...event, event: 'waiting', error: undefined } : event,
+    );
   }
   return events;
 }
 
-export function eventOf({
-  at,
-  error,
-  delay_ms: delay,
-  counts,
-  execution,
-  reason,
-}: Attempt): HistoryEvent {
+function eventOf(entry: Attempt): HistoryEvent {
+  const { at, error, delay_ms: delay, counts, execution, reason } = entry;
   if (reason !== undefined) return { at, event: 'dead_lettered', reason, error, execution };
   const due_at = delay === undefined ? undefined : isoTime(Date.parse(at) + delay);
   return { at, event: counts === false ? 'retry_scheduled' : 'failed', error, execution, due_at };

@@ -24,7 +24,8 @@ import { waitsForTenant } from './status';
  *    chat ID. So if "42" is the key of task A and the ID of task B, it means task A.
  * 2. A key that was canceled before its task arrived counts only if nothing else matches.
  * 3. Several matches of one kind in one queue are an error.
- * 4. If the queue has no match, its IDs from before a move to another RabbitMQ cluster are tried.
+ * 4. If the queue has no match, its IDs from before a move to another RabbitMQ cluster are tried. Changes still go to
+ *    the current ID, because no trigger acts on an earlier one.
  */
 
 export type NameKind = 'key' | IdKind;
@@ -104,7 +105,7 @@ export async function locate(redis: RedisClient, query: NameQuery): Promise<Loca
   if (isStored(current)) return current;
   for (const queueId of await earlierQueues(redis, query.queueId)) {
     const found = await locateUnder(redis, { ...query, queueId });
-    if (isStored(found)) return found.by === 'key' ? { ...found, queueId: query.queueId } : found;
+    if (isStored(found)) return { ...found, queueId: query.queueId };
   }
   return current;
 }

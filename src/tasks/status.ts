@@ -1,5 +1,8 @@
+import { currentTime, DAY_MS } from '../core/time';
 import type { TaskName } from '../domain/task';
-import { registeredQueues } from '../queues/queues';
+import { readPause } from '../queues/controls';
+import { type RegisteredQueue, registeredQueues } from '../queues/queues';
+import { RateLimits } from '../rateLimiter/rateLimits';
 import { reservationIdOf } from '../rateLimiter/reservation';
 import type { RedisClient } from '../redis/client';
 import type { TaskRecord } from '../redis/taskRecord';
@@ -15,7 +18,7 @@ export const STATUSES = {
   /** A trigger has received the task, but not leased it. */
   held_back: 'queued',
   /** The lease was released before an execution began, and the message is back in RabbitMQ. */
-  requeued: 'running',
+  requeued: 'queued',
   running: 'running',
   retrying: 'retrying',
   waiting: 'waiting',
@@ -27,6 +30,7 @@ export const STATUSES = {
 /** The reasons why a task's execution has not begun yet, with the wording shown to users. */
 export const WAITS = {
   tenant: 'other tasks of its tenant: Parallel Tasks per Tenant, or Tasks per Minute per Tenant',
+  pause: 'its queue to be resumed',
   outage: 'the end of an outage',
   rate_limit: 'its rate limit',
   worker: 'an n8n worker',
@@ -41,6 +45,14 @@ export interface TaskStatus {
 
 /** What the caller knows about a task of which Redis has no record. */
 export type Evidence = 'unknown' | 'sent' | 'in_mailbox';
+
+/**
+ * Whether the record of a task cannot have expired yet, so that a missing record means that the task has not started.
+ *
+ * @param dueAt when the task was sent or, if it was delayed, when it was due (Unix time in ms)
+ */
+export const isRecentIn = ({ consumer }: RegisteredQueue, dueAt: number): boolean =>
+  currentTime() < dueAt + (consumer?.deduplicationMs ?? DAY_MS);
 
 /** Whether the lease was released before an execution began. This does not count as an attempt. */
 export const isRequeued = ({
@@ -76,18 +88,18 @@ export async function statusOf(
 async function waitAfterLease(
   redis: RedisClient,
   { queueId, key }: TaskName,
-  { isIdle, fence = 0, isReleased }: TaskRecord,
+  { isIdle, fence = 0, isReleased, leaseUntil = 0 }: TaskRecord,
 ): Promise<TaskWait | undefined> {
-  const { keys } = redis;
-  if (await redis.ask((client) => client.exists(keys.outage(queueId)))) return 'outage';
+  if (isReleased && (await readPause(redis, queueId))) return 'pause';
+  if (await redis.ask((client) => client.exists(redis.keys.outage(queueId)))) return 'outage';
   const queue = (await registeredQueues(redis)).find((one) => one.queueId === queueId);
   const rateLimit = queue?.consumer?.rateLimit;
   if (rateLimit !== undefined) {
-    const call = `h:${reservationIdOf(queueId, { key, fence })}`;
-    const { counters } = keys.rateLimitKeys(rateLimit);
-    const record = await redis.ask((client) => client.hget(counters, call));
-    // A released lease means that the task was requeued until the rate limit is expected to have capacity.
-    if (isReleased || record?.includes('"s":"waiting"')) return 'rate_limit';
+    // A rate limit requeues a task with a delay, which ends at `leaseUntil`. A trigger that closes adds no delay.
+    const isHeldUp = isReleased
+      ? leaseUntil > currentTime()
+      : await new RateLimits(redis).holdsUp(rateLimit, reservationIdOf(queueId, { key, fence }));
+    if (isHeldUp) return 'rate_limit';
   }
-  return isIdle ? 'worker' : undefined;
+  return isIdle && !isReleased ? 'worker' : undefined;
 }

@@ -31,12 +31,14 @@ export const getOperation = itemOperation({
   prepare(run, withRedis) {
     const { context, reach } = run;
     const target = readTarget(run, withRedis);
-    const { detectsKeyType, returnsQueue } = behaviourOf(context.getNode());
+    const { detectsKeyType, namesWaits, returnsQueue } = behaviourOf(context.getNode());
     return async (index) => {
       const task = await target(index);
       if (task === 'test') return { json: { state: 'unknown', test: true } };
       const { queued } = task;
-      const { report, status } = await withRedis((redis) => viewTask(redis, task, Boolean(queued)));
+      const { report, status } = await withRedis((redis) =>
+        viewTask(redis, task, { isSent: Boolean(queued), namesWaits }),
+      );
       if (report.state === 'unknown') {
         context.addExecutionHints?.({
           message:

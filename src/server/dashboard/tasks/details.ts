@@ -85,7 +85,7 @@ async function readStored(
   mayReadInput: boolean,
 ): Promise<TaskDetails> {
   const { queueId } = queue;
-  const { task, record, status, report } = await viewTask(redis, await locate(redis, query));
+  const { task, record, report } = await viewTask(redis, await locate(redis, query));
   const [pause, workflows, ttl, input] = await Promise.all([
     readPause(redis, queueId),
     workflowsOf(redis, queueId),
@@ -97,8 +97,7 @@ async function readStored(
     workflowId: record.workflowId ?? queue.workflowId,
   };
   return {
-    ...{ queue, pause, query, record, about, input },
-    report: status.kind === 'requeued' ? { ...report, state: 'queued' } : report,
+    ...{ queue, pause, query, record, report, about, input },
     ...attemptsOfRecord(record),
     workflowName: workflows.find(({ id }) => id === about.workflowId)?.name,
     keptUntil: ttl > 0 && record.endedAt !== undefined ? currentTime() + ttl : undefined,

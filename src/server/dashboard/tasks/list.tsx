@@ -138,7 +138,7 @@ const MEANINGS: Readonly<Record<ListedState, string>> = {
   running:
     'A running task without an execution is waiting for a rate limit, a worker or the end of an outage.',
   retrying: 'When its retry is due, a task returns to the end of its queue.',
-  waiting: 'The execution of a waiting task is suspended at a Wait node or at Run in Parallel.',
+  waiting: 'The execution of a waiting task waits at a Wait node or at Run in Parallel.',
   done: 'A finished task is listed for twice its Deduplication Window, 48 hours by default.',
   canceled: 'A canceled task is listed for ten days.',
 };

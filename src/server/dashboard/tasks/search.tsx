@@ -7,6 +7,7 @@ import { readQueueSnapshots } from '../../../rabbitmq/brokerState';
 import type { RedisClient } from '../../../redis/client';
 import { parseQueueId } from '../../../redis/keys';
 import { findChild, hasGroup, swarmNames } from '../../../swarms/lookup';
+import { viewTask } from '../../../tasks/getTask';
 import { describeTasks } from '../../../tasks/lists/describeTasks';
 import { type Located, searchTasks } from '../../../tasks/locate';
 import type { Dashboard } from '../dashboard';
@@ -113,8 +114,9 @@ async function hitOf(
     return { href, name: name.filter(Boolean).join(', '), by: 'Chat ID', queue };
   }
   const [task] = await describeTasks(redis, [match], { mayReadInput });
+  const { state } = (await viewTask(redis, match)).report;
   const href = hrefOf(match.scope ?? (isAlsoChat ? { match: 'key' } : undefined));
-  return { href, name: task?.name ?? key, by: MATCHED[by], key, queue, state: task?.state };
+  return { href, name: task?.name ?? key, by: MATCHED[by], key, queue, state };
 }
 
 async function searchDeadLetters(dashboard: Dashboard, id: string): Promise<Hit[]> {

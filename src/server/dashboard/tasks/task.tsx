@@ -133,8 +133,8 @@ function summaryOf({
     case 'waiting':
       return (
         <>
-          Its execution is suspended at a Wait node or at Run in Parallel, until{' '}
-          <Time at={retryAt} /> at the latest.
+          Its execution waits at a Wait node or at Run in Parallel, until <Time at={retryAt} /> at
+          the latest.
         </>
       );
     case 'done':
