@@ -9,10 +9,10 @@ export {
   replayDeadLetters,
 } from './actions/deadLetters';
 export { Operator } from './actions/operator';
-export { pauseQueueAs, resumeQueueAs } from './actions/queues';
+export { pauseQueueAs, resumeQueueAs, retryQueueAs } from './actions/queues';
 export { controlRateLimit } from './actions/rateLimits';
 export { cancelGroupAs } from './actions/swarms';
-export { cancelOneTask, retryQueue, retryTasks } from './actions/tasks';
+export { cancelOneTask, retryTasks } from './actions/tasks';
 export { gatewayAt, nameAtGateway } from './rateLimiter/gateways';
 export type { LimitsOwner, ModelOwner } from './domain/limitOwners';
 export { type CallbackSettings, readCallbackSettings } from './callbacks/urls';
@@ -272,13 +272,7 @@ export {
   reportOutcomeWithRetry,
 } from './tasks/reportOutcome';
 export { fittingResult } from './tasks/result';
-export {
-  isReleased,
-  reportRetryNow,
-  RETRY_VERDICTS,
-  keyToRetry,
-  type RetryVerdict,
-} from './tasks/retryNow';
+export { isReleased, RETRY_VERDICTS, keyToRetry, type RetryVerdict } from './tasks/retryNow';
 export {
   extendLease,
   type FollowedExecution,

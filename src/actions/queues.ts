@@ -1,3 +1,4 @@
+import type { JsonObject } from '../core/json';
 import {
   confirmPause,
   describePause,
@@ -5,13 +6,15 @@ import {
   pauseQueue,
   resumeQueue,
 } from '../queues/controls';
+import { describeRetryNow, reportRetryNow } from '../tasks/retryNow';
 import { type Operator, queueRequest } from './operator';
+import { retryQueue } from './tasks';
 
-/** The report of a pause or resume: `json` is the output of the node and the CLI, and `lines` are for people. */
+/** The report of an action on a queue: `json` is the output of the node and the CLI, and `lines` are for people. */
 export interface QueueReport {
-  readonly json: Readonly<Record<string, string | number | boolean | null>>;
+  readonly json: JsonObject;
   readonly lines: readonly string[];
-  /** False if a trigger has not confirmed the pause. */
+  /** False if a trigger has not confirmed the pause, or a retry was not released. */
   readonly isComplete: boolean;
 }
 
@@ -41,4 +44,10 @@ export function resumeQueueAs(operator: Operator, queueId: string): Promise<Queu
     const line = `Queue "${request.queue}" ${isChanged ? 'resumed' : 'was not paused'}.`;
     return { json: { paused: false, changed: isChanged }, lines: [line], isComplete: true };
   });
+}
+
+export async function retryQueueAs(operator: Operator, queueId: string): Promise<QueueReport> {
+  const result = await retryQueue(operator, queueId);
+  const json = reportRetryNow(result);
+  return { json, lines: describeRetryNow(result), isComplete: json.not_released === 0 };
 }

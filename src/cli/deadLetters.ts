@@ -22,7 +22,9 @@ import type { Discarded } from '../deadLetters/discard';
 import type { Replayed } from '../deadLetters/replay';
 import { withRedisOf } from '../redis/client';
 import {
+  type ActionFlags,
   brokerSettings,
+  byOption,
   type Exit,
   formatJson,
   formatLines,
@@ -33,21 +35,17 @@ import {
   parseNumber,
   operatorOf,
   redisSettings,
-  type ServerFlags,
   type Terminal,
   withServerFlags,
 } from './options';
 
-interface Flags extends ServerFlags {
+/** The filters whose flag has the name and value of the setting. */
+type TextFilters = Pick<DeadLetterFilter, 'cause' | 'intent' | 'tenant' | 'key' | 'error'>;
+
+interface Flags extends ActionFlags, TextFilters {
   readonly deadQueue?: string;
-  readonly json?: boolean;
   readonly id?: readonly string[];
   readonly reason?: readonly string[];
-  readonly cause?: string;
-  readonly intent?: string;
-  readonly tenant?: string;
-  readonly key?: string;
-  readonly error?: string;
   /** Minimum age in ms. `newerThan` is the maximum age in ms. */
   readonly olderThan?: number;
   readonly newerThan?: number;
@@ -59,7 +57,6 @@ interface Flags extends ServerFlags {
   readonly edit?: JsonObject;
   readonly withoutDeadline?: boolean;
   readonly rate?: number;
-  readonly by?: string;
 }
 
 /** Registers `agent-swarm dead-letters`. */
@@ -146,7 +143,8 @@ export function addDeadLettersCommand(program: Command, terminal: Terminal, exit
       const control = { signal: stopSignal(), beforeRemoval: sync };
       const [operator, target] = [operatorOf(flags, terminal), { source, logAs: { queue } }];
       const result = await discardDeadLetters(operator, target, selectionOf(flags), print, control);
-      terminal.error(flags.json ? formatJson(result) : formatDiscarded(result, flags));
+      if (flags.json) terminal.error(formatJson(result));
+      else terminal.error(formatResult(result, result.discarded, 'discarded', flags));
     });
 }
 
@@ -221,7 +219,7 @@ const withSelection = (command: Command): Command =>
     .option('--all', 'all dead letters of the queue')
     .option('--limit <count>', 'maximum number, oldest first', parseCount)
     .option('--dry-run', 'only count the matching dead letters')
-    .option('--by <name>', 'name to record in the audit log (default: your login name)');
+    .addOption(byOption());
 
 function filterOf(flags: Flags): DeadLetterFilter {
   const { cause, intent, tenant, key, error } = flags;
@@ -281,19 +279,20 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
   const { attempts, body, body_is, body_json, headers, stack, usage, ...fields } = deadLetter;
   const text = (value: unknown) =>
     typeof value === 'string' ? value : escapeControls(JSON.stringify(value));
+  const row = (label: string, value: string) => `${label.padEnd(12)} ${value}`;
   return formatLines([
     ...Object.entries(fields).flatMap(([name, value]) =>
-      value === null ? [] : [`${name.padEnd(12)} ${String(value)}`],
+      value === null ? [] : row(name, String(value)),
     ),
-    ...(usage ? [`${'usage'.padEnd(12)} ${formatUsage(usage)}`] : []),
-    ...priceListWarning(usage).map((warning) => `${'warning'.padEnd(12)} ${warning}`),
+    ...(usage ? [row('usage', formatUsage(usage))] : []),
+    ...priceListWarning(usage).map((warning) => row('warning', warning)),
     ...attempts.map(({ at, error, delay_ms: delay, execution }, index) => {
       const retry = delay === undefined ? '' : `, retried after ${delay} ms`;
       const id = execution === undefined ? '' : `, execution ${execution}`;
-      return `${`attempt ${index + 1}`.padEnd(12)} ${at}  ${error}${retry}${id}`;
+      return row(`attempt ${index + 1}`, `${at}  ${error}${retry}${id}`);
     }),
     ...(stack ?? '').split('\n').flatMap((line, index) => {
-      return line === '' ? [] : [`${(index === 0 ? 'stack' : '').padEnd(12)} ${line}`];
+      return line === '' ? [] : row(index === 0 ? 'stack' : '', line);
     }),
     ...Object.entries(headers).map(([name, value]) => `${name}: ${text(value)}`),
     `body (${body_is})`,
@@ -301,45 +300,36 @@ function formatDeadLetter(deadLetter: DeadLetter): string {
   ]);
 }
 
-function formatReplayed(result: Replayed, { dryRun }: Flags): string {
-  const { matched, replayed, done, failed, too_late: tooLate, problem, batch } = result;
-  return formatLines([
-    ...(dryRun
-      ? formatResult(result, matched, 'would be replayed')
-      : formatResult(result, replayed, `replayed, batch ${batch}`)),
-    ...(tooLate > 0
-      ? [
-          `${tooLate} too late: the parents of these subtasks no longer wait, and will not get the results.`,
-        ]
-      : []),
-    ...(done > 0 ? [`${done} skipped: their tasks have succeeded since. Discard them.`] : []),
-    ...(failed > 0
-      ? [`${failed} failed and remain in the queue. First error: ${problem ?? ''}`]
-      : []),
-  ]);
+function formatReplayed(result: Replayed, flags: Flags): string {
+  const { replayed, done, failed, too_late: tooLate, problem, batch } = result;
+  const notes = [
+    tooLate > 0 &&
+      `${tooLate} too late: the parents of these subtasks no longer wait, and will not get the results.`,
+    done > 0 && `${done} skipped: their tasks have succeeded since. Discard them.`,
+    failed > 0 && `${failed} failed and remain in the queue. First error: ${problem ?? ''}`,
+  ].filter((note) => note !== false);
+  const outcome = flags.dryRun ? 'replayed' : `replayed, batch ${batch}`;
+  return formatResult(result, replayed, outcome, flags) + formatLines(notes);
 }
 
-function formatDiscarded(result: Discarded, { dryRun }: Flags): string {
-  return formatLines(
-    dryRun
-      ? formatResult(result, result.matched, 'would be discarded')
-      : formatResult(result, result.discarded, 'discarded'),
-  );
-}
-
-const formatResult = (
-  { groups, looked_at }: Replayed | Discarded,
+/** @param count how many dead letters had the outcome. A dry run shows the number of matches instead */
+function formatResult(
+  { groups, matched, looked_at }: Replayed | Discarded,
   count: number,
   outcome: string,
-): string[] => [...formatGroups(groups), `${count} of ${looked_at} dead letters ${outcome}.`];
+  { dryRun }: Flags,
+): string {
+  const line = dryRun
+    ? `${matched} of ${looked_at} dead letters would be ${outcome}.`
+    : `${count} of ${looked_at} dead letters ${outcome}.`;
+  return formatLines([...formatGroups(groups), line]);
+}
 
 const MAX_GROUP_VALUES = 8;
 
 function formatGroups({ causes, ...groups }: Groups): string[] {
   const counted = Object.entries<Counts>(groups).flatMap(([group, counts]) => {
-    const values = Object.entries(counts).map(
-      ([value, count]) => `${count} ${brief(value || '(none)')}`,
-    );
+    const values = Object.entries(counts).map(([value, count]) => `${count} ${brief(value)}`);
     if (values.length === 0) return [];
     const more = values.length - MAX_GROUP_VALUES;
     const rest = more > 0 ? `, and ${more} more` : '';

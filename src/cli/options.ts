@@ -52,23 +52,16 @@ export interface ServerFlags {
   readonly sentinel?: string;
 }
 
-export function withBrokerFlags(command: Command): Command {
-  return command
-    .option(
-      '--rabbitmq <url>',
-      'amqp://[user:password@]host[:port][/vhost], amqps:// for TLS, several hosts separated by commas (env: RABBITMQ_URL; default without REDIS_URL: guest on localhost)',
-    )
-    .option(
-      '--management <url>',
-      'management API URL, such as http://rabbit-1:15672 (env: RABBITMQ_MANAGEMENT_URL)',
-    );
+/** The options of a command that acts as an operator. */
+export interface ActionFlags extends ServerFlags {
+  readonly by?: string;
+  readonly json?: boolean;
 }
 
 /** @throws ValidationError if the RabbitMQ URL is missing or invalid */
 export function brokerSettings(flags: ServerFlags, env: Environment): BrokerSettings {
-  const { login, hosts, tls, path } = parseUrl(urlsIn(flags, env), {
+  const { login, hosts, tls, path } = parseUrl(flags, env, {
     server: 'rabbitmq',
-    variable: 'RABBITMQ_URL',
     local: 'amqp://guest:guest@localhost/',
     scheme: 'amqp',
     path: /^/,
@@ -98,9 +91,8 @@ export function withRedisFlags(command: Command): Command {
 
 /** @throws ValidationError if the Redis URL is missing or invalid */
 export function redisSettings(flags: ServerFlags, env: Environment): RedisSettings {
-  const { login, hosts, tls, path } = parseUrl(urlsIn(flags, env), {
+  const { login, hosts, tls, path } = parseUrl(flags, env, {
     server: 'redis',
-    variable: 'REDIS_URL',
     local: 'redis://localhost',
     scheme: 'redis',
     path: /^\d*$/,
@@ -118,11 +110,15 @@ export function redisSettings(flags: ServerFlags, env: Environment): RedisSettin
   return readSettings(redisSchema, { kind: 'standalone', ...first, database, ...common });
 }
 
+/** Adds the options of `ActionFlags`. */
+export const withActionFlags = (command: Command): Command =>
+  withRedisFlags(command.addOption(byOption()).option('--json', 'print JSON'));
+
+export const byOption = () =>
+  new Option('--by <name>', 'name to record in the audit log (default: your login name)');
+
 /** Returns the operator of a command. If the audit log cannot be written, the command warns once and goes ahead. */
-export function operatorOf(
-  flags: ServerFlags & { readonly by?: string; readonly json?: boolean },
-  { env, error }: Terminal,
-): Operator {
+export function operatorOf(flags: ActionFlags, { env, error }: Terminal): Operator {
   // With --json and no Redis, the warning would corrupt the JSON that `dead-letters discard` writes to stderr.
   let warns = !flags.json || hasServer('redis', flags, env);
   return new Operator({
@@ -136,8 +132,18 @@ export function operatorOf(
 }
 
 /** Adds the connection options for RabbitMQ and Redis. */
-export const withServerFlags = (command: Command): Command =>
-  withRedisFlags(withBrokerFlags(command));
+export function withServerFlags(command: Command): Command {
+  command
+    .option(
+      '--rabbitmq <url>',
+      'amqp://[user:password@]host[:port][/vhost], amqps:// for TLS, several hosts separated by commas (env: RABBITMQ_URL; default without REDIS_URL: guest on localhost)',
+    )
+    .option(
+      '--management <url>',
+      'management API URL, such as http://rabbit-1:15672 (env: RABBITMQ_MANAGEMENT_URL)',
+    );
+  return withRedisFlags(command);
+}
 
 /** @throws ValidationError if either server URL is missing or invalid */
 export const serverSettings = (flags: ServerFlags, env: Environment) =>
@@ -164,8 +170,6 @@ export function hasServer(server: keyof ServerUrls, flags: ServerFlags, env: Env
 
 interface UrlFormat {
   readonly server: keyof ServerUrls;
-  /** The environment variable that is read if the option is not given. */
-  readonly variable: string;
   /** The default URL, on localhost. */
   readonly local: string;
   /** The URL scheme without TLS, such as `amqp`. The TLS scheme appends an `s`. */
@@ -181,11 +185,12 @@ interface UrlFormat {
  * RabbitMQ and Redis default to localhost only if both URLs are missing. A single missing URL gets no default, because
  * a remote server and a local server would hold unrelated tasks.
  */
-function parseUrl(serverUrls: ServerUrls, format: UrlFormat) {
-  const { server, variable, local, scheme, example } = format;
+function parseUrl(flags: ServerFlags, env: Environment, format: UrlFormat) {
+  const { server, local, scheme, example } = format;
   const option = `--${server}`;
-  const given = serverUrls[server];
-  if (!given && (serverUrls.rabbitmq || serverUrls.redis)) {
+  const given = urlsIn(flags, env)[server];
+  if (!hasServer(server, flags, env)) {
+    const variable = `${server.toUpperCase()}_URL`;
     throw new ValidationError(option, 'is missing', `Add the option, or set ${variable}.`);
   }
   // The error omits the URL, which may contain a password.

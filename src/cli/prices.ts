@@ -147,11 +147,8 @@ async function readList(file: string): Promise<ListFile> {
   // Parse the bundled list too, so that both lists have the same fields when they are compared.
   const bundled = parsePriceList(JSON.stringify(await bundledProviders()), 'The bundled list');
   const { changes, warnings } = reviewPriceList(providers, bundled, file);
-  return {
-    ...{ providers, changes },
-    warnings: [...misspeltFields(json), ...warnings],
-    changed: mtime.toISOString().slice(0, 10),
-  };
+  const changed = mtime.toISOString().slice(0, 10);
+  return { providers, changed, changes, warnings: [...misspeltFields(json), ...warnings] };
 }
 
 const DATE_HINT = 'Specify the date on which the list was downloaded, as in --date 2026-12-24.';

@@ -1,34 +1,26 @@
 import type { Command } from 'commander';
 
 import type { Operator } from '../actions/operator';
-import { pauseQueueAs, resumeQueueAs } from '../actions/queues';
-import { retryQueue, retryTasks } from '../actions/tasks';
+import { pauseQueueAs, type QueueReport, resumeQueueAs, retryQueueAs } from '../actions/queues';
+import { retryTasks } from '../actions/tasks';
 import { ValidationError } from '../core/errors';
 import { consumedQueues, queueIdOfQueue } from '../queues/queues';
 import type { RedisClient } from '../redis/client';
 import { ANY_NAME, locate } from '../tasks/locate';
 import { describeRetryNow, isReleased, reportRetryNow, keyToRetry } from '../tasks/retryNow';
 import {
+  type ActionFlags,
   type Exit,
   formatJson,
   formatLines,
   operatorOf,
-  type ServerFlags,
   type Terminal,
-  withRedisFlags,
+  withActionFlags,
 } from './options';
 
-interface Flags extends ServerFlags {
+interface Flags extends ActionFlags {
   readonly vhost?: string;
-  readonly by?: string;
-  readonly json?: boolean;
   readonly all?: boolean;
-}
-
-interface Report {
-  readonly json: object;
-  readonly lines: readonly string[];
-  readonly isComplete: boolean;
 }
 
 /** Registers `agent-swarm queue pause | resume | retry-now`. */
@@ -37,19 +29,17 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
     .command('queue')
     .description('Pause or resume a queue, or run its scheduled retries now.');
   const add = (name: string, description: string) =>
-    withRedisFlags(
+    withActionFlags(
       parent
         .command(name)
         .description(description)
         .argument('<queue>', 'queue name')
-        .option('--vhost <vhost>', 'virtual host, if several have a queue with this name')
-        .option('--by <name>', 'name to record in the audit log (default: your login name)')
-        .option('--json', 'print JSON'),
+        .option('--vhost <vhost>', 'virtual host, if several have a queue with this name'),
     );
   const run = async (
     queue: string,
     flags: Flags,
-    act: (operator: Operator, queueId: string) => Promise<Report>,
+    act: (operator: Operator, queueId: string) => Promise<QueueReport>,
   ) => {
     const operator = operatorOf(flags, terminal);
     const queueId = await operator.withRedis((redis) => findQueue(redis, queue, flags.vhost));
@@ -74,7 +64,7 @@ export function addQueueCommand(program: Command, terminal: Terminal, exit: Exit
       await run(
         queue,
         flags,
-        hasTasks ? (operator, queueId) => retrySome(operator, queueId, tasks) : retryAll,
+        hasTasks ? (operator, queueId) => retrySome(operator, queueId, tasks) : retryQueueAs,
       );
     });
 }
@@ -89,12 +79,6 @@ async function findQueue(redis: RedisClient, queue: string, vhost?: string): Pro
   );
 }
 
-async function retryAll(operator: Operator, queueId: string): Promise<Report> {
-  const result = await retryQueue(operator, queueId);
-  const json = reportRetryNow(result);
-  return { json, lines: describeRetryNow(result), isComplete: json.not_released === 0 };
-}
-
 /**
  * Runs the scheduled retries of the named tasks now. All names are resolved first, so that an ambiguous name fails the
  * command before any retry starts.
@@ -103,7 +87,7 @@ async function retrySome(
   operator: Operator,
   queueId: string,
   names: readonly string[],
-): Promise<Report> {
+): Promise<QueueReport> {
   const keys: string[] = [];
   await operator.withRedis(async (redis) => {
     for (const key of names)
@@ -111,7 +95,7 @@ async function retrySome(
   });
   const result = await retryTasks(operator, queueId, keys);
   const tasks = keys.map((key, at) => ({
-    name: names[at],
+    name: names[at] ?? key,
     key,
     verdict: result.verdicts.get(key) ?? 'unknown',
   }));

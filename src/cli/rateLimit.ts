@@ -4,11 +4,15 @@ import { controlRateLimit, removeLimits } from '../actions/rateLimits';
 import { ValidationError } from '../core/errors';
 import { modelOf, titlesOf } from '../monitoring/snapshot';
 import { RateLimits } from '../rateLimiter/rateLimits';
-import { formatJson, operatorOf, type ServerFlags, type Terminal, withRedisFlags } from './options';
+import {
+  type ActionFlags,
+  formatJson,
+  operatorOf,
+  type Terminal,
+  withActionFlags,
+} from './options';
 
-interface Flags extends ServerFlags {
-  readonly by?: string;
-  readonly json?: boolean;
+interface Flags extends ActionFlags {
   readonly ignoreWait?: boolean;
 }
 
@@ -20,14 +24,10 @@ export function addRateLimitCommand(program: Command, terminal: Terminal): void 
     .command('rate-limit')
     .description('Pause or resume a rate limit, or remove its limits.');
   const add = (action: Action, description: string) =>
-    withRedisFlags(
-      parent
-        .command(action)
-        .description(description)
-        .argument('<name>', 'rate limit name or model')
-        .option('--by <name>', 'name to record in the audit log (default: your login name)')
-        .option('--json', 'print JSON'),
-    ).action((name: string, flags: Flags) => change(action, name, flags, terminal));
+    withActionFlags(parent.command(action))
+      .description(description)
+      .argument('<name>', 'rate limit name or model')
+      .action((name: string, flags: Flags) => change(action, name, flags, terminal));
   add('pause', 'Hold new LLM requests that use this rate limit until it is resumed.');
   add('resume', 'Allow LLM requests again.').option(
     '--ignore-wait',
@@ -46,14 +46,11 @@ async function change(
   terminal: Terminal,
 ): Promise<void> {
   const operator = operatorOf(flags, terminal);
-  const name = resolveName(
-    given,
-    await operator.withRedis((redis) => new RateLimits(redis).names()),
-  );
+  const names = await operator.withRedis((redis) => new RateLimits(redis).names());
+  const name = resolveName(given, names);
   const removes = action === 'remove-limits';
-  if (
-    !(await (removes ? removeLimits(operator, name) : controlRateLimit(operator, name, action)))
-  ) {
+  const exists = removes ? removeLimits(operator, name) : controlRateLimit(operator, name, action);
+  if (!(await exists)) {
     const hint = 'Check the name, --redis and --prefix. agent-swarm top lists the rate limits.';
     throw new ValidationError('Rate limit', `"${given}" does not exist`, hint);
   }

@@ -125,14 +125,8 @@ export async function browseForDisplay(
   return { ...browsed, deadLetters: browsed.deadLetters.map((one, at) => whole[at] ?? one) };
 }
 
-async function browseQueue(
-  queue: DeadLetterQueue,
-  options: BrowseOptions,
-): Promise<Browsed<DeadLetter>> {
-  return await browseIn(inQueue(queue), options, (summary, delivery) =>
-    readWholeDeadLetter(delivery, summary),
-  );
-}
+const browseQueue = (queue: DeadLetterQueue, options: BrowseOptions) =>
+  browseIn(inQueue(queue), options, (summary, message) => readWholeDeadLetter(message, summary));
 
 /** Like `browseWhole`, but includes the raw messages. The index does not store them, so this always scans the queue. */
 export async function copyDeadLetters(
@@ -342,7 +336,9 @@ export class DeadLetterCounts {
   add(deadLetter: DeadLetterSummary): void {
     const { error, message, cause, failed_at: at } = deadLetter;
     for (const [field, counts] of this.fields) {
-      count(counts, field === 'error' ? (error ?? message) : deadLetter[field]);
+      const value = field === 'error' ? (error ?? message) : deadLetter[field];
+      const name = counted(counts, truncate(value || '(none)', MAX_VALUE_LENGTH));
+      counts.set(name, (counts.get(name) ?? 0) + 1);
     }
     const name = counted(this.causes, cause);
     const { count: before = 0, first, last } = this.causes.get(name) ?? {};
@@ -359,11 +355,6 @@ export class DeadLetterCounts {
 
 const counted = (counts: ReadonlyMap<string, unknown>, name: string): string =>
   counts.has(name) || counts.size < MAX_VALUES ? name : '(others)';
-
-function count(counts: Map<string, number>, value: string | null): void {
-  const name = counted(counts, truncate(value || '(none)', MAX_VALUE_LENGTH));
-  counts.set(name, (counts.get(name) ?? 0) + 1);
-}
 
 function sorted(counts: ReadonlyMap<string, number>): Counts {
   return Object.fromEntries([...counts].sort(([, a], [, b]) => b - a));

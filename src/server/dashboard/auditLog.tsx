@@ -43,11 +43,9 @@ export function auditLogRoutes(app: App, dashboard: Dashboard): void {
 }
 
 function detailsOf({ act: _act, by: _by, queue: _queue, ...details }: Act): string {
-  const parts = Object.entries(details).flatMap(([name, value]) => {
-    if (value === null || value === '') return [];
-    return [
-      `${name.replaceAll('_', ' ')}: ${typeof value === 'string' ? value : JSON.stringify(value)}`,
-    ];
-  });
+  const text = (value: unknown) => (typeof value === 'string' ? value : JSON.stringify(value));
+  const parts = Object.entries(details)
+    .filter(([, value]) => value !== null && value !== '')
+    .map(([name, value]) => `${name.replaceAll('_', ' ')}: ${text(value)}`);
   return parts.join(', ') || '–';
 }

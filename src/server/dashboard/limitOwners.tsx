@@ -31,10 +31,8 @@ export async function readOwners(
   const rows = await dashboard.withRedis((redis) =>
     Promise.all(
       rateLimits.map(async ({ name, title }) => {
-        const entries = await new RateLimits(redis).owners(name);
-        return entries
-          .toReversed()
-          .map((entry, at) => ({ ...entry, name, title, applies: at === 0 }));
+        const newestFirst = (await new RateLimits(redis).owners(name)).toReversed();
+        return newestFirst.map((entry, at) => ({ ...entry, name, title, applies: at === 0 }));
       }),
     ),
   );

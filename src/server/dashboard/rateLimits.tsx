@@ -1,6 +1,7 @@
 import type { FC, PropsWithChildren } from 'hono/jsx';
 
 import { compact, figure, sum } from '../../core/format';
+import type { LimitedAmount } from '../../domain/reportedLimits';
 import { type RateLimitMinutes, readRateLimitMinutes } from '../../monitoring/minutes';
 import { BUDGET_SHARE, type RateLimitSnapshot, usedLimits } from '../../monitoring/snapshot';
 import { rateLimitStatus, recentRequests } from '../../monitoring/statusLabels';
@@ -80,10 +81,7 @@ export const busiestFirst = (one: RateLimitSnapshot, other: RateLimitSnapshot): 
 /**
  * Returns the effective per-minute limit: the lower of the configured limit and the limit that the provider reports.
  */
-function limitOf(
-  { state }: RateLimitSnapshot,
-  amount: 'requests' | 'input' | 'output' | 'total',
-): number | undefined {
+function limitOf({ state }: RateLimitSnapshot, amount: LimitedAmount): number | undefined {
   const limit = Math.min(
     state?.limits.minute[amount] ?? Infinity,
     state?.provider?.[amount]?.limit ?? Infinity,
@@ -94,9 +92,7 @@ function limitOf(
 export const TokenChart: FC<
   PropsWithChildren<{ rateLimit: RateLimitSnapshot; minutes: RateLimitMinutes }>
 > = ({ rateLimit, minutes, children }) => {
-  const [total, input, output] = (['total', 'input', 'output'] as const).map((amount) =>
-    limitOf(rateLimit, amount),
-  );
+  const [input, output] = [limitOf(rateLimit, 'input'), limitOf(rateLimit, 'output')];
   const values = minutes.inputTokens.map((count, at) => count + (minutes.outputTokens[at] ?? 0));
   const both = input !== undefined && output !== undefined ? input + output : undefined;
   return (
@@ -109,7 +105,7 @@ export const TokenChart: FC<
         </>
       }
       values={values}
-      limit={total ?? both}
+      limit={limitOf(rateLimit, 'total') ?? both}
     />
   );
 };
@@ -130,23 +126,18 @@ function lookOf(rateLimit: RateLimitSnapshot): Look {
 
 const FullestLimit: FC<RateLimitSnapshot> = ({ state }) => {
   const [fullest] = (['minute', 'day'] as const)
-    .flatMap((span) =>
-      (state ? usedLimits(state, span) : []).map((one) => ({
-        ...one,
-        span,
-        share: one.used / one.limit,
-      })),
-    )
-    .sort((one, other) => other.share - one.share);
+    .flatMap((span) => (state ? usedLimits(state, span) : []).map((one) => ({ ...one, span })))
+    .sort((one, other) => other.used / other.limit - one.used / one.limit);
   if (!fullest)
     return <span class="muted">{state?.provider ? 'Follows the provider' : 'None set'}</span>;
-  const { amount, used, limit, span, share } = fullest;
+  const { amount, used, limit, span } = fullest;
+  const tone = used / limit < BUDGET_SHARE ? 's1' : 'warn';
   return (
     <>
       <small>
         {compact(used)} of {compact(limit)} {UNITS[amount]} per {span}
       </small>
-      <Meter parts={[{ tone: share < BUDGET_SHARE ? 's1' : 'warn', value: used }]} total={limit} />
+      <Meter parts={[{ tone, value: used }]} total={limit} />
     </>
   );
 };

@@ -7,5 +7,5 @@ export const pauseQueueOperation = queueOperation({
   description: 'Stop starting tasks until the queue is resumed. Running tasks finish.',
   toolDescription: 'Pause a queue, so that none of its tasks starts until it is resumed.',
   done: 'paused',
-  act: async (operator, queueId) => (await pauseQueueAs(operator, queueId)).json,
+  act: pauseQueueAs,
 });

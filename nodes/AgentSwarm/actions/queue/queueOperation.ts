@@ -25,7 +25,7 @@ const fields = {
 export function queueOperation(
   operation: OperationTexts & {
     readonly done: string;
-    act(operator: Operator, queueId: string): Promise<IDataObject>;
+    act(operator: Operator, queueId: string): Promise<{ readonly json: IDataObject }>;
   },
 ): Operation {
   return itemOperation({
@@ -35,7 +35,7 @@ export function queueOperation(
       const results = new Map<string, Promise<IDataObject>>();
       const act = async (queue: string, vhost: string | undefined) => {
         const queueId = await withRedis((redis) => queueIdOfQueue(redis, queue, vhost));
-        return await operation.act(operator, queueId);
+        return (await operation.act(operator, queueId)).json;
       };
       return async (index) => {
         const { queue, options } = values(index);

@@ -7,5 +7,5 @@ export const resumeQueueOperation = queueOperation({
   description: 'Continue processing a paused queue',
   toolDescription: 'Resume a paused queue, so that its tasks start again.',
   done: 'resumed',
-  act: async (operator, queueId) => (await resumeQueueAs(operator, queueId)).json,
+  act: resumeQueueAs,
 });

@@ -1,4 +1,4 @@
-import { reportRetryNow, retryQueue } from '../../../../src/internal';
+import { retryQueueAs } from '../../../../src/internal';
 import { queueOperation } from './queueOperation';
 
 export const retryQueueNowOperation = queueOperation({
@@ -8,5 +8,5 @@ export const retryQueueNowOperation = queueOperation({
   toolDescription:
     'Run all waiting retries of a queue now, after the cause of their failures was fixed.',
   done: 'retried',
-  act: async (operator, queueId) => reportRetryNow(await retryQueue(operator, queueId)),
+  act: retryQueueAs,
 });

@@ -26,14 +26,15 @@ export interface BulkAction {
     readonly too_late?: number;
   };
   /** How the action ended. Undefined while it is running. */
-  end: 'Done' | 'Stopped' | 'Failed' | undefined;
-  problem: string | undefined;
+  end?: 'Done' | 'Stopped' | 'Failed';
+  problem?: string | undefined;
+  readonly stop: AbortController;
 }
 
-export interface ActionOptions {
+interface ActionOptions {
   readonly operator: Operator;
   readonly filter: DeadLetterFilter;
-  readonly limit?: number | undefined;
+  readonly limit: number;
   /** Maximum replay rate, in tasks per second. */
   readonly rate?: number | undefined;
 }
@@ -43,22 +44,19 @@ const MAX_ACTIONS = 100;
 
 /** Replays or discards dead letters in the background, and prints when each action starts, is stopped and ends. */
 export class BulkActions {
-  private readonly actions = new Map<
-    string,
-    { readonly action: BulkAction; readonly stop: AbortController }
-  >();
+  private readonly actions = new Map<string, BulkAction>();
 
   constructor(private readonly print: (entry: object) => void) {}
 
   get(id: string): BulkAction | undefined {
-    return this.actions.get(id)?.action;
+    return this.actions.get(id);
   }
 
   /** @param by name of the user who stops the action */
   stop(id: string, by: string): void {
-    const { action, stop } = this.actions.get(id) ?? {};
-    if (!action || !stop || action.end !== undefined || stop.signal.aborted) return;
-    stop.abort(by);
+    const action = this.actions.get(id);
+    if (!action || action.end !== undefined || action.stop.signal.aborted) return;
+    action.stop.abort(by);
     this.print({ act: `${action.kind} stopped`, by, queue: action.selection.queue });
   }
 
@@ -74,7 +72,7 @@ export class BulkActions {
     { operator, filter, limit, rate }: ActionOptions,
   ): Promise<BulkAction> {
     const { matched } = await browse(source, { filter, limit: 0 });
-    const count = Math.min(matched, limit ?? Infinity);
+    const count = Math.min(matched, limit);
     const action: BulkAction = {
       id: randomUUID(),
       kind,
@@ -83,18 +81,16 @@ export class BulkActions {
       matched,
       followed: [],
       progress: {},
-      end: undefined,
-      problem: undefined,
+      stop: new AbortController(),
     };
     const { queue, swarm, key } = selection;
     const by = operator.name;
     this.print({ act: kind, by, ...selection, count });
-    const stop = new AbortController();
     const [oldest] = this.actions.keys();
     if (this.actions.size >= MAX_ACTIONS && oldest !== undefined) this.actions.delete(oldest);
-    this.actions.set(action.id, { action, stop });
+    this.actions.set(action.id, action);
     const control = {
-      signal: stop.signal,
+      signal: action.stop.signal,
       onProgress: (progress: BulkAction['progress']) => (action.progress = { ...progress }),
       onReplayed({ id, key }: DeadLetterSummary) {
         if (key !== null && action.followed.length < MAX_FOLLOWED)
@@ -109,7 +105,7 @@ export class BulkActions {
     running.then(
       (result) => {
         action.progress = result;
-        action.end = stop.signal.aborted ? 'Stopped' : 'Done';
+        action.end = control.signal.aborted ? 'Stopped' : 'Done';
         action.problem = ('problem' in result && result.problem) || undefined;
         this.print({ act: `${kind} ended`, by, queue, end: action.end, ...result });
       },

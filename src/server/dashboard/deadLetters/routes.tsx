@@ -98,14 +98,12 @@ export function deadLetterRoutes(app: App, dashboard: Dashboard, actions: BulkAc
       limit: kind === 'replay' ? MAX_CHECKED : 0,
     });
     const { size: tooLate } = await readTooLate(dashboard.withRedis, subtasksAmong(deadLetters));
-    const content = (
-      <ConfirmAction {...{ kind, selection, count, tooLate }} checked={deadLetters.length} />
-    );
+    const checked = deadLetters.length;
     return await dashboard.render(context, {
       title: `${VERBS[kind]} dead letters?`,
       section,
       crumbs: crumbsOf(selection),
-      content,
+      content: <ConfirmAction {...{ kind, selection, count, tooLate, checked }} />,
     });
   });
 

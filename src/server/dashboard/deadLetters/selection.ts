@@ -22,23 +22,16 @@ export interface Selection {
 }
 
 export function selectionOf(values: URLSearchParams): Selection {
-  const [queue = '', cause, text, tenant, swarm, key] = [
-    'queue',
-    'cause',
-    'text',
-    'tenant',
-    'swarm',
-    'key',
-  ].map((name) => values.get(name) || undefined);
+  const get = (name: keyof Selection) => values.get(name) || undefined;
   const ids = values.getAll('id').filter(Boolean);
   return {
-    queue,
-    cause,
-    text,
-    tenant,
-    swarm,
+    queue: get('queue') ?? '',
+    cause: get('cause'),
+    text: get('text'),
+    tenant: get('tenant'),
+    swarm: get('swarm'),
     id: ids.length > 1 ? ids : ids[0],
-    key: ids.length === 1 ? key : undefined,
+    key: ids.length === 1 ? get('key') : undefined,
   };
 }
 

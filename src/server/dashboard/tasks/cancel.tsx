@@ -64,11 +64,8 @@ export function cancelRoutes(app: App, dashboard: Dashboard): void {
     const { queue = '', key = '' } = form;
     const stop = form.stop !== undefined;
     const task = { queueId: (await dashboard.queue(queue)).queueId, key, scope: scopeOf(form) };
-    const { state, canceledGroups } = await cancelOneTask(
-      dashboard.operatorOf(context),
-      task,
-      stop,
-    );
+    const operator = dashboard.operatorOf(context);
+    const { state, canceledGroups } = await cancelOneTask(operator, task, stop);
     const text =
       state === 'canceled'
         ? 'The task was canceled.'
@@ -150,17 +147,14 @@ async function unfinishedSince(
   keys: readonly string[],
   until: number,
 ): Promise<string[]> {
+  const isUnfinished = async (key: string) => {
+    const task = await readTask(redis, { queueId, key }, 'firstSeenAt', 'endedAt');
+    return task.endedAt === undefined && (task.firstSeenAt ?? Infinity) <= until;
+  };
   const found: string[] = [];
   for (const chunk of chunksOf(keys, CHUNK)) {
-    const records = await Promise.all(
-      chunk.map((key) => readTask(redis, { queueId, key }, 'firstSeenAt', 'endedAt')),
-    );
-    found.push(
-      ...chunk.filter(
-        (_key, at) =>
-          records[at]?.endedAt === undefined && (records[at]?.firstSeenAt ?? Infinity) <= until,
-      ),
-    );
+    const verdicts = await Promise.all(chunk.map(isUnfinished));
+    found.push(...chunk.filter((_key, at) => verdicts[at]));
   }
   return found;
 }

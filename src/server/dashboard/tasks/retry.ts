@@ -33,15 +33,12 @@ export function retryRoutes(app: App, dashboard: Dashboard): void {
 
 function noticeOf(results: readonly RetryNowResult[], isCapped: boolean): Notice {
   const counts: Partial<Record<RetryVerdict, number>> = {};
-  for (const [verdict, count] of results.flatMap(
-    (result) => Object.entries(result.counts) as [RetryVerdict, number][],
-  )) {
+  for (const [name, count] of results.flatMap((result) => Object.entries(result.counts))) {
+    const verdict = name as RetryVerdict;
     counts[verdict] = (counts[verdict] ?? 0) + count;
   }
-  const lines = describeRetryNow({
-    counts,
-    startsTrial: results.some(({ startsTrial }) => startsTrial),
-  });
+  const startsTrial = results.some((result) => result.startsTrial);
+  const lines = describeRetryNow({ counts, startsTrial });
   // Reword the first line from `describeRetryNow`, which says how many scheduled retries were started early.
   if (counts.released) lines[0] = `Retrying ${counted(counts.released, 'task')} now.`;
   if (isCapped) lines.push(MORE_MAY_MATCH);
