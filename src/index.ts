@@ -37,7 +37,7 @@ export {
   UnavailableError,
   ValidationError,
 } from './core/errors';
-export { isObject, type Json, type JsonObject, sha256 } from './core/json';
+export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './core/json';
 export { mask } from './core/mask';
 export {
   REPORT_WAIT_MS,
@@ -256,7 +256,6 @@ export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './me
 export {
   factsOfBody,
   factsOfStored,
-  jsonIn,
   parseResponseBody,
   type ReportedUsage,
   restoredBody,

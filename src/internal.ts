@@ -27,7 +27,9 @@ export {
   UnavailableError,
   ValidationError,
 } from './core/errors';
-export { isObject, type Json, type JsonObject, sha256 } from './core/json';
+export { type Fields, fieldsIn, firstIn, listIn, ownValueAt, stringIn } from './core/fields';
+export { figure } from './core/format';
+export { isObject, type Json, jsonIn, type JsonObject, sha256 } from './core/json';
 export { mask } from './core/mask';
 export {
   REPORT_WAIT_MS,
@@ -60,7 +62,6 @@ export {
   textIn,
 } from './core/values/text';
 export type { CostPeriod } from './costs/dateRange';
-export { type Fields, fieldsIn, firstIn, listIn } from './costs/fields';
 export { formatCost, formatDollars, formatNames } from './costs/format';
 export { bookAbandonedRequests } from './costs/inFlight';
 export { dayIn, isTimeZone, UTC } from './costs/periods';
@@ -80,7 +81,7 @@ export { nameInSwarm, pathInSwarm, swarmOfExecution } from './costs/swarms';
 export { expectUnmetered, recordUnmetered } from './costs/unmetered';
 export { browse, browseWhole, type DeadLetterFilter, getDeadLetter } from './deadLetters/browse';
 export { readOriginal } from './deadLetters/copy';
-export type { DeadLetter, DeadLetterQueue } from './deadLetters/deadLetter';
+export type { DeadLetter } from './deadLetters/deadLetter';
 export type { ReplayOptions } from './deadLetters/replay';
 export { dispatch, type DispatchResult } from './dispatch/dispatch';
 export {
@@ -135,7 +136,7 @@ export {
   triggerSchema,
   type TriggerSettings,
 } from './domain/settings';
-export type { DeliveryToken, KeyScope, LiveToken, TaskName, TaskQuery } from './domain/task';
+export type { DeliveryToken, KeyScope, LiveToken, TaskName } from './domain/task';
 export { titleOf } from './domain/taskTitle';
 export { DOLLAR, MAX_UNMETERED, type UnmeteredChange, type UsageReport } from './domain/usage';
 export { awaitGroup } from './groups/awaitGroup';
@@ -155,13 +156,11 @@ export { flatOptionsOf, isStateless, messagesOfBody, settingsOfBody } from './me
 export {
   factsOfBody,
   factsOfStored,
-  jsonIn,
   parseResponseBody,
   restoredBody,
   storedBody,
   usageOfBody,
 } from './metering/apiResponses';
-export type { CurrentAttempt } from './metering/attemptValues';
 export {
   BUDGET_FIELDS,
   BUDGET_LABELS,
@@ -193,7 +192,7 @@ export {
   type MissingInternal,
   recordMissingInternals,
 } from './monitoring/missingInternals';
-export { checkAlertsNow, Monitor, type OutageState } from './monitoring/monitor';
+export { checkAlertsNow, Monitor, type OutageState, type Servers } from './monitoring/monitor';
 export { ALERT_TYPES, PROBLEMS } from './monitoring/problems/catalog';
 export {
   ALERT_TYPES_OF_1_2,

@@ -1,6 +1,6 @@
 import type { IExecuteFunctions } from 'n8n-workflow';
 
-import { formatCost, sumUsage } from '../../src/internal';
+import { figure, formatCost, sumUsage } from '../../src/internal';
 import { hintOnce } from '../shared/hints';
 import type { EndedGroup } from './collect';
 import type { Verdict } from './verdict';
@@ -35,5 +35,3 @@ export function showSummary(context: IExecuteFunctions, groups: readonly EndedGr
     hintOnce(context, empty[0].message);
   }
 }
-
-const figure = (count: number): string => count.toLocaleString('en');

@@ -2,9 +2,9 @@ import { isDeepStrictEqual } from 'node:util';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { formatError, Sweeper } from '../../src/internal';
+import { formatError, type Servers, Sweeper } from '../../src/internal';
 import { behaviourOf } from '../shared/versions';
-import { readServers, type Servers } from './servers';
+import { readServers } from './servers';
 import { StartReport, STARTS_AUTOMATICALLY } from './startReport';
 
 interface Closable {

@@ -2,10 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 
 import type { ITriggerFunctions } from 'n8n-workflow';
 
-import { formatError, Sweeper } from '../../src/internal';
+import { formatError, type Servers, Sweeper } from '../../src/internal';
 import { canRestartTriggers, readFailedTrigger, restartTriggers } from '../internals/publication';
 import { behaviourOf } from '../shared/versions';
-import { isConnectionError, probe, readServers, type Servers } from './servers';
+import { isConnectionError, probe, readServers } from './servers';
 import { PUBLISH_AGAIN, StartReport, STARTS_AUTOMATICALLY } from './startReport';
 
 export interface FailedAttempt {

@@ -1,19 +1,13 @@
 import type { ITriggerFunctions } from 'n8n-workflow';
 
 import {
-  type BrokerSettings,
   checkBroker,
-  type RedisSettings,
   RejectedError,
+  type Servers,
   UnavailableError,
   withRedis,
 } from '../../src/internal';
 import { brokerOf, redisOf } from '../shared/credentials';
-
-export interface Servers {
-  readonly broker: BrokerSettings;
-  readonly redis: RedisSettings;
-}
 
 /** Reads the current Redis and RabbitMQ settings from the credentials, without caching. */
 export const readServers = async (context: ITriggerFunctions): Promise<Servers> => ({

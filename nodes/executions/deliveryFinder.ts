@@ -5,6 +5,7 @@ import {
   type DeliveryToken,
   type LiveToken,
   readToken,
+  stringIn,
   type WithRedis,
 } from '../../src/internal';
 import { nodeError } from '../shared/errors';
@@ -188,8 +189,7 @@ export function ownDeliveries(context: FinderContext): string[] {
 /** Returns the `swarm.delivery` token from an item's JSON, without verifying it. */
 export function deliveryOf(json: unknown): string | undefined {
   const { swarm } = (json ?? {}) as { swarm?: { delivery?: unknown } | null };
-  const token = swarm?.delivery;
-  return typeof token === 'string' && token !== '' ? token : undefined;
+  return stringIn(swarm?.delivery);
 }
 
 /** Returns the distinct delivery tokens in `items`. */

@@ -1,10 +1,13 @@
 import {
   currentTime,
+  type Fields,
   firstIn,
+  jsonIn,
   mask,
   providerOfNode,
   readRefusal,
   type RunError,
+  stringIn,
   truncate,
   waitInFields,
   waitInHeaders,
@@ -42,7 +45,7 @@ export function readRunError(
   });
   const layers = outer.flatMap(layersOf);
   const texts = layers.flatMap((layer) => [
-    ...TEXT_FIELDS.flatMap((name) => textOf(layer[name]) ?? []),
+    ...TEXT_FIELDS.flatMap((name) => stringIn(layer[name]) ?? []),
     ...originalMessages(layer),
   ]);
   const httpStatus = readStatus(layers, texts);
@@ -59,16 +62,16 @@ export function readRunError(
     codes,
     texts,
     hasWait: retryAfterMs !== undefined,
-    isModel: isModel ?? layers.some(({ node }) => callsModel(textOf(fieldsOf(node)?.type))),
+    isModel: isModel ?? layers.some(({ node }) => callsModel(stringIn(fieldsOf(node)?.type))),
   };
-  const stack = firstIn(outer, (layer) => textOf(layer.stack));
+  const stack = firstIn(outer, (layer) => stringIn(layer.stack));
   return {
-    name: firstIn(outer, ({ name }) => textOf(name)) ?? 'Error',
+    name: firstIn(outer, ({ name }) => stringIn(name)) ?? 'Error',
     message: readMessage(layers),
     httpStatus,
     stack: stack && cut(stack, MAX_STACK),
     node: firstIn(outer, ({ node }) =>
-      textOf(typeof node === 'object' ? (node as Fields | null)?.name : node),
+      stringIn(typeof node === 'object' ? (node as Fields | null)?.name : node),
     ),
     code: readCode(layers),
     refusal: readRefusal(response),
@@ -78,8 +81,6 @@ export function readRunError(
 
 /** Masks secrets before truncating, because a truncated secret might not be recognised. */
 const cut = (text: string, max: number) => (text.length <= max ? text : truncate(mask(text), max));
-
-type Fields = Readonly<Record<string, unknown>>;
 
 /** Whether the errors of a node type come from an LLM provider. */
 const callsModel = (type = ''): boolean =>
@@ -126,43 +127,29 @@ const QUOTED_BODY = /^\d{3} - (".*")$/s;
 
 function quotedBody(message: string): unknown {
   const [, quoted] = QUOTED_BODY.exec(message) ?? [];
-  if (quoted === undefined) return undefined;
-  try {
-    return JSON.parse(JSON.parse(quoted) as string);
-  } catch {
-    return undefined;
-  }
+  const body = quoted && jsonIn(quoted);
+  return typeof body === 'string' ? jsonIn(body) : undefined;
 }
 
 /** Returns `value` if it is an object, or parses it if it is a JSON response body. */
 function fieldsOf(value: unknown): Fields | undefined {
   if (typeof value === 'object' && value !== null) return value as Fields;
-  if (typeof value !== 'string' || !/^\s*\{/.test(value) || value.length > MAX_BODY) {
-    return undefined;
-  }
-  try {
-    return JSON.parse(value) as Fields;
-  } catch {
-    return undefined;
-  }
-}
-
-function textOf(value: unknown): string | undefined {
-  return typeof value === 'string' && value !== '' ? value : undefined;
+  const isBody = typeof value === 'string' && /^\s*\{/.test(value) && value.length <= MAX_BODY;
+  return isBody ? (jsonIn(value) as Fields | undefined) : undefined;
 }
 
 /** Returns the server's original error messages, which n8n moves to `messages` when it substitutes its own wording. */
 function originalMessages({ messages }: Fields): string[] {
-  return Array.isArray(messages) ? messages.flatMap((each) => textOf(each) ?? []) : [];
+  return Array.isArray(messages) ? messages.flatMap((each) => stringIn(each) ?? []) : [];
 }
 
 function readMessage(layers: readonly Fields[]): string {
-  const [message, ...others] = layers.flatMap((layer) => textOf(layer.message) ?? []);
+  const [message, ...others] = layers.flatMap((layer) => stringIn(layer.message) ?? []);
   if (message === undefined) return 'the execution failed';
   // A message this long leaves no room to append details from nested errors. Returning early also avoids the substring
   // searches below, which can take quadratic time.
   if (message.length >= MAX_MESSAGE) return cut(message, MAX_MESSAGE);
-  const description = firstIn(layers, (layer) => textOf(layer.description));
+  const description = firstIn(layers, (layer) => stringIn(layer.description));
   const more = description ?? others.find((other) => !message.includes(other));
   const whole = more === undefined || message.includes(more) ? message : `${message} (${more})`;
   return cut(whole, MAX_MESSAGE);
@@ -200,7 +187,7 @@ function toStatus(value: unknown): number | undefined {
 const GENERIC_CODE = /^ERR_BAD_(REQUEST|RESPONSE)$/;
 
 function readCode(layers: readonly Fields[]): string | undefined {
-  const codes = layers.flatMap(({ code, httpCode }) => [textOf(code), textOf(httpCode)]);
+  const codes = layers.flatMap(({ code, httpCode }) => [stringIn(code), stringIn(httpCode)]);
   return codes
     .find((code) => code !== undefined && Number.isNaN(Number(code)) && !GENERIC_CODE.test(code))
     ?.slice(0, MAX_CODE);
@@ -213,7 +200,7 @@ const CODE_FIELDS = [
 
 /** Collects the error codes that a server may have put in its response body or headers. */
 function codesOf(layer: Fields): string[] {
-  const codes = CODE_FIELDS.flatMap((name) => textOf(layer[name]) ?? []);
+  const codes = CODE_FIELDS.flatMap((name) => stringIn(layer[name]) ?? []);
   const amazon = headersOf(layer.headers)?.get('x-amzn-errortype');
   return amazon === undefined ? codes : [...codes, amazon];
 }

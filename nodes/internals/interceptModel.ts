@@ -1,4 +1,4 @@
-import { fieldsIn } from '../../src/internal';
+import { fieldsIn, type PlainResponse } from '../../src/internal';
 import type { BlockingCallback } from './langchain';
 import { type ResponseObserver, tapResponses } from './rawResponses';
 
@@ -14,19 +14,12 @@ import { type ResponseObserver, tapResponses } from './rawResponses';
  * The wrapper also resends requests that the provider has rate-limited, and detects requests that skipped step 1.
  */
 
-/** An LLM response as plain data. */
-export interface StoredResponse {
-  readonly text: string;
-  /** The fields of LangChain's AIMessage, from which the response is rebuilt. */
-  readonly message: Readonly<Record<string, unknown>>;
-}
-
 /**
  * Tells a wrapped chat model how to handle one LLM request: when to abort it, and whether to return a cached response.
  */
 export interface CallPlan {
   /** A cached response to return instead of sending the request. */
-  readonly response?: StoredResponse | undefined;
+  readonly response?: PlainResponse | undefined;
   /** Aborts the request. */
   readonly signal: AbortSignal;
 }
@@ -303,7 +296,7 @@ interface ModelClass {
  * `AIMessage`. To get that class, this function has the model build a sample message and takes the sample's
  * constructor.
  */
-function generationOf(model: object, { text, message }: StoredResponse): object {
+function generationOf(model: object, { text, message }: PlainResponse): object {
   const { constructor } = model as { readonly constructor: unknown };
   const prompt = (constructor as ModelClass)._convertInputToPromptValue([
     { role: 'assistant', content: '' },

@@ -6,6 +6,7 @@ import {
   providerNamed,
   providerOfLangChainType,
   sha256,
+  stringIn,
 } from '../../src/internal';
 
 /* Determines which provider, endpoint and API key a LangChain model uses. */
@@ -34,8 +35,7 @@ export function providerOf(model: unknown): string {
 
 /** Returns the base URL of an OpenAI-compatible model. The URL may be private, so never display it. */
 export function baseUrlOf(model: unknown): string | undefined {
-  const { baseURL } = fieldsIn(fieldsIn(model).clientConfig);
-  return typeof baseURL === 'string' && baseURL !== '' ? baseURL : undefined;
+  return stringIn(fieldsIn(fieldsIn(model).clientConfig).baseURL);
 }
 
 /**
@@ -111,11 +111,8 @@ const accountKeyOf = (provider: string, key: string | undefined) =>
   providerNamed(provider)?.hasAccountPerEndpoint ? undefined : key;
 
 function keyOf(model: unknown): string | undefined {
-  const fields = fieldsIn(model);
-  return firstIn(KEYS, (name) => {
-    const key = fields[name];
-    return typeof key === 'string' && key !== '' && !PLACEHOLDERS.includes(key) ? key : undefined;
-  });
+  const keys = KEYS.flatMap((name) => stringIn(fieldsIn(model)[name]) ?? []);
+  return keys.find((key) => !PLACEHOLDERS.includes(key));
 }
 
 function endpointPartsOf(model: unknown): string[] {

@@ -1,5 +1,11 @@
-import { type Fields, fieldsIn, type ResponseFacts, textOfContent } from '../../src/internal';
-import type { StoredResponse } from './interceptModel';
+import {
+  type Fields,
+  fieldsIn,
+  listIn,
+  type PlainResponse,
+  type ResponseFacts,
+  textOfContent,
+} from '../../src/internal';
 import type { LlmResult, StartParams } from './langchain';
 import { wordingsOf } from './n8nTexts';
 
@@ -24,7 +30,7 @@ const PROVIDERS_WITH_REASON: readonly unknown[] = ['openai', 'anthropic'];
 const PROMPT_FIELDS = ['chatHistory', 'instructions', 'prompt', 'tools'];
 
 export interface ReadResponse {
-  readonly response: StoredResponse;
+  readonly response: PlainResponse;
   readonly facts: ResponseFacts;
 }
 
@@ -58,10 +64,10 @@ export function readResponse(
   return { response, facts: { ...facts, isFaulty: facts.isFaulty || isCutOff } };
 }
 
-export function factsOf({ text: generated, message }: StoredResponse): ResponseFacts {
+export function factsOf({ text: generated, message }: PlainResponse): ResponseFacts {
   const metadata = fieldsIn(message.response_metadata);
   const extra = fieldsIn(message.additional_kwargs);
-  const toolCalls = listOf(message.tool_calls);
+  const toolCalls = listIn(message.tool_calls);
   const callsTools = toolCalls.length > 0 || Boolean(extra.function_call);
   const finalCall = toolCalls.find(({ name }) => wordingsOf('finalTool').includes(name as string));
   const text = textOfContent(message.content) || (Array.isArray(message.content) ? '' : generated);
@@ -73,8 +79,8 @@ export function factsOf({ text: generated, message }: StoredResponse): ResponseF
       .filter((reason): reason is string => typeof reason === 'string' && reason !== ''),
     isFaulty:
       Boolean(extra.refusal) ||
-      listOf(message.content).some(({ type }) => type === 'refusal') ||
-      listOf(message.invalid_tool_calls).length > 0,
+      listIn(message.content).some(({ type }) => type === 'refusal') ||
+      listIn(message.invalid_tool_calls).length > 0,
     finalText: finalCall ? JSON.stringify(finalCall.args ?? {}) : callsTools ? undefined : text,
   };
 }
@@ -92,5 +98,3 @@ function mayHaveReachedMaximum(message: Fields, params: StartParams | undefined)
 
 const withoutPrompt = (fields: Fields): Fields =>
   Object.fromEntries(Object.entries(fields).filter(([name]) => !PROMPT_FIELDS.includes(name)));
-
-const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsIn) : []);

@@ -1,4 +1,4 @@
-import { type Fields, fieldsIn, firstIn } from '../../src/internal';
+import { type Fields, fieldsIn, firstIn, stringIn } from '../../src/internal';
 
 /* Helpers for estimating the token counts of requests and responses. */
 
@@ -19,8 +19,5 @@ export function charsOf(part: unknown): number {
 }
 
 export function modelNameIn(fields: Fields): string | undefined {
-  return firstIn(['model', 'modelName', 'model_name', 'modelId'], (key) => {
-    const name = fields[key];
-    return typeof name === 'string' && name !== '' ? name : undefined;
-  });
+  return firstIn(['model', 'modelName', 'model_name', 'modelId'], (key) => stringIn(fields[key]));
 }

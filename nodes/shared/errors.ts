@@ -65,12 +65,3 @@ export function withLabel(labels: FieldLabels, error: unknown): unknown {
   if (typeof label !== 'string') return error;
   return new ValidationError(label, error.problem, error.hint.replaceAll(error.field, label));
 }
-
-/** Applies `read` to each element, and returns the first result that is not undefined. */
-export function firstOf<T, R>(all: readonly T[], read: (one: T) => R | undefined): R | undefined {
-  for (const one of all) {
-    const result = read(one);
-    if (result !== undefined) return result;
-  }
-  return undefined;
-}

@@ -8,6 +8,7 @@ import type {
 import {
   durationReader,
   messageOf,
+  ownValueAt,
   parseJson,
   readFlag,
   readKibibytes,
@@ -159,11 +160,7 @@ function filled(literals: readonly string[], paths: readonly Path[], json: IData
  * differently: for inherited properties, extension methods and missing fields.
  */
 export function atPath(json: object, path: Path): unknown {
-  let at: unknown = json;
-  for (const name of path) {
-    if (typeof at !== 'object' || at === null || !Object.hasOwn(at, name)) return undefined;
-    at = (at as IDataObject)[name];
-  }
+  const at = ownValueAt(json, path);
   return typeof at === 'function' ? undefined : at;
 }
 

@@ -11,3 +11,12 @@ export function isObject(value: unknown): value is JsonObject {
 export function sha256(text: string | Buffer): string {
   return hash('sha256', text, 'hex');
 }
+
+/** Parses JSON, returning undefined if it is invalid. */
+export function jsonIn(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,3 +1,4 @@
+import { counted, figure } from '../core/format';
 import type { UsageReport } from '../domain/usage';
 import { isPriceListOld, oldPriceListWarning } from './priceListAge';
 
@@ -36,10 +37,9 @@ export const formatNames = (names: readonly string[]): string =>
 export function formatUsage(usage: UsageReport): string {
   const { calls, input_tokens: input, cached_tokens: cached, output_tokens: output } = usage;
   const { unpriced_calls: unpriced } = usage;
-  const figure = (count: number) => count.toLocaleString('en');
   return [
     `cost ${formatCost(usage)}`,
-    `${figure(calls)} ${calls === 1 ? 'request' : 'requests'}${unpriced ? ` (${figure(unpriced)} without a known price)` : ''}`,
+    `${counted(calls, 'request')}${unpriced ? ` (${figure(unpriced)} without a known price)` : ''}`,
     `${figure(input)} input tokens${cached > 0 ? ` (${figure(cached)} cached)` : ''}`,
     `${figure(output)} output tokens`,
     ...(usage.price_list_date ? [`price list dated ${usage.price_list_date}`] : []),

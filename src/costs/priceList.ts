@@ -1,5 +1,6 @@
 import type * as GenaiPrices from '@pydantic/genai-prices';
 
+import { firstIn } from '../core/fields';
 import {
   COMPATIBLE,
   hostOf,
@@ -7,7 +8,6 @@ import {
   providerNamed,
   providerOfPriceListId,
 } from '../domain/providers/lookup';
-import { firstIn } from './fields';
 import { listPattern } from './listPattern';
 
 /*

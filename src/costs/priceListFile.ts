@@ -1,9 +1,10 @@
 import { z } from 'zod/v4';
 
 import { ValidationError } from '../core/errors';
+import { type Fields, fieldsIn, listIn } from '../core/fields';
+import { jsonIn } from '../core/json';
 import { likelySpelling } from '../core/validation';
 import { notJson } from '../messages/body';
-import { type Fields, fieldsIn, listIn } from './fields';
 import { listPattern } from './listPattern';
 import type { ListedModel, ListedPrices, ListedProvider, Match } from './priceList';
 
@@ -83,12 +84,8 @@ const provider = z.object({
  * @throws ValidationError naming the first invalid entry
  */
 export function parsePriceList(json: string, source: string): ListedProvider[] {
-  let data: unknown;
-  try {
-    data = JSON.parse(json);
-  } catch {
-    throw invalidList(source, notJson(json));
-  }
+  const data = jsonIn(json);
+  if (data === undefined) throw invalidList(source, notJson(json));
   if (!Array.isArray(data)) {
     const hint = json.includes('"input_cost_per_token"')
       ? `This is LiteLLM's format. Use a price list like ${PRICE_LIST_URL}.`

@@ -1,6 +1,6 @@
+import { firstIn } from '../core/fields';
 import { currentTime } from '../core/time';
 import { type Bill, type Billed, billOf, WRITE_FACTOR } from './bill';
-import { firstIn } from './fields';
 import { bundledList, findEntry, type ListEntry } from './priceList';
 import { listedRates, type RateConditions, type Rates, scaleTokenRates, tierOf } from './rates';
 

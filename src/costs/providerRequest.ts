@@ -1,5 +1,5 @@
+import { countIn, type Fields, fieldsIn, firstIn, listIn, stringIn } from '../core/fields';
 import type { BilledOptions, HostedTool, Modality } from '../domain/llmRequest';
-import { countIn, type Fields, fieldsIn, firstIn, listIn, textIn } from './fields';
 
 /**
  * Patterns for the names of tools that the LLM provider hosts. The name is normally the `type` of the tool definition.
@@ -42,7 +42,7 @@ export function readBilledOptions(
     Boolean(fieldsIn(body.prompt).id) ||
     tools.some((tool) => FETCHING_TOOLS.test(typeOf(tool)));
   return {
-    serviceTier: body.speed === 'fast' ? 'fast' : textIn(body.service_tier),
+    serviceTier: body.speed === 'fast' ? 'fast' : stringIn(body.service_tier),
     cacheTtl: cacheTtlOf([body, ...blocks, ...tools, ...listIn(body.system)]),
     choices: choices > 1 ? choices : undefined,
     inputModalities: modalitiesIn(blocks.flatMap(mediaTypesOf)),
@@ -53,7 +53,7 @@ export function readBilledOptions(
   };
 }
 
-const typeOf = (tool: Fields): string => textIn(tool.type) ?? Object.keys(tool)[0] ?? '';
+const typeOf = (tool: Fields): string => stringIn(tool.type) ?? Object.keys(tool)[0] ?? '';
 
 function hostedToolsOf(model: string, body: Fields): BilledOptions {
   const hosted = listIn(body.tools).flatMap((tool) => {
@@ -95,10 +95,10 @@ function extraReasoningOf(model: string, body: Fields): number | undefined {
  * from the data URL.
  */
 function mediaTypesOf(block: Fields): string[] {
-  const url = textIn(fieldsIn(block.image_url).url ?? block.image_url);
+  const url = stringIn(fieldsIn(block.image_url).url ?? block.image_url);
   const ofUrl = url?.startsWith('data:') ? url.slice(0, 20) : undefined;
   return [ofUrl ?? block.type, block.mimeType, block.mime_type].flatMap(
-    (each) => textIn(each) ?? [],
+    (each) => stringIn(each) ?? [],
   );
 }
 

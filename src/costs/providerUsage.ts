@@ -1,5 +1,13 @@
+import {
+  countIn,
+  type Fields,
+  fieldsIn,
+  firstIn,
+  listIn,
+  MAX_COUNT,
+  stringIn,
+} from '../core/fields';
 import type { CallUsage, HostedTool, Modality, ModalityTokens } from '../domain/llmRequest';
-import { countIn, type Fields, fieldsIn, firstIn, listIn, MAX_COUNT, textIn } from './fields';
 import { FIELDS, hasUnreadCount, isExtraStep, isGoogleSearch } from './usageFields';
 
 /*
@@ -40,9 +48,9 @@ export class ResponseUsage {
     // earlier counts.
     const reported = Object.entries(usage).filter(([name, value]) => value || !this.usage[name]);
     if (reported.length > 0) this.usage = { ...this.usage, ...Object.fromEntries(reported) };
-    this.model = textIn(body.model ?? body.modelVersion) ?? this.model;
+    this.model = stringIn(body.model ?? body.modelVersion) ?? this.model;
     this.serviceTier =
-      textIn(body.service_tier ?? fieldsIn(body.serviceTier).type) ?? this.serviceTier;
+      stringIn(body.service_tier ?? fieldsIn(body.serviceTier).type) ?? this.serviceTier;
     this.toolCalls = toolCallsOf(body, this.model) ?? this.toolCalls;
     return this;
   }
@@ -101,7 +109,7 @@ export function readReportedTokens(usages: readonly Fields[]): CallUsage | undef
     .filter(isExtraStep)
     .flatMap((step) => {
       const used = readTokens([step]);
-      return used ? [{ ...used, model: textIn(step.model) }] : [];
+      return used ? [{ ...used, model: stringIn(step.model) }] : [];
     });
   return {
     ...tokens,
@@ -241,7 +249,7 @@ function modalitiesIn(usage: Fields): CallUsage['modalities'] {
     const tokensIn = (details: readonly unknown[]) =>
       firstIn(details, (each) => {
         const listed = listIn(each).find(
-          (entry) => textIn(entry.modality)?.toLowerCase() === modality,
+          (entry) => stringIn(entry.modality)?.toLowerCase() === modality,
         );
         return (
           countOf(listed ?? {}, FIELDS.ofModality) ?? countIn(fieldsIn(each)[`${modality}_tokens`])
@@ -264,7 +272,7 @@ function modalitiesIn(usage: Fields): CallUsage['modalities'] {
 function serviceTierIn(usage: Fields): string | undefined {
   if (usage.speed === 'fast') return 'fast';
   if (usage.inference_geo === 'us') return 'us_only';
-  return textIn(usage.service_tier ?? usage.serviceTier ?? usage.trafficType);
+  return stringIn(usage.service_tier ?? usage.serviceTier ?? usage.trafficType);
 }
 
 /** Accepts a dollar amount of up to one million, so that it is a safe integer when converted to billionths. */

@@ -1,5 +1,6 @@
 import { sha256 } from '../core/json';
 import { DAY_MS, HOUR_MS } from '../core/time';
+import { lowest } from '../core/values/numbers';
 import {
   type GroupMembership,
   type GroupName,
@@ -72,11 +73,6 @@ const idOf = (...identity: readonly unknown[]): string =>
  * @param name uniquely identifies the execution. Executions with the same name would share a swarm.
  */
 export const swarmOfExecution = (name: string): string => idOf(name);
-
-export function lowest(...limits: readonly (number | undefined)[]): number | undefined {
-  const set = limits.filter((limit) => limit !== undefined);
-  return set.length > 0 ? Math.min(...set) : undefined;
-}
 
 export const groupJoinedBy = ({ key, rights }: SwarmTask): GroupName | undefined =>
   mayJoin(rights) ? readJoinKey(key) : undefined;

@@ -1,4 +1,4 @@
-import { type Fields, fieldsIn, listIn } from './fields';
+import { type Fields, fieldsIn, listIn } from '../core/fields';
 
 /* The fields of the providers' usage objects. A count in any other field makes a cost an estimate. */
 

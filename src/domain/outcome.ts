@@ -24,10 +24,11 @@
 
 import { z } from 'zod/v4';
 
+import { fieldsIn } from '../core/fields';
 import { mask } from '../core/mask';
 import { REFUSALS } from './refusal';
 import type { TaskOutput } from './result';
-import type { Json } from '../core/json';
+import { type Json, jsonIn } from '../core/json';
 
 /** The error of a run. Never contains prompts, credentials or parameters. */
 const errorSchema = z.object({
@@ -163,20 +164,12 @@ function maskedError(error: RunError): RunError {
  * failure so that the task is not lost.
  */
 export function parseOutcome(kind: string, outcomeData: string): TaskOutcome {
-  const parsed = outcomeSchema.safeParse({ ...parse(outcomeData), kind });
+  const parsed = outcomeSchema.safeParse({ ...fieldsIn(jsonIn(outcomeData)), kind });
   if (parsed.success) return parsed.data;
   return {
     kind: 'fail',
     error: { name: 'UnknownOutcome', message: `a node reported the unknown outcome "${kind}"` },
   };
-}
-
-function parse(outcomeData: string): object {
-  try {
-    return JSON.parse(outcomeData || '{}') as object;
-  } catch {
-    return {};
-  }
 }
 
 /** The prefix of a stored result whose value is wrapped in an object. */

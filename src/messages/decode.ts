@@ -1,3 +1,5 @@
+import { stringIn } from '../core/fields';
+import { lowest } from '../core/values/numbers';
 import { parseMembership } from '../domain/groups';
 import { HEADER, isOwnHeader, MAX_BODY_BYTES, travels } from '../domain/names';
 import { type ConsumerSettings, messageSchema, type MessageSettings } from '../domain/settings';
@@ -72,9 +74,9 @@ export function decode(
       sentAt,
       arrivedAt,
       seenBefore: (redelivered && !delivery.isUnstarted) || requeued,
-      deadline: earliest(timeOf(reference.deadline), isRetry ? retryDeadline : undefined),
+      deadline: lowest(timeOf(reference.deadline), isRetry ? retryDeadline : undefined),
       retryDeadline,
-      replays: typeof replays === 'string' && replays !== '' ? replays : undefined,
+      replays: stringIn(replays),
       child: parseMembership(headers[HEADER.child]),
       round: roundOf(headers),
     },
@@ -247,11 +249,6 @@ function timeOf(text: unknown): number | undefined {
 function expiryOf({ properties }: Delivery, now: number): number | undefined {
   const ms = Number(properties.expiration);
   return properties.expiration !== undefined && ms >= 0 ? now + ms : undefined;
-}
-
-function earliest(...times: readonly (number | undefined)[]): number | undefined {
-  const known = times.filter((time) => time !== undefined);
-  return known.length > 0 ? Math.min(...known) : undefined;
 }
 
 /** Builds the trigger's output item. Custom message fields pass through, but cannot override the package's own. */

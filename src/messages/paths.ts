@@ -1,3 +1,4 @@
+import { ownValueAt } from '../core/fields';
 import type { JsonObject } from '../core/json';
 import type { Delivery } from '../domain/message';
 import { type Location, parsePath } from '../domain/messagePath';
@@ -35,7 +36,7 @@ function read(location: Location, delivery: Delivery, data: JsonObject): unknown
     case 'data':
       return fieldAt(data, location.names);
     case 'header':
-      return fieldOf(headers, location.name);
+      return ownValueAt(headers, [location.name]);
     case 'property':
       return {
         message_id: properties.messageId,
@@ -54,12 +55,7 @@ function read(location: Location, delivery: Delivery, data: JsonObject): unknown
  * combining chat messages into one task renames a sender's own `messages` field to `original_messages`.
  */
 function fieldAt(data: JsonObject, names: readonly string[]): unknown {
-  const value = names.reduce<unknown>(fieldOf, data);
+  const value = ownValueAt(data, names);
   if (value !== undefined || names[0] !== 'messages') return value;
-  return names.slice(1).reduce<unknown>(fieldOf, data[ORIGINAL.messages]);
-}
-
-function fieldOf(value: unknown, name: string): unknown {
-  const isHere = typeof value === 'object' && value !== null && Object.hasOwn(value, name);
-  return isHere ? (value as Record<string, unknown>)[name] : undefined;
+  return ownValueAt(data[ORIGINAL.messages], names.slice(1));
 }

@@ -1,5 +1,6 @@
 import { createHmac, type KeyObject, timingSafeEqual } from 'node:crypto';
 
+import { jsonIn } from '../core/json';
 import type { Delivery, Headers, Outgoing } from '../domain/message';
 import { HEADER, OWN_PREFIX } from '../domain/names';
 
@@ -10,11 +11,7 @@ export function encodeToken(value: unknown): string {
 
 /** Reverses `encodeToken`. Returns undefined for a malformed token. */
 export function decodeToken(text: string): unknown {
-  try {
-    return JSON.parse(Buffer.from(text, 'base64url').toString());
-  } catch {
-    return undefined;
-  }
+  return jsonIn(Buffer.from(text, 'base64url').toString());
 }
 
 /** A secret shared by all processes that use the same Redis. */

@@ -1,4 +1,4 @@
-import { type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
+import { type Fields, fieldsIn, listIn, stringIn } from '../core/fields';
 import type { PromptMessage } from './promptMessages';
 
 /*
@@ -39,7 +39,7 @@ function messageOf(entry: unknown, defaultRole: string): PromptMessage {
   const given = fieldsIn(content).parts ?? content ?? parts;
   // The entry is not a chat message, but a string, a content block or a Responses API item such as a function call.
   if (given == null && !toolCalls) return { role: defaultRole, content: entry };
-  const role = ROLES.get(others.role) ?? textIn(others.role) ?? defaultRole;
+  const role = ROLES.get(others.role) ?? stringIn(others.role) ?? defaultRole;
   return {
     role,
     content: Array.isArray(given) ? given.map(typed) : given,

@@ -1,5 +1,5 @@
-import { isObject } from '../core/json';
-import { type Fields, fieldsIn, listIn, textIn } from '../costs/fields';
+import { type Fields, fieldsIn, listIn, stringIn } from '../core/fields';
+import { isObject, jsonIn } from '../core/json';
 import { readCharges, readEmbeddingsTokens, readReportedTokens } from '../costs/providerUsage';
 import type { CallUsage } from '../domain/llmRequest';
 import { FoldedResponse } from './foldedResponse';
@@ -7,15 +7,6 @@ import type { ApiKind } from './providerApis';
 import type { PlainResponse, ResponseFacts } from './storedResponses';
 
 /* Parses responses from the provider APIs that `recognizeApi` identifies. */
-
-/** Parses JSON, returning undefined if it is invalid. */
-export function jsonIn(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
 
 /**
  * Parses a JSON response body. A stream (server-sent events, JSON lines or Gemini's array) yields an array of events.
@@ -92,18 +83,18 @@ export function factsOfBody(body: unknown): ResponseFacts {
   const choices = listIn(fields.choices ?? fields.candidates ?? [fields]);
   const messages = choices.map((choice) => fieldsIn(choice.message ?? choice.delta ?? choice));
   const parts = messages.flatMap((message) => [
-    { text: textIn(message.content) ?? message.text ?? message.response },
+    { text: stringIn(message.content) ?? message.text ?? message.response },
     ...listIn(fieldsIn(message.content).parts ?? message.content),
     ...listIn(message.output).flatMap((item) => [item, ...listIn(item.content)]),
   ]);
   const finishReasons = choices.flatMap(
     (one) =>
-      textIn(
+      stringIn(
         one.finish_reason ?? one.finishReason ?? one.stop_reason ?? one.done_reason ?? one.status,
       ) ?? [],
   );
   return {
-    text: parts.map(({ text }) => textIn(text) ?? '').join(''),
+    text: parts.map(({ text }) => stringIn(text) ?? '').join(''),
     callsTools:
       messages.some((message) => listIn(message.tool_calls).length > 0) ||
       parts.some((part) => TOOL_CALLS.includes(part.type) || part.functionCall !== undefined),

@@ -1,4 +1,4 @@
-import { type Fields, fieldsIn, listIn } from '../costs/fields';
+import { type Fields, fieldsIn, listIn } from '../core/fields';
 import { ResponseUsage, unwrapped } from '../costs/providerUsage';
 import type { CallUsage } from '../domain/llmRequest';
 

@@ -1,4 +1,4 @@
-import type { Fields } from '../costs/fields';
+import type { Fields } from '../core/fields';
 import { providerAtHost } from '../domain/providers/lookup';
 
 /**

@@ -1,6 +1,7 @@
 import type { Channel, ChannelModel, ConsumeMessage, Message } from 'amqplib';
 
 import { messageOf } from '../core/errors';
+import { stringIn } from '../core/fields';
 import { type Ack, type Delivery, type Headers, MAX_TEXT } from '../domain/message';
 import { closeWithTimeout, sleep } from '../core/retryWhileUnavailable';
 import { sha256 } from '../core/json';
@@ -415,17 +416,17 @@ export class ConsumerChannel {
       body: content,
       headers: ownHeaders(properties.headers),
       properties: {
-        messageId: shortId(text(properties.messageId)),
-        type: text(properties.type),
-        correlationId: text(properties.correlationId),
-        replyTo: text(properties.replyTo),
-        contentType: text(properties.contentType),
-        contentEncoding: text(properties.contentEncoding),
+        messageId: shortId(stringIn(properties.messageId)),
+        type: stringIn(properties.type),
+        correlationId: stringIn(properties.correlationId),
+        replyTo: stringIn(properties.replyTo),
+        contentType: stringIn(properties.contentType),
+        contentEncoding: stringIn(properties.contentEncoding),
         priority: number(properties.priority),
         timestamp: number(properties.timestamp),
-        expiration: text(properties.expiration),
-        userId: text(properties.userId),
-        appId: text(properties.appId),
+        expiration: stringIn(properties.expiration),
+        userId: stringIn(properties.userId),
+        appId: stringIn(properties.appId),
       },
       exchange: fields.exchange,
       routingKey: fields.routingKey,
@@ -449,10 +450,6 @@ function ownHeaders(headers: Headers = {}): Headers {
  */
 function shortId(id: string | undefined): string | undefined {
   return id === undefined || Buffer.byteLength(id) <= MAX_TEXT ? id : sha256(id);
-}
-
-function text(value: unknown): string | undefined {
-  return typeof value === 'string' && value !== '' ? value : undefined;
 }
 
 function number(value: unknown): number | undefined {

@@ -11,6 +11,7 @@ import {
   UnavailableError,
   ValidationError,
 } from '../core/errors';
+import type { Fields } from '../core/fields';
 import { type BrokerSettings, tlsOptions } from '../domain/settings';
 import { explain, explainSocketError, type KnownError } from '../core/socketErrors';
 import { shellCommand } from '../core/commands';
@@ -24,8 +25,6 @@ export interface QueueSettings {
   /** The effective settings from all policies that apply to the queue, such as `delivery-limit`. */
   readonly policy: Readonly<Record<string, unknown>>;
 }
-
-type Fields = Readonly<Record<string, unknown>>;
 
 /** The queues, exchanges and bindings of a virtual host, in the format of a RabbitMQ definitions file. */
 export interface Topology {

@@ -1,4 +1,5 @@
 import { chunksOf } from '../core/chunks';
+import { counted } from '../core/format';
 import { currentTime } from '../core/time';
 import type { ReleaseCause } from '../messages/release';
 import { requestTrial } from '../queues/controls';
@@ -108,8 +109,7 @@ export const RETRY_FIELDS = ['state', 'retryId', 'retryAt', 'retryCopy'] as cons
 export function describeRetryNow({ counts, startsTrial }: RetryNowResult): string[] {
   const lines = Object.entries(RETRY_VERDICTS).flatMap(([verdict, sentence]) => {
     const count = counts[verdict as RetryVerdict];
-    if (!count) return [];
-    return `${count.toLocaleString('en-US')} ${count === 1 ? 'task' : 'tasks'}: ${sentence}`;
+    return count ? `${counted(count, 'task')}: ${sentence}` : [];
   });
   if (lines.length === 0) lines.push('No task is waiting for a retry.');
   const trial = 'The queue has an outage: one task runs now, and the rest follow if it succeeds.';

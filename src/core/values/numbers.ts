@@ -139,3 +139,9 @@ export function readDollars(value: unknown, field: string): number | undefined {
     : ['is not an amount of money', `Enter dollars from 0 to ${MAX_DOLLARS}, such as 5 or 0.50.`];
   throw invalidValue(field, cause, value, hint);
 }
+
+/** Returns the lowest of the values that are set, or undefined if none is. */
+export function lowest(...values: readonly (number | undefined)[]): number | undefined {
+  const set = values.filter((value) => value !== undefined);
+  return set.length > 0 ? Math.min(...set) : undefined;
+}

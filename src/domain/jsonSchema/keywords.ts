@@ -1,3 +1,4 @@
+import { ownValueAt } from '../../core/fields';
 import { isObject, type Json, type JsonObject } from '../../core/json';
 
 /** A location in a schema or in data, as a list of keys. */
@@ -85,11 +86,5 @@ export const splitPointer = (pointer: string): Path =>
     .map((segment) => segment.replaceAll('~1', '/').replaceAll('~0', '~'));
 
 export function valueAt(json: Json | undefined, path: Path): Json | undefined {
-  return path.reduce<Json | undefined>(
-    (parent, name) =>
-      typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name)
-        ? (parent as JsonObject)[name]
-        : undefined,
-    json,
-  );
+  return ownValueAt(json, path) as Json | undefined;
 }

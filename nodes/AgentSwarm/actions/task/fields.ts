@@ -1,6 +1,6 @@
 import type { IDataObject, IExecuteFunctions } from 'n8n-workflow';
 
-import { isBlank, MAX_ROUNDS } from '../../../../src/internal';
+import { isBlank, isObject, MAX_ROUNDS } from '../../../../src/internal';
 import { deliveryOf } from '../../../executions/deliveryFinder';
 import { field, type FormValues, shownIf } from '../../../shared/fields';
 import { queueField } from '../../../shared/queueFields';
@@ -114,12 +114,7 @@ export function withoutDelivery(data: unknown): unknown {
 
 /** Returns undefined for `{}`, which is the default of JSON fields and means "not set". */
 export function unlessEmpty(value: unknown): unknown {
-  const isEmpty =
-    typeof value === 'object' &&
-    value !== null &&
-    !Array.isArray(value) &&
-    Object.keys(value).length === 0;
-  return isEmpty ? undefined : value;
+  return isObject(value) && Object.keys(value).length === 0 ? undefined : value;
 }
 
 export const maxRoundsOption = field.number(

@@ -1,10 +1,11 @@
 import { FailedStart } from '../../../../nodes/activation/failedStart';
-import { probe, readServers, type Servers } from '../../../../nodes/activation/servers';
+import { probe, readServers } from '../../../../nodes/activation/servers';
 import {
   canRestartTriggers,
   readFailedTrigger,
   restartTriggers,
 } from '../../../../nodes/internals/publication';
+import type { Servers } from '../../../../src/internal';
 
 jest.mock('../../../../nodes/activation/servers', () => ({
   probe: jest.fn(),

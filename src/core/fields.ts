@@ -1,4 +1,4 @@
-/* Lenient accessors for JSON from LLM providers, in which any field may be missing or have an unexpected type. */
+/* Lenient accessors for foreign data, such as an LLM response, in which any field may be missing or of any type. */
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -8,8 +8,15 @@ export const fieldsIn = (value: unknown): Fields =>
 export const listIn = (value: unknown): Fields[] =>
   Array.isArray(value) ? value.map(fieldsIn) : [];
 
-export const textIn = (value: unknown): string | undefined =>
+export const stringIn = (value: unknown): string | undefined =>
   typeof value === 'string' && value !== '' ? value : undefined;
+
+/** Returns the value at `path`, following only own properties. */
+export const ownValueAt = (root: unknown, path: readonly (string | number)[]): unknown =>
+  path.reduce(
+    (at, name) => (Object.hasOwn(fieldsIn(at), name) ? fieldsIn(at)[name] : undefined),
+    root,
+  );
 
 export const MAX_COUNT = 1_000_000_000;
 
