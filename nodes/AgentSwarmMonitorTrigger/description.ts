@@ -27,6 +27,13 @@ const watchFor = field.choices(
   },
 );
 
+/** The bounds and default of a duration in minutes that applies to one alert, and is shown only if that is watched. */
+const minutesFor = (alert: keyof typeof alertChoices, defaultMs: number) => ({
+  max: 24 * 60,
+  default: defaultMs / MINUTE_MS,
+  show: { '/watch': [ALL_ALERTS, alert] },
+});
+
 const options = field.options({
   alertAfterSeconds: field.number(
     'Alert After (Seconds)',
@@ -41,21 +48,12 @@ const options = field.options({
   deadLettersResolvedAfterMinutes: field.number(
     'Dead Letters Resolved After (Minutes)',
     'The problem ends when no dead letter has arrived for this long, or when none is left. Resolve After then applies.',
-    {
-      max: 24 * 60,
-      default: DEFAULTS.quietMs / MINUTE_MS,
-      show: { '/watch': [ALL_ALERTS, 'dead_letters'] },
-    },
+    minutesFor('dead_letters', DEFAULTS.quietMs),
   ),
   maxTaskAgeMinutes: field.number(
     'Max Task Age (Minutes)',
     'How long tasks may wait before the alert fires. Requires a published trigger.',
-    {
-      min: 1,
-      max: 90 * 24 * 60,
-      default: DEFAULTS.ageMs / MINUTE_MS,
-      show: { '/watch': [ALL_ALERTS, 'tasks_too_old'] },
-    },
+    { ...minutesFor('tasks_too_old', DEFAULTS.ageMs), min: 1, max: 90 * 24 * 60 },
   ),
   maxWaitingTasks: field.number(
     'Max Waiting Tasks',
@@ -70,11 +68,7 @@ const options = field.options({
   rateLimitUsedUpAfterMinutes: field.number(
     'Rate Limit Exhausted After (Minutes)',
     'How long requests must keep waiting for a per-minute limit before the alert fires. Short bursts are normal.',
-    {
-      max: 24 * 60,
-      default: DEFAULTS.fullMs / MINUTE_MS,
-      show: { '/watch': [ALL_ALERTS, 'rate_limit_used_up'] },
-    },
+    minutesFor('rate_limit_used_up', DEFAULTS.fullMs),
   ),
   resolveAfterSeconds: field.number(
     'Resolve After (Seconds)',
@@ -84,12 +78,7 @@ const options = field.options({
   stalledAfterMinutes: field.number(
     'Stalled After (Minutes)',
     'How long a queue with waiting tasks may make no progress. Set it above the duration of your longest execution.',
-    {
-      min: 1,
-      max: 24 * 60,
-      default: DEFAULTS.stalledMs / MINUTE_MS,
-      show: { '/watch': [ALL_ALERTS, 'stalled'] },
-    },
+    { ...minutesFor('stalled', DEFAULTS.stalledMs), min: 1 },
   ),
 });
 
