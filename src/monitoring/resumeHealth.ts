@@ -41,24 +41,12 @@ const NO_TRIGGER: ResumeCause = {
   hint: 'Check that its main process is running, and publish a workflow with an Agent Swarm Trigger there, on any queue.',
 };
 
-type Action =
-  | { readonly action: 'heartbeat'; readonly installation: string }
-  | { readonly action: 'suspended'; readonly installation: string; readonly waitMs: number }
-  | { readonly action: 'failed'; readonly group: string; readonly cause: string }
-  | {
-      readonly action: 'missed';
-      readonly group: string;
-      readonly cause: string;
-      readonly installation: string;
-    }
-  | { readonly action: 'resumed'; readonly group: string };
-
 const HEALTH_KEYS = { resumers: lua.key, unattended: lua.key, failures: lua.key, cause: lua.key };
 
 const recordScript = luaScript(__dirname, 'resumeHealth', {
   keys: HEALTH_KEYS,
   args: {
-    action: lua.choice<Action['action']>(),
+    action: lua.choice<'heartbeat' | 'suspended' | 'failed' | 'missed' | 'resumed'>(),
     installation: lua.text,
     group: lua.text,
     cause: lua.optional(lua.text),
@@ -84,8 +72,10 @@ const keysOf = ({ keys }: RedisClient) => ({
   cause: keys.resumeHealth('cause'),
 });
 
-const record = (redis: RedisClient, action: Action) =>
-  recordScript.run(redis, keysOf(redis), { installation: '', group: '', ...action });
+type Args = Parameters<typeof recordScript.run>[2];
+
+const record = (redis: RedisClient, args: Pick<Args, 'action'> & Partial<Args>) =>
+  recordScript.run(redis, keysOf(redis), { installation: '', group: '', ...args });
 
 export async function recordResumer(redis: RedisClient, installation: string): Promise<void> {
   await record(redis, { action: 'heartbeat', installation });

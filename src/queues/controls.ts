@@ -114,12 +114,9 @@ export async function requestTrial(
 export async function sendHeartbeat(
   redis: RedisClient,
   queueId: string,
-  {
-    id,
-    validMs,
-    pauseId,
-  }: { readonly id: string; readonly validMs: number; readonly pauseId: string },
+  trigger: { readonly id: string; readonly validMs: number; readonly pauseId: string },
 ): Promise<Controls> {
+  const { id, validMs, pauseId } = trigger;
   return await run(redis, queueId, { action: 'heartbeat', trigger: id, validMs, pauseId });
 }
 
@@ -131,16 +128,7 @@ export async function removeTrigger(
   await run(redis, queueId, { action: 'leave', trigger: id });
 }
 
-type Request =
-  | { readonly action: 'read' | 'resume' | 'trial' }
-  | { readonly action: 'pause'; readonly by: string }
-  | {
-      readonly action: 'heartbeat';
-      readonly trigger: string;
-      readonly validMs: number;
-      readonly pauseId: string;
-    }
-  | { readonly action: 'leave'; readonly trigger: string };
+type Request = Omit<Parameters<typeof controlQueueScript.run>[2], 'channel'>;
 
 type Reply = [
   changed: 0 | 1,
@@ -178,7 +166,7 @@ const controlQueueScript = luaScript(__dirname, 'controlQueue', {
   keys: { pause: lua.key, controls: lua.key, outage: lua.key },
   args: {
     channel: lua.text,
-    action: lua.choice<Request['action']>(),
+    action: lua.choice<'read' | 'pause' | 'resume' | 'trial' | 'heartbeat' | 'leave'>(),
     by: lua.optional(lua.text),
     trigger: lua.optional(lua.text),
     validMs: lua.optional(lua.number),
