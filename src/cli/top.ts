@@ -9,8 +9,10 @@ import { type Problem, ProblemFinder } from '../monitoring/problems/finder';
 import {
   collectSnapshot,
   type QueueSnapshot,
+  type RateLimitFigures,
   type RateLimitSnapshot,
   type Snapshot,
+  usedLimits,
   withDetails,
 } from '../monitoring/snapshot';
 import { queueStatus, rateLimitStatus } from '../monitoring/statusLabels';
@@ -127,7 +129,13 @@ function problemLines(problems: readonly Problem[]): string[] {
   return more > 0 ? [...lines, `${counted(more, 'more problem')}: see --json.`] : lines;
 }
 
-type Column = readonly [title: string, cell: (queue: QueueSnapshot) => Cell];
+type Column<Row = QueueSnapshot> = readonly [title: string, cell: (row: Row) => Cell];
+
+function tableOf<Row>(rows: readonly Row[], columns: readonly Column<Row>[]): string[] {
+  const titles = columns.map(([title]) => title);
+  const cells = rows.map((row) => columns.map(([, cell]) => cell(row)));
+  return formatTable(titles, cells, 2);
+}
 
 /**
  * Formats the queue table: the same columns as the dashboard, followed by extra details. Columns without a data source
@@ -150,14 +158,8 @@ function queueTable(status: Status, before: Snapshot | undefined): string[] {
     ...(before ? rateColumns(before, at) : []),
   ];
   if (sources.management) columns.push(['UNACKED', ({ inFlight }) => inFlight]);
-  const rows = queues
-    .toSorted((one, other) => one.queue.localeCompare(other.queue))
-    .map((queue) => columns.map(([, cell]) => cell(queue)));
-  return formatTable(
-    columns.map(([title]) => title),
-    rows,
-    2,
-  );
+  const sorted = queues.toSorted((one, other) => one.queue.localeCompare(other.queue));
+  return tableOf(sorted, columns);
 }
 
 function rateColumns(before: Snapshot, at: Date): Column[] {
@@ -181,43 +183,37 @@ function rateLimitTable(
   queues: readonly QueueSnapshot[],
 ): string[] {
   if (rateLimits.length === 0) return ['No rate limits.'];
-  return formatTable(
-    [
-      'RATE LIMIT',
-      'STATUS',
-      'IN FLIGHT',
-      'WAITING',
-      'REQUESTS/min',
-      'TOKENS/min',
-      'PARALLEL TASKS',
-    ],
-    rateLimits.map((rateLimit) => rateLimitRow(rateLimit, queues)),
-    2,
-  );
+  const rounded = (tasks: number | undefined) => tasks && Number(tasks.toPrecision(2));
+  return tableOf(rateLimits, [
+    ['RATE LIMIT', ({ name }) => name],
+    ['STATUS', statusWithWarmUp],
+    ['IN FLIGHT', ({ state }) => state?.calls],
+    ['WAITING', ({ state }) => state?.waiting],
+    ['REQUESTS/min', ({ state }) => state && requestUse(state)],
+    ['TOKENS/min', ({ state }) => state && tokenUse(state)],
+    ['PARALLEL TASKS', (rateLimit) => rounded(parallelTasks(rateLimit, queues))],
+  ]);
 }
 
-function rateLimitRow(rateLimit: RateLimitSnapshot, queues: readonly QueueSnapshot[]): Cell[] {
-  const { name, state } = rateLimit;
+function statusWithWarmUp(rateLimit: RateLimitSnapshot): string {
   const { label } = rateLimitStatus(rateLimit);
-  if (!state) return [name, label, ...Array<undefined>(5).fill(undefined)];
-  const { calls, waiting, minute, limits } = state;
-  const { input, output, requests, total } = limits.minute;
+  const warmUpMs = rateLimit.state?.warmUpMs ?? 0;
+  return warmUpMs > 0 ? `${label} (warm-up ${duration(warmUpMs)})` : label;
+}
+
+const requestUse = ({ minute, limits }: RateLimitFigures): Cell =>
+  formatUse(minute.requests, limits.minute.requests);
+
+function tokenUse({ minute, limits }: RateLimitFigures): Cell {
+  const { input, output, total } = limits.minute;
   const sum = input === undefined || output === undefined ? undefined : input + output;
-  const requestUse = formatUse(minute.requests, requests);
-  const tokenUse = formatUse(minute.input + minute.output, total ?? sum);
-  const tasks = parallelTasks(rateLimit, queues);
-  const parallel = tasks === undefined ? undefined : Number(tasks.toPrecision(2));
-  const status = state.warmUpMs > 0 ? `${label} (warm-up ${duration(state.warmUpMs)})` : label;
-  return [name, status, calls, waiting, requestUse, tokenUse, parallel];
+  return formatUse(minute.input + minute.output, total ?? sum);
 }
 
 const formatUse = (used: number, limit: number | undefined): Cell =>
   limit === undefined ? used : `${used}/${limit}`;
 
-const SPANS = [
-  ['minute', 60_000],
-  ['day', 86_400_000],
-] as const;
+const SPAN_MS = { minute: 60_000, day: 86_400_000 };
 
 /**
  * Estimates how many concurrent tasks a rate limit can sustain, by Little's law (start rate times duration). If tasks
@@ -235,13 +231,11 @@ export function parallelTasks(
   const ranMs = own.reduce((sum, queue) => sum + (queue.counts['run:ms'] ?? 0), 0);
   const { granted: requests = 0, 'used:i': input = 0, 'used:o': output = 0 } = counts;
   const used = { requests, input, output, total: input + output };
-  const { limits } = state;
-  const found = SPANS.flatMap(([span, ms]) =>
-    (['requests', 'input', 'output', 'total'] as const).flatMap((amount) => {
-      const limit = limits[span][amount];
-      if (limit === undefined || used[amount] === 0 || ranMs === 0) return [];
-      return [(limit * ranMs) / used[amount] / (ms + limits.guardMs)];
-    }),
-  );
+  const found = usedLimits(state)
+    .filter(({ amount }) => used[amount] !== 0 && ranMs !== 0)
+    .map(
+      ({ span, amount, limit }) =>
+        (limit * ranMs) / used[amount] / (SPAN_MS[span] + state.limits.guardMs),
+    );
   return found.length === 0 ? undefined : Math.min(...found);
 }

@@ -210,12 +210,10 @@ function writeRateLimitState(page: MetricsPage, labels: Labels, state: RateLimit
       direction,
     });
   }
-  for (const span of ['minute', 'day'] as const) {
-    for (const { amount, limit, used } of usedLimits(state, span)) {
-      const constraint = { constraint: `${amount}_${span}` };
-      gauge('rate_limit_limit', 'Configured request or token limit', limit, constraint);
-      gauge('rate_limit_used', 'Requests or tokens used in the current window', used, constraint);
-    }
+  for (const { amount, span, limit, used } of usedLimits(state)) {
+    const constraint = { constraint: `${amount}_${span}` };
+    gauge('rate_limit_limit', 'Configured request or token limit', limit, constraint);
+    gauge('rate_limit_used', 'Requests or tokens used in the current window', used, constraint);
   }
 }
 

@@ -1,7 +1,6 @@
 import { isAgentSwarmError, UnavailableError, formatError } from '../core/errors';
 import { sum } from '../core/format';
 import type { LaneShortage } from '../domain/events';
-import { laneOf } from '../domain/names';
 import type { RateLimitLimits, RateLimitState } from '../domain/rateLimits';
 import { withTimeout } from '../core/retryWhileUnavailable';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
@@ -18,6 +17,7 @@ import { type QueuePause, readPause } from '../queues/controls';
 import { type MissingTopology, readMissingTopology } from '../queues/missingTopology';
 import { type KnownOutage, readOutage } from '../queues/outage';
 import {
+  configuredSpillLanesOf,
   currentQueues,
   queuesOf,
   queuesOfCluster,
@@ -136,15 +136,22 @@ export function titlesOf(names: readonly string[]): ReadonlyMap<string, string> 
   );
 }
 
+type Span = 'minute' | 'day';
+
 /** Returns each per-minute or per-day limit together with its current usage. */
-export function usedLimits({ limits, ...state }: RateLimitFigures, span: 'minute' | 'day') {
-  const { requests, input, output } = state[span];
-  const used = { requests, input, output, total: input + output };
-  return (['requests', 'input', 'output', 'total'] as const).flatMap((amount) => {
-    const limit = limits[span][amount];
-    return limit === undefined ? [] : [{ amount, limit, used: used[amount] }];
+export function usedLimits(state: RateLimitFigures, spans: readonly Span[] = ['minute', 'day']) {
+  return spans.flatMap((span) => {
+    const used = { ...state[span], total: state[span].input + state[span].output };
+    return (['requests', 'input', 'output', 'total'] as const).flatMap((amount) => {
+      const limit = state.limits[span][amount];
+      if (limit === undefined) return [];
+      return [{ span, amount, limit, used: used[amount], share: used[amount] / limit }];
+    });
   });
 }
+
+export const fullestLimit = (state: RateLimitFigures, spans?: readonly Span[]) =>
+  usedLimits(state, spans).sort((one, other) => other.share - one.share)[0];
 
 export interface Snapshot {
   readonly at: Date;
@@ -190,8 +197,7 @@ export async function collectSnapshot(
   const at = new Date();
   const reading = withRedis(redisSettings, (client) => readRedis(client, broker.vhost, maxBudgets));
   const redis = await sourceResultOf(withDeadline(reading, 'Redis'));
-  const { queues, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
-  const registered = queues.filter(({ vhost }) => vhost === broker.vhost);
+  const { registered, clusters, totals, ...others } = redis.ok ? redis.value : NO_FIGURES;
   const names = [
     ...registered.map(queuesOf).flatMap(({ dead, work }) => [dead, ...work]),
     ...registered.flatMap(wantedLanesOf),
@@ -209,6 +215,8 @@ export async function collectSnapshot(
       .filter(({ state }) => state && (state.paused || state.blockedMs > 0))
       .map(({ name }) => name),
   );
+  const readyIn = (queues: readonly string[]) =>
+    sum(queues.map((name) => known?.queues.get(name)?.ready ?? 0));
   const byId = new Map(listed.map((one) => [one.queueId, one]));
   return {
     at,
@@ -218,42 +226,36 @@ export async function collectSnapshot(
       management: management && sourceOf(management),
     },
     queues: listed.map((one): QueueSnapshot => {
-      const { queueId, queue, vhost, replacedBy, workflows, outage, counts } = one;
+      const { queueId, queue, vhost, replacedBy, recorded } = one;
       const { dead, work } = queuesOf(one);
       const own = known?.queues.get(queue);
-      const ready = own && sum(work.map((name) => known?.queues.get(name)?.ready ?? 0));
-      const spill = spillLanesOf(one);
+      const depth = own && {
+        ready: readyIn(work),
+        spilled: readyIn(spillLanesOf(one)),
+        consumers: own.consumers,
+      };
       // Pick the fields explicitly to leave out the trigger's settings, because `top --json` prints the whole snapshot.
       return {
         queueId,
         queue,
         vhost,
         replacedBy,
-        workflows,
-        outage,
-        paused: one.paused,
-        missing: one.missing,
-        counts,
-        doneLastHour: one.doneLastHour,
-        ready,
-        spilled: own && sum(spill.map((name) => known?.queues.get(name)?.ready ?? 0)),
-        laneShortage: one.laneShortage,
+        ...recorded,
+        ...depth,
         missingLane: wantedLanesOf(one).find(
           (name) => known && !known.queues.has(name) && !known.hidden.has(name),
         ),
-        consumers: own?.consumers,
         inFlight: management?.ok
           ? sum(work.map((name) => management.value.get(name) ?? 0))
           : undefined,
-        now: one.now,
         deadQueue: dead,
         deadLetters: known?.queues.get(dead)?.ready,
         exists: own ? true : !known || known.hidden.has(queue) ? undefined : false,
         rateLimit: one.consumer?.rateLimit,
-        isRateLimited: [one.consumer?.rateLimit, ...(one.now?.rateLimits ?? [])].some((name) =>
+        isRateLimited: [one.consumer?.rateLimit, ...recorded.now.rateLimits].some((name) =>
           closed.has(name),
         ),
-        oldest: ageOfOldest({ ready, consumers: own?.consumers, counts, now: one.now }, at),
+        oldest: ageOfOldest({ ...recorded, ...depth }, at),
       };
     }),
     ...others,
@@ -283,10 +285,8 @@ const sourceOf = (result: SourceResult<unknown>): Source => (result.ok ? { ok: t
  * Returns the names of the overflow queues that a trigger is configured to use. The list is empty unless the trigger
  * has reported that an overflow queue is missing or forbidden.
  */
-function wantedLanesOf({ queue, consumer, laneShortage }: KnownQueue): string[] {
-  const { first = 0, count = 0 } = (laneShortage === 'not_declared' && consumer?.spillLanes) || {};
-  return Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
-}
+const wantedLanesOf = (known: KnownQueue): string[] =>
+  known.recorded.laneShortage === 'not_declared' ? configuredSpillLanesOf(known) : [];
 
 /**
  * Estimates the age of the oldest waiting task, in seconds. The estimate is based on delivered messages, so it needs a
@@ -328,17 +328,17 @@ async function withDeadline<T>(reading: Promise<T>, server: string): Promise<T> 
   return await withTimeout(DEADLINE_MS, reading, timeout);
 }
 
-type KnownQueue = RegisteredQueue & Omit<QueueSnapshot, 'deadQueue'>;
+type KnownQueue = RegisteredQueue & { readonly recorded: Awaited<ReturnType<typeof readQueue>> };
 
 interface RedisFigures extends Omit<Snapshot, 'at' | 'sources' | 'queues' | 'models'> {
-  readonly queues: readonly KnownQueue[];
+  readonly registered: readonly KnownQueue[];
   readonly clusters: KnownClusters;
   /** Lifetime LLM usage, keyed by queue ID and model. */
   readonly totals: ReadonlyMap<string, StoredUsage>;
 }
 
 const NO_FIGURES: RedisFigures = {
-  queues: [],
+  registered: [],
   clusters: {},
   rateLimits: [],
   totals: new Map(),
@@ -352,26 +352,13 @@ async function readRedis(
 ): Promise<RedisFigures> {
   const { keys } = redis;
   const rateLimits = new RateLimits(redis);
-  const queues = await registeredQueues(redis);
+  const queues = (await registeredQueues(redis)).filter((one) => one.vhost === vhost);
   const names = await rateLimits.names();
   const titles = titlesOf(names);
   const [timeZone] = await readTimeZones(redis);
   return {
-    queues: await Promise.all(
-      queues.map(async (one) => {
-        const [counts, workflows, outage, now, missing, lanes, paused, hour] = await Promise.all([
-          readCounts(redis, keys.counts(one.queueId)),
-          workflowsOf(redis, one.queueId),
-          readOutage(redis, one.queueId),
-          readQueueState(redis, one.queueId),
-          readMissingTopology(redis, one.queueId),
-          readSpillLanes(redis, one.queueId),
-          readPause(redis, one.queueId),
-          readQueueMinutes(redis, one.queueId, 60),
-        ]);
-        const derived = { laneShortage: lanes.shortage, doneLastHour: sum(hour.done) };
-        return { ...one, counts, workflows, outage, paused, now, missing, ...derived };
-      }),
+    registered: await Promise.all(
+      queues.map(async (one) => ({ ...one, recorded: await readQueue(redis, one.queueId) })),
     ),
     clusters: await knownClusters(redis),
     rateLimits: await Promise.all(
@@ -390,6 +377,21 @@ async function readRedis(
     timeZone,
     today: await readToday(redis, timeZone),
   };
+}
+
+async function readQueue(redis: RedisClient, queueId: string) {
+  const [counts, workflows, outage, now, missing, lanes, paused, hour] = await Promise.all([
+    readCounts(redis, redis.keys.counts(queueId)),
+    workflowsOf(redis, queueId),
+    readOutage(redis, queueId),
+    readQueueState(redis, queueId),
+    readMissingTopology(redis, queueId),
+    readSpillLanes(redis, queueId),
+    readPause(redis, queueId),
+    readQueueMinutes(redis, queueId, 60),
+  ]);
+  const derived = { laneShortage: lanes.shortage, doneLastHour: sum(hour.done) };
+  return { counts, workflows, outage, paused, now, missing, ...derived };
 }
 
 async function readCounts(redis: RedisClient, key: string): Promise<Counts> {

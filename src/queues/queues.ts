@@ -349,6 +349,12 @@ export function spillLanesOf(known: RegisteredQueue): readonly string[] {
   return lanes.slice(known.consumer?.spillLanes?.first ?? lanes.length);
 }
 
+/** Returns the names of the overflow queues that the trigger is configured to use, whether or not they exist. */
+export function configuredSpillLanesOf({ queue, consumer }: RegisteredQueue): string[] {
+  const { first = 0, count = 0 } = consumer?.spillLanes ?? {};
+  return Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
+}
+
 /** How often a consumer sends a heartbeat for its queue. */
 const REPORT_EVERY_MS = 10_000;
 /** A consumer counts as stopped if it has sent no heartbeat for this long. */

@@ -1,7 +1,6 @@
-import { laneOf } from '../../domain/names';
 import type { BrokerSettings } from '../../domain/settings';
 import { listNames } from '../../queues/missingTopology';
-import type { RegisteredQueue } from '../../queues/queues';
+import { configuredSpillLanesOf, type RegisteredQueue } from '../../queues/queues';
 import { readQueueSnapshots } from '../../rabbitmq/brokerState';
 import { type Finding, Findings } from './findings';
 
@@ -14,11 +13,11 @@ export async function spillLaneFindings(
   registered: readonly RegisteredQueue[],
 ): Promise<Finding[]> {
   const found = new Findings('Redis: trigger settings; RabbitMQ: AMQP');
-  for (const { queue, consumer, replacedBy } of registered) {
+  for (const one of registered) {
+    const { queue, consumer, replacedBy } = one;
     const needsLanes = consumer?.topology.mode === 'verify' && consumer.hasTenantLimits;
     if (!needsLanes || replacedBy !== undefined) continue;
-    const { first = 0, count = 0 } = consumer.spillLanes ?? {};
-    const lanes = Array.from({ length: count }, (_, at) => laneOf(queue, first + at));
+    const lanes = configuredSpillLanesOf(one);
     const { queues, hidden } = await readQueueSnapshots(broker, lanes);
     const missing = lanes.filter((lane) => !queues.has(lane) && !hidden.has(lane));
     if (missing.length === 0) continue;

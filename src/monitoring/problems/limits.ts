@@ -1,11 +1,12 @@
 import { formatDollars } from '../../costs/format';
 import { UTC } from '../../costs/periods';
 import type { BudgetUse } from '../../costs/report';
+import { UNITS } from '../../rateLimiter/describeLimits';
 import {
   BUDGET_SHARE,
+  fullestLimit,
   type RateLimitFigures,
   type RateLimitSnapshot,
-  usedLimits,
 } from '../snapshot';
 import {
   compare,
@@ -139,9 +140,7 @@ function usedUp(
   span: 'minute' | 'day',
   { endBelow, fullMs }: Thresholds,
 ): SubjectResult[] {
-  const [highest] = usedLimits(state, span)
-    .map(({ amount, limit, used }) => ({ amount, share: used / limit }))
-    .sort((one, other) => other.share - one.share);
+  const highest = fullestLimit(state, [span]);
   if (!highest) return [];
   const { amount, share } = highest;
   const percent = Math.round(share * 100);
@@ -149,7 +148,7 @@ function usedUp(
     name,
     part: span,
     value: percent,
-    text: `Rate limit "${title}" has used ${percent}% of its ${LABELS[amount]} per ${span}. Requests waiting: ${state.waiting}.`,
+    text: `Rate limit "${title}" has used ${percent}% of its ${UNITS[amount]} per ${span}. Requests waiting: ${state.waiting}.`,
     hint: 'Raise the limit at the provider and in the rate limit, or send fewer tasks.',
   };
   if (span === 'day') {
@@ -158,13 +157,6 @@ function usedUp(
   const condition = state.waiting > 0 && share >= MINUTE_SHARE ? 'problem' : 'ok';
   return [{ ...common, condition, limit: MINUTE_SHARE * 100, beginMs: fullMs }];
 }
-
-const LABELS = {
-  requests: 'requests',
-  input: 'input tokens',
-  output: 'output tokens',
-  total: 'tokens',
-};
 
 /** The `part` of a budget is its workflow ID, followed by this suffix if the budget is monthly. */
 export const MONTHLY = '/month';

@@ -3,7 +3,7 @@ import type { FC, PropsWithChildren } from 'hono/jsx';
 import { compact, figure, sum } from '../../core/format';
 import type { LimitedAmount } from '../../domain/reportedLimits';
 import { type RateLimitMinutes, readRateLimitMinutes } from '../../monitoring/minutes';
-import { BUDGET_SHARE, type RateLimitSnapshot, usedLimits } from '../../monitoring/snapshot';
+import { BUDGET_SHARE, fullestLimit, type RateLimitSnapshot } from '../../monitoring/snapshot';
 import { rateLimitStatus, recentRequests } from '../../monitoring/statusLabels';
 import { UNITS } from '../../rateLimiter/describeLimits';
 import type { App, Dashboard } from './dashboard';
@@ -125,9 +125,7 @@ function lookOf(rateLimit: RateLimitSnapshot): Look {
 }
 
 const FullestLimit: FC<RateLimitSnapshot> = ({ state }) => {
-  const [fullest] = (['minute', 'day'] as const)
-    .flatMap((span) => (state ? usedLimits(state, span) : []).map((one) => ({ ...one, span })))
-    .sort((one, other) => other.used / other.limit - one.used / one.limit);
+  const fullest = state && fullestLimit(state);
   if (!fullest)
     return <span class="muted">{state?.provider ? 'Follows the provider' : 'None set'}</span>;
   const { amount, used, limit, span } = fullest;

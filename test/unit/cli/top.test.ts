@@ -19,7 +19,12 @@ test.each<[tasks: number | undefined, limits: object, more?: object]>([
   [undefined, { minute: { requests: 600 } }, { counts: {} }],
   [undefined, { minute: { requests: 600 } }, { state: undefined }],
 ])('parallelTasks estimates %p concurrent tasks for the limits %j', (tasks, limits, more = {}) => {
-  const state = { limits: rateLimitSchema.parse({ guardMs: 0, ...limits }) };
+  const idle = { requests: 0, input: 0, output: 0 };
+  const state = {
+    minute: idle,
+    day: idle,
+    limits: rateLimitSchema.parse({ guardMs: 0, ...limits }),
+  };
   const rateLimit = { name: 'gpt', counts: COUNTS, state, ...more } as unknown as RateLimitSnapshot;
   expect(parallelTasks(rateLimit, [queue('gpt'), queue('other'), queue()])).toBe(tasks);
   expect(parallelTasks(rateLimit, [queue()])).toBeUndefined();

@@ -21,9 +21,9 @@ const UNFOLDED = 4;
 /** Scheduled retries are listed on the overview only if they are more than this many ms away. */
 const LONG_RETRY_MS = 30_000;
 
-const Folded: FC<{ entries: readonly Child[]; hasMoreBudgets: boolean }> = ({
+const Folded: FC<{ entries: readonly Child[]; problems: readonly Problem[] }> = ({
   entries,
-  hasMoreBudgets,
+  problems,
 }) => (
   <section id="problems" class="card" aria-label="Problems">
     {entries.slice(0, UNFOLDED)}
@@ -31,7 +31,8 @@ const Folded: FC<{ entries: readonly Child[]; hasMoreBudgets: boolean }> = ({
       <details>
         <summary>
           {figure(entries.length - UNFOLDED)} more
-          {hasMoreBudgets && `, including only the ${MAX_BUDGETS} budgets closest to their limits`}
+          {problems.filter(({ of }) => of === 'budget').length >= MAX_BUDGETS &&
+            `, including only the ${MAX_BUDGETS} budgets closest to their limits`}
         </summary>
         {entries.slice(UNFOLDED)}
       </details>
@@ -42,9 +43,6 @@ const Folded: FC<{ entries: readonly Child[]; hasMoreBudgets: boolean }> = ({
 const rowsOf = (problems: readonly Problem[], status: Status): Child[] =>
   problems.map((problem) => <ProblemRow problem={problem} status={status} />);
 
-const isBudgetListFull = (problems: readonly Problem[]): boolean =>
-  problems.filter(({ of }) => of === 'budget').length >= MAX_BUDGETS;
-
 /** Lists the problems that are relevant to one screen, as selected by `only`. */
 export const Problems: FC<{ status: Status | undefined; only: (problem: Problem) => boolean }> = ({
   status,
@@ -52,7 +50,7 @@ export const Problems: FC<{ status: Status | undefined; only: (problem: Problem)
 }) => {
   const problems = status?.problems.filter(only) ?? [];
   if (!status || problems.length === 0) return null;
-  return <Folded entries={rowsOf(problems, status)} hasMoreBudgets={isBudgetListFull(problems)} />;
+  return <Folded entries={rowsOf(problems, status)} problems={problems} />;
 };
 
 /** The overview's health summary: severe problems and paused queues first, then long retry delays, then warnings. */
@@ -80,12 +78,7 @@ export const Verdict: FC<{ status: Status }> = ({ status }) => {
       detail="No queue, rate limit or budget needs attention."
     />
   );
-  return (
-    <Folded
-      entries={entries.length > 0 ? entries : [healthy]}
-      hasMoreBudgets={isBudgetListFull(problems)}
-    />
-  );
+  return <Folded entries={entries.length > 0 ? entries : [healthy]} problems={problems} />;
 };
 
 /** Shows a problem in the catalogue's words. `seenSince` is shown if the start of the problem is not recorded. */
