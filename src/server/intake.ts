@@ -162,7 +162,7 @@ export class Intake {
           const sending = delayed.get(key)?.then(send, send) ?? send();
           if (task.offload || delayed.has(key)) delayed.set(key, sending);
           await sending;
-          const dueAt = currentTime() + (request.delayMs ?? 0);
+          const dueAt = currentTime() + request.delayMs;
           const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, dueAt]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {

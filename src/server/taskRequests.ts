@@ -132,7 +132,8 @@ function readTasks(text: string | undefined): {
   const tasks = lines.slice(0, MAX_TASKS + 1).map((line, index) => {
     const task = parseBody(line);
     if (task !== undefined) return task;
-    throw new ValidationError(String(index), 'is not JSON', 'Send one task per line.');
+    const problem = `is not JSON (line ${text.split('\n').indexOf(line) + 1} of the body)`;
+    throw new ValidationError(String(index), problem, 'Send one task per line.');
   });
   return { tasks, isList: true };
 }

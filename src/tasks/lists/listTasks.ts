@@ -270,7 +270,8 @@ async function scan(
   return { entries, isCapped: isCapped || count > max };
 }
 
-const folded = (text: string): string => text.normalize('NFKC').toLowerCase();
+/** Folds case. Upper case also unites ß with ss and ı with i. The dot of İ is removed, so that it matches i too. */
+const folded = (text: string): string => text.normalize('NFKC').toUpperCase().replaceAll('İ', 'I');
 
 /**
  * Builds the predicate for a task filter. It searches only text that the user may see, because repeated searches could

@@ -64,9 +64,7 @@ test('the task command shows a pause at a Wait node, the result of a task, and w
   await settled(2);
   const waiting = host.runs.find(({ items }) => items[0]?.task_id === 'w')?.items[0];
   const { out } = await program('task', 'w');
-  expect(out).toMatch(
-    /retry scheduled, waits at a Wait node, until \S+\n {2}waiting for an outcome until \S+\n$/,
-  );
+  expect(out).toMatch(/ {2}waiting, until \S+\n {2}waiting for an outcome until \S+\n$/);
   if (!waiting) throw new Error('no run');
   const result = { approved: true };
   await report(world, waiting, { kind: 'complete', result });

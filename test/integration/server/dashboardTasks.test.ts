@@ -151,8 +151,10 @@ describe('dashboard search', () => {
     });
     for (const title of ['Second', 'Third'])
       await send('doc-43', 'succeeds', { idempotency_key: title, data: { title } });
-    await settled(3);
+    await send('doc-45', 'succeeds', { idempotency_key: ' k/1', data: { title: 'Spaced' } });
+    await settled(4);
     const visitor = await open();
+    expect(await visitor.read('task?key=%20k%2F1')).toContain('Spaced Done Succeeded');
     for (const id of ['k/1', 'doc-42', ' doc-42\n', '"doc-42",', 's3://a b?c=1&d']) {
       expect(await visitor.read(`task?key=${encodeURIComponent(id)}`)).toContain(
         'First Done Succeeded',

@@ -104,7 +104,12 @@ test('the tasks of several queues form one list that can be paginated and filter
   const one = await indexedQueue(world, {}, host);
   const other = await indexedQueue(world, { queue: 'other' }, host);
   const both = [one.queueId, other.queueId];
-  for (const [at, subject] of ['Refund für Öl', 'Login', 'Invoice', 'Refund again'].entries()) {
+  for (const [at, subject] of [
+    'Refund für Öl',
+    'Login İstanbul',
+    'Invoice ISPARTA Straße',
+    'Refund again',
+  ].entries()) {
     const { publish, running } = at % 2 === 0 ? one : other;
     await publish(`t${at}`, {
       tenant: at < 3 ? 'acme' : 'hooli',
@@ -118,6 +123,8 @@ test('the tasks of several queues form one list that can be paginated and filter
   expect(await keys({ offset: 1, limit: 2 })).toEqual(['t1', 't2']);
   expect(await keys({ order: 'desc', limit: 3 })).toEqual(['t3', 't2', 't1']);
   expect(await keys({ text: ' öl  REFUND ' })).toEqual(['t0']);
+  expect(await keys({ text: 'istanbul' })).toEqual(['t1']);
+  expect(await keys({ text: 'ısparta STRASSE' })).toEqual(['t2']);
   expect(await keys({ text: 'refund', tenant: 'hooli' })).toEqual(['t3']);
   expect(await keys({ text: 'refund', mayReadInput: false })).toEqual([]);
   expect(await keys({ text: 'hunter22' })).toEqual([]);

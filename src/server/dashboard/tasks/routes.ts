@@ -29,12 +29,14 @@ export function taskRoutes(app: App, dashboard: Dashboard): void {
         context,
         taskScreen(await readTaskDetails(dashboard, query, mayReadInput)),
       );
-    // An ID that is copied from JSON may come with its quotes.
-    const typed = (query.key ?? '').trim();
-    const unquoted = /^"([^"]+)",?$/.exec(typed)?.[1];
-    let result = await search(dashboard, typed, mayReadInput);
-    if (unquoted && result.hits.length === 0)
-      result = await search(dashboard, unquoted, mayReadInput);
+    // An ID that is copied may come with spaces, or with its quotes from JSON.
+    const { key = '' } = query;
+    const typed = key.trim();
+    let result = await search(dashboard, key, mayReadInput);
+    for (const id of new Set([typed, /^"([^"]+)",?$/.exec(typed)?.[1] ?? typed])) {
+      if (result.hits.length === 0 && id !== key)
+        result = await search(dashboard, id, mayReadInput);
+    }
     const [only, ...others] = result.hits;
     if (only && others.length === 0 && !result.caveat) return context.redirect(only.href, 303);
     return await dashboard.render(context, searchScreen(typed, result));

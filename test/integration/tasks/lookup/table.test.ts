@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type Server, startServer } from '../../../../src/server/server';
 import { engineWorld } from '../../../support/engineProcess';
 import { CHILDREN, declareQueue } from '../../../support/groupWorld';
+import { sentEarlier } from '../../../support/statusUrl';
 import { ENV, login, type Visitor } from '../../server/dashboardVisitor';
 import { type Ask, interfacesOf } from './interfaces';
 import { type Name, type Scene, SCENES, type Stage, taskOf } from './scenes';
@@ -95,9 +96,7 @@ async function rowsOf(
 }
 
 async function statusAt(url: string, { laterMs = 0 }: Scene): Promise<string> {
-  const now = Date.now.bind(Date);
-  const clock = jest.spyOn(Date, 'now').mockImplementation(() => now() + laterMs);
-  const response = await fetch(url).finally(() => clock.mockRestore());
+  const response = await fetch(await sentEarlier(world, url, laterMs));
   const { state, attempt } = (await response.json()) as { state: string; attempt: number };
   return `${'status URL'.padEnd(20)} | ${response.status} | ${state}, attempt ${attempt}`;
 }
