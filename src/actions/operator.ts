@@ -65,7 +65,7 @@ export class Operator {
       return await action(entry.report);
     } catch (error) {
       // An invalid request is rejected before it has any effect. After another error, a part may have been done.
-      entry.report(!(error instanceof ValidationError), { error: formatError(error) });
+      entry.report(!(error instanceof ValidationError), { failure: formatError(error) });
       throw error;
     } finally {
       entry.running -= 1;

@@ -30,9 +30,10 @@ test('an action that loses Redis after it has started succeeds, and stays in the
 });
 
 test('a failed action is logged with its error, unless it was invalid and changed nothing', async () => {
+  const filter = { error: 'timeout' };
   const fail = (error: Error, replayed: number) =>
     expect(
-      operatorOf().perform(REQUEST, async (report) => {
+      operatorOf().perform({ ...REQUEST, ...filter }, async (report) => {
         if (replayed > 0) report(true, { replayed });
         throw error;
       }),
@@ -42,8 +43,13 @@ test('a failed action is logged with its error, unless it was invalid and change
   await fail(invalid, 3);
   await fail(new Error('connection lost'), 0);
   expect(await entries()).toEqual([
-    { ...ENTRY, error: 'connection lost.' },
-    { ...ENTRY, replayed: 3, error: expect.stringContaining('Edit is invalid') as string },
+    { ...ENTRY, ...filter, failure: 'connection lost.' },
+    {
+      ...ENTRY,
+      ...filter,
+      replayed: 3,
+      failure: expect.stringContaining('Edit is invalid') as string,
+    },
   ]);
 });
 
