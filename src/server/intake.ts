@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 
 import { type AgentSwarmError, UnavailableError, ValidationError } from '../core/errors';
 import { sleep } from '../core/retryWhileUnavailable';
-import { currentTime } from '../core/time';
+import { currentTime, DAY_MS } from '../core/time';
 import type { BrokerSettings, RedisSettings } from '../domain/settings';
 import { decodeToken, encodeToken } from '../messages/signature';
 import type { Json } from '../core/json';
@@ -162,8 +162,8 @@ export class Intake {
           const sending = delayed.get(key)?.then(send, send) ?? send();
           if (task.offload || delayed.has(key)) delayed.set(key, sending);
           await sending;
-          const dueAt = currentTime() + request.delayMs;
-          const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, dueAt]));
+          this.markAccepted(queue, key, request.delayMs);
+          const statusToken = signer.signText(encodeToken([STATUS_TOKEN_KIND, queue, key, MARKED]));
           return { task_id: request.reference.task_id, statusToken, warnings };
         } catch (error) {
           return await explain(error as AgentSwarmError);
@@ -181,25 +181,33 @@ export class Intake {
   async status(statusToken: string): Promise<TaskStatus | undefined> {
     const { redis, connection } = this;
     if (!(await signerOf(redis).isOurs(statusToken))) return undefined;
-    // A token of version 1.2 or earlier has no time, so its task counts as recent.
-    // @compat 1.2.0 data
-    const [kind, name, key, dueAt = Infinity] = decodeToken(statusToken.split('.')[0] ?? '') as [
-      string?,
-      string?,
-      string?,
-      number?,
-    ];
+    const [kind, name, key, marked] = decodeToken(statusToken.split('.')[0] ?? '') as string[];
     if (kind !== STATUS_TOKEN_KIND || name === undefined || key === undefined) return undefined;
     const queue = await registeredQueue(redis, name, connection.settings.vhost).catch(ifUnknown);
     // No trigger has consumed the queue yet.
     if (!queue) return { state: 'queued', attempt: 0 };
     const found = await locate(redis, { queueId: queue.queueId, key, scope: { match: 'key' } });
-    const { report } = await viewTask(redis, found, { isSent: isRecentIn(queue, dueAt) });
+    const dueAt = await redis.ask((client) => client.get(redis.keys.accepted(name, key)));
+    const isSent = marked !== MARKED || isRecentIn(queue, Number(dueAt));
+    const { report } = await viewTask(redis, found, { isSent });
     const { state, history, first_seen, ended_at, due_at } = report;
     const { reason, message, result, result_omitted, usage, swarm_usage, progress } = report;
     const attempt = history.findLast(({ event }) => event === 'delivered')?.attempt ?? 0;
     const details = { reason, message, result, result_omitted, usage, swarm_usage, progress };
     return { state, attempt, first_seen, ended_at, due_at, ...details };
+  }
+
+  /**
+   * Records when a task is due, so that its status URL can tell a queued task from an expired one. The time is not in
+   * the URL, because a repeated request must get the same response. The write is not awaited, because tasks are also
+   * accepted while Redis is unavailable.
+   */
+  private markAccepted(queue: string, key: string, delayMs: number): void {
+    const mark = this.redis.keys.accepted(queue, key);
+    const dueAt = Math.round(currentTime() + delayMs);
+    this.redis
+      .ask((client) => client.set(mark, dueAt, 'PX', Math.round(delayMs + DAY_MS)))
+      .catch(() => undefined);
   }
 
   /**
@@ -245,6 +253,12 @@ interface QueueLength {
  * the same keys, so the signature alone cannot tell the two kinds apart.
  */
 const STATUS_TOKEN_KIND = 'task';
+/**
+ * Ends the token of a task for which `markAccepted` was called. An older token's task is `queued` without a record.
+ *
+ * @compat 1.2.0 data
+ */
+const MARKED = 'm';
 
 const ifUnknown = (error: unknown): undefined => {
   if (!(error instanceof ValidationError)) throw error;

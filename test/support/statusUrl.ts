@@ -1,13 +1,12 @@
-import { decodeToken, encodeToken } from '../../src/messages/signature';
+import { withRedisOf } from '../../src/redis/client';
+import { until } from './until';
 import type { World } from './world';
 
-/**
- * Returns the status URL that a task would have if it had been sent `ms` earlier. Moving the clock instead would not
- * work, because the server follows the clock of Redis.
- */
-export async function sentEarlier(world: World, url: string, ms: number): Promise<string> {
-  const [base = '', token = ''] = url.split('/tasks/');
-  const parts = decodeToken(token.split('.')[0] ?? '') as (string | number)[];
-  const earlier = parts.map((part) => (typeof part === 'number' ? part - ms : part));
-  return `${base}/tasks/${(await world.signer()).signText(encodeToken(earlier))}`;
+/** Makes it look as if the HTTP API had accepted a task `ms` earlier. */
+export async function backdate(world: World, queue: string, key: string, ms: number) {
+  await withRedisOf(world.redis)(async ({ client, keys }) => {
+    const mark = keys.accepted(queue, key);
+    await until('The task is marked', async () => (await client.exists(mark)) === 1);
+    await client.decrby(mark, ms);
+  });
 }

@@ -15,7 +15,7 @@ import { withRedisOf } from '../../../src/redis/client';
 import { startServer, type Server } from '../../../src/server/server';
 import { reportProgress } from '../../../src/tasks/taskProgress';
 import { startRabbitMq } from '../../support/rabbitMq';
-import { sentEarlier } from '../../support/statusUrl';
+import { backdate } from '../../support/statusUrl';
 import { until } from '../../support/until';
 import { newWorld, TestHost, type World } from '../../support/world';
 
@@ -150,8 +150,10 @@ test('a status URL without a record says queued only while the record cannot hav
     ...sent.map(({ json }) => json.status_url),
     `${server?.url}/tasks/${ofOlderRelease}`,
   ];
-  const statesAfter = (ms: number) =>
-    Promise.all(urls.map(async (url) => (await stateAt(await sentEarlier(world, url, ms))).state));
+  const statesAfter = async (ms: number) => {
+    for (const { json } of sent) await backdate(world, 'work', `shop/${json.task_id}`, ms);
+    return await Promise.all(urls.map(async (url) => (await stateAt(url)).state));
+  };
   expect(await statesAfter(0)).toEqual(['queued', 'queued', 'queued']);
   expect(await statesAfter(120_000)).toEqual(['unknown', 'queued', 'queued']);
   expect(await statesAfter(7_200_000)).toEqual(['unknown', 'unknown', 'queued']);

@@ -47,7 +47,16 @@ describe.each(releasesSince(FEATURES_SINCE))('after an upgrade from %s', (versio
     await restore(queues, { withoutDelayed: true });
     const { release, world } = features;
     const { today, released } = await printedByBothClis(release, world, stored, queues);
-    expect(today).toMatchObject(released);
+    // The old CLI described a wait at Run in Parallel as a retry at a Wait node.
+    const corrected = JSON.parse(JSON.stringify(released), (name, value: unknown) => {
+      if (name !== 'history' || !JSON.stringify(value).includes('"fanned_out"')) return value;
+      return (value as { error?: string }[]).map(({ error, ...event }) =>
+        error === 'waits at a Wait node'
+          ? { ...event, event: 'waiting' }
+          : { ...event, ...(error && { error }) },
+      );
+    }) as object;
+    expect(today).toMatchObject(corrected);
     expect(today).toMatchObject({
       'task crashed --queue agents': [{ progress: { percent: 40, message: 'Planned' } }],
       'task stopped --queue agents': [{ state: 'canceled' }],

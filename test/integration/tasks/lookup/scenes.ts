@@ -14,6 +14,7 @@ import { beginInPlaceWait } from '../../../../src/tasks/inPlaceWait';
 import { followExecution } from '../../../../src/tasks/runningExecution';
 import { failure } from '../../../support/failingRuns';
 import { child, hostOf, liveToken, SUCCEEDED } from '../../../support/groupWorld';
+import { backdate } from '../../../support/statusUrl';
 import { until } from '../../../support/until';
 import {
   NO_RETRY,
@@ -44,8 +45,6 @@ export interface Stage {
 export interface Scene {
   readonly names: (id: string) => Record<string, Name>;
   readonly build: (stage: Stage) => Promise<unknown>;
-  /** How long after the scene was built the status URL is requested. */
-  readonly laterMs?: number;
   /** The trigger has too few slots for several copies, so the task is only looked up, and not changed. */
   readonly isSingle?: boolean;
 }
@@ -163,11 +162,8 @@ async function collect(stage: Stage, trigger: RunningConsumer, rounds: number): 
   await indexed(trigger);
 }
 
-const ofTask = (build: Scene['build'], more?: Partial<Scene>): Scene => ({
-  ...{ names: taskNames, build },
-  ...more,
-});
-const ofOneTask = (build: Scene['build']) => ofTask(build, { isSingle: true });
+const ofTask = (build: Scene['build']): Scene => ({ names: taskNames, build });
+const ofOneTask = (build: Scene['build']): Scene => ({ ...ofTask(build), isSingle: true });
 const ofChat = (build: Scene['build']): Scene => ({ names: chatNames, build });
 const another = (id: string) => ({ idempotency_key: `key-${id}-2`, task_id: `id-${id}-2` });
 
@@ -282,16 +278,14 @@ export const SCENES: Record<string, Scene> = {
     await cancelKeys(stage);
   }),
 
-  'done, and expired': ofTask(
-    async (stage) => {
-      await settle(stage, { deduplicationMs: 60_000 });
-      const queueId = await queueIdIn(stage);
-      await withRedisOf(stage.world.redis)(({ client, keys }) =>
-        Promise.all(stage.ids.map((id) => client.del(keys.task(queueId, keyOf(id))))),
-      );
-    },
-    { laterMs: 180_000 },
-  ),
+  'done, and expired': ofTask(async (stage) => {
+    await settle(stage, { deduplicationMs: 60_000 });
+    const queueId = await queueIdIn(stage);
+    await withRedisOf(stage.world.redis)(({ client, keys }) =>
+      Promise.all(stage.ids.map((id) => client.del(keys.task(queueId, keyOf(id))))),
+    );
+    for (const id of stage.ids) await backdate(stage.world, stage.queue, keyOf(id), 180_000);
+  }),
 
   'retrying before its queue moved to another cluster': ofTask(async (stage) => {
     await (await settle(stage, {}, endsWith(failure()))).close();

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { type Server, startServer } from '../../../../src/server/server';
 import { engineWorld } from '../../../support/engineProcess';
 import { CHILDREN, declareQueue } from '../../../support/groupWorld';
-import { sentEarlier } from '../../../support/statusUrl';
 import { ENV, login, type Visitor } from '../../server/dashboardVisitor';
 import { type Ask, interfacesOf } from './interfaces';
 import { type Name, type Scene, SCENES, type Stage, taskOf } from './scenes';
@@ -95,8 +94,8 @@ async function rowsOf(
   return [...kinds].map(([line, same]) => `${label.padEnd(20)} | ${same.join(', ')} | ${line}`);
 }
 
-async function statusAt(url: string, { laterMs = 0 }: Scene): Promise<string> {
-  const response = await fetch(await sentEarlier(world, url, laterMs));
+async function statusAt(url: string): Promise<string> {
+  const response = await fetch(url);
   const { state, attempt } = (await response.json()) as { state: string; attempt: number };
   return `${'status URL'.padEnd(20)} | ${response.status} | ${state}, attempt ${attempt}`;
 }
@@ -123,7 +122,7 @@ test.each(Object.entries(SCENES))(
     };
     await scene.build({ world, queue, ids, send, defer: (undo) => deferred.push(undo) });
 
-    const rows = [await statusAt(statusUrl, scene)];
+    const rows = [await statusAt(statusUrl)];
     for (const [label, ask] of Object.entries(reads))
       rows.push(...(await rowsOf(label, ask, scene, queue, () => first)));
     for (const [label, ask] of Object.entries(changes))
