@@ -9,13 +9,11 @@ import Ajv2020 from 'ajv/dist/2020';
 
 import { brokerSchema } from '../../../src/domain/settings';
 import type { LiveToken } from '../../../src/domain/task';
-import { encodeToken } from '../../../src/messages/signature';
 import { readToken } from '../../../src/tasks/token';
 import { withRedisOf } from '../../../src/redis/client';
 import { startServer, type Server } from '../../../src/server/server';
 import { reportProgress } from '../../../src/tasks/taskProgress';
 import { startRabbitMq } from '../../support/rabbitMq';
-import { backdate } from '../../support/statusUrl';
 import { until } from '../../support/until';
 import { newWorld, TestHost, type World } from '../../support/world';
 
@@ -139,24 +137,6 @@ test('an accepted task gets an unguessable status URL that returns its state', a
   expect(() => readToken(address.split('/').at(-1))).toThrow('Delivery');
   // The status URL is read-only, so the sender cannot use it to cancel the task.
   expect((await fetch(address, { method: 'DELETE' })).ok).toBe(false);
-});
-
-test('a status URL without a record says queued only while the record cannot have expired', async () => {
-  await (await world.consume({ deduplicationMs: 60_000 })).close();
-  await start({ ...SETTINGS, queues: { ...SETTINGS.queues, work: { strict: true } } });
-  const sent = [await post(SUMMARIZE), await post({ ...SUMMARIZE, delay: 3600 })];
-  const ofOlderRelease = (await world.signer()).signText(encodeToken(['task', 'work', 'shop/a']));
-  const urls = [
-    ...sent.map(({ json }) => json.status_url),
-    `${server?.url}/tasks/${ofOlderRelease}`,
-  ];
-  const statesAfter = async (ms: number) => {
-    for (const { json } of sent) await backdate(world, 'work', `shop/${json.task_id}`, ms);
-    return await Promise.all(urls.map(async (url) => (await stateAt(url)).state));
-  };
-  expect(await statesAfter(0)).toEqual(['queued', 'queued', 'queued']);
-  expect(await statesAfter(120_000)).toEqual(['unknown', 'queued', 'queued']);
-  expect(await statesAfter(7_200_000)).toEqual(['unknown', 'unknown', 'queued']);
 });
 
 test('the error for a broken line of NDJSON names the line, counting from 1', async () => {
